@@ -157,6 +157,11 @@ tables: build ## Policies on seven scenarios, and ours without its parts: docs/T
 	@echo "tables: plays policies on seven scenarios, and writes docs/TABLES.md. Half an hour."
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
+.PHONY: deadlines
+deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/TABLES.md; about 40 minutes
+	@echo "deadlines: plays all policies with five deadlines, and writes docs/TABLES.md. About 40 minutes."
+	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
+
 .PHONY: queue
 queue: build ## A hundred thousand messages of a queue, some twice and out of order, the leader killed midway; the same through moto; a quarter of an hour
 	@echo "queue: a hundred thousand messages of photos; a minute, and a quarter of an hour through moto."

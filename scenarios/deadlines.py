@@ -1,24 +1,27 @@
 #!/usr/bin/env python3
-"""Plays scenarios with different deadlines, with the caps of `default` and without caps, and prints a table of what each
-policy costs and how soon photos are done. A policy that is cheaper than `default`, has no more late photos and no
-higher median age is marked with *.
+"""Plays `default` and all policies of other systems with several deadlines, with the caps of `default` and without caps.
+Writes what each costs and how soon photos are done to docs/TABLES.md.
 
-Usage: deadlines.py REBOUND [SCENARIO.toml…]; without scenarios, those of docs/PLANNING.md.
+Usage: deadlines.py REBOUND [SCENARIO.toml…]; where some are named, their tables are printed, and nothing is written.
+The exit code is 1 if a policy beats `default`.
 """
 
 import sys
 import tempfile
 from pathlib import Path
 
-from tables import HERE, compare
+from tables import DEADLINES_TITLE, HERE, NO_CAPS, PAGE, compare
 
-SCENARIOS = ["trax-burst", "c5-2024-waves", "c5-2024-day"]
+SCENARIOS = ["trax-burst", "m4-2016-waves", "m4-2016-day"]
 DEADLINES = ["2m", "3m", "5m", "15m", "30m"]
-# Other policies have machines for the peak, or only on demand. They cost several times as much as `default` everywhere.
-OTHERS = ["uniform-progress", "keda", "karpenter", "tracking-spot", "spot-hedge"]
-# A policy file raises the caps of all policies that are played with it.
-UNCAPPED = "[caps]\ninstances = 10000\nvcpus = 10000\nhour_usd = 10000\nday_usd = 100000\n"
-COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".1f"), ("p50_age_s", ".0f")]
+OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
+POLICIES = ["default", *OTHERS]
+COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".2f"), ("p50_age_s", ".0f")]
+INTRODUCTION = """
+Each cell has the cost in USD, the percentage of late photos and the median age in seconds. A policy is marked with * if it beats `default`:
+it is cheaper, has no more late photos, and no higher median age. *Either* means that caps changed no figure. `make deadlines` plays these
+tables anew.
+"""
 
 
 def with_deadline(path, deadline, folder):
@@ -30,28 +33,57 @@ def with_deadline(path, deadline, folder):
     return copy
 
 
-def is_beaten(ours, other):
+def play(rebound, path):
+    """The results of all policies with caps, and without."""
+
+    def results(names):
+        return compare(rebound, str(path), "--no-bounds", "--policies", ",".join(names))
+
+    with_caps = results(POLICIES)
+    # Other policies notice a cap only when they reach it. `default` also chooses machines by the room that caps leave.
+    again = [line["policy"] for line in with_caps if line["capped"] or line["policy"] == "default"]
+    without = dict(zip(again, results([name + NO_CAPS for name in again])))
+    return with_caps, [without.get(line["policy"], line) for line in with_caps]
+
+
+def beats(other, ours):
     return other["cost_usd"] < ours["cost_usd"] and all(other[key] <= ours[key] for key in ("late_percent", "p50_age_s"))
+
+
+def cells(lines):
+    """One cell for each policy. The first policy is `default`."""
+    return [
+        " / ".join(format(line[key], form) for key, form in COLUMNS) + (" *" if beats(line, lines[0]) else "")
+        for line in lines
+    ]
+
+
+def table(rebound, path):
+    """The lines of one scenario's table."""
+    yield f"\n### {path.stem} by deadline\n"
+    yield "| deadline | caps | " + " | ".join(f"`{name}`" for name in POLICIES) + " |"
+    yield "|---" * (2 + len(POLICIES)) + "|"
+    for deadline in DEADLINES:
+        print(f"{path.stem}, {deadline}", file=sys.stderr)
+        with tempfile.TemporaryDirectory() as folder:
+            with_caps, without = map(cells, play(rebound, with_deadline(path, deadline, folder)))
+        rows = {"either": with_caps} if with_caps == without else {"yes": with_caps, "no": without}
+        for caps, row in rows.items():
+            yield f"| {deadline} | {caps} | " + " | ".join(row) + " |"
 
 
 def main():
     rebound, *named = sys.argv[1:]
     rebound = str(Path(rebound).resolve())
     paths = [Path(one).resolve() for one in named] or [HERE / f"{name}.toml" for name in SCENARIOS]
-    print("| scenario | deadline | caps | `default` | " + " | ".join(f"`{name}`" for name in OTHERS) + " |")
-    print("|---" * (4 + len(OTHERS)) + "|")
-    with tempfile.TemporaryDirectory() as folder:
-        uncapped = Path(folder) / "uncapped.toml"
-        uncapped.write_text(UNCAPPED)
-        for path in paths:
-            for deadline in DEADLINES:
-                copy = with_deadline(path, deadline, folder)
-                for caps, ours in (("yes", "default"), ("no", str(uncapped))):
-                    first, *others = compare(rebound, str(copy), "--policies", ",".join([ours, *OTHERS]))
-                    cells = [" / ".join(format(line[key], form) for key, form in COLUMNS) for line in (first, *others)]
-                    marks = [""] + ["*" if is_beaten(first, other) else "" for other in others]
-                    cells = [cell + mark for cell, mark in zip(cells, marks)]
-                    print(f"| {path.stem} | {deadline} | {caps} | " + " | ".join(cells) + " |", flush=True)
+    tables = "".join(line + "\n" for path in paths for line in table(rebound, path))
+    if named:
+        print(tables, end="")
+    else:
+        before = PAGE.read_text().partition(DEADLINES_TITLE)[0]
+        PAGE.write_text(before + DEADLINES_TITLE + INTRODUCTION + tables)
+    if "*" in tables:
+        sys.exit("A policy beats `default`: see the cells with *.")
 
 
 if __name__ == "__main__":

@@ -40,8 +40,8 @@ SCENARIOS = [
 ]
 IN_TIME = 1.0  # percent of photos that may be late
 SOONER = ["5m", "3m", "90s"]
-# Our policy with caps that are too high to matter: photos with a short deadline need many machines at once.
-WIDE = "default:caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
+# After a policy's name, this sets caps that are too high to matter.
+NO_CAPS = ":caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
 NO_OPTIONS = {"about", "source", "types", "week", "policies", "seeds", "deadline"}
 COLUMNS = [
     ("USD", "cost_usd", ".2f"),
@@ -69,6 +69,8 @@ SUMMARY = """
 | | a wave | USD | × least | × whole | late % | cheapest other policy | the peak all day, USD |
 |---|---|---|---|---|---|---|---|
 """
+# The page ends with this section, which deadlines.py writes.
+DEADLINES_TITLE = "\n## Other deadlines, with and without caps\n"
 HURRY = """
 ## Waves that are wanted sooner
 
@@ -149,14 +151,16 @@ def hurried(rebound, scenarios):
                 values = value if isinstance(value, list) else [value]
                 options += [f"--{field.replace('_', '-')}={one}" for one in values]
         for deadline in SOONER:
-            line = compare(rebound, *options, f"--deadline={deadline}", "--policies", WIDE)[0]
+            line = compare(rebound, *options, f"--deadline={deadline}", "--policies", "default" + NO_CAPS)[0]
             lines.append((f"{path.stem}, {deadline}", line))
     return "\n".join([HURRY, *rows(lines)])
 
 
-def introduction():
-    """What the page says before its first table. It is written by hand, and stays."""
-    return PAGE.read_text().split("\n## ", 1)[0]
+def kept():
+    """What stays of the page: the introduction, which is written by hand, and the last section."""
+    page = PAGE.read_text()
+    before, title, deadlines = page.partition(DEADLINES_TITLE)
+    return before.split("\n## ", 1)[0], title + deadlines
 
 
 def main():
@@ -165,20 +169,21 @@ def main():
     paths = paths or [HERE / f"{name}.toml" for name in SCENARIOS]
     scenarios = {path: tomllib.loads(path.read_text()) for path in paths}
     rebound = str(Path(rebound).resolve())
+    introduction, deadlines = kept()
     played = {}
     for path, scenario in scenarios.items():
         played[path] = (scenario, play(rebound, path, scenario))
-        text = introduction() + summary(played)
+        text = introduction + summary(played)
         text += "".join(table(path, *one) + "\n" for path, one in played.items())
         # Write the page after each scenario, so that an interrupted run keeps what is finished.
         if not named:
-            PAGE.write_text(text)
+            PAGE.write_text(text + deadlines)
     waves = {path: one for path, one in scenarios.items() if one.get("load") == "waves"}
     text += hurried(rebound, waves) + "\n"
     if named:
         print(text, end="")
     else:
-        PAGE.write_text(text)
+        PAGE.write_text(text + deadlines)
 
 
 if __name__ == "__main__":

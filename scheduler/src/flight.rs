@@ -4,6 +4,9 @@
 //! A file is a zstd stream: a head, then entries in postcard format, each preceded by its length in 4 bytes,
 //! little-endian. If the stream has no proper end, for example because the server was killed, the entries before the
 //! break are still readable.
+//!
+//! In the entry of a decision, the fleet's [`Haste`](rebound_core::plan::Haste) follows the decision. Older recordings
+//! lack it, and older builds ignore it.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
@@ -55,7 +58,7 @@ impl<W: Write> Writer<W> {
         if let Noted::Look(look) = &mut noted {
             look.pack(&mut self.market);
         }
-        let bytes = postcard::to_allocvec(&noted).map_err(io::Error::other)?;
+        let bytes = encode(&noted).map_err(io::Error::other)?;
         let length = u32::try_from(bytes.len())
             .ok()
             .filter(|length| *length <= ENTRY_BYTES_MAX);
@@ -63,6 +66,23 @@ impl<W: Write> Writer<W> {
         self.out.write_all(&length.to_le_bytes())?;
         self.out.write_all(&bytes)
     }
+}
+
+fn encode(noted: &Noted) -> postcard::Result<Vec<u8>> {
+    match noted {
+        Noted::Look(look) => postcard::to_allocvec(&(noted, &look.fleet.haste)),
+        _ => postcard::to_allocvec(noted),
+    }
+}
+
+fn decode(bytes: &[u8]) -> postcard::Result<Noted> {
+    let (mut noted, rest) = postcard::take_from_bytes(bytes)?;
+    if let Noted::Look(look) = &mut noted
+        && !rest.is_empty()
+    {
+        look.fleet.haste = postcard::from_bytes(rest)?;
+    }
+    Ok(noted)
 }
 
 /// Iterates over the entries of one recording file.
@@ -126,7 +146,7 @@ impl Iterator for Entries {
     fn next(&mut self) -> Option<Self::Item> {
         // A broken end of the stream just ends the iteration.
         let bytes = self.next_bytes().ok()?;
-        let noted = bytes.and_then(|bytes| postcard::from_bytes(&bytes).ok());
+        let noted = bytes.and_then(|bytes| decode(&bytes).ok());
         let Some(mut noted) = noted else {
             return Some(Err(FlightError {
                 file: self.file.clone(),
@@ -167,7 +187,7 @@ mod tests {
     use rebound_core::leader::flight::Look;
     use rebound_core::plan::Fleet;
     use rebound_core::plan::Scale;
-    use rebound_core::types::Time;
+    use rebound_core::types::{EnvId, MicroUsd, SpecId, Time};
 
     use super::*;
 
@@ -205,6 +225,26 @@ mod tests {
         let cut = written(&all, false);
         assert_eq!(read(&cut).unwrap(), all);
         assert!(read(&cut[..cut.len() - 3]).unwrap().len() <= all.len());
+    }
+
+    #[test]
+    fn a_decision_keeps_its_values_of_time_and_is_read_without_them_too() {
+        let mut fleet = Fleet::default();
+        fleet.haste.minutes.insert(EnvId(2), MicroUsd(20_000));
+        fleet.haste.asked.insert(SpecId(3), MicroUsd(0));
+        fleet.haste.soon.insert(SpecId(3), 600);
+        fleet.haste.fell_short = true;
+        let hasty = [Noted::Look(Box::new(Look::new(
+            1,
+            Time(1),
+            fleet,
+            Scale::default(),
+        )))];
+        assert_eq!(read(&written(&hasty, true)).unwrap(), hasty);
+        let older = postcard::to_allocvec(&hasty[0]).unwrap();
+        assert_eq!(decode(&older).unwrap(), look(1));
+        let by_older_builds: Noted = postcard::from_bytes(&encode(&hasty[0]).unwrap()).unwrap();
+        assert_eq!(by_older_builds, look(1));
     }
 
     #[test]

@@ -155,6 +155,7 @@ impl Baseline {
         Buying {
             buyer: (self.known.make)(&self.settings, scenario),
             until: scenario.until,
+            capped: false,
         }
     }
 }
@@ -193,6 +194,8 @@ impl Known {
 pub struct Buying {
     buyer: Box<dyn Buyer>,
     until: Time,
+    /// True once a cap has made a purchase smaller or prevented it.
+    pub capped: bool,
 }
 
 impl Buying {
@@ -206,6 +209,7 @@ impl Buying {
             true => look.hold(&[], 0),
             false => self.buyer.decide(&mut look),
         }
+        self.capped |= look.capped;
         look.scale()
     }
 }

@@ -332,7 +332,7 @@ impl Leader {
                 rate: photos.saturating_mul(1_000_000) / 60,
             });
         fleet.foreseen.extend(steady);
-        fleet.foreseen.extend(self.influx.soon(now));
+        fleet.haste.soon = self.influx.soon(now);
         if self.is_new(state, running) {
             let silent = |unit: &&mut Unit| unit.over == Some(EndWhy::Silent);
             fleet
@@ -360,9 +360,9 @@ impl Leader {
         let Fact::TasksQueued { count, .. } = &event.fact else {
             return;
         };
-        if let Some((_, spec)) = work_of(event, state) {
+        if let Some((job, spec)) = work_of(event, state) {
             self.came.note(spec.name(), event.at, *count);
-            self.influx.note(spec.name(), event.at, *count);
+            self.influx.note(job.spec, event.at, *count);
         }
         let Some(control) = state
             .control

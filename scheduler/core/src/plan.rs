@@ -10,7 +10,7 @@ pub use capacity::{
     capacity, over, within_caps,
 };
 pub use market::{Basis, MarketView, PRICES_KNOWN, Quote, Speed};
-pub use observe::fleet::{Fleet, Need, Place, Unit, fleet};
+pub use observe::fleet::{Fleet, Haste, Need, Place, Unit, fleet};
 pub use observe::tails::Cursors;
 pub use observe::{Known, Look, Observation, observe};
 

@@ -392,11 +392,14 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
         Ok::<_, Failure>(policy::load(name).map_err(wrong)?.or(Mode::Act))
     };
     let load = |name: &String| {
-        let (scaling, baseline) = match Baseline::parse(name) {
+        let (caps, rest): (Vec<&str>, Vec<&str>) =
+            name.split(':').partition(|part| part.starts_with("caps."));
+        let (scaling, baseline) = match Baseline::parse(&rest.join(":")) {
             None => (ours(name)?, None),
             Some(read) => {
                 let baseline = read.map_err(|why| Failure::usage(why).at("--policies"))?;
-                (baseline.scaling(&ours(POLICIES[0])?), Some(baseline))
+                let capped = ours(&[&POLICIES[..1], &caps].concat().join(":"))?;
+                (baseline.scaling(&capped), Some(baseline))
             }
         };
         Ok(Policy {
@@ -504,4 +507,19 @@ pub fn beside<T: Sync, R: Send>(
     bar.finish_and_clear();
     done.sort_by_key(|(at, _)| *at);
     done.into_iter().map(|(_, run)| run).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_of_another_system_may_have_caps_of_its_own() {
+        let names = ["default", "keda", "keda:caps.vcpus=400:poll=10"].map(str::to_owned);
+        let all = policies(&names).unwrap();
+        let vcpus: Vec<u32> = all.iter().map(|policy| policy.scaling.caps.vcpus).collect();
+        assert_eq!(vcpus, [2_000, 2_000, 400]);
+        assert_eq!(all[2].baseline.as_ref().unwrap().known.name, "keda");
+        assert!(policies(&["keda:caps.cpus=400".to_owned()]).is_err());
+    }
 }

@@ -48,6 +48,9 @@ pub struct CompareArgs {
     /// Number of threads; if not given, one for each processor
     #[arg(long, value_name = "N")]
     pub threads: Option<usize>,
+    /// Do not compute lower bounds on the cost. This saves time, and leaves the columns that begin with × empty
+    #[arg(long)]
+    pub no_bounds: bool,
 }
 
 /// The results of one policy: means over all seeds that were played, unless a field says otherwise. `unended` is a sum.
@@ -92,6 +95,8 @@ pub struct Line {
     /// Number of machines, divided by the number of waves of photos.
     pub machines_a_wave: f64,
     pub unended: u64,
+    /// True if a cap limited the policy's purchases under any seed.
+    pub capped: bool,
 }
 
 /// Orders policies' results by cost, and results of equal cost by the number of late photos.
@@ -194,7 +199,7 @@ pub fn run(ctx: &mut Context, args: &CompareArgs) -> Result<Exit, Failure> {
     if cases.is_empty() {
         cases.push(Case::open(ctx, "market".to_owned(), args.play.clone())?);
     }
-    let compared = cases.iter().map(|case| compare(case, args.threads));
+    let compared = cases.iter().map(|case| compare(case, args));
     let all = compared.collect::<Result<Vec<_>, Failure>>()?;
     let shown = match ctx.out.format {
         Format::Html => ctx.out.line(&page::compared(&all).html()),
@@ -206,10 +211,13 @@ pub fn run(ctx: &mut Context, args: &CompareArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn compare(case: &Case, threads: Option<usize>) -> Result<Comparison, Failure> {
+fn compare(case: &Case, args: &CompareArgs) -> Result<Comparison, Failure> {
     let policies = case.policies()?;
     let all = each_seed(case.seeds(), policies.len());
-    let runs = beside(&all, threads, |(at, seed)| case.run(&policies[*at], *seed))?;
+    let runs = beside(&all, args.threads, |(at, seed)| match args.no_bounds {
+        true => case.alone(&policies[*at], *seed),
+        false => case.run(&policies[*at], *seed),
+    })?;
     let of = |name: &String| runs.iter().filter(|run| run.policy == *name).collect::<Vec<_>>();
     let lines = policies
         .iter()
@@ -287,6 +295,7 @@ pub fn line(case: &Case, name: &str, runs: &[&Run]) -> Line {
         machines_a_wave: mean(runs, |one| one.machines)
             / mean(runs, |one| one.late_by_wave.len() as u64).max(1.0),
         unended: runs.iter().map(|run| run.outcome.unended).sum(),
+        capped: runs.iter().any(|run| run.outcome.capped),
     }
 }
 

@@ -43,6 +43,8 @@ impl Offer<'_> {
 pub struct Look<'a> {
     /// The current time.
     pub now: Time,
+    /// True if a cap made a purchase smaller or prevented it.
+    pub capped: bool,
     fleet: &'a Fleet,
     scale: Scale,
 }
@@ -55,7 +57,12 @@ impl<'a> Look<'a> {
             let_go: over(fleet),
             ..Scale::default()
         };
-        Look { now, fleet, scale }
+        Look {
+            now,
+            capped: false,
+            fleet,
+            scale,
+        }
     }
 
     /// Lets our own policy decide in place of a baseline. It sees a copy of the fleet that `changed` has modified.
@@ -131,6 +138,7 @@ impl<'a> Look<'a> {
         };
         let asked = self.scale.buy.iter().map(|buy| &buy.wanted);
         let (wanted, capped) = within_caps(self.now, self.fleet, asked, wanted);
+        self.capped |= capped.is_some();
         if wanted.count > 0 {
             let because = Sizing {
                 photos: self.backlog(),

@@ -74,6 +74,8 @@ pub struct Outcome {
     pub events: u64,
     /// Number of submitted photos.
     pub photos: u64,
+    /// True if a cap made a purchase smaller, or prevented one that deadlines or a baseline asked for.
+    pub capped: bool,
     /// Number of submitted jobs.
     pub jobs: u64,
     /// How many times a submission was rejected. Each one is repeated until it is accepted.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::command::{Command, Join};
 use rebound_core::event::{Event, Fact};
-use rebound_core::plan::plan;
+use rebound_core::plan::{Lacking, plan};
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::replica::{Answer, Input, Output, Question, Request};
 use rebound_core::replica::{Config, Election, Recovered, Replica};
@@ -291,6 +291,7 @@ impl<'a> Play<'a> {
             let mut plan = plan(&rebound_core::plan::PlacementLimits::default(), &seen);
             if let (Some(buying), Some(fleet)) = (&mut self.buying, &fleet) {
                 plan.scale = buying.scale(seen.at, seen.now, fleet);
+                self.outcome.capped |= buying.capped;
             }
             self.inputs.push(Input::Planned(plan));
         }
@@ -512,7 +513,13 @@ impl<'a> Play<'a> {
                 }
                 return;
             }
-            Fact::Launched { .. } => self.outcome.launches += 1,
+            Fact::Launched { because, .. } => {
+                self.outcome.launches += 1;
+                self.outcome.capped |= because.capped.is_some();
+            }
+            Fact::Short { short: Some(short) } => {
+                self.outcome.capped |= matches!(short.why, Lacking::Capped(_))
+            }
             Fact::PoolDear { .. } => self.outcome.rebounds += 1,
             Fact::Braked { .. } => self.outcome.brakes += 1,
             Fact::SpareStarting { .. }

@@ -266,6 +266,34 @@ fn a_template_whose_machines_die_at_boot_stops_the_buying() {
 }
 
 #[test]
+fn other_pools_replace_a_dry_one_at_once_while_photos_keep_coming() {
+    let mut market = market(Era::Modern);
+    market.rooms.insert(pool("use1-az2"), vec![(Time(BEGIN), 0)]);
+    let mut scenario = scenario(market, vec![wave(12_000, 0), wave(1_800, MINUTE)]);
+    scenario.policy.brakes.canary = u32::MAX;
+    let story = play(&scenario).expect("known types").story;
+    let mut after = story
+        .iter()
+        .skip_while(|(_, fact)| !matches!(fact, Fact::PoolClosed { .. }));
+    let (closed, _) = after.next().expect("the dry pool is asked");
+    let next = after.find(|(_, fact)| matches!(fact, Fact::Launched { .. }));
+    let waited = next.expect("its machines are still needed").0.0 - closed.0;
+    assert!(waited < SECOND, "waited {waited} µs");
+}
+
+#[test]
+fn a_run_says_whether_a_cap_limited_its_purchases() {
+    for baseline in [None, Baseline::parse("uniform-progress").map(Result::unwrap)] {
+        let mut scenario = scenario(market(Era::Modern), vec![wave(6_000, 0)]);
+        scenario.baseline = baseline;
+        scenario.policy.brakes.canary = u32::MAX;
+        assert!(!play(&scenario).expect("known types").capped);
+        scenario.policy.caps.instances = 2;
+        assert!(play(&scenario).expect("known types").capped);
+    }
+}
+
+#[test]
 fn pools_that_are_all_dry_are_not_asked_in_a_circle() {
     let mut played = market(Era::Modern);
     let dry: Vec<Pool> = played.spot.keys().cloned().collect();

@@ -1,22 +1,26 @@
 //! Notices that a burst of photos is still arriving, and how many more are likely to come within seconds. A burst takes
-//! up to a minute to be submitted. Machines that are bought for its first photos alone are too few and too small. Not
+//! up to a minute to be submitted. Machines that are bought for what has come so far are too few and too small. Not
 //! replicated. Start with [`Influx`].
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::limits::PROFILED_MAX;
-use crate::plan::observe::fleet::{Foreseen, SOON};
-use crate::types::{SECOND, Time};
+use crate::types::{SECOND, SpecId, Time};
 
-/// The speed of a burst is measured over its last seconds, at most this many. Photos that come after a longer pause are
-/// another burst.
-const MEASURED: u64 = 4;
+/// How far the forecast looks ahead, in µs. A longer look buys too much whenever the burst ends.
+const SOON: u64 = 12 * SECOND;
+/// The speed of a burst is measured over its last seconds, at most this many.
+const MEASURED: u64 = 12;
+/// Photos that come after a pause of this many µs are another burst.
+const BETWEEN: u64 = 4 * SECOND;
+/// Photos are a burst only once they have come for this many µs.
+const LASTED_MIN: u64 = 2 * SECOND;
 /// Nothing more is expected once no photo has come for this many µs.
 const PAUSE: u64 = SECOND;
 
-/// The bursts that arrive now, by the recogniser's name without its digest.
+/// The bursts that arrive now, by the photos' spec.
 #[derive(Clone, Debug, Default)]
-pub struct Influx(BTreeMap<String, Burst>);
+pub struct Influx(BTreeMap<SpecId, Burst>);
 
 #[derive(Clone, Debug)]
 struct Burst {
@@ -28,9 +32,9 @@ struct Burst {
 
 impl Influx {
     /// Counts photos that arrived at time `at`.
-    pub fn note(&mut self, recogniser: &str, at: Time, photos: u64) {
-        self.0.retain(|_, burst| burst.paused(at) < MEASURED * SECOND);
-        if !self.0.contains_key(recogniser) {
+    pub fn note(&mut self, spec: SpecId, at: Time, photos: u64) {
+        self.0.retain(|_, burst| burst.paused(at) < BETWEEN);
+        if !self.0.contains_key(&spec) {
             if self.0.len() >= PROFILED_MAX {
                 return;
             }
@@ -39,24 +43,20 @@ impl Influx {
                 last: at,
                 seconds: VecDeque::new(),
             };
-            self.0.insert(recogniser.to_owned(), burst);
+            self.0.insert(spec, burst);
         }
-        if let Some(burst) = self.0.get_mut(recogniser) {
+        if let Some(burst) = self.0.get_mut(&spec) {
             burst.note(at, photos);
         }
     }
 
-    /// What is likely to come within [`SOON`]. A burst is expected to go on for as long as it has lasted.
-    pub fn soon(&self, now: Time) -> Vec<Foreseen> {
+    /// How many photos of each spec are likely to come within [`SOON`]. A burst is expected to go on for as long as it
+    /// has lasted.
+    pub fn soon(&self, now: Time) -> BTreeMap<SpecId, u64> {
         let lasts = self.0.iter().filter(|(_, burst)| burst.paused(now) < PAUSE);
-        let soon = |(recogniser, burst): (&String, &Burst)| {
-            Some(Foreseen {
-                recogniser: recogniser.clone(),
-                quarter: Foreseen::SOON,
-                rate: burst.soon()?,
-            })
-        };
-        lasts.filter_map(soon).collect()
+        lasts
+            .filter_map(|(spec, burst)| Some((*spec, burst.soon()?)))
+            .collect()
     }
 }
 
@@ -82,14 +82,16 @@ impl Burst {
         }
     }
 
-    /// The average rate within [`SOON`], in photos per 10^12 µs; `None` in the burst's first second.
+    /// The number of photos expected within [`SOON`]; `None` if the photos are no burst that goes on. The
+    /// second with the most photos is left out, because a single large job says nothing about the next seconds.
     fn soon(&self) -> Option<u64> {
-        let lasted = self.last.0 - self.began.0;
-        let from = self.began.0.max(self.seconds.front()?.0 * SECOND);
-        let measured = self.last.0.checked_sub(from).filter(|us| *us >= SECOND)?;
-        let photos: u64 = self.seconds.iter().map(|(_, photos)| photos).sum();
-        let rate = u128::from(photos) * 1_000_000_000_000 / u128::from(measured);
-        u64::try_from(rate * u128::from(lasted.min(SOON)) / u128::from(SOON)).ok()
+        let counts = || self.seconds.iter().map(|(_, photos)| u128::from(*photos));
+        let photos = counts().sum::<u128>() - counts().max()?;
+        let seconds = self.seconds.back()?.0 - self.seconds.front()?.0;
+        let lasted = Some(self.last.0 - self.began.0).filter(|us| *us >= LASTED_MIN)?;
+        let goes_on = lasted.min(SOON);
+        let expected = photos * u128::from(goes_on) / u128::from(seconds.max(1) * SECOND);
+        u64::try_from(expected).ok().filter(|photos| *photos > 0)
     }
 }
 
@@ -97,45 +99,55 @@ impl Burst {
 mod tests {
     use super::*;
 
-    /// Photos expected within [`SOON`], if 100 photos came every half second for this long.
-    fn expected(half_seconds: u64, later: u64) -> Option<u64> {
+    const SPEC: SpecId = SpecId(7);
+
+    /// Photos expected within [`SOON`], `later` µs after the last of `came`: seconds and photos.
+    fn expected(came: &[(f64, u64)], later: u64) -> Option<u64> {
         let mut influx = Influx::default();
-        let at = |half: u64| Time(1_000 * SECOND + half * SECOND / 2);
-        (0..=half_seconds).for_each(|half| influx.note("shelf", at(half), 100));
-        let soon = influx.soon(Time(at(half_seconds).0 + later));
-        assert!(soon.iter().all(|one| one.quarter == Foreseen::SOON));
-        let one = soon.first()?;
-        Some((u128::from(one.rate) * u128::from(SOON) / 1_000_000_000_000) as u64)
+        let at = |second: f64| Time(1_000 * SECOND + (second * 1e6) as u64);
+        came.iter()
+            .for_each(|(second, photos)| influx.note(SPEC, at(*second), *photos));
+        let soon = influx.soon(Time(at(came.last()?.0).0 + later));
+        soon.get(&SPEC).copied()
+    }
+
+    /// 100 photos each half second.
+    fn steady(seconds: u64) -> Vec<(f64, u64)> {
+        (0..=seconds * 2).map(|half| (half as f64 / 2.0, 100)).collect()
     }
 
     #[test]
-    fn a_burst_is_expected_to_go_on_for_as_long_as_it_has_lasted() {
-        assert_eq!(expected(1, 0), None, "it has only begun");
-        let near = |seconds: u64, photos: u64| {
-            let expected = expected(seconds * 2, 0).unwrap();
-            assert!(expected.abs_diff(photos) <= photos / 2, "{seconds} s: {expected}");
-        };
-        near(2, 400);
-        near(4, 800);
-        near(8, 1_600);
-        near(60, 1_600);
+    fn a_burst_is_expected_to_go_on_for_about_as_long_as_it_has_lasted() {
+        assert_eq!(expected(&steady(1), 0), None, "it has only begun");
+        for (lasted, photos) in [(4, 700), (8, 1_500), (12, 2_300), (60, 2_300)] {
+            let expected = expected(&steady(lasted), 0).unwrap();
+            assert!(expected.abs_diff(photos) <= photos / 5, "{lasted} s: {expected}");
+        }
+    }
+
+    #[test]
+    fn large_jobs_are_no_burst() {
+        assert_eq!(expected(&[(0.0, 100_000), (1.2, 1)], 0), None);
+        assert_eq!(expected(&[(0.0, 10_000), (1.0, 10_000)], 0), None);
+        let with_a_few = [(0.0, 100_000), (1.2, 1), (2.3, 1), (3.1, 1)];
+        assert!(expected(&with_a_few, 0).is_some_and(|photos| photos < 10));
     }
 
     #[test]
     fn after_a_pause_nothing_is_expected() {
-        assert!(expected(20, PAUSE / 2).is_some());
-        assert_eq!(expected(20, PAUSE), None);
+        assert!(expected(&steady(20), PAUSE / 2).is_some());
+        assert_eq!(expected(&steady(20), PAUSE), None);
         let mut influx = Influx::default();
         for second in [0, 1, 2, 60, 61] {
-            influx.note("shelf", Time(second * SECOND), 9);
+            influx.note(SPEC, Time(second * SECOND), 9);
         }
-        assert_eq!(influx.0["shelf"].began, Time(60 * SECOND), "another burst");
+        assert_eq!(influx.0[&SPEC].began, Time(60 * SECOND), "another burst");
     }
 
     #[test]
-    fn few_recognisers_are_counted() {
+    fn few_specs_are_counted() {
         let mut influx = Influx::default();
-        (0..PROFILED_MAX + 3).for_each(|n| influx.note(&n.to_string(), Time(SECOND), 1));
+        (0..PROFILED_MAX as u64 + 3).for_each(|n| influx.note(SpecId(n), Time(SECOND), 1));
         assert_eq!(influx.0.len(), PROFILED_MAX);
     }
 }

@@ -47,6 +47,9 @@ impl Outlook {
     }
 }
 
+/// One slot, where parts of slots are counted in billionths.
+const SLOT: u128 = 1_000_000_000;
+
 /// A place in the queue, with the sum of photos and work up to and including it.
 #[derive(Clone, Copy, Debug)]
 struct Place {
@@ -72,7 +75,7 @@ struct Line {
     part: (u64, u64),
     /// Number of environments that have work, this one included.
     busy: usize,
-    /// How many slots this environment's photos keep busy, in thousandths of a slot; `None` if not measured.
+    /// How many slots this environment's photos keep busy, in billionths of a slot; `None` if not measured.
     kept_busy: Option<u64>,
     /// Work of accepted submits that were applied after the scan, by class (`u8::MAX` minus the priority).
     since: BTreeMap<u8, u128>,
@@ -155,8 +158,9 @@ fn in_line(mut places: Vec<Place>) -> Vec<Place> {
 pub(super) struct Estimate {
     /// µs until the photos of this estimate are done, including the work ahead of them.
     pub done_in: u64,
-    /// The same, judged only by how fast the environment's own photos are done.
-    pub by_own: u64,
+    /// The same, judged only by how fast the environment's own photos are done. Until that is measured, by the workers
+    /// that were not bought for others; `None` if there are none.
+    pub by_own: Option<u64>,
     /// µs until everything that waits in the environment is done.
     pub all_in: u64,
     /// µs for the photos of this estimate alone, without the work ahead of them.
@@ -289,19 +293,26 @@ impl Outlooks {
         let measured = self.speed.of(spec)?;
         let each = u128::from(self.speed.each(spec)?);
         let (weight, all) = line.part;
-        let running = |work: u128, thousandths: u64| {
-            let running = u64::try_from(work * 1_000 / u128::from(thousandths.max(1)));
+        let running = |work: u128, billionths: u64| {
+            let running = u64::try_from(work * SLOT / u128::from(billionths.max(1)));
             running.unwrap_or(u64::MAX).saturating_mul(self.clock_rate)
         };
-        let slots = measured.slots.max(1) * 1_000;
-        let takes = |work: u128| running(work * u128::from(all) / u128::from(weight.max(1)), slots);
+        let whole = |slots: u64| slots.saturating_mul(SLOT as u64);
+        let takes = |work: u128| {
+            let part = work * u128::from(all) / u128::from(weight.max(1));
+            running(part, whole(measured.slots.max(1)))
+        };
+        let own_slots = Some(whole(measured.own_slots)).filter(|slots| *slots > 0);
         let work = u128::from(photos) * each;
         let held = line.held_before(key, measured.slots, 0).1;
         let before = line.before(key).1 + line.let_in(key.0) + held;
         let own = measured.service?.saturating_mul(self.clock_rate);
         Some(Estimate {
             done_in: takes(before + work).saturating_add(own),
-            by_own: running(before + work, line.kept_busy.unwrap_or(slots)).saturating_add(own),
+            by_own: line
+                .kept_busy
+                .or(own_slots)
+                .map(|slots| running(before + work, slots).saturating_add(own)),
             all_in: takes(line.all() + line.let_in(u8::MAX)),
             own: takes(work),
             work,
@@ -325,7 +336,7 @@ impl Outlooks {
         Some(Outlook {
             ahead: line.before(&key).0 + line.held_before(&key, measured.slots, job.given).0,
             expected_done: estimate.map(|one| after(one.done_in)),
-            expected_by_own: estimate.map(|one| after(one.by_own)),
+            expected_by_own: estimate.and_then(|one| one.by_own).map(after),
             deadline: job.deadline.unwrap_or(Time(u64::MAX)),
         })
     }

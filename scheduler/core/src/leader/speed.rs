@@ -10,7 +10,7 @@ use crate::limits::{SPEED_GAP_MAX, SPEED_PHOTOS, SPEED_SPECS, SPEED_WINDOW, SPEE
 use crate::plan::observe::in_use;
 use crate::state::State;
 use crate::state::work::workers::{Standing, Worker};
-use crate::types::{Mono, SpecId, WorkerId};
+use crate::types::{EnvId, Mono, SpecId, WorkerId};
 
 /// Rates are photos per this many µs.
 const RATE: u64 = 1_000_000_000_000;
@@ -33,6 +33,8 @@ const SMOOTHING: u64 = 4;
 pub struct Measured {
     /// Slots of all workers that can run the spec, without those that drain.
     pub slots: u64,
+    /// The same, without machines that were bought for other environments than the spec's.
+    pub own_slots: u64,
     /// µs that one photo of the spec takes in its slot on average; `None` if no worker has measured it.
     pub service: Option<u64>,
     /// True if a worker could start a photo of the spec in a free slot now.
@@ -50,6 +52,8 @@ pub struct Speed {
     takes: BTreeSet<WorkerId>,
     /// Workers that had enough work when the leader last looked at all workers ([`Self::sample`]).
     busy: BTreeSet<WorkerId>,
+    /// Specs of which photos waited when the leader last looked at all workers, at most [`SPEED_SPECS_LOOKED`].
+    queued: BTreeSet<SpecId>,
     /// How many slots of the workers in `busy` work on each spec, in thousandths of a slot.
     slots: BTreeMap<SpecId, u64>,
     sampled: Mono,
@@ -61,9 +65,11 @@ struct Yield {
     /// The part of busy slots' time that produced photos: the average of all measurements, where [`WHOLE`] is 100 %.
     /// `None` until measured.
     comes_out: Option<u64>,
-    /// How many slots produced photos of this spec in the last measurement, on average, in thousandths of a slot. `None`
-    /// until measured, and while no worker is busy with the spec.
+    /// How many slots produced photos of this spec in the last measurement, on average, in billionths of a slot. `None`
+    /// until measured, and if the spec had too few photos for the slots that it could get.
     produced: Option<u64>,
+    /// True if at some time in the current measurement no photo of the spec waited.
+    hungry: bool,
     /// µs for which the current measurement has run.
     long: u64,
     /// Time of busy slots in the current measurement, in µs.
@@ -99,10 +105,11 @@ impl Speed {
         Some(u64::try_from(us).unwrap_or(u64::MAX))
     }
 
-    /// How many slots the photos of a spec keep busy, in thousandths of a slot, as far as their own progress shows. `None`
+    /// How many slots the photos of a spec keep busy, in billionths of a slot, as far as their own progress shows. `None`
     /// if not measured.
     pub fn kept_busy(&self, spec: SpecId) -> Option<u64> {
         let one = self.yields.get(&spec)?;
+        one.produced.filter(|_| self.queued.contains(&spec))?;
         let slots = u128::from(one.produced?) * u128::from(WHOLE) / u128::from(one.comes_out?);
         u64::try_from(slots).ok()
     }
@@ -118,13 +125,20 @@ impl Speed {
             return;
         };
         let limited = is_limited(state, spec);
+        let home = state.specs.home(spec);
+        let is_of_others = |worker| {
+            let bought = state.machines.of_worker(worker).map(|(_, machine)| machine.env);
+            bought.is_some_and(|env| env != EnvId::default() && Some(env) != home)
+        };
         let (mut slots, mut known, mut rate, mut has_free_slot) = (0, 0, 0u64, false);
+        let mut own_slots = 0;
         for (id, worker) in state.workers.iter_live() {
             if worker.standing != Standing::Active || !state.may_run(&worker.join, spec) {
                 continue;
             }
             let of = u64::from(worker.join.slots);
             slots += of;
+            own_slots += if is_of_others(id) { 0 } else { of };
             has_free_slot |= !limited
                 && self.takes.contains(&id)
                 && state.runs.held_by(id) < of
@@ -152,6 +166,7 @@ impl Speed {
         }
         let measured = Measured {
             slots,
+            own_slots,
             service,
             has_free_slot,
             at: now,
@@ -201,11 +216,16 @@ impl Speed {
         }
         self.busy.clear();
         self.slots.clear();
+        let queued: BTreeSet<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED).collect();
+        for spec in queued.difference(&self.queued) {
+            // What the spec's last photos kept busy says nothing about the new ones.
+            if let Some(measured) = self.yields.get_mut(spec) {
+                measured.produced = None;
+            }
+        }
+        self.queued = queued;
         if !idle {
             self.sample_busy(state, paces, takes);
-        }
-        for (spec, one) in &mut self.yields {
-            one.produced = one.produced.filter(|_| self.slots.contains_key(spec));
         }
     }
 
@@ -217,7 +237,7 @@ impl Speed {
         takes: impl Fn(WorkerId) -> bool,
     ) {
         let now = self.sampled;
-        let wanted: Vec<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED).collect();
+        let wanted = self.queued.clone();
         wanted.iter().for_each(|spec| self.look(now, state, paces, *spec));
         let wanted: Vec<_> = wanted.iter().filter(|spec| !is_limited(state, **spec)).collect();
         let could = |worker: &Worker| wanted.iter().find(|spec| state.may_run(&worker.join, ***spec));
@@ -253,6 +273,7 @@ impl Speed {
             let service = self.specs.get(spec).and_then(|one| one.service);
             if let Some(measured) = self.yields.get_mut(spec) {
                 measured.long += passed;
+                measured.hungry |= !self.queued.contains(spec);
                 measured.spent += u128::from(passed) * u128::from(*slots) / 1_000;
                 measured.close(service.unwrap_or(0));
             }
@@ -280,7 +301,8 @@ impl Yield {
                 None => new,
                 Some(old) => (old * (SMOOTHING - 1) + new).div_ceil(SMOOTHING),
             });
-            self.produced = u64::try_from(self.done * 1_000 / u128::from(self.long)).ok();
+            let produced = u64::try_from(self.done * u128::from(WHOLE) / u128::from(self.long));
+            self.produced = produced.ok().filter(|_| !self.hungry);
         }
         self.begin();
     }
@@ -306,6 +328,7 @@ mod tests {
     fn speed(specs: &[u64], service: Option<u64>) -> Speed {
         let measured = Measured {
             slots: 4,
+            own_slots: 4,
             service,
             has_free_slot: false,
             at: Mono(0),
@@ -318,6 +341,7 @@ mod tests {
                 .map(|spec| (SpecId(*spec), Yield::default()))
                 .collect(),
             busy: BTreeSet::from([WorkerId(1)]),
+            queued: specs.iter().map(|spec| SpecId(*spec)).collect(),
             ..Speed::default()
         }
     }
@@ -349,11 +373,17 @@ mod tests {
         // The four slots could do 400 photos a second. Half of the time goes to photos that are not counted here.
         run(&mut speed, 7, 60, 200);
         let slots = speed.kept_busy(SpecId(7)).unwrap();
-        let photo = speed.each(SpecId(7)).unwrap() * 1_000 / slots;
+        let photo = u128::from(speed.each(SpecId(7)).unwrap()) * u128::from(WHOLE) / u128::from(slots);
         assert!(photo.abs_diff(5_000) < 50, "one photo each {photo} µs");
         assert_eq!(speed.kept_busy(SpecId(8)), None);
         speed.sample(Mono(SECOND), &State::new(), &BTreeMap::new(), |_| true);
         assert_eq!(speed.kept_busy(SpecId(7)), None, "nothing is left to do");
+        // Photos that never wait could have had more slots.
+        let mut trickle = self::speed(&[7], Some(10_000));
+        trickle.queued.clear();
+        run(&mut trickle, 7, 60, 200);
+        trickle.queued.insert(SpecId(7));
+        assert_eq!(trickle.kept_busy(SpecId(7)), None);
     }
 
     #[test]

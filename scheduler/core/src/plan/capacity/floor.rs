@@ -81,7 +81,7 @@ pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
     let foreseen = fleet
         .foreseen
         .iter()
-        .filter(|one| acts && one.quarter < Foreseen::SOON);
+        .filter(|one| acts && one.quarter != Foreseen::NOW);
     scheduled.chain(foreseen.map(expected)).collect()
 }
 

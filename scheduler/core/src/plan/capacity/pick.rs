@@ -210,7 +210,7 @@ pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
     Obstacle::Closed(ready.min())
 }
 
-/// True if the caps allow fewer machines than a gap needs.
+/// True if the caps of the whole cluster allow fewer machines than a gap needs.
 pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     let (rows, _) = rows(now, fleet, &gap.recogniser, &gap.place);
     let Some(first) = rows.iter().find(|row| !row.committed) else {
@@ -220,7 +220,7 @@ pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     let machines = want.whole().checked_div(want.done_by(first)).unwrap_or(0);
     let machines = u32::try_from(machines).unwrap_or(u32::MAX).max(1);
     let (_, capped) = Room::new(now, fleet).fit(gap.env, alone(first, machines));
-    capped.is_some()
+    capped.is_some_and(|cap| cap != Capped::Environment)
 }
 
 /// Returns what machines bought now must do to close the gap, the µs until those in the best pool (`first`) are ready,
@@ -266,16 +266,15 @@ fn for_gap<F: FnOnce() -> Vec<Gap>>(
         return Vec::new();
     };
     let (want, ready_in, due) = wants(now, gap, first, scaling);
-    let (want, near) = match (best, want) {
-        // Having photos before their deadline is not worth much dearer machines in other pools.
-        (Some(best), _) if gap.sooner.is_some() => (Want::Machines(best.machines), Near::ALIKE),
+    let want = match (best, want) {
+        (Some(best), _) if gap.sooner.is_some() => Want::Machines(best.machines),
         (Some(best), Want::Photos { rate, lasts, within }) => {
             let rate = rate.max(want.done_by(first) * u128::from(best.machines));
-            (Want::Photos { rate, lasts, within }, Near::ANY)
+            Want::Photos { rate, lasts, within }
         }
-        _ => (want, Near::ANY),
+        _ => want,
     };
-    let counts = spread(&rows, want, scaling, near, &mut room.asked);
+    let counts = spread(&rows, want, scaling, Near::ALIKE, &mut room.asked);
     let machines: u32 = counts.iter().sum();
     let have = fleet.units.iter().filter(|unit| !unit.leaves).count() as u32;
     let instead_of = other_size.or_else(|| others.first().cloned());

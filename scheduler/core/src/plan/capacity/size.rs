@@ -2,10 +2,10 @@
 //! Start with [`gaps`].
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::plan::observe::fleet::{Fleet, Foreseen, Need, Place, SOON, Unit};
-use crate::types::{EnvId, Market, SECOND, SpecId, Time};
+use crate::plan::observe::fleet::{Fleet, Need, Place, Unit};
+use crate::types::{EnvId, Market, Pool, SECOND, SpecId, Time};
 
 use super::worth::{self, Queue, Worthwhile};
 
@@ -22,12 +22,12 @@ pub struct Gap {
     pub recogniser: String,
     /// Number of all photos of the spec that have not ended.
     pub photos: u64,
-    /// Number of photos for the new machines, by when they should be done, earliest first. Photos that are expected
-    /// soon may be among them.
+    /// Number of photos for the new machines, by when they should be done, earliest first. If `sooner` is set, photos
+    /// that are still expected count too.
     pub missing: Vec<(Time, u64)>,
-    /// Number of photos that are likely to arrive within seconds, because a burst has not ended yet. They are due with the
-    /// last of `missing`.
-    pub soon: u64,
+    /// For a gap that deadlines cause: the deadline and the number of the photos that a burst will probably add within
+    /// seconds. They are not in `missing`.
+    pub soon: (Time, u64),
     /// If no deadline asks for machines: those that are worth buying to have the photos sooner.
     pub sooner: Option<Worthwhile>,
 }
@@ -55,7 +55,7 @@ impl Gap {
     pub fn rate(&self, now: Time, ready_in: u64, last: u64, late_within: u64) -> (u128, Time) {
         let ready = now.0.saturating_add(ready_in);
         let mut by_due: BTreeMap<u64, u64> = BTreeMap::new();
-        let soon = self.missing.last().map(|(due, _)| (*due, self.soon));
+        let soon = Some(self.soon).filter(|(_, photos)| *photos > 0);
         for (due, photos) in self.missing.iter().copied().chain(soon) {
             let due = if due.0 > ready {
                 due.0
@@ -81,6 +81,8 @@ impl Gap {
 pub const RATE: u128 = 1_000_000_000_000;
 /// After a launch, a purchase to have photos sooner waits for at most this many µs.
 const PAUSE: u64 = 15 * SECOND;
+/// After a launch, a purchase for deadlines waits for at most this many µs.
+const LONGEST: u64 = 60 * SECOND;
 /// After a launch, a purchase to have photos sooner waits for at least this many µs. The first look at a burst sees
 /// only a few of its photos, and machines fit their number better once more of them have come.
 const SETTLES: u64 = 4 * SECOND;
@@ -107,17 +109,20 @@ pub fn but_the_last(time: u64, last: u64) -> u64 {
 /// the earliest deadline first. Machines that leave, and those in pools that are too expensive, do not count.
 pub fn gaps(now: Time, fleet: &Fleet) -> Vec<Gap> {
     let mut all = late(now, fleet);
-    let soon = worth::coming(fleet, Foreseen::SOON);
     for gap in &mut all {
-        let rate = soon.get(&gap.spec).copied().unwrap_or(0);
-        gap.soon = u64::try_from(u128::from(rate) * u128::from(SOON) / RATE).unwrap_or(u64::MAX);
+        let Some(need) = fleet.needs.iter().find(|need| need.spec == gap.spec) else {
+            continue;
+        };
+        // Photos that are still to come are due no earlier than the newest ones.
+        let dues = need.due.iter().filter_map(|(due, _)| *due);
+        let last = dues.chain(gap.missing.last().map(|(due, _)| *due)).max();
+        gap.soon = (last.unwrap_or(now), worth::soon(fleet, need));
     }
     // Machines for deadlines also have the other photos of the spec sooner.
+    let of_late: BTreeSet<SpecId> = all.iter().map(|gap| gap.spec).collect();
     let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
-    let others = missing(now, fleet, works);
-    let is_new = |gap: &Gap| all.iter().all(|late| late.spec != gap.spec);
-    let others: Vec<Gap> = others.into_iter().filter(is_new).collect();
-    all.extend(others);
+    let sooner = missing(now, fleet, works).into_iter();
+    all.extend(sooner.filter(|gap| gap.sooner.is_some() && !of_late.contains(&gap.spec)));
     all
 }
 
@@ -137,7 +142,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         .map(|unit| (unit, unit.ready.max(now).0))
         .collect();
     let (bought, started) = (slowest(fleet), super::spares::soonest(now, fleet));
-    let coming = worth::coming(fleet, Foreseen::NOW);
+    let coming = worth::coming(fleet);
     // For each of the needs: when new machines are ready, and by when all its photos should be done, even if they are
     // due later.
     let mut times: Vec<(u64, u64)> = Vec::new();
@@ -161,7 +166,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
             // count: a short queue keeps machines busy while fewer photos come for a moment.
             let comes = u128::from(coming.get(&need.spec).copied().unwrap_or(0));
             let more = u64::try_from(comes * u128::from(works) / RATE).unwrap_or(u64::MAX);
-            *classes.entry((wished, at)).or_default() += more;
+            *classes.entry((wished, at)).or_default() += more.max(worth::soon(fleet, need));
         }
     }
     let mut missing: BTreeMap<usize, Vec<(Time, u64)>> = BTreeMap::new();
@@ -205,7 +210,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         recogniser: fleet.needs[at].recogniser.clone(),
         photos: fleet.needs[at].due.iter().map(|(_, photos)| photos).sum(),
         missing,
-        soon: 0,
+        soon: (now, 0),
         sooner: sooner.get(&at).map(|(.., machines)| *machines),
     };
     missing.into_iter().map(gap).collect()
@@ -228,7 +233,8 @@ fn slowest(fleet: &Fleet) -> u64 {
         .units
         .iter()
         .filter(|unit| !unit.leaves && unit.pool.market != Market::None);
-    let ready = there.map(|unit| super::offers::ready_in(fleet, &unit.pool));
+    let pools: BTreeSet<&Pool> = there.map(|unit| &unit.pool).collect();
+    let ready = pools.into_iter().map(|pool| super::offers::ready_in(fleet, pool));
     ready.max().unwrap_or(fleet.control.scaling.ready)
 }
 
@@ -268,9 +274,12 @@ fn work_off(
 
 /// Whether to buy machines for `gaps` now. Without machines or an earlier launch, the cluster buys at once. Otherwise
 /// it waits until the missing rate reaches a share (the policy's `grown`) of the rate of present and coming machines.
-/// So a burst takes few calls to the cloud. If the caps allow fewer machines than that anyway, waiting would only make
-/// photos later, so it buys at once. It buys earlier once no more work arrives, if waiting would require over a
-/// tenth more machines, or, for photos that are only wanted sooner, once [`PAUSE`] is over.
+/// So a burst takes few calls to the cloud. It buys earlier:
+///
+/// - once no more work arrives, or if waiting would require over a tenth more machines;
+/// - if a pool could not deliver the last purchase: other pools replace it at once;
+/// - if the caps allow fewer machines than are missing: waiting would only make photos later;
+/// - after [`PAUSE`] for photos that are only wanted sooner, and after [`LONGEST`] for deadlines.
 pub fn is_time(now: Time, fleet: &Fleet, gaps: &[Gap]) -> bool {
     if gaps.is_empty() {
         return false;
@@ -280,7 +289,7 @@ pub fn is_time(now: Time, fleet: &Fleet, gaps: &[Gap]) -> bool {
         return true;
     };
     let have = fleet.units.iter().filter(|unit| !unit.leaves).count() as u128;
-    if have == 0 {
+    if have == 0 || fleet.haste.fell_short {
         return true;
     }
     let passed = now.0.saturating_sub(last.0);
@@ -293,11 +302,7 @@ pub fn is_time(now: Time, fleet: &Fleet, gaps: &[Gap]) -> bool {
     if passed >= scaling.again && quiet {
         return true;
     }
-    if passed >= PAUSE && gaps.iter().any(|gap| gap.sooner.is_some()) {
-        return true;
-    }
-    let mut for_deadlines = gaps.iter().filter(|gap| gap.sooner.is_none());
-    if for_deadlines.any(|gap| super::pick::is_capped(now, fleet, gap)) {
+    if passed >= LONGEST || passed >= PAUSE && gaps.iter().any(|gap| gap.sooner.is_some()) {
         return true;
     }
     let started = super::spares::soonest(now, fleet);
@@ -305,13 +310,19 @@ pub fn is_time(now: Time, fleet: &Fleet, gaps: &[Gap]) -> bool {
         let at = Time(now.0.saturating_add(later));
         let each = gaps.iter().map(|gap| {
             let ready = started.get(&gap.spec).copied().unwrap_or(scaling.ready);
-            gap.rate(at, ready, 0, scaling.late_within).0
+            let present = Gap {
+                soon: (now, 0),
+                ..gap.clone()
+            };
+            present.rate(at, ready, 0, scaling.late_within).0
         });
         each.sum()
     };
     let there = |unit: &Unit| unit.speeds.values().min().map_or(0, |us| RATE / u128::from(*us));
     let have: u128 = fleet.units.iter().filter(|unit| !unit.leaves).map(there).sum();
     let missing = rate(0);
+    let mut for_deadlines = gaps.iter().filter(|gap| gap.sooner.is_none());
     missing * 1_000 >= have * u128::from(scaling.grown)
         || passed >= scaling.again && rate(scaling.again) * 10 > missing * 11
+        || for_deadlines.any(|gap| super::pick::is_capped(now, fleet, gap))
 }

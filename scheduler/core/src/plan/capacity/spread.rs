@@ -27,7 +27,8 @@ impl Near {
         costs: |row| row.total,
         most: 1_500,
     };
-    /// A photo may cost a tenth more, for machines that are only bought to have photos sooner.
+    /// A photo may cost a tenth more. This is for machines that work off waiting photos: most of them run for minutes,
+    /// so their pool is rarely lost meanwhile.
     pub const ALIKE: Near = Near {
         most: 1_100,
         ..Near::ANY

@@ -47,20 +47,19 @@ pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
 fn minute(fleet: &Fleet, need: &Need) -> (u64, u64) {
     let machines = speeds(fleet, need).map(|speed| speed.machine.0);
     let costs = machines.min().unwrap_or(0);
-    let own = fleet.minutes.get(&need.env).copied();
+    let own = fleet.haste.minutes.get(&need.env).copied();
     let worth = own.or(fleet.control.scaling.minute).map(|minute| minute.0);
     let share = costs.saturating_mul(MINUTE_SHARE).div_ceil(u64::from(WHOLE));
     let worth = worth.unwrap_or(share);
-    let asked = fleet.asked.get(&need.spec).map(|minute| minute.0);
+    let asked = fleet.haste.asked.get(&need.spec).map(|minute| minute.0);
     let most = worth.saturating_mul(RAISED_MAX);
     (costs, asked.map_or(worth, |asked| asked.min(most)))
 }
 
-/// The specs whose photos keep coming, with their rate in photos per 10^12 µs. `when`: [`Foreseen::NOW`] or
-/// [`Foreseen::SOON`]. The photos of a recogniser may have several specs. The spec with the most work gets all that are
-/// expected.
-pub fn coming(fleet: &Fleet, when: u16) -> BTreeMap<SpecId, u64> {
-    let lately = fleet.foreseen.iter().filter(|one| one.quarter == when);
+/// The specs whose photos keep coming, with the rate of the last minutes in photos per 10^12 µs. The photos of a
+/// recogniser may have several specs. The spec with the most work gets all that are expected.
+pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
+    let lately = fleet.foreseen.iter().filter(|one| one.quarter == Foreseen::NOW);
     let of = |lately: &Foreseen| {
         let same = fleet
             .needs
@@ -70,6 +69,13 @@ pub fn coming(fleet: &Fleet, when: u16) -> BTreeMap<SpecId, u64> {
         Some((same.max_by_key(photos)?.spec, lately.rate))
     };
     lately.filter_map(of).collect()
+}
+
+/// How many more photos of a burst are expected within seconds. 0 if time is worth nothing: machines for photos that
+/// do not come have the other photos sooner, but no deadline needs them.
+pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
+    let expected = fleet.haste.soon.get(&need.spec).copied();
+    expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0)
 }
 
 /// Speeds and costs of the photos in all pools that can run them.
@@ -128,7 +134,7 @@ pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Op
 pub fn in_time(fleet: &Fleet, gap: &Gap, rows: &[Row], room: &Room, want: Want) -> Option<Worthwhile> {
     let need = fleet.needs.iter().find(|need| need.spec == gap.spec)?;
     let queue = Queue {
-        photos: gap.count() + gap.soon,
+        photos: gap.count().saturating_add(gap.soon.1),
         ..Queue::default()
     };
     let sums = Sums::new(fleet, need, queue);

@@ -19,7 +19,7 @@ use crate::state::fleet::control::Control;
 use crate::state::fleet::machines::{EndWhy, Machine, Spare};
 use crate::state::fleet::pools::PoolRecord;
 use crate::state::work::workers::Standing;
-use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SECOND, SpecId, Time, WorkerId};
+use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SpecId, Time, WorkerId};
 
 /// What the buying policy sees of machines, money and work at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,18 +48,27 @@ pub struct Fleet {
     /// Photos that ended in each of the last whole minutes, newest first, as far as this leader has seen them.
     pub done: Vec<Done>,
     /// The speed that recognisers will need at about this time, forecast from past weeks. Also the present rate of
-    /// photos that keep coming, marked with [`Foreseen::NOW`], and that of a burst that still arrives
-    /// ([`Foreseen::SOON`]).
+    /// photos that keep coming, marked with [`Foreseen::NOW`].
     pub foreseen: Vec<Foreseen>,
     /// For environments with work and a daily limit on money: millionths of USD left for further machines today.
     pub left: BTreeMap<EnvId, u64>,
-    /// For environments that have work and a value of time of their own: what it is worth to have a thousand photos one
-    /// minute sooner. Recordings of decisions lack it.
+    /// Reasons to buy more or sooner than deadlines require. Recordings of decisions store them separately.
     #[serde(skip)]
+    pub haste: Haste,
+}
+
+/// Reasons to buy more or sooner than deadlines require. Values of time are millionths of USD for having a thousand
+/// photos one minute sooner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Haste {
+    /// The value of time of each environment that has work and its own value.
     pub minutes: BTreeMap<EnvId, MicroUsd>,
-    /// The same for specs of jobs that say themselves what time is worth.
-    #[serde(skip)]
+    /// The value of time of each spec whose jobs set one.
     pub asked: BTreeMap<SpecId, MicroUsd>,
+    /// For each spec whose burst is still arriving: how many more photos are likely to come within seconds.
+    pub soon: BTreeMap<SpecId, u64>,
+    /// True if the last purchase got too few machines from a pool, which is closed now.
+    pub fell_short: bool,
 }
 
 impl Fleet {
@@ -69,9 +78,6 @@ impl Fleet {
         now.0.saturating_sub(self.market.heard.0) > self.control.scaling.stale_after
     }
 }
-
-/// For how many µs [`Foreseen::SOON`] looks ahead.
-pub const SOON: u64 = 6 * SECOND;
 
 /// Forecast for a quarter hour that has begun, or that begins before a machine bought now would be ready.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,8 +94,6 @@ impl Foreseen {
     /// In place of a quarter hour: the rate is not that of past weeks, but that at which photos came in the last
     /// minutes.
     pub const NOW: u16 = u16::MAX;
-    /// In place of a quarter hour: the rate is that at which photos are likely to arrive within [`SOON`].
-    pub const SOON: u16 = u16::MAX - 1;
 }
 
 /// Photos of one spec that have not ended.
@@ -230,12 +234,34 @@ pub fn fleet<'a>(
         done,
         foreseen: foreseen(state, now, &control),
         left: left(state, now, &needs),
-        minutes: minutes(state, &needs),
-        asked: asked(state, &needs),
+        haste: Haste {
+            minutes: minutes(state, &needs),
+            asked: asked(state, &needs),
+            soon: BTreeMap::new(),
+            fell_short: fell_short(state, now),
+        },
         control,
         needs,
         units,
     })
+}
+
+/// See [`Haste::fell_short`]. The launches of one purchase have the same time.
+fn fell_short(state: &State, now: Time) -> bool {
+    let newest_first = || state.launches.iter().rev().map(|(_, launch)| launch);
+    let last = newest_first().next().map(|launch| launch.at);
+    let is_closed = |pool: Pool| state.pools.get(&pool).is_some_and(|record| record.is_closed(now));
+    newest_first()
+        .take_while(|launch| Some(launch.at) == last)
+        .filter(|launch| launch.settled.is_some() && launch.machines < launch.wanted.count)
+        .flat_map(|launch| {
+            launch
+                .wanted
+                .choices
+                .iter()
+                .map(|choice| launch.wanted.pool(choice))
+        })
+        .any(is_closed)
 }
 
 /// The speed that each recogniser will need: the higher forecast for this quarter hour and the one in which a machine

@@ -137,7 +137,7 @@ fn each_deadline_is_met_and_the_tightest_decides() {
     let rate = |due: &[(u64, u64)]| {
         let missing = due.iter().map(|(at, photos)| (later(*at), *photos)).collect();
         let gap = Gap {
-            soon: 0,
+            soon: (NOW, 0),
             env: EnvId(1),
             place: Place::default(),
             spec: SPEC,

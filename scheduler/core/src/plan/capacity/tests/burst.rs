@@ -21,10 +21,10 @@ fn burst(photos: u64, over: u64, deadline: u64) -> (usize, u32) {
             *open
                 .entry(Time((now.0 + deadline) / SECOND * SECOND))
                 .or_default() += target - come;
-            influx.note("shelf", now, target - come);
+            influx.note(SPEC, now, target - come);
             (come, fleet.last_work) = (target, Some(now));
         }
-        fleet.foreseen = influx.soon(now);
+        fleet.haste.soon = influx.soon(now);
         fleet.needs[0].due = open.iter().map(|(due, photos)| (Some(*due), *photos)).collect();
         let scale = capacity(1, now, &fleet);
         times += usize::from(!scale.buy.is_empty());
@@ -121,6 +121,20 @@ fn what_the_caps_leave_is_bought_at_once() {
     fleet.control.scaling.caps.instances = 14;
     let bought: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 4, "waiting would only make photos later");
+}
+
+#[test]
+fn what_a_pool_did_not_deliver_is_bought_elsewhere_at_once() {
+    let mut fleet = fleet(&[(Some(later(300)), 4_500)]);
+    fleet.units = (0..10).map(|n| working(n, spot("a"), None)).collect();
+    (fleet.last_launch, fleet.last_work) = (Some(NOW), Some(NOW));
+    assert_eq!(
+        plan(&fleet).buy,
+        [],
+        "too few are missing for another purchase so soon"
+    );
+    fleet.haste.fell_short = true;
+    assert_ne!(plan(&fleet).buy, []);
 }
 
 proptest! {

@@ -36,7 +36,7 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
         "only the deadline counts"
     );
     let mut own = valued(&hour(30_000), None);
-    own.minutes.insert(EnvId(1), MicroUsd(9_600));
+    own.haste.minutes.insert(EnvId(1), MicroUsd(9_600));
     assert!(
         (239..=243).contains(&machines(&own)),
         "the environment has its own value"
@@ -63,19 +63,25 @@ fn a_value_of_time_never_hides_a_deadline() {
 fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
     let mut fleet = valued(&[(Some(later(300)), 1_000)], None);
     let before = machines(&fleet);
-    fleet.foreseen = vec![Foreseen {
-        recogniser: "shelf".into(),
-        quarter: Foreseen::SOON,
-        rate: 1_000 * 1_000_000,
-    }];
+    fleet.haste.soon.insert(SPEC, 6_000);
     let with = plan(&fleet);
     assert!(machines(&fleet) > 5 * before, "6 000 more photos are expected");
     assert_eq!(
         with.buy[0].because.missing, 1_000,
         "but only present ones are missing"
     );
+    // Ten machines meet the deadlines of what has come. More are worth their cost for what is expected.
     fleet.units.extend((0..10).map(|n| working(n, spot("a"), None)));
-    assert_eq!(machines(&fleet), 0, "the machines are enough for what has come");
+    assert!(machines(&fleet) > 10);
+    assert_eq!(plan(&fleet).buy[0].because.missing, 0);
+    let mut thrifty = valued(&[(Some(later(300)), 1_000)], Some(0));
+    let before = machines(&thrifty);
+    thrifty.haste.soon.insert(SPEC, 6_000);
+    assert_eq!(
+        machines(&thrifty),
+        before,
+        "if time is worth nothing, only present photos count"
+    );
 }
 
 #[test]
@@ -83,7 +89,7 @@ fn a_job_may_lower_what_a_minute_is_worth_and_raise_it_a_little() {
     let due = [(Some(later(3_600)), 30_000)];
     let asks = |minute: Option<u64>, asked: u64| {
         let mut fleet = valued(&due, minute);
-        fleet.asked.insert(SPEC, MicroUsd(asked));
+        fleet.haste.asked.insert(SPEC, MicroUsd(asked));
         machines(&fleet)
     };
     let plain = |minute| machines(&valued(&due, Some(minute)));
