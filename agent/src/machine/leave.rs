@@ -72,7 +72,7 @@ impl Machine {
                 // So far the drained worker could wait for the answers to its last results without a time limit. From
                 // now on there is one, which does not count the time already waited.
                 leave.idle_us = None;
-                // Tell the leader that it can no longer undo the drain.
+                // Tell the leader that this agent leaves for good, so that the leader does not try to cancel the drain.
                 self.say_leaving(now, out);
             }
             return;

@@ -1,4 +1,5 @@
-//! The desired set: runs of tasks in the order in which they are to be done, and the state of each task.
+//! The tasks that the leader has assigned to this worker (the desired set), and the state of each. They come as runs
+//! (ranges of a job's tasks), in the order in which the worker must do them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

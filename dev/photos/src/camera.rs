@@ -117,7 +117,7 @@ impl Camera {
         Camera::of_corners(dice, width, height, to)
     }
 
-    /// A camera whose photos show the part of the scene between the corners `to`, in random light.
+    /// A camera with random lighting. `to` has the four corners of its frame in the scene.
     fn of_corners(dice: &mut Dice, width: u32, height: u32, to: [[f64; 2]; 4]) -> Camera {
         let to_scene = Homography::of_frame(f64::from(width), f64::from(height), to);
         let light = Light {

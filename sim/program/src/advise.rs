@@ -333,7 +333,7 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
     all
 }
 
-/// Says, for people, how many machines and vCPUs and how much money a day a trial needed. Empty if the caps allow them.
+/// A warning that a trial needed more machines, vCPUs or money a day than the caps allow; empty if it did not.
 fn room(line: &Line, caps: &Caps) -> String {
     causes::room((line.machines_most, line.vcpus_most, line.day_usd_most), caps)
 }

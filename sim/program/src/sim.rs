@@ -296,7 +296,7 @@ fn shrink_one(ctx: &mut Context, args: &FuzzArgs, seed: u64, choice: &Choice) ->
 }
 
 fn report(ctx: &mut Context, summary: &Summary, whole_run: bool, wall_s: f64) -> Result<Exit, Failure> {
-    // A run of few seeds cannot meet every kind of fault and every rare case; a run of many seeds must.
+    // Check that every kind of fault and every rare case occurred, but only if there were enough seeds for that.
     let never_happened = if whole_run { summary.missing() } else { Vec::new() };
     let failed = summary.failed.iter().map(|outcome| Violation {
         seed: outcome.seed,

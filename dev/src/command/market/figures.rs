@@ -87,7 +87,7 @@ pub struct Figures {
     pub market: String,
     pub era: Era,
     pub policy: String,
-    /// Set if the run bought nothing because of the policy's mode.
+    /// Set if the policy's mode was `observe` or `off`, so that the run bought no machine.
     pub not_acted: Option<NotActed>,
     pub seed: u64,
     pub speedup: u64,

@@ -36,8 +36,8 @@ pub struct Sent {
     pub took: u64,
 }
 
-/// Submits the jobs of all waves of photos. Each photo needs the resources `takes`. Returns when the last job is
-/// acknowledged.
+/// Submits each wave (burst) of photos at its time. `takes` says which resources one photo needs. Returns when the last
+/// job is acknowledged.
 pub async fn submit_all(
     client: Client,
     clock: MarketClock,

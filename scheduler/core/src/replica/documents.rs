@@ -1,5 +1,6 @@
-//! Documents and visits in a replica: what callers read and write, and the leader's orders to make reports and send
-//! documents. Start with [`Replica::order_reports`].
+//! Answers calls about documents (such as catalogues and reports) and store visits. On the leader, it also tells the
+//! server which reports to compute and which documents to send to their receivers. Start with
+//! [`Replica::order_reports`].
 
 use super::Replica;
 use crate::command::{Command, Sent};

@@ -276,8 +276,8 @@ fn in_ms(time: Duration) -> f64 {
     round(time.as_secs_f64() * 1e3, 0)
 }
 
-/// Transfers leadership to a server, or away from it if `leads` is false. Returns the position of the server that leads
-/// afterwards.
+/// Transfers leadership to a server, or away from it if `leads` is false. Returns the new leader's index in the list of
+/// servers.
 async fn lead(house: &mut House, server: usize, leads: bool) -> Result<usize, Failure> {
     let until = Instant::now() + WITHIN;
     loop {
