@@ -8,8 +8,7 @@ use prost::Message as _;
 use rebound_core::codec::client;
 use rebound_core::command::AuditedCall;
 use rebound_core::limits::{ASK_TIMEOUT, NAME_BYTES_MAX};
-use rebound_core::replica::Outlook;
-use rebound_core::replica::{Answer, Read, Request as Asked};
+use rebound_core::replica::{Answer, JobView, Outlook, Read, Request as Asked};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::types::{Caller, Index, TraceId};
 use rebound_ec2::identity::Certificates;
@@ -158,7 +157,13 @@ impl Api {
     ) -> Result<Answered, Status> {
         let answered = self
             .handle
-            .ask(from.caller.clone(), trace, from.limit(timeout), request)
+            .ask_as(
+                from.caller.clone(),
+                from.scope == Scope::Own,
+                trace,
+                from.limit(timeout),
+                request,
+            )
             .await;
         answered.map_err(|refused| self.status(&from.refusal(refused)))
     }
@@ -355,11 +360,19 @@ impl From {
         self.position(given).max(given.min(1))
     }
 
-    /// An estimate as the caller may see it: the leader's best one depends on how much work all environments have.
-    fn outlook(&self, best: Outlook) -> Outlook {
+    /// A job as the caller may see it. Its estimate and its reason to wait could show the work of other environments.
+    fn job(&self, view: JobView) -> JobView {
         match self.scope {
-            Scope::All => best,
-            Scope::Own => best.by_own(),
+            Scope::All => view,
+            Scope::Own => view.for_tenant(),
+        }
+    }
+
+    /// Whether a worker could run a new job, and the job's estimate, as the caller may see them; see [`Self::job`].
+    fn prospects(&self, placeable: bool, outlook: Option<Outlook>) -> (bool, Option<Outlook>) {
+        match (self.scope, outlook.map(Outlook::for_tenant)) {
+            (Scope::Own, Some(own)) => (placeable && own.is_some(), own),
+            _ => (placeable, outlook),
         }
     }
 

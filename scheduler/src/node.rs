@@ -325,6 +325,7 @@ impl Node {
             Heard::Ask(ask) => {
                 let Ask {
                     by,
+                    is_tenant,
                     trace,
                     timeout,
                     request,
@@ -339,6 +340,7 @@ impl Node {
                 inputs.push(Input::Client(Box::new(Question {
                     ask,
                     by,
+                    is_tenant,
                     trace,
                     timeout,
                     request,

@@ -210,11 +210,10 @@ pub struct BuyingPolicy {
     /// about the same, or if only a few machines are bought.
     pub share: u32,
     /// While the cluster has machines, it buys more only if the rate of photos that these cannot do in time is at least
-    /// this share of the machines' own rate, in thousandths. `again` names the exceptions.
+    /// this share of the machines' own rate, in thousandths. `is_time` in `plan/capacity/size.rs` lists the exceptions.
     pub grown: u32,
     /// Once this many µs have passed since the last launch, the cluster may also buy before `grown` is reached: if no
-    /// work has come for this long, or if waiting this long again would require over a tenth more machines. After 15 s
-    /// it may also buy to have photos sooner than their deadline.
+    /// work has come for this long, or if waiting this long again would require over a tenth more machines.
     pub again: u64,
     /// When a spot pool is too expensive; `None`: never.
     pub threshold: Option<Threshold>,

@@ -22,5 +22,6 @@ mod script;
 mod scripts;
 mod spares;
 mod stage;
+mod tenants;
 mod thrift;
 mod till;

@@ -147,6 +147,7 @@ impl Lone {
     fn ask(&mut self, request: Request) -> Answer {
         self.asks += 1;
         let question = Question {
+            is_tenant: false,
             ask: AskId(self.asks),
             by: Caller {
                 environment: "default".into(),

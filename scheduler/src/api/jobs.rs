@@ -17,12 +17,9 @@ impl Api {
     async fn job(&self, from: &From, timeout: u64, job: u64, seen: u64) -> Answers<v1::JobReply> {
         let job = JobId(job);
         let reply = |answered| match answered {
-            Answered::Core(Answer::Job(mut view)) => {
-                view.outlook = view.outlook.map(|outlook| from.outlook(outlook));
-                Ok(v1::JobReply {
-                    job: Some(client::job(&view)),
-                })
-            }
+            Answered::Core(Answer::Job(view)) => Ok(v1::JobReply {
+                job: Some(client::job(&from.job(*view))),
+            }),
             other => Err(unexpected(&other)),
         };
         self.look(from, timeout, Read::Job { job, seen }, reply).await
@@ -46,7 +43,8 @@ impl Jobs for Api {
         let (reply, placeable, outlook) = self
             .apply(&from, trace, timeout, Asked::Open(Box::new(open)))
             .await?;
-        let opened = client::opened(&reply, placeable, outlook.map(|outlook| from.outlook(outlook)));
+        let (placeable, outlook) = from.prospects(placeable, outlook);
+        let opened = client::opened(&reply, placeable, outlook);
         opened
             .map(Response::new)
             .ok_or_else(|| Status::internal("an open was answered with something else"))
@@ -125,7 +123,7 @@ impl Jobs for Api {
         };
         let reply = |answered| match answered {
             Answered::Core(Answer::Jobs { jobs, next }) => Ok(v1::ListReply {
-                jobs: jobs.iter().map(client::job).collect(),
+                jobs: jobs.into_iter().map(|job| client::job(&from.job(job))).collect(),
                 next: next.map_or(0, |job| job.0),
             }),
             other => Err(unexpected(&other)),

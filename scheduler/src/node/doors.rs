@@ -73,6 +73,7 @@ pub enum Waiter {
 /// A caller's question, queued for the replica.
 pub struct Ask {
     pub(super) by: Caller,
+    pub(super) is_tenant: bool,
     pub(super) trace: TraceId,
     pub(super) timeout: u64,
     pub(super) request: Request,
@@ -173,10 +174,21 @@ impl Handle {
         timeout: u64,
         request: Request,
     ) -> Result<Answered, Refused> {
+        self.ask_as(by, false, trace, timeout, request).await
+    }
+
+    /// Like [`ask`](Self::ask). `is_tenant` says whether the caller sees only its own environment.
+    pub async fn ask_as(
+        &self,
+        by: Caller,
+        is_tenant: bool,
+        trace: TraceId,
+        timeout: u64,
+        request: Request,
+    ) -> Result<Answered, Refused> {
         let (answering, answer) = oneshot::channel();
-        let waiter = Waiter::Call(answering);
-        self.put(self.asked(by, trace, timeout, request, waiter)?, answer)
-            .await?
+        let ask = self.asked(by, trace, timeout, request, Waiter::Call(answering))?;
+        self.put(Ask { is_tenant, ..ask }, answer).await?
     }
 
     fn asked(
@@ -195,6 +207,7 @@ impl Handle {
         let weight = Weight::reserve(&self.asks_bytes, request.bytes() as u64, most);
         Ok(Ask {
             by,
+            is_tenant: false,
             trace,
             timeout,
             request,

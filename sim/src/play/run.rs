@@ -332,6 +332,7 @@ impl<'a> Play<'a> {
         let ask = AskId(self.number);
         self.asks.insert(ask, asker);
         let question = Question {
+            is_tenant: false,
             ask,
             by: Caller {
                 environment: "default".into(),

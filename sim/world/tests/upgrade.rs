@@ -89,6 +89,7 @@ impl Alone {
     fn ask(&mut self, request: Request) -> Result<Answer, Refused> {
         self.asked += 1;
         let question = Question {
+            is_tenant: false,
             ask: AskId(self.asked),
             by: Caller {
                 environment: "default".into(),

@@ -140,6 +140,7 @@ pub fn job(view: &JobView) -> v1::Job {
         job,
         spec,
         waiting_for,
+        tenant_waits_for: _,
         suspects,
         outlook,
     } = view;
@@ -546,14 +547,14 @@ mod tests {
         let outlook = Outlook {
             ahead: 3,
             expected_done: Some(Time(9)),
-            expected_by_own: Some(Time(8)),
+            by_own: Some((2, Some(Time(8)))),
             deadline: Time(8),
         };
         let wire = opened(&reply, false, Some(outlook)).unwrap();
         let told = wire.outlook.unwrap();
         assert_eq!((told.ahead, told.expected_done_us, told.too_late), (3, 9, true));
-        let told = outlook_out(outlook.by_own());
-        assert_eq!((told.ahead, told.expected_done_us, told.too_late), (3, 8, false));
+        let told = outlook_out(outlook.for_tenant().unwrap());
+        assert_eq!((told.ahead, told.expected_done_us, told.too_late), (2, 8, false));
         assert_eq!(
             (wire.job, wire.next_offset, wire.placeable, wire.repeated),
             (9, 3, false, true)

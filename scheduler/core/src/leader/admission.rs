@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use super::outlook::{Estimate, Outlook, Outlooks};
+use super::outlook::{Basis, Estimate, Outlook, Outlooks};
 use super::pace::Pace;
 use crate::command::Open;
 use crate::event::{Event, Fact};
@@ -135,6 +135,7 @@ impl Admission {
         (ask, trace): (AskId, TraceId),
         env: Option<EnvId>,
         open: &Open,
+        basis: Basis,
     ) -> Result<LetIn, (Shed, Refused)> {
         let photos = open.photos.len();
         let asked = Asked {
@@ -147,7 +148,7 @@ impl Admission {
         let key = (class, false, due.unwrap_or(Time(u64::MAX)), JobId(u64::MAX));
         let estimate = env.zip(spec).and_then(|(env, spec)| {
             self.look(now, env, spec);
-            self.outlooks.estimate(env, spec, &key, photos)
+            self.outlooks.estimate((env, spec), &key, photos, basis)
         });
         let takes = estimate.map_or(0, |one| one.own);
         let sum = self.let_in_sum;

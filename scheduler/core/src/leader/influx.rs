@@ -13,8 +13,8 @@ const SOON: u64 = 12 * SECOND;
 const MEASURED: u64 = 12;
 /// Photos that come after a pause of this many µs are another burst.
 const BETWEEN: u64 = 4 * SECOND;
-/// Photos are a burst only once they have come for this many µs.
-const LASTED_MIN: u64 = 2 * SECOND;
+/// Photos are a burst only once they have come in this many different seconds: two large jobs are none.
+const SECONDS_MIN: usize = 3;
 /// Nothing more is expected once no photo has come for this many µs.
 const PAUSE: u64 = SECOND;
 
@@ -36,7 +36,10 @@ impl Influx {
         self.0.retain(|_, burst| burst.paused(at) < BETWEEN);
         if !self.0.contains_key(&spec) {
             if self.0.len() >= PROFILED_MAX {
-                return;
+                // Forget the smallest burst, so that a few photos of many specs do not hide a large burst.
+                let smallest = self.0.iter().map(|(spec, burst)| (burst.photos(), *spec)).min();
+                self.0
+                    .retain(|spec, _| smallest.is_none_or(|(_, of)| of != *spec));
             }
             let burst = Burst {
                 began: at,
@@ -66,6 +69,11 @@ impl Burst {
         now.0.saturating_sub(self.last.0)
     }
 
+    /// Photos that came in the measured seconds.
+    fn photos(&self) -> u128 {
+        self.seconds.iter().map(|(_, photos)| u128::from(*photos)).sum()
+    }
+
     fn note(&mut self, at: Time, photos: u64) {
         self.last = self.last.max(at);
         let second = self.last.0 / SECOND;
@@ -85,11 +93,13 @@ impl Burst {
     /// The number of photos expected within [`SOON`]; `None` if the photos are no burst that goes on. The
     /// second with the most photos is left out, because a single large job says nothing about the next seconds.
     fn soon(&self) -> Option<u64> {
-        let counts = || self.seconds.iter().map(|(_, photos)| u128::from(*photos));
-        let photos = counts().sum::<u128>() - counts().max()?;
+        if self.seconds.len() < SECONDS_MIN {
+            return None;
+        }
+        let most = self.seconds.iter().map(|(_, photos)| *photos).max()?;
+        let photos = self.photos() - u128::from(most);
         let seconds = self.seconds.back()?.0 - self.seconds.front()?.0;
-        let lasted = Some(self.last.0 - self.began.0).filter(|us| *us >= LASTED_MIN)?;
-        let goes_on = lasted.min(SOON);
+        let goes_on = (self.last.0 - self.began.0).min(SOON);
         let expected = photos * u128::from(goes_on) / u128::from(seconds.max(1) * SECOND);
         u64::try_from(expected).ok().filter(|photos| *photos > 0)
     }
@@ -128,7 +138,7 @@ mod tests {
     #[test]
     fn large_jobs_are_no_burst() {
         assert_eq!(expected(&[(0.0, 100_000), (1.2, 1)], 0), None);
-        assert_eq!(expected(&[(0.0, 10_000), (1.0, 10_000)], 0), None);
+        assert_eq!(expected(&[(0.0, 10_000), (3.0, 10_000)], 0), None);
         let with_a_few = [(0.0, 100_000), (1.2, 1), (2.3, 1), (3.1, 1)];
         assert!(expected(&with_a_few, 0).is_some_and(|photos| photos < 10));
     }
@@ -145,9 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn few_specs_are_counted() {
+    fn few_specs_are_counted_and_large_bursts_stay() {
         let mut influx = Influx::default();
-        (0..PROFILED_MAX as u64 + 3).for_each(|n| influx.note(SpecId(n), Time(SECOND), 1));
+        let (large, small) = (SpecId(999), PROFILED_MAX as u64 + 3);
+        for second in 1..=4 {
+            (0..small).for_each(|n| influx.note(SpecId(n), Time(second * SECOND), 1));
+            influx.note(large, Time(second * SECOND), 100);
+        }
         assert_eq!(influx.0.len(), PROFILED_MAX);
+        assert_eq!(influx.soon(Time(4 * SECOND)).get(&large), Some(&300));
     }
 }

@@ -25,26 +25,38 @@ pub struct Outlook {
     /// When the photos that the job has so far will have ended; `None` until a worker that could run the job has
     /// measured how long such photos take.
     pub expected_done: Option<Time>,
-    /// The same estimate, made only from how fast this environment's own photos are done. It does not show whether other
-    /// environments have work.
-    pub expected_by_own: Option<Time>,
+    /// `ahead` and `expected_done` by [`Basis::Own`]; `None` if only machines for other environments could run the job.
+    pub by_own: Option<(u64, Option<Time>)>,
     /// The job's deadline, or the end of time.
     pub deadline: Time,
 }
 
 impl Outlook {
-    /// The estimate for callers who may learn nothing about other environments.
-    pub fn by_own(self) -> Outlook {
-        Outlook {
-            expected_done: self.expected_by_own,
+    /// The estimate for a tenant: a caller who sees only its own environment.
+    pub fn for_tenant(self) -> Option<Outlook> {
+        let (ahead, expected_done) = self.by_own?;
+        Some(Outlook {
+            ahead,
+            expected_done,
             ..self
-        }
+        })
     }
 
     /// True if the estimated end is after the job's deadline.
     pub fn too_late(&self) -> bool {
         self.expected_done.is_some_and(|at| at > self.deadline)
     }
+}
+
+/// From what an estimate takes the speed at which an environment's photos are done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// The environment's fair share of all workers. This is the better estimate, but it shows the weights of the other
+    /// environments that have work.
+    Share,
+    /// The measured progress of the environment's own photos. Until that is known, all workers count that were not bought
+    /// for other environments.
+    Own,
 }
 
 /// One slot, where parts of slots are counted in billionths.
@@ -152,15 +164,11 @@ fn in_line(mut places: Vec<Place>) -> Vec<Place> {
     places
 }
 
-/// How long some photos take. Only the workers that can run their spec count, and of these only the environment's fair
-/// share.
+/// How long some photos take. Only the workers that can run their spec count.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
     /// µs until the photos of this estimate are done, including the work ahead of them.
     pub done_in: u64,
-    /// The same, judged only by how fast the environment's own photos are done. Until that is measured, by the workers
-    /// that were not bought for others; `None` if there are none.
-    pub by_own: Option<u64>,
     /// µs until everything that waits in the environment is done.
     pub all_in: u64,
     /// µs for the photos of this estimate alone, without the work ahead of them.
@@ -288,31 +296,40 @@ impl Outlooks {
 
     /// Estimates how long `photos` photos of a spec take at a place in the queue; `None` if no worker has measured such
     /// photos. Requires [`Self::look`] first.
-    pub(super) fn estimate(&self, env: EnvId, spec: SpecId, key: &QueueKey, photos: u64) -> Option<Estimate> {
+    pub(super) fn estimate(
+        &self,
+        (env, spec): (EnvId, SpecId),
+        key: &QueueKey,
+        photos: u64,
+        basis: Basis,
+    ) -> Option<Estimate> {
         let line = self.lines.get(&env)?;
         let measured = self.speed.of(spec)?;
         let each = u128::from(self.speed.each(spec)?);
-        let (weight, all) = line.part;
-        let running = |work: u128, billionths: u64| {
-            let running = u64::try_from(work * SLOT / u128::from(billionths.max(1)));
+        // The environment can use `part` ÷ `whole` slots.
+        let (slots, part, whole) = match basis {
+            Basis::Share => {
+                let slots = u128::from(measured.slots.max(1)) * u128::from(line.part.0.max(1));
+                (measured.slots, slots, u128::from(line.part.1))
+            }
+            Basis::Own => {
+                // What other specs keep busy says nothing about this spec: it may run on other workers.
+                let kept_busy = self.speed.kept_busy(spec).and(line.kept_busy);
+                let all = u128::from(measured.own_slots) * SLOT;
+                let part = Some(kept_busy.map_or(all, u128::from)).filter(|part| *part > 0)?;
+                (measured.own_slots, part, SLOT)
+            }
+        };
+        let takes = |work: u128| {
+            let running = u64::try_from(work.saturating_mul(whole) / part);
             running.unwrap_or(u64::MAX).saturating_mul(self.clock_rate)
         };
-        let whole = |slots: u64| slots.saturating_mul(SLOT as u64);
-        let takes = |work: u128| {
-            let part = work * u128::from(all) / u128::from(weight.max(1));
-            running(part, whole(measured.slots.max(1)))
-        };
-        let own_slots = Some(whole(measured.own_slots)).filter(|slots| *slots > 0);
         let work = u128::from(photos) * each;
-        let held = line.held_before(key, measured.slots, 0).1;
+        let held = line.held_before(key, slots, 0).1;
         let before = line.before(key).1 + line.let_in(key.0) + held;
         let own = measured.service?.saturating_mul(self.clock_rate);
         Some(Estimate {
             done_in: takes(before + work).saturating_add(own),
-            by_own: line
-                .kept_busy
-                .or(own_slots)
-                .map(|slots| running(before + work, slots).saturating_add(own)),
             all_in: takes(line.all() + line.let_in(u8::MAX)),
             own: takes(work),
             work,
@@ -331,12 +348,17 @@ impl Outlooks {
         // `estimate` already counts the work of jobs that were applied after the scan (`line.since`). If this job is
         // one of them, do not count its photos again.
         let unseen = if line.at < id.0 { job.waiting() } else { 0 };
-        let estimate = self.estimate(env, job.spec, &key, job.waiting() - unseen);
-        let after = |us: u64| Time(now.0.saturating_add(us));
+        let done = |basis| {
+            let estimate = self.estimate((env, job.spec), &key, job.waiting() - unseen, basis)?;
+            Some(Time(now.0.saturating_add(estimate.done_in)))
+        };
+        let ahead = |slots| line.before(&key).0 + line.held_before(&key, slots, job.given).0;
+        let by_own = (ahead(measured.own_slots), done(Basis::Own));
+        let is_served = measured.own_slots > 0 || by_own.1.is_some() || !line.held.is_empty();
         Some(Outlook {
-            ahead: line.before(&key).0 + line.held_before(&key, measured.slots, job.given).0,
-            expected_done: estimate.map(|one| after(one.done_in)),
-            expected_by_own: estimate.and_then(|one| one.by_own).map(after),
+            ahead: ahead(measured.slots),
+            expected_done: done(Basis::Share),
+            by_own: is_served.then_some(by_own),
             deadline: job.deadline.unwrap_or(Time(u64::MAX)),
         })
     }

@@ -10,7 +10,7 @@ use crate::limits::{SPEED_GAP_MAX, SPEED_PHOTOS, SPEED_SPECS, SPEED_WINDOW, SPEE
 use crate::plan::observe::in_use;
 use crate::state::State;
 use crate::state::work::workers::{Standing, Worker};
-use crate::types::{EnvId, Mono, SpecId, WorkerId};
+use crate::types::{Mono, SpecId, WorkerId};
 
 /// Rates are photos per this many µs.
 const RATE: u64 = 1_000_000_000_000;
@@ -52,7 +52,8 @@ pub struct Speed {
     takes: BTreeSet<WorkerId>,
     /// Workers that had enough work when the leader last looked at all workers ([`Self::sample`]).
     busy: BTreeSet<WorkerId>,
-    /// Specs of which photos waited when the leader last looked at all workers, at most [`SPEED_SPECS_LOOKED`].
+    /// Specs of which photos waited when the leader last looked at all workers: the first
+    /// [`SPEED_SPECS_LOOKED`], and all that are measured.
     queued: BTreeSet<SpecId>,
     /// How many slots of the workers in `busy` work on each spec, in thousandths of a slot.
     slots: BTreeMap<SpecId, u64>,
@@ -125,11 +126,6 @@ impl Speed {
             return;
         };
         let limited = is_limited(state, spec);
-        let home = state.specs.home(spec);
-        let is_of_others = |worker| {
-            let bought = state.machines.of_worker(worker).map(|(_, machine)| machine.env);
-            bought.is_some_and(|env| env != EnvId::default() && Some(env) != home)
-        };
         let (mut slots, mut known, mut rate, mut has_free_slot) = (0, 0, 0u64, false);
         let mut own_slots = 0;
         for (id, worker) in state.workers.iter_live() {
@@ -138,7 +134,11 @@ impl Speed {
             }
             let of = u64::from(worker.join.slots);
             slots += of;
-            own_slots += if is_of_others(id) { 0 } else { of };
+            own_slots += if state.is_bought_for_others(id, spec) {
+                0
+            } else {
+                of
+            };
             has_free_slot |= !limited
                 && self.takes.contains(&id)
                 && state.runs.held_by(id) < of
@@ -216,7 +216,10 @@ impl Speed {
         }
         self.busy.clear();
         self.slots.clear();
-        let queued: BTreeSet<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED).collect();
+        let measured = self.yields.keys().copied();
+        let measured = measured.filter(|spec| state.jobs.queued(*spec).next().is_some());
+        let first = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED);
+        let queued: BTreeSet<SpecId> = first.chain(measured).collect();
         for spec in queued.difference(&self.queued) {
             // What the spec's last photos kept busy says nothing about the new ones.
             if let Some(measured) = self.yields.get_mut(spec) {
@@ -237,7 +240,7 @@ impl Speed {
         takes: impl Fn(WorkerId) -> bool,
     ) {
         let now = self.sampled;
-        let wanted = self.queued.clone();
+        let wanted: Vec<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED).collect();
         wanted.iter().for_each(|spec| self.look(now, state, paces, *spec));
         let wanted: Vec<_> = wanted.iter().filter(|spec| !is_limited(state, **spec)).collect();
         let could = |worker: &Worker| wanted.iter().find(|spec| state.may_run(&worker.join, ***spec));

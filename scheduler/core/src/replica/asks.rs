@@ -181,6 +181,7 @@ impl Replica {
         let Question {
             ask,
             by,
+            is_tenant,
             trace,
             request,
             ..
@@ -201,7 +202,7 @@ impl Replica {
             }
             Request::Stale(read) => return self.answer_stale(ask, &by, &read, out),
             Request::Hello { join, session } => return self.hello(ask, by, join, session, out),
-            Request::Open(open) => return self.ask_open(ask, by, trace, open, out),
+            Request::Open(open) => return self.ask_open(ask, by, is_tenant, trace, open, out),
             Request::Append { job, offset, photos } => match validate::photos(&photos) {
                 Ok(()) => Command::Append { job, offset, photos },
                 Err(rejected) => return self.answer(ask, Err(rejected.into()), out),

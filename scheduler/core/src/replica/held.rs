@@ -52,6 +52,7 @@ mod tests {
         let mut held = Held::default();
         for ask in 1..=4 {
             held.push(Box::new(Question {
+                is_tenant: false,
                 ask: AskId(ask),
                 by: Caller::default(),
                 trace: TraceId::default(),

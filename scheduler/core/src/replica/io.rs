@@ -86,6 +86,8 @@ pub struct Question {
     pub ask: AskId,
     /// Who asks.
     pub by: Caller,
+    /// True if the caller sees only its own environment. A refusal must then say nothing about the others.
+    pub is_tenant: bool,
     /// The caller's trace id, or a random one if the caller sent none.
     pub trace: TraceId,
     /// µs until the question must be answered, at most [`crate::limits::ASK_TIMEOUT_MAX`]; 0 means
@@ -477,6 +479,8 @@ pub struct JobView {
     pub spec: crate::command::Spec,
     /// Why no worker has a task of the job; empty if one has, or if no task waits.
     pub waiting_for: &'static str,
+    /// The same for a tenant: without regard to machines that were bought for other environments.
+    pub tenant_waits_for: &'static str,
     /// Number of the job's photos that went back to the queue after a recogniser process had crashed or timed out on
     /// them.
     pub suspects: u64,

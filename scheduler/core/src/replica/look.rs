@@ -2,6 +2,7 @@
 
 use super::Replica;
 use crate::leader::brake::Trouble;
+use crate::leader::outlook::Outlook;
 use crate::limits::{AUDIT_PAGE_MAX, LIST_LOOK_MAX, LIST_MAX, RESULTS_PAGE_MAX};
 use crate::plan::observe::has_recogniser;
 use crate::replica::io::{Answer, Fetch, Heard, JobFilter, JobView, Read, TaskView, WorkerView};
@@ -10,6 +11,17 @@ use crate::state::cluster::environments::Environment;
 use crate::state::work::jobs::{Job, Phase, TaskEnd};
 use crate::state::work::workers::Worker;
 use crate::types::{EnvId, InstanceId, JobId, WorkerId};
+
+impl JobView {
+    /// Removes what would tell a caller about other environments.
+    pub fn for_tenant(self) -> JobView {
+        JobView {
+            waiting_for: self.tenant_waits_for,
+            outlook: self.outlook.and_then(Outlook::for_tenant),
+            ..self
+        }
+    }
+}
 
 impl Replica {
     /// Answers a read. Jobs of other environments are reported as not found.
@@ -188,7 +200,8 @@ impl Replica {
             id,
             environment,
             job: job.clone(),
-            waiting_for: self.waiting_for(job),
+            waiting_for: self.waiting_for(job, |_| true),
+            tenant_waits_for: self.waiting_for(job, |id| !self.state.is_bought_for_others(id, job.spec)),
             suspects: self.suspects(id),
             outlook: None,
             spec,
@@ -200,8 +213,9 @@ impl Replica {
         suspects.count() as u64
     }
 
-    /// Why no worker has a task of the job; empty if one has, or if no task waits.
-    fn waiting_for(&self, job: &Job) -> &'static str {
+    /// Why no worker has a task of the job; empty if one has, or if no task waits. `counts` says which workers to
+    /// consider.
+    fn waiting_for(&self, job: &Job, counts: impl Fn(WorkerId) -> bool) -> &'static str {
         if job.waiting() == 0 || job.given > 0 {
             return "";
         }
@@ -212,6 +226,7 @@ impl Replica {
             .state
             .workers
             .iter_live()
+            .filter(|(id, _)| counts(*id))
             .map(|(_, worker)| &worker.join)
             .peekable();
         if workers.peek().is_none() {

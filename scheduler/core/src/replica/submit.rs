@@ -5,6 +5,7 @@ use super::{Origin, Replica, Shed};
 use crate::command::{Command, Open};
 use crate::leader::Outlook;
 use crate::leader::admission::{Admission, Moment};
+use crate::leader::outlook::Basis;
 use crate::replica::io::Output;
 use crate::reply::{Refused, Rejected, Reply};
 use crate::types::{AskId, Caller, EnvId, JobId, SpecId, TraceId};
@@ -17,6 +18,7 @@ impl Replica {
         &mut self,
         ask: AskId,
         by: Caller,
+        is_tenant: bool,
         trace: TraceId,
         open: Box<Open>,
         out: &mut Output,
@@ -45,7 +47,8 @@ impl Replica {
         if known {
             most *= 2;
         } else {
-            match self.admission(|admission, now| admission.admit(now, (ask, trace), env, &open)) {
+            let basis = if is_tenant { Basis::Own } else { Basis::Share };
+            match self.admission(|admission, now| admission.admit(now, (ask, trace), env, &open, basis)) {
                 Some(Err((why, refused))) => {
                     self.refusals.note(self.now.mono, why);
                     return self.answer(ask, Err(refused), out);

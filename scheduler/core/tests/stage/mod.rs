@@ -93,6 +93,8 @@ pub struct Stage {
     pub calls: Vec<(CallId, CloudCall)>,
     /// Answers to questions that no test has looked at.
     pub answers: BTreeMap<AskId, Result<Answer, Refused>>,
+    /// If true, clients ask as tenants, who see only their own environment.
+    pub tenants: bool,
     wires: VecDeque<Wire>,
     asks: BTreeMap<(u64, AskId), Asker>,
     next_ask: u64,
@@ -119,6 +121,7 @@ impl Stage {
             ahead: BTreeMap::new(),
             calls: Vec::new(),
             answers: BTreeMap::new(),
+            tenants: false,
             wires: VecDeque::new(),
             asks: BTreeMap::new(),
             next_ask: 1,
@@ -354,7 +357,9 @@ impl Stage {
             from: String::new(),
         };
         let trace = TraceId(u128::from(ask.0).to_be_bytes());
+        let is_tenant = self.tenants;
         self.inbox(server).push(Input::Client(Box::new(Question {
+            is_tenant,
             ask,
             by,
             trace,

@@ -310,7 +310,7 @@ fn outlook_of(outlook: &Option<Outlook>) -> String {
     let Some(outlook) = outlook else {
         return String::new();
     };
-    match (told(outlook), told(&outlook.by_own())) {
+    match (told(outlook), outlook.for_tenant().as_ref().and_then(told)) {
         (None, _) => String::new(),
         (Some(best), Some(own)) if own != best => {
             format!(

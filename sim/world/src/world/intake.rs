@@ -391,6 +391,7 @@ impl World {
             from: String::new(),
         };
         let question = Question {
+            is_tenant: false,
             ask,
             by,
             trace: TraceId::default(),

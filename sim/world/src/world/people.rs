@@ -99,6 +99,7 @@ impl World {
             from: String::new(),
         };
         let question = Question {
+            is_tenant: false,
             ask,
             by,
             trace: TraceId((client as u128).to_be_bytes()),
@@ -244,6 +245,7 @@ impl World {
             from: String::new(),
         };
         let question = Question {
+            is_tenant: false,
             ask,
             by,
             trace: TraceId::default(),

@@ -131,6 +131,7 @@ impl World {
                 session,
             };
             let question = Question {
+                is_tenant: false,
                 ask,
                 by,
                 trace: TraceId::default(),

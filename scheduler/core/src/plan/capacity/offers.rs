@@ -15,8 +15,8 @@ use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, Time};
 
-/// A pool that had no machine is first asked for a single one. This many µs after it could be asked again, it is asked
-/// for any number: what it had so long ago says nothing, and a burst needs many machines in one call.
+/// For this many µs after a closed pool reopens, it is asked for one machine only. Later it is asked for any number: an
+/// old refusal says little, and a burst needs many machines in one call.
 const DOUBTED: u64 = 60 * SECOND;
 
 /// A pool in which machines may be bought.

@@ -210,7 +210,7 @@ pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
     Obstacle::Closed(ready.min())
 }
 
-/// True if the caps of the whole cluster allow fewer machines than a gap needs.
+/// True if the caps of the whole cluster allow some machines for a gap, but fewer than it needs.
 pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     let (rows, _) = rows(now, fleet, &gap.recogniser, &gap.place);
     let Some(first) = rows.iter().find(|row| !row.committed) else {
@@ -219,8 +219,8 @@ pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     let (want, ..) = wants(now, gap, first, &fleet.control.scaling);
     let machines = want.whole().checked_div(want.done_by(first)).unwrap_or(0);
     let machines = u32::try_from(machines).unwrap_or(u32::MAX).max(1);
-    let (_, capped) = Room::new(now, fleet).fit(gap.env, alone(first, machines));
-    capped.is_some_and(|cap| cap != Capped::Environment)
+    let (fits, capped) = Room::new(now, fleet).fit(gap.env, alone(first, machines));
+    fits.count > 0 && capped.is_some_and(|cap| cap != Capped::Environment)
 }
 
 /// Returns what machines bought now must do to close the gap, the µs until those in the best pool (`first`) are ready,

@@ -113,8 +113,9 @@ pub fn gaps(now: Time, fleet: &Fleet) -> Vec<Gap> {
         let Some(need) = fleet.needs.iter().find(|need| need.spec == gap.spec) else {
             continue;
         };
-        // Photos that are still to come are due no earlier than the newest ones.
-        let dues = need.due.iter().filter_map(|(due, _)| *due);
+        // Assume that the photos that are still to come have the latest deadline of those that wait.
+        let without = Time(now.0.saturating_add(fleet.control.scaling.within));
+        let dues = need.due.iter().map(|(due, _)| due.unwrap_or(without));
         let last = dues.chain(gap.missing.last().map(|(due, _)| *due)).max();
         gap.soon = (last.unwrap_or(now), worth::soon(fleet, need));
     }
@@ -197,8 +198,6 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
             missing.entry(at).or_default().push((Time(due), left));
         }
     }
-    // Deadlines first: machines for them also have the other photos sooner.
-    sooner.retain(|at, _| !missing.contains_key(at));
     let wanted = sooner
         .iter()
         .map(|(at, (due, left, _))| (*at, vec![(*due, *left)]));

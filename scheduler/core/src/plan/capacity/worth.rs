@@ -71,11 +71,13 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
     lately.filter_map(of).collect()
 }
 
-/// How many more photos of a burst are expected within seconds. 0 if time is worth nothing: machines for photos that
-/// do not come have the other photos sooner, but no deadline needs them.
+/// How many more photos of a burst are expected within seconds: at most as many as wait, because photos that were
+/// cancelled or are done already are no sign of a burst. 0 if time is worth nothing: if the photos do not come, their
+/// machines only have other photos sooner.
 pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
     let expected = fleet.haste.soon.get(&need.spec).copied();
-    expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0)
+    let expected = expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0);
+    expected.min(need.due.iter().map(|(_, photos)| photos).sum())
 }
 
 /// Speeds and costs of the photos in all pools that can run them.

@@ -7,7 +7,7 @@ use crate::policy::bill::cost;
 use crate::policy::environment::EnvRule;
 use crate::state::State;
 use crate::state::fleet::launches::Wanted;
-use crate::types::{EnvId, MicroUsd, SpecId, Time};
+use crate::types::{EnvId, MicroUsd, SpecId, Time, WorkerId};
 
 impl State {
     /// The policy's rule for an environment, if it has one.
@@ -28,6 +28,12 @@ impl State {
         };
         let record = self.specs.get(spec);
         record.is_some_and(|record| could_run(worker, record)) && self.allows(home, &worker.pool.region)
+    }
+
+    /// True if the worker's machine was bought for another environment than the spec's. Tenants must not learn of it.
+    pub fn is_bought_for_others(&self, worker: WorkerId, spec: SpecId) -> bool {
+        let bought = self.machines.of_worker(worker).map(|(_, machine)| machine.env);
+        bought.is_some_and(|env| env != EnvId::default() && Some(env) != self.specs.home(spec))
     }
 
     /// How much money may still be reserved for an environment on the day of `at`, in millionths of USD; `None` if no

@@ -460,7 +460,7 @@ impl State {
 
 impl State {
     /// Counts a machine that EC2 takes back from a pool. If there are too many, as the policy's `breaker` defines,
-    /// nothing is bought there for a while. Then a single machine is tried.
+    /// nothing is bought there for a while. Then the pool reopens.
     pub(crate) fn taken(&mut self, context: &mut Context, pool: &Pool) {
         let (at, breaker) = (context.at, self.control.get().scaling.breaker);
         self.pools.note_taken(pool, at);

@@ -25,8 +25,8 @@ pub struct PoolRecord {
     /// How many times in a row the pool was closed because machines that were asked for did not start there. At least 1
     /// after it was closed because EC2 took too many machines back.
     pub refusals: u32,
-    /// Until this time, nothing is bought in the pool, except from a capacity reservation. After that, a single machine
-    /// is tried.
+    /// Until this time, nothing is bought in the pool, except from a capacity reservation. In the next minute, a
+    /// single machine is tried.
     pub closed_until: Option<Time>,
     /// When this spot pool became dear; `None`: it is not dear.
     pub dear: Option<Time>,

@@ -121,6 +121,9 @@ fn what_the_caps_leave_is_bought_at_once() {
     fleet.control.scaling.caps.instances = 14;
     let bought: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 4, "waiting would only make photos later");
+    // If the caps leave nothing, purchases for other specs must still wait their turn.
+    fleet.control.scaling.caps.instances = 10;
+    assert!(!size::is_time(NOW, &fleet, &size::gaps(NOW, &fleet)));
 }
 
 #[test]

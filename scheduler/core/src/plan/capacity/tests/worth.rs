@@ -61,27 +61,40 @@ fn a_value_of_time_never_hides_a_deadline() {
 
 #[test]
 fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
-    let mut fleet = valued(&[(Some(later(300)), 1_000)], None);
-    let before = machines(&fleet);
-    fleet.haste.soon.insert(SPEC, 6_000);
-    let with = plan(&fleet);
-    assert!(machines(&fleet) > 5 * before, "6 000 more photos are expected");
-    assert_eq!(
-        with.buy[0].because.missing, 1_000,
-        "but only present ones are missing"
+    let expecting = |due: &[(Option<Time>, u64)], minute, photos| {
+        let mut fleet = valued(due, minute);
+        fleet.haste.soon.insert(SPEC, photos);
+        fleet
+    };
+    let due = [(Some(later(300)), 3_000)];
+    let (before, mut fleet) = (machines(&valued(&due, None)), expecting(&due, None, 3_000));
+    assert!(
+        machines(&fleet).abs_diff(2 * before) <= 2,
+        "as many again are expected"
     );
-    // Ten machines meet the deadlines of what has come. More are worth their cost for what is expected.
-    fleet.units.extend((0..10).map(|n| working(n, spot("a"), None)));
-    assert!(machines(&fleet) > 10);
-    assert_eq!(plan(&fleet).buy[0].because.missing, 0);
-    let mut thrifty = valued(&[(Some(later(300)), 1_000)], Some(0));
-    let before = machines(&thrifty);
-    thrifty.haste.soon.insert(SPEC, 6_000);
     assert_eq!(
-        machines(&thrifty),
-        before,
+        plan(&fleet).buy[0].because.missing,
+        3_000,
+        "only present photos are missing"
+    );
+    assert_eq!(
+        machines(&expecting(&due, None, 90_000)),
+        machines(&fleet),
+        "and never more than that"
+    );
+    assert_eq!(
+        machines(&expecting(&due, Some(0), 3_000)),
+        machines(&valued(&due, Some(0))),
         "if time is worth nothing, only present photos count"
     );
+    // These machines meet the deadlines of what has come. More are worth their cost for what is expected.
+    fleet.units.extend((0..12).map(|n| working(n, spot("a"), None)));
+    assert!(machines(&fleet) > 0);
+    assert_eq!(plan(&fleet).buy[0].because.missing, 0);
+    // One urgent job does not make the expected photos urgent.
+    let mixed = [(Some(later(100)), 200), (None, 12_000)];
+    let bought = machines(&expecting(&mixed, None, 12_000));
+    assert!(bought <= 2 * machines(&valued(&mixed, None)) + 50, "{bought}");
 }
 
 #[test]

@@ -1,0 +1,77 @@
+//! A tenant's estimates and refusals do not depend on whether other environments have work.
+
+use rebound_core::command::Deadline;
+use rebound_core::leader::Pace;
+use rebound_core::limits::TICK;
+use rebound_core::plan::Cursors;
+use rebound_core::replica::{Answer, Read, Request, WorkerReport};
+use rebound_core::reply::{Refused, Reply};
+use rebound_core::types::*;
+
+use crate::limits::{ask_as, job, seat, taken};
+use crate::stage::Stage;
+
+fn photos(count: usize, deadline: Deadline) -> Request {
+    job(|open| {
+        open.photos = std::iter::repeat_n("s3://shelf/1.jpg", count).collect();
+        open.deadline = deadline;
+    })
+}
+
+/// What environment `north` is told while it has a queue: when its job will be done, and the answer to an urgent job.
+/// Environment `south` has a queue too if `south_is_busy` is set.
+fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
+    let mut stage = Stage::new(1, |_| {});
+    stage.tenants = as_tenant;
+    assert!(stage.elect());
+    stage.advance(TICK);
+    seat(&mut stage, 1, 2);
+    let Reply::Opened { job, .. } = taken(ask_as(&mut stage, "north", photos(12, Deadline::In(60 * SECOND))))
+    else {
+        panic!("the job is opened")
+    };
+    // Ask in both cases: the wait in a refusal is spread by the number of the question.
+    let count = if south_is_busy { 100 } else { 0 };
+    taken(ask_as(&mut stage, "south", photos(count, Deadline::None)));
+    let get = || Request::Read(Read::Job { job, seen: 0 });
+    let Ok(Answer::Job(view)) = ask_as(&mut stage, "north", get()) else {
+        panic!("the job is known")
+    };
+    let heartbeat = WorkerReport::Heartbeat {
+        running: 2,
+        spooled: 0,
+        spool_full: false,
+        pace: Pace {
+            service: [(view.job.spec, SECOND)].into(),
+            ..Pace::default()
+        },
+        cursors: Cursors::default(),
+        at_risk: false,
+    };
+    assert!(stage.speak("w", heartbeat));
+    stage.advance(SECOND);
+    let Ok(Answer::Job(view)) = ask_as(&mut stage, "north", get()) else {
+        panic!("the job is known")
+    };
+    let view = if as_tenant { view.for_tenant() } else { *view };
+    let urgent = ask_as(&mut stage, "north", photos(4, Deadline::In(2 * SECOND)));
+    (
+        view.outlook.and_then(|outlook| outlook.expected_done),
+        urgent.expect_err("it would be late"),
+    )
+}
+
+#[test]
+fn estimates_and_refusals_do_not_show_a_tenant_that_others_have_work() {
+    let alone = told(true, false);
+    assert!(
+        matches!(alone, (Some(_), Refused::Overloaded { .. })),
+        "{alone:?}"
+    );
+    assert_eq!(told(true, true), alone);
+    let (quiet, busy) = (told(false, false), told(false, true));
+    assert!(
+        busy.0 > quiet.0 && busy.1 != quiet.1,
+        "admins get the better estimate"
+    );
+}
