@@ -192,7 +192,8 @@ pub struct Figures {
     /// Agreed displays that were found. More displays than agreed do not count.
     pub displays: Option<Ratio>,
     /// The perfect-store score, 0 to 1: the mean of availability, price compliance, planogram compliance, share targets
-    /// and displays, as far as they were measured. Share targets count among each other by their weights.
+    /// and displays, as far as they were measured. Within the score for share targets, each target counts by its
+    /// weight.
     pub perfect_store: Option<f64>,
 }
 
@@ -292,7 +293,7 @@ pub struct DisplayCheck {
 }
 
 impl DisplayCheck {
-    /// True if fewer of the agreed displays may be there than were counted, because two photos may show the same one.
+    /// True if the count of agreed displays may be too high, because two photos may show the same display.
     pub fn is_doubtful(&self) -> bool {
         self.why_not_checked.is_none() && self.certain < self.found.min(self.agreed)
     }
@@ -314,7 +315,7 @@ pub enum WhyNoDisplays {
     NoneAgreed,
 }
 
-/// A must-stock product that could not be called missing.
+/// A must-stock product that no photo shows, but that is not certain to be missing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NotChecked {
     pub sku: String,

@@ -23,7 +23,8 @@ pub struct Shelf {
     pub displays: Vec<Display>,
     /// Why the rep should take this photo again; empty: the photo is good enough.
     pub faults: Vec<Fault>,
-    /// What the photo's left and right side cut off. It shows how photos overlap. JSON does not have it.
+    /// Packs and tags that the photo's left and right side cut off. They help to find how photos overlap. This field is
+    /// not written to JSON.
     #[serde(skip)]
     pub cut: Cut,
 }
@@ -37,7 +38,7 @@ impl Shelf {
         facings.chain(tags).chain(gaps)
     }
 
-    /// The row of what is at a place, from 0 at the top, and the number of rows.
+    /// The row of the facing, tag or gap that has exactly this area, from 0 at the top, and the number of rows.
     pub fn row_at(&self, area: Area) -> Option<(u32, u32)> {
         let (_, row) = self.places().find(|(at, _)| *at == area)?;
         (row < self.rows).then_some((row, self.rows))

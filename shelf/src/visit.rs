@@ -40,7 +40,8 @@ pub struct Photo {
 pub enum Outcome {
     /// The recogniser has not finished yet.
     Waiting,
-    /// There will be no usable result, and why: for example, the recogniser failed for good, or the job was cancelled.
+    /// There will be no usable result. The text says why: for example, the recogniser failed for good, or the job was
+    /// cancelled.
     Failed(String),
     Seen(Seen),
 }

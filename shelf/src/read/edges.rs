@@ -2,17 +2,18 @@
 
 use super::tilt::Spot;
 
-/// A tag is on the same edge as the next higher one if it is at most this much lower, in heights of a tag.
+/// A tag is on the same edge as the next tag above it if it is at most this many tag heights lower.
 const WITHIN_EDGE: f64 = 1.5;
-/// Least distance of two edges, as a part of the usual one. If they are closer, the one with fewer tags is no edge: its
-/// tags may be texts on packs that look like prices.
+/// Minimum distance between two edges, as a fraction of the median distance. If two edges are closer, the edge with
+/// fewer tags is dropped: its tags may be texts on packs that look like prices.
 const LEAST_DISTANCE: f64 = 0.6;
-/// Text this close to an edge is on the edge and not on a pack, in heights of a tag.
+/// Text within this many tag heights of an edge is on the edge and not on a pack.
 const STRIP: f64 = 1.2;
 
-/// The things in one row are at most this high together, as a part of the usual distance of two edges.
+/// Maximum height that the contents of one row span, as a fraction of the median distance between edges. A taller row
+/// may contain an edge that was missed.
 const HIGH_ROW: f64 = 1.0;
-/// Least free space between two rows, as a part of the usual distance.
+/// Minimum free space between two rows, as a fraction of the median distance between edges.
 const BETWEEN_ROWS: f64 = 0.3;
 
 /// The boundaries between the rows of a photo. Row 0 is above the first one.
@@ -68,7 +69,7 @@ impl Edges {
         Edges { levels, reach: 0.0 }
     }
 
-    /// Adds edges of which no tag was read: where a row is too high, and has free space between its things.
+    /// Adds edges on which no tag was read: splits each row that is too tall at the empty strips between its contents.
     pub fn add_missing(&mut self, things: &[Spot]) {
         let Some(usual) = usual_distance(&self.levels) else {
             return;
@@ -125,7 +126,7 @@ impl Edges {
             .any(|level| is_on(level, one) && is_on(level, other))
     }
 
-    /// Where the space of a row begins and ends, unless the photo does not show its edges.
+    /// The top and the bottom of the space between a row's edges. Each is `None` if the photo does not show that edge.
     pub fn around(&self, row: usize) -> (Option<f64>, Option<f64>) {
         let above = row.checked_sub(1).and_then(|row| self.levels.get(row));
         let below = self.levels.get(row);
@@ -136,12 +137,12 @@ impl Edges {
     }
 }
 
-/// The middle one of the distances between edges, or the smaller of two middle ones.
+/// The median distance between neighbouring edges. Of two middle values, it is the smaller.
 fn usual_distance(levels: &[f64]) -> Option<f64> {
     median(levels.windows(2).map(|pair| pair[0] - pair[1])).map(|distance| -distance)
 }
 
-/// The middle one of some numbers, or the larger of two middle ones.
+/// The median; `None` if there are no numbers. Of two middle values, it is the larger.
 pub fn median(numbers: impl Iterator<Item = f64>) -> Option<f64> {
     let mut numbers: Vec<f64> = numbers.collect();
     numbers.sort_by(f64::total_cmp);

@@ -13,10 +13,10 @@ const SHARPNESS_LEAST: f64 = 0.25;
 const BRIGHTNESS_LEAST: f64 = 0.12;
 /// Above this fraction of glare, whole packs are white.
 const GLARE_MOST: f64 = 0.12;
-/// Fewest packs in a row that show that a photo cuts the row off. Fewer may be words on the floor or on a sign.
+/// A row counts as cut off only if it has at least this many packs. Fewer may be words on the floor or on a sign.
 const PACKS_LEAST: usize = 3;
-/// The photo cuts the first row off if it shows less than this part of the height of the least high row between two
-/// edges. Shelves for cans are much lower than those for bottles.
+/// The first row is cut off if its visible height is less than this fraction of the smallest distance between two
+/// edges. The fraction is low because shelves for cans are much lower than those for bottles.
 const FIRST_ROW: f64 = 0.5;
 
 /// What is wrong with a photo that shows these rows. Without the photo's measurements, only

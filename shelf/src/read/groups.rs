@@ -1,8 +1,8 @@
 //! Splits a row into groups: equal packs beside each other, above their price tag. Start with [`groups`].
 //!
-//! Each way to split a row is more or less surprising: words are misread, price tags overlooked, products sold out. The
-//! least surprising way wins. So a pack whose variety was not read joins the right neighbours, and a tag does not serve
-//! the products next door.
+//! Each way to split a row assumes some irregularities: misread words, overlooked price tags, sold-out products. Each
+//! irregularity has a cost, its *surprise*, and the split with the lowest sum wins. So a pack whose variety was not
+//! read joins the correct neighbours, and a tag is not assigned to the products of the next group.
 
 use std::ops::Range;
 
@@ -10,10 +10,11 @@ use super::pack::Pack;
 
 /// Maximum number of packs of a group.
 const GROUP_MAX: usize = 24;
-/// If the first packs of a group are doubtful and do not match, one of this many must say what the group is.
+/// If the first packs of a group are doubtful and do not match each other, the group needs a reliably recognised pack
+/// within this many packs from its start.
 const UNSURE_MAX: usize = 3;
 
-// How surprising things are. One more is about three times as rare.
+// The surprise (the cost) of each irregularity. A value that is higher by 1 means about three times as rare.
 /// A pack with missing or misread words.
 const MISREAD: f64 = 4.0;
 /// A pack that the photo's side cuts off: its words say little.
@@ -24,14 +25,15 @@ const SPLIT: f64 = 3.0;
 const NO_TAG: f64 = 4.0;
 /// A group at the photo's side whose price tag is outside the photo.
 const TAG_OUTSIDE: f64 = 1.0;
-/// A price tag without packs, below free space and elsewhere.
+/// A price tag without packs: `SOLD_OUT` if the space above the tag is free, `STRAY_TAG` if not.
 const SOLD_OUT: f64 = 3.5;
 const STRAY_TAG: f64 = 8.0;
 /// One more group.
 const GROUP: f64 = 1.0;
 /// A group whose words name no brand of the catalogue.
 const UNKNOWN: f64 = 4.0;
-/// A tag beside the middle of its group, for each width of a pack: usually, and in shops that put tags in the middle.
+/// A tag that is off the middle of its group, per pack width of distance. `OFF_CENTRE_IF_CENTRED` applies instead in
+/// shops that put tags in the middle.
 const OFF_CENTRE: f64 = 1.0;
 const OFF_CENTRE_IF_CENTRED: f64 = 3.0;
 /// A tag outside its group, for each width of a pack.
@@ -104,8 +106,8 @@ pub fn groups(packs: &[Pack<'_>], tags: Tags<'_>) -> Vec<Group> {
 }
 
 impl Tags<'_> {
-    /// The groups that may come after the first `from` packs and the first `used` tags, and how surprising each is: the
-    /// next tag without packs, and the groups in `members` without and with the next tag.
+    /// The groups that may come after the first `from` packs and the first `used` tags, each with its surprise. They
+    /// are the next tag alone (without packs), and each group in `members`, once without and once with the next tag.
     fn next_groups(
         &self,
         packs: &[Pack<'_>],
@@ -166,7 +168,7 @@ impl Tags<'_> {
     }
 }
 
-/// The groups that can begin with the pack `from`, and how surprising their words are.
+/// The groups that can begin with the pack at index `from`, and how surprising their words are.
 fn members(packs: &[Pack<'_>], from: usize) -> Vec<(Group, f64)> {
     let mut groups = Vec::new();
     for to in from + 1..=packs.len().min(from + GROUP_MAX) {
@@ -198,7 +200,7 @@ fn members(packs: &[Pack<'_>], from: usize) -> Vec<(Group, f64)> {
     groups
 }
 
-/// How surprising the words on a pack are if it is the same product as `leader`; `None`: it is another one.
+/// How surprising the words on a pack are if it is the same product as `leader`; `None` if it cannot be that product.
 fn misread(pack: &Pack<'_>, leader: &Pack<'_>) -> Option<f64> {
     if pack.equals(leader) {
         return Some(0.0);
@@ -214,7 +216,7 @@ fn is_at_side(packs: &[Pack<'_>], (left, right): (f64, f64)) -> bool {
     ends.any(|pack| (pack.spot.left - left).min(right - pack.spot.right) < pack.spot.width() / 2.0)
 }
 
-/// True if no pack is above a tag that comes before the pack `next`.
+/// True if the position `tag` is in the free space between the pack at index `next` and the previous pack.
 fn is_free(packs: &[Pack<'_>], next: usize, tag: f64) -> bool {
     let left = next.checked_sub(1).map_or(f64::MIN, |at| packs[at].spot.right);
     let right = packs.get(next).map_or(f64::MAX, |pack| pack.spot.left);

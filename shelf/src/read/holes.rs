@@ -11,15 +11,15 @@ use super::pack::Pack;
 use super::row::{Habits, Row, UNREAD};
 use super::tilt::Spot;
 
-/// A free place may be a gap if it has at least this part of a pack's width: above a tag or within a group, and between
-/// different products, where shelves are often filled loosely.
+/// Minimum width of a gap, as a fraction of a pack's width. `GAP` applies above a tag or within a group.
+/// `GAP_BETWEEN_PRODUCTS` applies between different products, where shelves are often filled loosely.
 const GAP: f64 = 0.7;
 const GAP_BETWEEN_PRODUCTS: f64 = 0.95;
 /// How often a place of a group is empty.
 const EMPTY: f64 = 0.01;
-/// Maximum number of packs beside each other of which nothing was read.
+/// Maximum number of adjacent packs that are assumed to stand where no word was read.
 const UNREAD_MAX: f64 = 3.0;
-/// How many words are assumed before any are counted, and how many of them are assumed to be missed.
+/// The prior for the rate of missed words: the count starts with this many words, of which this many were missed.
 const WORDS_BEFORE: (f64, f64) = (100.0, 1.0);
 
 /// A place where a product is missing.
@@ -38,7 +38,8 @@ struct Free<'p, 'a> {
     group: Option<&'p Pack<'a>>,
 }
 
-/// How often a word was not read, 0 to 1: packs lack it although equal neighbours have it.
+/// Estimates the rate of missed words, 0 to 1. A word counts as missed if a pack lacks it although the pack that leads
+/// its group has it.
 pub fn missed(rows: &[Row<'_>]) -> f64 {
     let (mut all, mut missed) = WORDS_BEFORE;
     for row in rows {
@@ -75,7 +76,7 @@ impl<'a> Row<'a> {
         self.packs.append(&mut unread);
     }
 
-    /// The free places before the pack `next` and after the one before it.
+    /// The free places between the pack at index `next` and the previous pack.
     fn free_before(&self, next: usize, habits: Habits) -> Vec<Free<'_, 'a>> {
         let before = next.checked_sub(1).map(|at| &self.packs[at]);
         let after = self.packs.get(next);
@@ -170,8 +171,8 @@ impl<'a> Row<'a> {
     }
 }
 
-/// The free place between packs of different products, if it is wide enough. If a detector has found the packs, it has
-/// also seen whether something is between them.
+/// The free place between packs of different products, if it is wide enough. `None` if a detector has found one of the
+/// packs, because the detector has also seen whether something is between them.
 fn hole_between<'p, 'a>(
     before: &Pack<'a>,
     after: &Pack<'a>,
@@ -189,8 +190,8 @@ fn hole_between<'p, 'a>(
 }
 
 impl<'a> Free<'_, 'a> {
-    /// Packs that probably stand here although nothing was read: the fewer words the packs of a group have, the easier
-    /// all of them are missed.
+    /// Packs that probably stand here although nothing was read. The fewer words the packs of a group have, the more
+    /// likely it is that all words were missed.
     fn unread(&self, missed: f64) -> Vec<Pack<'a>> {
         let Some(pack) = self.group else {
             return Vec::new();

@@ -14,7 +14,7 @@ use super::dictionary::{Dictionary, TermId};
 use super::terms::{Term, terms};
 use crate::catalogue::{Catalogue, PRODUCTS_MAX, Product};
 
-/// Most words of a line of text, and of a pack, that are compared with the catalogue.
+/// Maximum number of words that are compared with the catalogue, per line of text and per pack.
 const READ_MAX: usize = 64;
 
 /// A catalogue, prepared for finding products by the words on them. Making it takes a moment, so keep it.
@@ -25,7 +25,7 @@ pub struct Index {
     marks: Vec<Mark>,
     /// Sorted by mark, then by [`Title::words`].
     titles: Vec<Title>,
-    /// For each term: indexes of the marks of which it is the rarest term.
+    /// For each term: indexes of the marks whose rarest term it is.
     marks_with: Lists,
     /// For each term: indexes of the titles that contain it outside their mark.
     titles_with: Lists,
@@ -49,7 +49,8 @@ struct Title {
     words: u32,
 }
 
-/// A term that was read on a photo, with the catalogue's terms that it may be: none if no product has such a word.
+/// A term that was read on a photo, and the catalogue's terms that it may stand for. There are none if no product has
+/// such a word.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Read {
     pub term: Term,
@@ -157,8 +158,8 @@ impl Index {
         self.dictionary.term(term).is_some_and(|term| !term.is_amount)
     }
 
-    /// How much a read term says about a pack: more if fewer titles have it outside their mark, and if no letter is
-    /// wrong.
+    /// How much a read term counts when a pack is named. It counts more if few titles contain it outside their mark,
+    /// and if it was read without a wrong letter.
     fn weight(&self, read: &Read) -> u32 {
         let titles = read.ids.iter().map(|id| self.titles_with.of(*id).len());
         let share = self.titles.len() / titles.max().unwrap_or(0).max(1);
@@ -212,7 +213,7 @@ fn draft(product: &Product, number: u32, dictionary: &mut Dictionary, drafts: &m
     drafts.extend(all.filter(|draft| !draft.mark.is_empty()));
 }
 
-/// For each term: the marks of which it is the rarest term.
+/// For each term: the marks whose rarest term it is.
 fn rarest(marks: &[Mark], terms: usize) -> Lists {
     let mut counts = vec![0_u32; terms];
     for term in marks.iter().flat_map(|mark| &mark.terms) {

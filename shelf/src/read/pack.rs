@@ -7,9 +7,9 @@ use super::tilt::Spot;
 
 /// Names below this certainty, in percent, may be corrected by equal neighbours.
 const DOUBTFUL: u8 = 80;
-/// Least likeness of two words for one to be a misread form of the other, 0 to 1.
+/// A word may be a misread form of another word if their similarity is at least this, 0 to 1.
 const ALIKE: f64 = 0.6;
-/// How much of a pack is above its words, compared with the rest of the pack.
+/// Assumed height of a pack above its topmost word, as a fraction of the height from there down to the pack's bottom.
 const ABOVE_WORDS: f64 = 0.4;
 
 /// A pack.
@@ -52,12 +52,12 @@ impl Pack<'_> {
         self.spot.right = centre + width / 2.0;
     }
 
-    /// True if the product is not known, or if the pack's neighbours may know better.
+    /// True if the product is unknown, or so uncertain that the pack's neighbours may correct it.
     pub fn is_doubtful(&self) -> bool {
         self.name.product.is_none() || self.name.confidence < DOUBTFUL
     }
 
-    /// True if there are words on the pack, none of them names a brand, and the photo's side does not explain that.
+    /// True if the pack has words but no known brand, and the photo's side does not cut it off.
     pub fn is_misread(&self) -> bool {
         self.name.brand.is_none() && !self.words.is_empty() && !self.is_cut
     }
@@ -68,13 +68,13 @@ impl Pack<'_> {
         self.name.is_same(&other.name) && (is_known || (self.may_be(other) && other.may_be(self)))
     }
 
-    /// True if all words on this pack could be misread forms of words on the other one, or what the photo's side leaves
-    /// of them. Nothing speaks against a pack without words.
+    /// True if each word on this pack may be a word of the other pack, perhaps misread or cut off by the photo's side.
+    /// Always true for a pack without words.
     pub fn may_be(&self, other: &Pack<'_>) -> bool {
         self.words.iter().all(|word| other.has(word, self.is_cut))
     }
 
-    /// True if `word` could be a word of this pack. A word that is cut off may be a part of one.
+    /// True if `word` could be a word of this pack. If `is_cut` is true, a part of a word matches too.
     pub fn has(&self, word: &Read, is_cut: bool) -> bool {
         let word = word.term.text.as_str();
         let mut words = self.words.iter().map(|known| known.term.text.as_str());

@@ -8,10 +8,10 @@ use super::index::{Index, Name, Read};
 use super::pack::Pack;
 use super::tilt::Spot;
 
-/// A brand takes words whose centre is at most this far from its own, in widths of the brand. A brand fills 40 to 90 %
-/// of its pack's width, so the words of the next pack are further away.
+/// Words join a brand's pack if their centre is at most this far from the brand's centre, in widths of the printed
+/// brand. A brand fills 40 to 90 % of its pack's width, so the words of the next pack are further away.
 const REACH: f64 = 0.8;
-/// Fewest letters of a word that shows that there is a pack. Shorter ones may be noise.
+/// A pack needs a word of at least this many letters. Shorter words may be noise.
 const LEAST_LETTERS: usize = 3;
 
 /// A line of text on a pack.
@@ -27,7 +27,7 @@ pub fn packs<'a>(lines: Vec<Line>, index: &'a Index) -> Vec<Pack<'a>> {
     let parts = lines.into_iter().flat_map(|line| line.cut(index));
     let (mut brands, mut others): (Vec<Line>, Vec<Line>) =
         parts.partition(|part| !index.brands(&part.words).is_empty());
-    // Sort each list by size, largest first: a small text then joins a large one of its kind that is already in a pack.
+    // Sort each list by text height, largest first, so that large texts begin the packs and small texts join them.
     let size = |one: &Line, other: &Line| {
         let (one, other) = (one.spot, other.spot);
         other
@@ -97,7 +97,7 @@ fn pack<'a>(lines: Vec<Line>) -> Option<Pack<'a>> {
 impl Line {
     /// How far the line is from the middle of a brand, in widths of the brand.
     fn distance(&self, brand: &Line) -> f64 {
-        // A cut text beside a brand is on the next pack, however near it is.
+        // A text that the photo's side cuts off and that lies beside the brand is on the next pack, however near it is.
         let is_outside =
             self.is_cut && (self.spot.left > brand.spot.right || self.spot.right < brand.spot.left);
         match is_outside {

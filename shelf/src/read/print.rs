@@ -36,7 +36,7 @@ impl Print {
                 (is_count(price) || decimal(price).is_some()).then_some(Print::Offer)
             }
             [price] => decimal(price).map(Print::Price).or_else(|| digits(price)),
-            // Text recognition may see a space beside the mark before the cents.
+            // Text recognition may see a space before or after the decimal separator.
             [whole, cents] if whole.ends_with(['.', ',']) || cents.starts_with(['.', ',']) => {
                 decimal(&format!("{whole}{cents}")).map(Print::Price)
             }

@@ -10,18 +10,19 @@ use super::pack::Pack;
 use super::scene::Label;
 use super::tilt::Spot;
 
-/// The least certainty of a product that two equal neighbours have, in percent.
+/// Minimum confidence in a product that was recognised on at least two packs of a group, in percent.
 const CONFIRMED: u8 = 92;
-/// The highest certainty of a name that a pack has only from its group, in percent: if words were read on the pack, and
-/// if not.
+/// Maximum confidence in a name that a pack takes from its group, in percent: `MEMBER` if words were read on the pack,
+/// `UNREAD` if not.
 const MEMBER: u8 = 85;
 pub const UNREAD: u8 = 50;
-/// How much of a pack's width its words take, if no equal packs beside each other show it.
+/// The fraction of a pack's width that its words fill. This default applies if the photo has no adjacent equal packs to
+/// measure it on.
 const TEXT_PART: f64 = 0.75;
-/// Words take at least this part of what they usually take. If the distance of two packs suggests less, another place
-/// is between them.
+/// The estimated width of a pack is at least this fraction of its place. If two packs are further apart than that
+/// allows, another place is between them.
 const TEXT_PART_LEAST: f64 = 0.62;
-/// Most tags are this close to the middle of their group if a shop puts them there, in widths of a pack.
+/// A shop counts as putting tags in the middle of their groups if the median offset is at most this many pack widths.
 const CENTRED: f64 = 0.15;
 
 /// A row. Packs and tags are sorted from left to right.
@@ -163,7 +164,8 @@ impl Row<'_> {
             pack.widen(pack.spot.width() / text_part);
         }
         let usual = self.usual_width().unwrap_or(0.0);
-        // Brands fill most of a pack's width. Other words do not show it.
+        // A brand fills most of a pack's width, but other words say nothing about the width. So packs without a brand
+        // get at least the usual width.
         for pack in self
             .packs
             .iter_mut()
@@ -197,7 +199,8 @@ impl Row<'_> {
         )
     }
 
-    /// Gives the packs of a group their common name, tag and width. Boxed and cut packs keep their own width.
+    /// Gives the packs of a group their common name, tag and width. Packs that a detector has found, or that the
+    /// photo's side cuts off, keep their own width.
     fn settle(&mut self, group: &Group) {
         let Some(leader) = self.packs.get(group.leader).map(|leader| leader.name) else {
             return;
@@ -243,7 +246,7 @@ impl Row<'_> {
     }
 }
 
-/// The width of equal packs, by their distances; `None` if less than two of them are whole.
+/// The width of equal packs, estimated from the distances between neighbours; `None` unless two neighbours are whole.
 fn group_width(packs: &[Pack<'_>]) -> Option<f64> {
     let pairs = packs
         .windows(2)

@@ -7,9 +7,10 @@ use crate::geometry::Area;
 use crate::price::Price;
 use crate::seen::{Object, Seen, Word};
 
-/// Most words, and most objects, that are read on one photo. Agents record some hundreds.
+/// Maximum number of words, and of objects, that are read on one photo. Agents record a few hundred.
 const EACH_MAX: usize = 500;
-/// A number without a mark before its cents is a price only if it is at least this tall, compared with other prices.
+/// A number without a decimal separator is a price only if its height is at least this fraction of the median height of
+/// the other prices.
 const PRICE_HEIGHT: f64 = 0.75;
 /// Least space without text between two rows on a photo without price tags, in heights of a line of text.
 const BETWEEN_ROWS: f64 = 2.5;
@@ -95,7 +96,7 @@ impl<'a> Scene<'a> {
         scene
     }
 
-    /// Takes the price tags out of the texts, and everything else that is printed on the edges of shelves.
+    /// Moves the prices from `texts` to `tags` and finds the edges of shelves. Drops all other text on these edges.
     fn find_tags(&mut self) {
         let mut others = Vec::new();
         for text in std::mem::take(&mut self.texts) {

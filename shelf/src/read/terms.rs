@@ -1,4 +1,4 @@
-//! Turns printed text into terms: words in a form in which equal ones are equal, whoever wrote or read them. Start with
+//! Turns printed text into terms: normalised words, which compare equal however they were written or read. Start with
 //! [`terms`].
 
 use std::borrow::Cow;
@@ -9,7 +9,7 @@ use icu_normalizer::DecomposingNormalizerBorrowed;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term {
     pub text: String,
-    /// True for numbers and sizes. One wrong character makes another size of them, so they are never guessed.
+    /// True for numbers and sizes. They must match exactly, because one wrong character gives another size.
     pub is_amount: bool,
 }
 
@@ -27,7 +27,8 @@ const UNITS: [(&str, &str, u64); 9] = [
     ("oz", "oz", 1000),
 ];
 
-/// Most digits before the decimal point, and after it, of a number with a unit. Longer ones are barcodes and the like.
+/// Maximum number of digits before the decimal point, and after it, in a number with a unit. Longer numbers are
+/// barcodes and the like.
 const DIGITS_MAX: usize = 6;
 
 /// Longest word, in letters. The rest of longer ones is left out.

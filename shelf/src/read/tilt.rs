@@ -5,9 +5,10 @@
 
 use crate::geometry::Area;
 
-/// Steepest slope at [`Tilt::centre`] that is believed, as height over width: 17 degrees.
+/// Limit for the fitted slope at [`Tilt::centre`], as height over width: 17 degrees.
 const STEEPEST: f64 = 0.3;
-/// The tilt is fitted once for each of these, without the directions whose slope is further off.
+/// The tilt is fitted in rounds, one for each tolerance. A round ignores directions whose slope differs from the
+/// current fit by more than its tolerance.
 const TOLERANCES: [f64; 3] = [0.2, 0.08, 0.04];
 
 /// A direction on the photo that is level in the shop, such as that of a line of text.
@@ -62,7 +63,8 @@ impl Tilt {
         let (y, slope) = (sum(&|one| one.y) / all, sum(&|one| one.slope) / all);
         let spread = sum(&|one| (one.y - y) * (one.y - y));
         let common = sum(&|one| (one.y - y) * (one.slope - slope));
-        // Directions at one height alone do not say how the slope changes: assume that it does not.
+        // If all directions are at one height, they do not show how the slope changes with height. Assume no change
+        // then.
         let least_spread = all * 100.0 * 100.0;
         let change = common / spread.max(least_spread);
         Tilt {
@@ -147,7 +149,7 @@ impl Spot {
         (self.left..=self.right).contains(&other.x()) && (self.top..=self.bottom).contains(&other.y())
     }
 
-    /// True if they have at least half of the narrower one's width in common, at whatever heights they are.
+    /// True if the two rectangles overlap horizontally by at least half of the smaller width, at whatever heights.
     pub fn shares_column(&self, other: &Spot) -> bool {
         let both = self.right.min(other.right) - self.left.max(other.left);
         both > 0.0 && both >= self.width().min(other.width()) / 2.0

@@ -44,7 +44,8 @@ impl Draft {
         }
     }
 
-    /// What costs the most sales comes first: a product that nobody can buy, then one that few find.
+    /// The rank of the task by lost sales; 0 is the most urgent. A missing product costs more sales than one that is
+    /// hard to find.
     fn urgency(&self) -> u32 {
         match self.task {
             Task::Refill => 0,
@@ -61,9 +62,9 @@ pub fn answer_to(id: &str, answers: &[Answer]) -> Option<Answer> {
     answers.iter().rfind(|answer| answer.action == id).cloned()
 }
 
-/// Writes the actions for all drafts. Open actions come first, and those that the rep called wrong last. Then products
-/// count by their must-stock priority, and the customer's own before others. Then missing products come before wrong
-/// places and prices.
+/// Writes the actions for all drafts, and sorts them by these keys in turn: the rep's answer (open actions first, those
+/// called wrong last), the product's must-stock priority, the customer's own products before others, and the task
+/// (missing products before wrong places and prices).
 pub fn actions(
     drafts: Vec<Draft>,
     catalogue: &Catalogue,
@@ -117,7 +118,7 @@ pub fn actions(
         .collect()
 }
 
-/// Must-stock products by their priority, then those without one, then all others.
+/// A product's sort key: must-stock products by priority, then must-stock products without one, then all others.
 fn must_stock_rank(sku: &str, rules: &Rules) -> u32 {
     match rules.must_stock.get(sku).map(|rule| rule.priority) {
         Some(0) => u32::MAX - 1,

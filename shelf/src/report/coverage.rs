@@ -13,7 +13,7 @@ use super::{Retake, WhyNotChecked};
 pub struct Coverage<'a> {
     /// False while photos wait or more may come.
     complete: bool,
-    /// Categories that a photo to take again may show. `None`: any category.
+    /// Categories that may be on photos that the rep must take again. `None`: any category.
     hidden: Option<BTreeSet<&'a str>>,
     photographed: BTreeSet<&'a str>,
     fits: &'a [Fit<'a>],
@@ -35,7 +35,7 @@ impl<'a> Coverage<'a> {
         }
     }
 
-    /// Why a product could not be called missing if no photo showed it. `None`: it could.
+    /// Why the report must not call this product missing even if no photo shows it. `None`: the report may do so.
     pub fn why_not(&self, product: &Product) -> Option<WhyNotChecked> {
         let category = product.category.as_str();
         if !self.complete {
@@ -72,8 +72,8 @@ fn hidden<'a>(scene: &Scene<'a>, retakes: &[Retake]) -> Option<BTreeSet<&'a str>
     Some(hidden)
 }
 
-/// The categories of which at least as many products were seen as must-stock products are missing. If more are missing,
-/// the photos more likely show another category, with a stray or misread product.
+/// The categories that count as photographed: the photos show at least as many of their products as must-stock products
+/// are missing. If more are missing, the photos more likely show another category, with a stray or misread product.
 fn photographed<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeSet<&'a str> {
     let mut seen: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for pack in scene.counted() {

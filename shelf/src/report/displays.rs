@@ -62,7 +62,7 @@ pub fn checks(
 }
 
 /// Whether a detector that knows displays has looked at all photos that were read. All photos of a job go through one
-/// recogniser, so one display shows that it knows them.
+/// recogniser, so a display on one photo proves this for the whole job.
 fn were_sought(photos: &[&Photo], shelves: &[Option<Shelf>]) -> bool {
     let knows = |(photo, shelf): &(&&Photo, &Option<Shelf>)| {
         let has_display = shelf.as_ref().is_some_and(|shelf| !shelf.displays.is_empty());

@@ -23,7 +23,8 @@ pub type Row = Vec<Stand>;
 pub struct Stand {
     pub place: Place,
     pub area: Area,
-    /// The number of its product or else of its brand, as [`Layout::name`] gives it.
+    /// The number of the facing's product, as [`Layout::name`] gives it. If the product is not known, `brand` has the
+    /// number of the brand.
     pub sku: Option<u32>,
     pub brand: Option<u32>,
 }
@@ -89,7 +90,8 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// The number of a product on a facing, or of a brand that is all that is known of a facing. `None` for all others.
+    /// The number that stands for this product or brand. `None` unless a facing has this product, or has this brand and
+    /// no known product.
     pub fn name(&self, name: &str) -> Option<u32> {
         self.names.get(name).copied()
     }

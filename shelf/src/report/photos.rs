@@ -23,8 +23,8 @@ pub fn distinct(photos: &[Photo]) -> Vec<&Photo> {
         .collect()
 }
 
-/// The photo that counts among those with one URI. Of several with the latest result it is the first, so that sending a
-/// photo again changes nothing.
+/// Chooses the photo that counts among those with one URI. If several have the latest result, the first of them counts,
+/// so that sending a photo again changes nothing.
 fn latest<'a>(same: &[&'a Photo]) -> Option<&'a Photo> {
     let latest = same.iter().max_by_key(|photo| match photo.outcome {
         Outcome::Failed(_) => 0,

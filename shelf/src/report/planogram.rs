@@ -102,7 +102,8 @@ impl<'a> Fit<'a> {
         let shelf = self.planogram.places[place].shelf;
         let rows = self.rows.iter().filter(|row| row.shelf == shelf);
         let spans: Vec<(usize, Span)> = rows.filter_map(|row| row.span(place, layout)).collect();
-        // Rows that show another part of the shelf are further away.
+        // Keep only the spans whose ends are nearest to the place in the plan. Other rows show another part of the
+        // shelf.
         let nearest = spans.iter().map(|(distance, _)| *distance).min();
         let near = spans
             .into_iter()
@@ -112,7 +113,8 @@ impl<'a> Fit<'a> {
 }
 
 impl Match {
-    /// The part of the row where a place should be, and how many places its ends are away.
+    /// The part of the row where a place should be, and its distance: how many planned places its two ends are from
+    /// that place, in total.
     fn span(&self, place: usize, layout: &Layout) -> Option<(usize, Span)> {
         let left = self.pairs.iter().rev().find(|(other, _)| *other < place);
         let right = self.pairs.iter().find(|(other, _)| *other > place);

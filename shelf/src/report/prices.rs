@@ -52,7 +52,8 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> Vec<PriceCheck> 
             ok,
         } = reading;
         let agreed = rules.price(sku);
-        // Beside the right tag of a product, and below a misplaced one, there are tags of other products.
+        // A wrong price is probably on another product's tag if the same row has a tag with the right price, or if the
+        // product is misplaced.
         let of_another = right.contains(&(photo, row, sku)) || misplaced.contains(sku);
         let is_plausible = agreed.is_none_or(|agreed| {
             let (low, high) = (agreed.min(seen), agreed.max(seen));
@@ -75,8 +76,8 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> Vec<PriceCheck> 
     checks.collect()
 }
 
-/// The price of each tag that counts. If photos show the same tag with different prices, one was misread: then the
-/// agreed price is right, since nobody misreads another price as just that.
+/// The price of each tag that counts. If photos show the same tag with different prices, one was misread. The agreed
+/// price then wins, because a misreading hardly ever gives exactly that price.
 fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>> {
     let mut readings: BTreeMap<Place, Reading> = BTreeMap::new();
     for (place, tag) in tags(scene.shelves) {
@@ -103,9 +104,9 @@ fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>
     readings
 }
 
-/// The product that a price tag is for. Facings are assigned to the nearest tag, which may be a neighbour's. So a
-/// product with this agreed price comes first, and then that with most facings. `None`: that product was not
-/// recognised, or the tag has no facings.
+/// The product that a price tag is for. Facings are assigned to the nearest tag, which may be a neighbour's. So this
+/// prefers a product whose agreed price is on the tag, and then the product with the most facings. `None`: that product
+/// was not recognised, or the tag has no facings.
 fn owner<'a>(scene: &Scene<'a>, tag: Place, agrees: impl Fn(&str) -> Option<bool>) -> Option<&'a str> {
     let mut products: BTreeMap<Option<&str>, u32> = BTreeMap::new();
     for pack in &scene.packs[tag.photo as usize] {

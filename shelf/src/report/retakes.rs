@@ -8,8 +8,8 @@ use super::Retake;
 use super::actions::answer_to;
 
 impl Retake {
-    /// Whether the photo may show something that was not read. A clear photo without a shelf hides nothing, and after
-    /// an answer the rep has taken another one or moves on.
+    /// Whether the photo may show something that was not read. False for a clear photo without a shelf. Also false once
+    /// the rep has answered, because the rep has then taken another photo or moved on.
     pub(super) fn may_hide(&self) -> bool {
         self.answer.is_none() && self.faults != [Fault::NoShelf]
     }

@@ -8,13 +8,14 @@ use crate::catalogue::{Catalogue, DisplayRule, MustStock, Period, PriceRule, Sco
 use crate::price::Price;
 
 /// What must be in the store, what it should cost, and how many displays were agreed. If several rules apply to a
-/// product or brand, that of the narrowest scope counts, and of equal scopes that which began last.
+/// product or brand, the rule with the narrowest scope wins. If the scopes are equal, the rule that began last wins.
 pub struct Rules<'a> {
     /// By the product's number.
     pub must_stock: BTreeMap<&'a str, &'a MustStock>,
     /// By the product's number. Only for must-stock products and those on the photos.
     prices: BTreeMap<&'a str, &'a PriceRule>,
-    /// The displays that were agreed, by brand; empty: all other brands. Rules for 0 displays are left out.
+    /// The displays that were agreed, by brand. The empty key stands for all other brands. Rules for 0 displays are
+    /// left out.
     pub displays: BTreeMap<&'a str, &'a DisplayRule>,
 }
 

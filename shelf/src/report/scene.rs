@@ -118,8 +118,8 @@ fn known(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// Adds manufacturer and category to facings of which only the brand is known: those of another product of the brand,
-/// if possible of one on the photos.
+/// Adds manufacturer and category to facings of which only the brand is known. Copies both from a product of that
+/// brand, preferably a product on the photos.
 fn add_brands<'a>(packs: &mut [Vec<Pack<'a>>], catalogue: &'a Catalogue) {
     let all = || packs.iter().flatten();
     let mut brands: BTreeMap<&str, Option<&Product>> = all()
@@ -144,7 +144,8 @@ fn add_brands<'a>(packs: &mut [Vec<Pack<'a>>], catalogue: &'a Catalogue) {
     }
 }
 
-/// Gives each facing without a category that of the nearest facing that has one: on the same row, else on the nearest.
+/// Gives each facing without a category the category of the nearest facing that has one. Looks on the same row first,
+/// then on the nearest row.
 fn spread_categories(photo: &mut [Pack]) {
     let sources: Vec<Pack> = photo
         .iter()

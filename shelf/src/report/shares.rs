@@ -115,8 +115,8 @@ fn width(pack: &Pack) -> Option<u64> {
     (mm > 0).then_some(u64::from(mm))
 }
 
-/// How large a photo shows things: a length in mm and the same length in pixels. With it, facings whose width
-/// is not in the catalogue have one too.
+/// The scale of a photo: a length in mm and the same length in pixels. It is used to estimate the width of facings
+/// whose width is not in the catalogue.
 #[derive(Clone, Copy)]
 struct Scale {
     mm: u64,
@@ -145,7 +145,8 @@ fn pixels(pack: &Pack) -> u64 {
     u64::try_from(pack.facing.area.width()).unwrap_or(0)
 }
 
-/// The targets whose category was photographed: how many were reached, and the same by their weights, from 0 to 1.
+/// How many targets were reached, of those whose category was photographed: as a ratio of counts, and as a weighted
+/// share from 0 to 1. `None` if there is no such target.
 pub fn targets_reached(shares: &[Share], targets: &[Target]) -> Option<(Ratio, f64)> {
     let brands: BTreeMap<(&str, &str), Ratio> = shares
         .iter()

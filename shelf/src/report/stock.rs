@@ -12,7 +12,8 @@ use super::{NotChecked, Task, WhyNotChecked};
 /// What was found out about the must-stock products.
 #[derive(Default)]
 pub struct Stock {
-    /// Seen products that would have been called missing otherwise. Other seen products are in no number.
+    /// Number of must-stock products that were seen. It counts only those that could have been called missing if no
+    /// photo had shown them; other seen products are counted nowhere.
     pub seen: u32,
     pub missing: u32,
     pub not_checked: Vec<NotChecked>,

@@ -134,7 +134,8 @@ fn an_unknown_facing_counts_in_the_category_beside_it() {
     let unknown: Vec<_> = unknown
         .map(|share| (share.category.as_str(), share.facings))
         .collect();
-    // The first stands as near to oat as to mint; the left neighbour decides. The one below is nearest to oat.
+    // The first unknown facing is as near to oat as to mint, so its left neighbour decides. The unknown facing below is
+    // nearest to oat.
     assert_eq!(
         unknown,
         [("cereals", Ratio::new(2, 4)), ("tea", Ratio::new(2, 4))]
@@ -400,7 +401,8 @@ fn a_missing_product_is_refilled_where_its_price_tag_is() {
     );
     // The photos do not overlap: the place is to the right of oat on one, and to the left of corn on the other.
     assert_eq!(text(&["oat=199", "_=249 corn=149"]), refill(1, [0, 0, 100, 200]));
-    // Without a tag, or with another product's, the place is lost: it should be between oat and corn.
+    // Without a tag, or with another product's tag, no empty place is found. The action then points to the planned
+    // place between oat and corn.
     let put = (
         "Put NUT on the shelf: it is missing.".to_owned(),
         Some(0),

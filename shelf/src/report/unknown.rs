@@ -8,8 +8,8 @@ use super::planogram::Span;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
 
-/// The least confidence, in percent, with which a facing without a price tag is believed to be of its product and of no
-/// other one of the brand.
+/// Minimum confidence, in percent, to trust the product of a facing without a price tag. Below it, the facing may be
+/// another product of the same brand.
 const SURE: u8 = 80;
 
 /// A facing whose product is not known for certain.
@@ -51,7 +51,7 @@ impl<'a> Unknown<'a> {
         self.pack.sku.is_none() && self.spot.is_some_and(is_in)
     }
 
-    /// True if the facing may be of this product, which planograms want in `spans`.
+    /// True if the facing may be this product. `spans` has the places where planograms want the product.
     pub fn may_be(&self, product: &Product, spans: &[Span], rules: &Rules) -> bool {
         if self.pack.brand.is_some_and(|brand| brand != product.brand) {
             return false;
@@ -59,7 +59,7 @@ impl<'a> Unknown<'a> {
         if self.beside.contains(&product.sku.as_str()) {
             return true;
         }
-        // A price tag is for one product, so the other facings above it say which.
+        // A price tag is for one product. If the other facings above the tag are another product, so is this facing.
         let is_another = self.pack.facing.tag.is_some() && !self.beside.is_empty();
         if self.pack.sku.is_some() || is_another {
             return false;

@@ -66,12 +66,12 @@ pub fn fill<'a>(missing: Vec<Missing<'a>>, scene: &Scene, rules: &Rules) -> Vec<
     drafts.collect()
 }
 
-/// Why an empty place is that of a product, the weakest reason first.
+/// The evidence that an empty place belongs to a product, from the weakest to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
     /// Products of its brand stand beside the place.
     Brand,
-    /// The tag shows the product's price, and beside it are products of its category or none.
+    /// The tag shows the product's price, and the place has a neighbour of the product's category or no neighbours.
     Price,
     PriceAndBrand,
     /// A planogram wants the product there.
@@ -137,7 +137,7 @@ fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) 
         let is_place = match gap.tag {
             // Several gaps above one tag are one place.
             Some(tag) => claimed.insert(tag),
-            // Where the other products have price tags, free space without one is kept for none.
+            // In a row that has price tags, free space without a tag is not reserved for any product.
             None => shelf.tags.iter().all(|tag| tag.row != gap.row),
         };
         if is_place {
@@ -154,8 +154,9 @@ fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) 
 }
 
 impl Vacancy<'_> {
-    /// True if a product beside the place only has too few facings. Then the place is between its facings, or the
-    /// product has no other tag than the one here, which shows its price.
+    /// True if the place belongs to a neighbouring product, which only has too few facings. A place without a price
+    /// must be between that product's facings. A place with a price must show that product's price, and the neighbour
+    /// must have no tag of its own.
     fn belongs_to_neighbour(&self, scene: &Scene, rules: &Rules) -> bool {
         let [left, right] = self.beside.map(|pack| pack?.sku);
         let Some(price) = self.price else {
@@ -163,7 +164,7 @@ impl Vacancy<'_> {
         };
         let mut beside = self.beside.iter().flatten();
         beside.any(|pack| {
-            // The photo may end before the neighbour's tag, which another one shows.
+            // This photo may end before the neighbour's tag, so also look at the photo on which the neighbour counts.
             let counted = pack.facing.duplicate_of.and_then(|place| scene.pack(place));
             let has_tag = pack
                 .facing

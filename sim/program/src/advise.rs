@@ -103,8 +103,8 @@ struct Advice {
     /// The advice in words.
     advice: Vec<String>,
     tried: Vec<Tried>,
-    /// Those that no other trial with the same pools and deadline beats in cost, median age and late photos, and the
-    /// scenario as it is; sorted by cost.
+    /// The unchanged scenario, and the trials that no other trial with the same pools and deadline beats in cost,
+    /// median age and late photos; sorted by cost.
     frontier: Vec<Choice>,
 }
 

@@ -113,8 +113,8 @@ pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
     )
 }
 
-/// The caps that made purchases smaller or prevented them, and how many times each did. The limit on machines of an
-/// image that is not proven yet is none of them: it ends by itself.
+/// The caps that made purchases smaller or prevented them, and how many times each did. Leaves out the limit on
+/// machines of an image that is not proven yet, because that limit ends by itself.
 fn caps_met<'a>(facts: impl Iterator<Item = &'a Fact>) -> BTreeMap<Capped, u64> {
     let met = |fact: &Fact| match fact {
         Fact::Launched { because, .. } => because.capped,

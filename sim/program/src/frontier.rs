@@ -19,16 +19,16 @@ pub struct Choice {
     pub cost_usd: f64,
     pub p50_age_s: f64,
     pub late_percent: f64,
-    /// What it costs more than the present settings, in USD for each minute by which the median age is lower. Negative
-    /// if it saves money; `None` if the median age is not lower.
+    /// Extra cost over the present settings, in USD for each minute by which the median age is lower. Negative if this
+    /// choice saves money; `None` if the median age is not lower.
     pub usd_a_minute_sooner: Option<f64>,
 }
 
 /// Name of the results of the present settings.
 pub const AS_IS: &str = "as it is";
 
-/// Cost and median age, in thousandths and hundredths of what they are with the present settings, and late photos in
-/// hundredths of a percent. Smaller differences count as chance.
+/// A result, rounded for comparisons: cost in thousandths of the present cost, median age in hundredths of the present
+/// median age, and late photos in hundredths of a percent. Smaller differences count as chance.
 type Figures = [i64; 3];
 
 fn figures(cost_usd: f64, p50_age_s: f64, late_percent: f64, (now_usd, now_s): (f64, f64)) -> Figures {

@@ -15,8 +15,8 @@ use rebound_core::types::*;
 use super::Scenario;
 use crate::rng::Rng;
 
-/// The time for an answer of the cluster that the simulated worker reports, in µs. It adds a part of the time for which
-/// it collects results.
+/// How long the simulated worker says that the cluster takes to answer, in µs. The worker adds a part of the time for
+/// which it collects results.
 const ANSWER: u64 = 20 * MILLISECOND;
 /// The time for fetching a photo that the simulated worker reports, in µs. No simulated time passes for it.
 const FETCH: u64 = 50 * MILLISECOND;

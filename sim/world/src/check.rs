@@ -302,7 +302,7 @@ impl Checks {
         self.leaders.values().any(|leader| *leader == id)
     }
 
-    /// True when another server than this one led the latest term that had a leader.
+    /// True if another server, not `id`, led the latest term that had a leader.
     pub fn is_followed(&self, id: ReplicaId) -> bool {
         self.leaders.values().next_back().is_some_and(|last| *last != id)
     }

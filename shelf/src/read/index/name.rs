@@ -7,16 +7,17 @@ use super::{Index, Mark, READ_MAX, Read};
 use crate::catalogue::Product;
 use crate::read::dictionary::TermId;
 
-/// How sure a product or brand is whose words were all read, in percent.
+/// Confidence in a product or brand whose words were all read, in percent.
 const SURE: u32 = 97;
-/// What remains of the certainty if a word had a wrong letter, in percent.
+/// Factor for the confidence if a word had a wrong letter, in percent.
 const AFTER_WRONG_LETTER: u32 = 92;
-/// What remains of the certainty if words of the product's name were not read, although no other product fits as well.
+/// Factor for the confidence if no other product fits as well but words of the product's name were not read, in
+/// percent.
 const AFTER_UNREAD: u32 = 88;
-/// What remains of the certainty if other products have all the read words too, but also words that were not read.
+/// Factor for the confidence if other products have the same read words plus words that were not read, in percent.
 const AFTER_SHORTER_NAME: u32 = 80;
-/// The best product beats another one only if the read words that only it has say more than this many times as much as
-/// those that only the other one has.
+/// The best product beats a rival only if its own read words weigh more than this many times the rival's. Words that
+/// both products have do not count.
 const RIVAL: u32 = 2;
 
 /// What a pack is. [`Name::default`] stands for an unknown pack.
@@ -62,7 +63,8 @@ struct Rivals {
 }
 
 impl Index {
-    /// The product with this number, of which a detector is this sure, 0 to 1.
+    /// The name of the product with this number, as a detector found it; `None` if the catalogue lacks the product.
+    /// `confidence` is the detector's, 0 to 1.
     pub fn numbered(&self, sku: &str, confidence: f64) -> Option<Name<'_>> {
         let product = self.catalogue.product(sku)?;
         Some(Name {
@@ -111,8 +113,8 @@ impl Index {
         best.name(rivals, is_exact)
     }
 
-    /// The products that may be the pack. Of those with the same mark and the same read words, there are only the two
-    /// with the fewest unread words: more of them change nothing.
+    /// The products that the pack may be. Of products with the same mark and the same read words, only the two with the
+    /// fewest unread words are returned: more would not change the result.
     fn candidates(&self, pack: &[Read]) -> Vec<Candidate<'_>> {
         let bits = (0..)
             .zip(pack)

@@ -60,9 +60,9 @@ impl Score {
         }
     }
 
-    /// Checks the score. `right` are the least percentages of packs that were found, and that have the right product
-    /// and price. `wrong` are the most thousandths of packs: extra facings, wrong products and wrong prices. `gaps` are
-    /// percentages of the gaps: the least that were found, and the most that were seen where none is.
+    /// Checks the score. `right` has minimums in percent of the packs: packs found, right products and right prices.
+    /// `wrong` has maximums in thousandths of the packs: extra facings, wrong products and wrong prices. `gaps` is in
+    /// percent of the real gaps: the minimum of gaps found, and the maximum of gaps seen where there is none.
     pub fn check(&self, right: [u32; 3], wrong: [u32; 3], gaps: [u32; 2]) {
         let least = |name: &str, count: u32, all: u32, percent: u32| {
             assert!(

@@ -73,8 +73,9 @@ pub struct TruePack {
     pub price: Price,
 }
 
-/// How the packs of a group look: the heights of their texts (`variety` from `brand` on), as parts of the pack's
-/// height, and the part of its width that the brand fills.
+/// How the packs of a group look. `brand` and `size` are distances of these texts from the pack's top, and `variety` is
+/// the distance from the brand, all as fractions of the pack's height. `text` is the fraction of the pack's width that
+/// the brand fills.
 struct Look {
     brand: f64,
     variety: f64,

@@ -80,7 +80,7 @@ fn displays_are_compared_with_what_this_store_agreed_to() {
         found(&report),
         [("", 2, 1, None), ("Greniva", 1, 2, None), ("Holmara", 2, 2, None)]
     );
-    // One of the two others, one of Greniva, two of Holmara.
+    // These displays count: one of the two of other brands, one of Greniva, and two of Holmara.
     assert_eq!(report.figures.displays, ratio(4, 5));
     assert_eq!(report.figures.perfect_store, Some(0.8));
 
@@ -89,7 +89,7 @@ fn displays_are_compared_with_what_this_store_agreed_to() {
     visited.shelves[1].as_mut().unwrap().displays[0].duplicate_of = original;
     assert_eq!(visited.report().figures.displays, ratio(3, 5));
 
-    // They may show the same one: both count, and the report says so.
+    // The photos may show the same display: it counts twice, and the report marks the count as doubtful.
     let display = &mut visited.shelves[1].as_mut().unwrap().displays[0];
     (display.duplicate_of, display.maybe_duplicate_of) = (None, original);
     let report = visited.report();

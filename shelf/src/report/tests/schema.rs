@@ -1,5 +1,5 @@
-//! The published schema says what reports are: each field and value that it names is in some report, and the other way
-//! round. Start with the test.
+//! Checks that the published schema matches the reports: each field and value in the schema occurs in some report, and
+//! the other way round. Start with the test.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ impl Checker {
                     }
                     true
                 }
-                // The schema uses it only for values that may be null.
+                // The schema uses `oneOf` only for values that may be null.
                 "oneOf" => {
                     if !value.is_null() {
                         self.check(value, &format!("{at}/oneOf/0"));

@@ -1,4 +1,4 @@
-//! Photos and customers' files may say anything: a report is made of it all the same.
+//! Tests that a report is made even if photos and customers' files contain strange data.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;

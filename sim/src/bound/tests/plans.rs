@@ -22,8 +22,8 @@ struct Machine {
 struct Plan {
     pools: Vec<PoolCase>,
     machines: Vec<Machine>,
-    /// When photos arrive between the earliest possible time (0) and the beginning of their processing (1 000). Photos
-    /// use these values in turn.
+    /// Arrival times of photos, on a scale from the earliest possible time (0) to the beginning of their processing (1
+    /// 000). Photos use these values in turn.
     waits: Vec<u64>,
     deadline: u64,
     /// One in this many waves of photos is late.
