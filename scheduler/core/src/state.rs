@@ -185,7 +185,7 @@ pub struct State {
     pub documents: Documents,
     /// Which jobs belong to which visit.
     pub visits: Visits,
-    /// The time from which ids are counted, in µs since 1970; no record: ids are positions in the log. See
+    /// The time from which ids are counted, in µs since 1970. While this table is empty, ids are log indexes. See
     /// [`State::id_of`].
     ids_from: Table<(), u64>,
 }
@@ -318,7 +318,8 @@ impl State {
                 worker.idle = at;
             }
         }
-        // Events about a job have the job's trace id, whoever caused them. So its client finds all of them.
+        // Give events about a job the job's trace id, whoever caused them, so that the job's client can find all of
+        // them.
         for event in &mut context.events {
             if let Some(job) = event.job.and_then(|id| self.jobs.get_in(event.env, id)) {
                 event.trace = job.trace;
@@ -411,8 +412,9 @@ impl State {
         }
     }
 
-    /// Takes tasks out of the queue again if their wait is not over yet. They got there if this server led before with
-    /// a clock that was ahead of the last entry: a new leader's clock continues from that entry.
+    /// Takes tasks out of the queue again if their wait for another attempt is not over yet. Such tasks were queued if
+    /// this server led before, with a clock that was ahead of the last entry. A new leader's clock continues from that
+    /// entry.
     pub fn unripen(&mut self) {
         for (env, job) in self.retries.unripen(self.now()) {
             self.requeue(env, job);

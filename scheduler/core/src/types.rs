@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Position in the replicated log, from 1. 0 means "before the first".
 pub type Index = u64;
-/// Names a log entry towards people; see [`State::id_of`](crate::state::State::id_of). Later entries have greater ids.
-/// 0 means "before the first".
+/// The id of a log entry as users see it; see [`State::id_of`](crate::state::State::id_of). Later entries have greater
+/// ids. 0 means "before the first".
 pub type EntryId = u64;
 /// Raft term.
 pub type Term = u64;

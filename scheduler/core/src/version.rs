@@ -43,15 +43,16 @@ pub const DOCUMENTS: u16 = 5;
 ///
 /// [`BuyingPolicy::minute`]: crate::policy::BuyingPolicy::minute
 pub const MINUTES: u16 = 6;
-/// From this version on, no two entries have the same time, and ids come from these times. So people of one environment
-/// cannot tell from their ids how much others have written ([`State::id_of`](crate::state::State::id_of)).
+/// From this version on, no two entries have the same time, and ids come from these times. So users of one environment
+/// cannot tell from its ids how much other environments have written ([`State::id_of`](crate::state::State::id_of)).
 pub const IDS: u16 = 7;
 /// From this version on, a job can say what time is worth for its photos ([`Spec::minute`]).
 ///
 /// [`Spec::minute`]: crate::command::Spec::minute
 pub const JOB_MINUTES: u16 = 7;
-/// From this version on, the state records each restart of a machine by somebody else, and a start that failed leaves
-/// no cost with the environment that wanted it ([`Sighting`](crate::state::Sighting)).
+/// From this version on, the state records each time that somebody outside the cluster restarts a machine. Also, if a
+/// stopped machine fails to start, the environment that wanted it no longer pays for it
+/// ([`Sighting`](crate::state::Sighting)).
 pub const STARTS: u16 = 7;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.

@@ -187,8 +187,8 @@ fn results_that_come_late_are_late_before_anybody_says_so() {
     assert_eq!(late(&state), 4, "each counts once");
 }
 
-/// A leader decides by its own clock when a failed photo is tried again. By the timestamps of the log entries, that can
-/// be too early: then the photo is not given to a worker.
+/// A leader decides by its own clock when a failed photo is tried again. If the retry is not yet due by the timestamps
+/// of the log entries, the photo is not given to a worker.
 #[test]
 fn a_retry_is_not_given_before_it_is_due_by_the_entries_clock() {
     let mut state = State::new();

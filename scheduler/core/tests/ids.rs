@@ -1,5 +1,5 @@
-//! What people of one environment see does not depend on what others write: not the ids of jobs, workers, documents and
-//! certificates, and not the marks by which clients notice that a job has changed.
+//! What users of one environment see does not depend on what other environments write. This holds for the ids of jobs,
+//! workers, documents and certificates, and for the ids by which clients notice that a job has changed.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -17,7 +17,7 @@ use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
 use crate::stage::workers::report;
 
-/// The number of times at which others may write something in [`seen_by_north`].
+/// How many times the environment `south` may open jobs during [`seen_by_north`].
 const TIMES: usize = 8;
 const CODE: [u8; 32] = [7; 32];
 
@@ -29,8 +29,8 @@ fn south_opens(stage: &mut Stage, jobs: usize) {
     }
 }
 
-/// Everything that the same calls of environment `north` are answered in a cluster at this version, without trace ids,
-/// which callers choose. `others`: how many jobs `south` opens before each call.
+/// Makes a fixed series of calls as environment `north`, in a cluster at this version. Returns the answers, without
+/// trace ids, which callers choose. `others`: how many jobs `south` opens before each call.
 fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     let mut stage = Stage::new(1, |config| config.build.versions.newest = version);
     assert!(stage.elect());
@@ -155,7 +155,8 @@ fn before_the_upgrade_ids_are_positions_in_the_log() {
     assert!(alone.iter().zip(&beside).all(|(alone, beside)| alone != beside));
 }
 
-/// The log entry after new jobs can already give their photos to workers, before the jobs' own entries are committed.
+/// The leader can give the photos of new jobs to workers in the next log entry, before the entries that open the jobs
+/// are committed.
 #[test]
 fn the_leader_knows_the_ids_of_jobs_before_they_are_there() {
     let mut stage = Stage::new(3, |config| config.build.versions.newest = IDS);

@@ -16,7 +16,8 @@ fn stage(version: u16) -> Stage {
     stage
 }
 
-/// Opens a job that values a minute at this many millionths of USD.
+/// A request to open a job. `minute`: what it is worth to have a thousand photos one minute sooner, in millionths of
+/// USD.
 fn valued(minute: u64) -> Request {
     job(|open| open.spec.minute = Some(MicroUsd(minute)))
 }

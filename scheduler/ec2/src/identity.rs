@@ -111,14 +111,14 @@ fn rsa_key(certificate: &[u8]) -> Option<&[u8]> {
     algorithm.starts_with(RSA).then_some(key)
 }
 
-/// Splits DER into the content of its first part and what follows that part; `None` if the part has another tag or is
-/// cut off.
+/// Splits DER bytes into the content of their first element and the bytes after that element; `None` if the element has
+/// another tag or is truncated.
 fn part(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (head, rest) = der.split_at_checked(2)?;
     if head[0] != tag {
         return None;
     }
-    // A length of 128 or more is in the following bytes; the low 7 bits of this byte are their number.
+    // A length of 128 or more is in the following bytes; the low 7 bits of this byte say how many bytes it takes.
     let (length, rest) = match usize::from(head[1]) {
         short @ 0..0x80 => (short, rest),
         long => {

@@ -17,8 +17,8 @@ impl Replica {
         match *read {
             Read::Job { job, seen } => {
                 let mut view = self.job_view(environment, job).ok_or(unknown(job))?;
-                // No estimate for a question that watches the job: it is answered at each change, and an estimate each
-                // time costs too much.
+                // Leave out the estimate if the client watches the job: such a read is answered at every change, and an
+                // estimate each time would cost too much.
                 if seen == 0
                     && let Some((env, _)) = self.own(environment, job)
                 {

@@ -36,8 +36,8 @@ impl Replica {
     }
 
     /// Speeds that differ noticeably from the recorded ones, as (recogniser, instance type, µs from one finished photo
-    /// of a machine to the next). Only machines whose slots are all busy count: beside empty slots a photo takes less
-    /// time, and the machine would look faster than it is.
+    /// of a machine to the next). Only machines whose slots are all busy count: while other slots are empty, a photo
+    /// takes less time, and the machine would look faster than it is.
     fn new_speeds(&self) -> Vec<(String, String, u64)> {
         let (state, rate) = (&self.state, self.config.clock_rate);
         let Some(leader) = &self.leader else {

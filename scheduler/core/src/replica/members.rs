@@ -1,5 +1,6 @@
-//! Changes of the cluster's membership: requests, the leader's own steps, and how raft is informed. A change is an
-//! entry of raft's own kind that carries our command as its context. So the state and raft change at the same index.
+//! Changes of the cluster's membership: requests, the leader's own steps, and how raft is informed. A change is a raft
+//! configuration change entry, whose `context` field carries our command. So the state and raft change at the same
+//! index.
 
 use protobuf::Message as _;
 use raft::eraftpb::{
@@ -102,9 +103,8 @@ fn simple(one: ConfChangeSingle) -> ConfChangeV2 {
 }
 
 impl Replica {
-    /// Records the data directory, build and wall clock that another server reported when it connected. A member with
-    /// another data directory than before is only recorded as a stranger. Other servers that may not connect are
-    /// ignored.
+    /// Records the data directory, build and wall clock that another server reported when it connected. A member whose
+    /// data directory has changed is only noted in `strangers`. Other servers that may not connect are ignored.
     pub(super) fn met(&mut self, id: ReplicaId, incarnation: u64, build: Build, wall: Time) {
         let admitted = self.state.admits(id, incarnation).is_ok();
         if !admitted {
@@ -273,8 +273,9 @@ impl Replica {
         id == self.config.id || heard(id).is_some_and(|at| self.elapsed.saturating_sub(at) <= MEMBER_SILENT)
     }
 
-    /// True if this leader can judge which servers are silent, as far as the request depends on it. Each relevant
-    /// server must have spoken to this leader, or the leader must have been ready for longer than [`MEMBER_SILENT`].
+    /// True if this leader knows well enough which servers are silent to decide the request. Each server that matters
+    /// for the request must have spoken to this leader, or the leader must have been ready for longer than
+    /// [`MEMBER_SILENT`].
     pub(super) fn knows_who_is_silent(&self, request: &Request) -> bool {
         let voters_only = match request {
             Request::AddMember { .. }
@@ -294,7 +295,8 @@ impl Replica {
         self.elapsed.saturating_sub(leader.ready_at) > MEMBER_SILENT || judged_by.all(|(id, _)| heard(id))
     }
 
-    /// Checks that a majority of voters is alive after `goes` has left and `comes` has joined. `comes` counts as alive.
+    /// Checks that a majority of the voters would be alive after a change of members. `goes` is the server that leaves.
+    /// `comes` is the server that joins; it counts as alive.
     fn quorum_without(&self, goes: Option<ReplicaId>, comes: Option<ReplicaId>) -> Result<(), Rejected> {
         let mut voters = self.state.members.voters().incoming;
         voters.retain(|id| Some(*id) != goes);
@@ -322,7 +324,7 @@ impl Replica {
         self.must_run_at(MOVE, "the address of a server can change")?;
         has_addresses(&to)?;
         let is_there = self.state.may_move(&to)?;
-        // If the new address is wrong, the others must be able to correct it without this server.
+        // If the new address is wrong, the other voters must be able to correct it without the moved server.
         let voters = self.state.members.voters().incoming;
         let alive = voters
             .iter()
@@ -370,9 +372,9 @@ impl Replica {
         }))
     }
 
-    /// Answers a request to add a server that is a member already. It succeeds if it only repeats the first request. It
-    /// is refused if the first one named another server to replace, or none: otherwise the caller would wait for a
-    /// replacement that does not happen.
+    /// Answers a request to add a server that is a member already. A repetition of the original request succeeds. The
+    /// request is refused if the original one replaced a different server, or no server: otherwise the caller would
+    /// wait for a replacement that does not happen.
     fn was_added_so(
         &self,
         id: ReplicaId,
@@ -419,8 +421,8 @@ impl Replica {
         Ok(Some(Command::MemberRemove { server }))
     }
 
-    /// Handles the question of a starting server whether it was added. The server also says which data directory it
-    /// has.
+    /// Handles a starting server's request to confirm that it was added to the cluster. The server also reports which
+    /// data directory it has.
     pub(super) fn ask_join(&mut self, new: &Founder, build: &Build) -> Result<Option<Command>, Rejected> {
         let id = new.id;
         if let Err(refused) = build.versions.allow(self.state.version()) {

@@ -50,7 +50,8 @@ impl Pending {
     pub fn remove(&mut self, index: Index, now: u64) -> Option<(Term, Origin)> {
         let entry = self.entries.remove(&index)?;
         self.applied += 1;
-        // Take a speed-up of the log into account at once; a slowdown is measured over a while.
+        // If entries are applied faster than measured, use the new speed at once. A slowdown is measured over a longer
+        // time.
         let took = now.saturating_sub(entry.since) / (entry.ahead + 1);
         self.each = self.each.min(took);
         Some((entry.term, entry.origin))
@@ -64,8 +65,8 @@ impl Pending {
             .map(|entry| entry.origin)
     }
 
-    /// True if one more entry is expected to be applied `within` this many µs. Always true if nothing is pending, since
-    /// the current speed is then unknown.
+    /// True if one more entry is expected to be applied in time. `within` is the time limit, in µs. Always true if
+    /// nothing is pending, since the current speed is then unknown.
     pub fn in_time(&self, within: u64) -> bool {
         let ahead = self.entries.len() as u64;
         ahead == 0 || (ahead + 1).saturating_mul(self.each) <= within
@@ -124,7 +125,7 @@ mod tests {
     #[test]
     fn what_it_gets_to_in_time_is_taken() {
         let pending = old(130, PENDING_MEASURED / 10);
-        // 120 entries are left, and the new entry comes on top.
+        // 120 entries are still pending, so the new entry is the 121st.
         let needed = 121 * (PENDING_MEASURED / 10);
         assert!(pending.in_time(needed));
         assert!(!pending.in_time(needed - 1));

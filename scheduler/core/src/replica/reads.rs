@@ -55,13 +55,13 @@ pub enum Read {
     Environments,
     /// All servers of the cluster.
     Members,
-    /// The buying policy with a freeze or brake, the bought machines that have not ended, and the last launches.
+    /// The buying policy and any freeze or brake, the bought machines that have not ended, and the last launches.
     Fleet,
     /// The recorded load of past weeks, and the forecasts made from it.
     Forecast,
     /// All capacity pools.
     Pools,
-    /// What machines cost, and the environment's `jobs` most expensive jobs, at most
+    /// What machines cost, and the environment's most expensive jobs. `jobs` says how many to list, at most
     /// [`DEAR_JOBS_MAX`](crate::limits::DEAR_JOBS_MAX).
     Costs { jobs: u32 },
     /// The newest decisions about machines up to `until`; `None`: up to now.
@@ -70,7 +70,7 @@ pub enum Read {
     Policies,
     /// Users, workers and secrets.
     Access,
-    /// The content of a document's revision (0: the newest one), or only this part of it.
+    /// The content of a document's revision (0: the newest one). If `part` is set, only that part of the content.
     Document {
         name: String,
         revision: u64,
@@ -91,7 +91,7 @@ pub enum Read {
     Revisions { name: String },
     /// All jobs of a visit, and what its report must be based on.
     Visit { visit: String },
-    /// Visits of which jobs are kept, and whose names come after `after`. `limit` is as for documents.
+    /// Visits that still have jobs in the cluster, and whose names come after `after`. `limit` is as for documents.
     Visits { after: String, limit: u32 },
     /// Audit records from the number `first` on. `limit` is at most [`AUDIT_PAGE_MAX`](crate::limits::AUDIT_PAGE_MAX);
     /// 0 means that maximum.

@@ -147,7 +147,8 @@ impl Replica {
         self.note_number(number, persist, out);
     }
 
-    /// A `Ready` with nothing to write counts as durable together with the previous order, or at once if there is none.
+    /// Notes when the `Ready` with this number will be durable: once its own write order is. A `Ready` with nothing to
+    /// write counts as durable together with the previous order, or at once if there is none.
     fn note_number(&mut self, number: u64, persist: &mut Persist, out: &mut Output) {
         let nothing = persist.entries.is_empty() && persist.hard_state.is_none() && persist.install.is_none();
         if !nothing {
@@ -212,13 +213,13 @@ impl Replica {
         }
     }
 
-    /// Answers those who wait for a log entry or a read: proposed commands have an unknown outcome, the rest was not
-    /// begun.
+    /// After this server has lost leadership, answers all callers that wait for a log entry or a read. Proposed
+    /// commands have an unknown outcome. The other requests were not begun, and are refused.
     fn step_down(&mut self, out: &mut Output) {
         for origin in self.pending.end() {
             self.answer_origin(origin, Err(Refused::Unknown), out);
         }
-        // The replica's caller aborts these sends and does not report that.
+        // The replica's caller aborts the snapshots that are being sent, without reporting it. So forget them here.
         self.snapshots_out.clear();
         let leader = self.leader_id();
         while let Some((_, proposal)) = self.waiting.pop(0, 0) {
@@ -256,7 +257,7 @@ impl Replica {
         }
     }
 
-    /// Corrects which log entry an append (a message with log entries) names as the one before its own; see
+    /// Corrects the index and term of the preceding log entry in an append (a message with log entries); see
     /// [`is_continuous`]. Returns false if that entry is not in the log any more. The message is then dropped, and raft
     /// recovers as from any lost message.
     fn mend(&self, message: &mut Message) -> bool {

@@ -77,8 +77,8 @@ pub struct PoolView {
     pub record: PoolRecord,
     /// The pool's price; `None` if the market has none or if this server does not lead.
     pub quote: Option<Quote>,
-    /// For each recogniser: its speed and cost in the pool, and why no machine may be bought for it; `None` if one may,
-    /// or if the buying policy is off.
+    /// For each recogniser: its name, its speed and cost in the pool, and why no machine of the pool may be bought for
+    /// it. The reason is `None` if a machine may be bought, or if the buying policy is off.
     pub speeds: Vec<(String, Speed, Option<NotChosen>)>,
     /// How many machines of the pool the cluster has now, stopped ones included.
     pub machines: u32,

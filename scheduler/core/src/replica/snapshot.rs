@@ -94,7 +94,7 @@ pub fn about(message: &[u8]) -> Result<About, String> {
 }
 
 /// The first log entry after a restored state, encoded for the disk, and the hard state of a server that has committed
-/// it. All servers of the restored cluster get the same.
+/// it. All servers of the restored cluster get the same entry and hard state.
 pub fn first_entry(index: Index, term: Term, entry: &Entry) -> (Bytes, Bytes) {
     let raft = RaftEntry {
         index,
@@ -165,9 +165,9 @@ impl Replica {
         self.raft.report_snapshot(to.0, status);
     }
 
-    /// The index of the entry after which followers need the log, once they have their snapshots; `Index::MAX` if none
-    /// does. The log is not kept for a snapshot that takes too long to send, or when the log grows too large. The
-    /// follower then gets another snapshot.
+    /// The log must be kept after this index, because followers need those entries once their snapshots have arrived;
+    /// `Index::MAX` if no follower does. The log is not kept for a snapshot that takes too long to send, or when the
+    /// log grows too large. The follower then gets another snapshot.
     pub(super) fn log_needed_after(&self) -> Index {
         let limits = &self.config.limits;
         if self.raft.store().bytes() > limits.snapshot_log_bytes {

@@ -19,11 +19,13 @@ use crate::types::{AskId, Caller, Index, Mono, ReplicaId, Term};
 /// When this replica last had everything that a leader reported as committed.
 #[derive(Default)]
 pub(super) struct Freshness {
-    /// A commit index that a leader reported and that is not applied here yet, and a time after which it was reported.
+    /// A commit index that a leader reported and that is not applied here yet, and a lower bound for the time of that
+    /// report.
     heard: Option<(Index, Mono)>,
-    /// A time after which a leader reported a commit index that has been applied here since.
+    /// A lower bound for the time at which a leader reported a commit index that is now applied here.
     at: Option<Mono>,
-    /// For each other server that answered while this server led: a time after which it sent its last answer.
+    /// For each other server that answered while this server led: a lower bound for the time at which it sent its last
+    /// answer.
     voices: BTreeMap<ReplicaId, Mono>,
     /// For each follower: the last clock reading that this leader received from it.
     clocks: BTreeMap<ReplicaId, u64>,
@@ -140,8 +142,8 @@ impl Replica {
         *voice = spoke.max(*voice);
     }
 
-    /// A time after which a majority of the voters has spoken to this server as their leader. So no newer leader was
-    /// elected before that time.
+    /// The latest time since which a majority of the voters is known to have answered this server as their leader. No
+    /// newer leader was elected before that time.
     fn heard_majority(&self) -> Option<Mono> {
         let voters = self.state.members.voters();
         let of = |voters: &[ReplicaId]| {
@@ -171,10 +173,10 @@ impl Replica {
         self.freshness.applied(self.state.applied());
     }
 
-    /// An upper bound for the age of the applied state, in µs; `None` if this replica has learnt none since its start.
-    /// On a follower the age counts from a time after which the leader reported a commit index that is applied here. On
-    /// a ready leader that has applied everything, it counts from a time after which a majority of the voters has
-    /// spoken to it.
+    /// An upper bound for the age of the applied state, in µs; `None` if this replica has learnt no bound since its
+    /// start. On a follower, the age counts from the earliest time at which the leader can have reported a commit index
+    /// that is applied here. On a ready leader that has applied everything, it counts from the time since which a
+    /// majority of the voters is known to have answered it.
     pub fn age(&self) -> Option<u64> {
         let has_all = self.state.applied() >= self.raft.raft.raft_log.committed;
         let at = match self.is_ready() && has_all {

@@ -98,8 +98,8 @@ impl Replica {
         self.outlook(env, *id)
     }
 
-    /// Calls `ask` with the leader's [`Admission`] and what it decides by: the state, the time and the load. `None` if
-    /// this server does not lead.
+    /// Calls `ask` with the leader's [`Admission`] and the inputs for its decisions: the state, the time and the load.
+    /// `None` if this server does not lead.
     pub(super) fn admission<T>(&mut self, ask: impl FnOnce(&mut Admission, &Moment) -> T) -> Option<T> {
         let leader = self.leader.as_mut()?;
         let most = self.config.limits.propose_bytes_waiting;

@@ -100,7 +100,8 @@ impl Replica {
         Ok(Some(Command::Upgrade { to }))
     }
 
-    /// Rejects a request for `what` until the cluster runs at the version that brings it.
+    /// Rejects a request for a feature if the cluster's version is too old for it. `since` is the version that
+    /// introduces the feature; `what` describes the feature in the error.
     pub(super) fn must_run_at(&self, since: u16, what: &str) -> Result<(), Rejected> {
         let runs = self.state.version();
         if runs >= since {

@@ -89,7 +89,7 @@ impl Replica {
     /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
     /// photos late, or if this server does not lead.
     pub fn lifted(&self) -> Option<Lifted> {
-        // Most of the time no cap is in the way. Then it is not worth to look at all machines and photos.
+        // Most of the time no cap limits buying. In that case, skip the scan of all machines and photos.
         let (short, _) = self.state.control.known()?.short.unzip();
         let lacks = short.is_some_and(|short| matches!(short.why, Lacking::Capped(_)));
         let newest = self.state.launches.iter().next_back();

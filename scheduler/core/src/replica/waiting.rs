@@ -53,8 +53,8 @@ impl Waiting {
         class.queue.push_front((since, proposal));
     }
 
-    /// Removes the next command, and returns it with the time since which it has waited. One call of `handle` may
-    /// propose `most` bytes; `spent` of them are used up.
+    /// Removes the next command, and returns it with the time since which it has waited. `most`: how many bytes one
+    /// call of `handle` may propose; `spent`: how many it has proposed so far.
     pub fn pop(&mut self, spent: usize, most: usize) -> Option<(u64, Proposal)> {
         let own_first = spent < most - most / OWN_PART || self.asked.queue.is_empty();
         let (first, then) = match own_first {

@@ -54,8 +54,8 @@ impl State {
         ]
     }
 
-    /// The digest of the whole state. It covers the kept records too: jobs, documents and the days of the audit log
-    /// have the sums of their hashes. Call [`State::settle`] first.
+    /// The digest of the whole state. It covers the kept records too, because each job, document and day of the audit
+    /// log stores the sum of its kept records' hashes. Call [`State::settle`] first.
     pub fn digest(&self) -> Digest {
         let tables = [
             self.meta.digest(),

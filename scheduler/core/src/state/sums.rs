@@ -1,6 +1,6 @@
-//! Checks of the kept records on disk against the state. Each job has the sum of the hashes of its kept records, and
-//! each day of the audit log has the sum for its audit records, and each document that of its parts. In their keys,
-//! audit records and documents have the job id 0, which no job has.
+//! Checks of the kept records on disk against the state. The state stores sums of their hashes: one for each job's kept
+//! records, one for each day's audit records, and one for each document's parts. The keys of audit records and
+//! documents contain the job id 0, which no job has.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +29,8 @@ impl State {
         (self.jobs.len() as u64, tasks)
     }
 
-    /// Jobs whose kept records on disk do not match the state, at most `most` of them. The id 0 stands for the audit
-    /// log and documents. `sums` has the sum of the hashes of the records on disk, by job.
+    /// Jobs whose kept records on disk do not match the state; `most` limits their number. The id 0 stands for the
+    /// audit log and documents. `sums` has the sum of the hashes of the records on disk, by job.
     pub fn jobs_that_differ(&self, sums: &BTreeMap<JobId, Digest>, most: usize) -> Vec<JobId> {
         let none = JobId::default();
         let said = |job: JobId| match job == none {

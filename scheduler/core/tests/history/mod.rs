@@ -468,7 +468,7 @@ impl History {
         Command::Ended { worker: by, reports }
     }
 
-    /// The rows of a report about a task and the `more` ones after it.
+    /// The rows of a report about consecutive tasks; `more` is the number of tasks after the first.
     fn rows(&self, fate: u8, more: u64) -> Rows {
         let mut packing = Packing::default();
         for _ in 0..=more {

@@ -8,7 +8,8 @@ use super::Command;
 /// The environment of all users in scripts.
 const ENVIRONMENT: &str = "default";
 
-/// For a command of a script: how the line with its answer begins, and what to ask the cluster.
+/// Converts a script's command to a request for the cluster. Also returns the label that begins the line with the
+/// answer.
 pub fn asked(command: &Command) -> Result<(String, Asked), String> {
     Ok(match command {
         Command::User(name, role) => {

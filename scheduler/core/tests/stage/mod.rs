@@ -132,8 +132,8 @@ impl Stage {
         for id in 1..=count {
             let mut config = Config::new(ReplicaId(id), founders.clone(), ClusterId("stage".into()));
             config.election = Election::Seeded(SEED);
-            // At later cluster versions, servers also write log entries about their builds. No script needs these
-            // entries.
+            // Use the first cluster version. At later versions, servers also write log entries about their builds,
+            // which no script needs.
             let versions = Versions {
                 oldest: FIRST,
                 newest: FIRST,

@@ -58,8 +58,8 @@ impl Ec2 {
             let who = own.identity().await;
             match own.history.zone_names().await {
                 Ok(zones) => {
-                    // The identity comes from another service of AWS (STS), which is not needed to buy machines. So its
-                    // failure is no fault.
+                    // The identity comes from another service of AWS (STS), which is not needed to buy machines. So the
+                    // check does not fail if that request does.
                     let who = who.unwrap_or_else(|why| format!("not known: {why}"));
                     report.add("identity", Ok(who));
                     report.add("access", Ok(format!("{} zones", zones.len())));
@@ -240,8 +240,8 @@ where
 }
 
 impl Own {
-    /// Checks that EC2 starts the burstable types among these in credit mode `standard`: in mode `unlimited`, CPU time
-    /// above the baseline costs extra. T2 is left out, because it always starts in mode `standard`.
+    /// Checks that EC2 starts the burstable instance types in `types` in credit mode `standard`: in mode `unlimited`,
+    /// CPU time above the baseline costs extra. T2 is left out, because it always starts in mode `standard`.
     async fn check_credits(&self, ec2: &Ec2, types: &BTreeSet<String>, report: &mut Report<'_>) {
         let is_burstable = |kind: &&String| {
             let facts = ec2.catalogue.facts(kind);

@@ -7,7 +7,7 @@ use rebound_core::state::Lack;
 /// What one of EC2's error codes means for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
-    /// EC2 cannot give such a machine at present, for this reason; others may be available.
+    /// EC2 cannot provide the requested kind of machine at present, for this reason; other kinds may be available.
     Lacks(Lack),
     /// There were too many calls. Nothing happened; repeat the call later.
     Throttled,

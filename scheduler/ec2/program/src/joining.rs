@@ -45,7 +45,7 @@ impl Own {
 
 /// The first bytes of compressed user data.
 const GZIP: &[u8] = &[0x1f, 0x8b];
-/// The end of an invitation for machines that prove who they are by the document that EC2 signs for them.
+/// The suffix of an invitation for machines that authenticate with their EC2 instance identity document.
 const EC2: &str = "ec2";
 
 /// Whether user data invites workers to this cluster. Compressed user data is not checked.

@@ -32,7 +32,7 @@ struct Volume {
     key: Option<String>,
     /// The snapshot from which the volume is created. An unencrypted snapshot that only the image names is left out.
     snapshot: Option<String>,
-    /// True if the launch template asks for encryption. If neither `key` nor the snapshot's key is there, the account's
+    /// True if the launch template asks for encryption. If `key` is not set and the snapshot has no key, the account's
     /// default key is used.
     is_encrypted: bool,
 }

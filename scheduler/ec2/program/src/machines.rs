@@ -15,8 +15,8 @@ use crate::{Failed, Own};
 
 /// Maximum number of machines that one request stops or terminates.
 const PART: usize = 100;
-/// How often in a row EC2 may refuse a request for reasons other than a single machine. Up to then, the machines of a
-/// refused request are split in halves, and each half is tried. This is enough to find one faulty machine among
+/// Limit on consecutive refusals by EC2 whose error does not point to a single machine. Up to this limit, the machines
+/// of a refused request are split in halves, and each half is tried. This is enough to find one faulty machine among
 /// [`PART`].
 const REFUSED_MAX: usize = 7;
 /// Maximum number of machines in one page of a list.

@@ -155,13 +155,13 @@ struct Quota {
 
 /// Why a quota's value is not known.
 enum Unknown {
-    /// Service Quotas has no value, or did not tell the default value.
+    /// AWS's Service Quotas returned no value, or the request for the default value failed.
     Untold(String),
     /// The request for the account's own value failed.
     Failed(String),
 }
 
-/// The account's own value of a quota, or else AWS's default value, which holds for accounts that never got another.
+/// The account's own value of a quota, or AWS's default value if the account has none of its own.
 async fn most(client: &Client, code: &str) -> Result<u64, Unknown> {
     let asked = client.get_service_quota().service_code("ec2").quota_code(code);
     let told = match asked.send().await {

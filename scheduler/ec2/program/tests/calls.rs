@@ -290,8 +290,8 @@ async fn what_is_refused_of_all_machines_is_not_asked_of_each() {
 
 #[tokio::test]
 async fn one_machine_that_may_not_be_ended_keeps_no_others_running() {
-    // The last of a hundred machines is protected: EC2 refuses every half that contains it, and terminates every other
-    // half.
+    // The last of a hundred machines is protected. EC2 refuses each half that contains it, and terminates the halves
+    // that do not.
     let (mut answers, mut part) = (Vec::new(), 100);
     while part > 1 {
         answers.push(refuses(403, "UnauthorizedOperation"));

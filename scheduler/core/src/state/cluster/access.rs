@@ -109,9 +109,9 @@ impl Key for Subject {
 pub struct Holder {
     /// What the user may do; `None` for a worker.
     pub role: Option<Role>,
-    /// Certificates with a smaller serial number are not valid. For a user, this is the last entry that created the
-    /// user, changed the role or ended a revocation. For a worker, it is the one that ordered the first certificate, or
-    /// a later one in return for a secret. Renewing a certificate does not change this number.
+    /// The lowest serial number of a valid certificate. For a user, it is the id of the last entry that created the
+    /// user, changed the role or ended a revocation. For a worker, it is the id of the entry that ordered the first
+    /// certificate, or a later certificate in return for a secret. Renewing a certificate does not change this number.
     pub since: EntryId,
     /// True if no certificate of the user counts, whatever its serial number.
     pub revoked: bool,
@@ -238,7 +238,7 @@ impl Access {
         self.holders.insert(subject.clone(), holder);
     }
 
-    /// Accepts the holder's certificates from the serial number `since` on.
+    /// Sets the lowest serial number (`since`) at which the holder's certificates are valid.
     fn keep(&mut self, subject: &Subject, since: EntryId) {
         if let Some(holder) = self.holders.get_mut(subject) {
             holder.since = since;
@@ -317,7 +317,8 @@ impl Access {
         (made.0.saturating_add(WORKER_KNOWN_FOR) <= now.0).then(|| subject.clone())
     }
 
-    /// Deletes up to `rows` secrets and workers that have expired, and lowers `rows` by their number.
+    /// Deletes expired secrets and workers. `rows` is the most that may be deleted, and is lowered by the number
+    /// deleted.
     pub(crate) fn expire(&mut self, index: Index, now: Time, rows: &mut usize) {
         while *rows > 0 {
             if let Some(hash) = self.expired_secret(now) {
@@ -331,8 +332,8 @@ impl Access {
         }
     }
 
-    /// Builds the indexes of a loaded state. Which entry changed it last is not recorded, so the last one applied
-    /// counts.
+    /// Builds the indexes of a loaded state. The records do not say which entry last changed users, workers or secrets,
+    /// so assume the last applied entry.
     pub(crate) fn reindex(&mut self, applied: Index) {
         (self.workers, self.ends) = (self.by_last_certificate(), self.by_end());
         self.changed = applied;

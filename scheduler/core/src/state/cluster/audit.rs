@@ -241,7 +241,7 @@ impl State {
             actor,
             from,
         } = &entry.by;
-        // A command that the leader gives itself has no environment.
+        // Write no record for a command that the leader gives itself. Such a command has no environment.
         let words = words::of(self, &entry.command, reply);
         let Some((action, mut what)) = words.filter(|_| !environment.is_empty()) else {
             return;

@@ -305,7 +305,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Rejects a new job if its environment has as many unended jobs as it may.
+    /// Rejects a new job if its environment has reached its limit on jobs that have not ended.
     pub(crate) fn room_for_job(&self, env: EnvId) -> Result<(), Rejected> {
         let have = self
             .environments
@@ -320,7 +320,8 @@ impl State {
         )
     }
 
-    /// Rejects photos, and bytes kept for them, beyond the limits of the whole cluster.
+    /// Rejects new photos if they would exceed a limit of the whole cluster: on waiting photos, or on the bytes kept
+    /// for jobs that have not ended.
     pub(crate) fn room_in_cluster(&self, photos: u64, bytes: u64) -> Result<(), Rejected> {
         let settings = &self.meta().settings;
         let full = |field, what, have: u64, more: u64, limit| match have.saturating_add(more) <= limit {

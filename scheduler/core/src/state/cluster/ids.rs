@@ -1,11 +1,11 @@
-//! The ids by which people know what is in the cluster: jobs, workers, certificates, uploads and changes of jobs. Each
-//! is the id of the log entry that made it.
+//! The ids that users see for jobs, workers, certificates, uploads and changes of jobs. Each is the id of the log entry
+//! that made it.
 //!
-//! All environments share one log, so the positions of an environment's entries tell how much the others have written
-//! in between. Up to version 6 of the cluster, positions were the ids. From version [`IDS`] on, an entry's id is its
-//! time, in µs, since the cluster came to that version. [`State::apply`] gives no two entries the same time. So an id
-//! tells only when its entry was written, and ids keep what made positions useful: they never repeat, and later entries
-//! have greater ones.
+//! All environments share one log, so the log indexes of an environment's entries reveal how much other environments
+//! have written in between. Up to version 6 of the cluster, the ids are log indexes. From version [`IDS`] on, an
+//! entry's id is the time, in µs, since the cluster came to that version, added to the last id at that moment.
+//! [`State::apply`] gives no two entries the same time. So an id tells only when its entry was written. Like log
+//! indexes, ids never repeat, and later entries have greater ones.
 
 use crate::state::State;
 use crate::types::{EntryId, Index, Time};
@@ -25,7 +25,8 @@ impl State {
         self.id_of(self.applied(), self.now())
     }
 
-    /// When an entry that is stamped `stamp` is applied: at its stamp, or right after the last entry if that is later.
+    /// The cluster's time at which an entry with this time stamp is applied: the stamp itself, or right after the last
+    /// entry if that is later.
     pub(crate) fn time_of(&self, stamp: Time) -> Time {
         let now = self.now();
         let earliest = match self.version() >= IDS {
@@ -35,9 +36,9 @@ impl State {
         earliest.max(stamp)
     }
 
-    /// Takes ids from times, if the cluster's version asks for that and the ids do not come from times yet. The next
-    /// ids continue from `last`, that of the present entry. The subtraction may wrap, because a simulated clock may
-    /// begin at 0; [`State::id_of`] wraps back.
+    /// Switches ids from log indexes to times, if the cluster's version requires it and the switch has not happened
+    /// yet. The next ids continue from `last`, the id of the current entry. The subtraction may wrap, because a
+    /// simulated clock may begin at 0; [`State::id_of`] wraps back.
     pub(crate) fn begin_ids(&mut self, last: EntryId) {
         if self.version() >= IDS && self.ids_from.is_empty() {
             self.ids_from.insert((), self.now().0.wrapping_sub(last));

@@ -265,8 +265,8 @@ impl State {
         key
     }
 
-    /// True if no server has this id now or will ever have it: it is not greater than the greatest id so far. Its
-    /// server was removed, or the id was skipped.
+    /// True if no server has this id now or will ever have it: the id is not a member's, and is not above the greatest
+    /// id so far. Its server was removed, or the id was skipped.
     pub fn was_removed(&self, id: ReplicaId) -> bool {
         id <= self.meta().last_member && self.members.get(id).is_none()
     }

@@ -21,7 +21,7 @@ impl State {
         self.rule(env).is_none_or(|rule| rule.allows(region))
     }
 
-    /// True if a worker like this is able and allowed to run photos of the spec.
+    /// True if a worker with this description is able and allowed to run photos of the spec.
     pub fn may_run(&self, worker: &Join, spec: SpecId) -> bool {
         let Some(home) = self.specs.home(spec) else {
             return false;

@@ -218,8 +218,8 @@ impl State {
             () => {}
         }
         let (burn, vcpus) = wanted.dearest(&scaling.billing);
-        // An environment's cap on a day's spending applies only to machines for its present photos. Other purchases
-        // name no environment. Replacements are among these: they cost less than the machines that they replace.
+        // An environment's daily spending cap applies only to machines bought for its current photos. Other purchases
+        // name no environment. That includes replacements, which cost less than the machines that they replace.
         self.has_room(u64::from(wanted.count), vcpus, burn, buy.because.env, at)?;
         if !self.allows(buy.because.env, &wanted.region) {
             return Err("its environment's photos may not go there");

@@ -13,7 +13,7 @@ use crate::types::{Index, MicroUsd, Time};
 pub enum Brake {
     /// This many machines in a row, made from this template (version of the machine image), never joined.
     NeverJoined { template: u32, machines: u32 },
-    /// Too many launches were committed within an hour: this many.
+    /// Too many launches were committed within an hour; `count` is their number.
     Launches { count: u32 },
     /// Photos became much more expensive. Both numbers are the cost of a thousand photos, in millionths of USD.
     /// `lately`: in this hour and the previous one; `before`: in all earlier hours that are remembered.
@@ -69,7 +69,7 @@ pub struct Control {
     pub short: Option<(Short, Time)>,
     /// Beginning of the last quarter hour whose load was recorded.
     pub quarter_noted: Option<Time>,
-    /// When a person last released a brake. Earlier spending does not set off a brake for money again.
+    /// When a person last released a brake. Spending before that time does not trigger a cost brake again.
     pub thawed: Option<Time>,
     /// The trial of a policy beside the one in force, if there is one.
     pub shadow: Option<Trial>,

@@ -25,7 +25,7 @@ pub enum What {
     },
     /// A planned launch, or a planned start of a stopped machine, was not allowed.
     Dropped { count: u32, why: String },
-    /// The outcome of a launch is known: it gave `got` machines and had asked for `of`.
+    /// The outcome of a launch is known. `got`: how many machines started; `of`: how many were requested.
     Settled {
         launch: LaunchId,
         got: u32,

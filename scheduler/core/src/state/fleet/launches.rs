@@ -89,14 +89,14 @@ pub enum Lack {
     Addresses,
     /// The pool has machines, but EC2 takes too many of them back.
     TakenBack,
-    /// The cloud refuses such requests in this pool: a person must correct something in the account.
+    /// The cloud refuses launch requests in this pool: a person must correct something in the account.
     Refused,
 }
 
 /// The outcome of a launch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The cloud answered and started `got` machines. These may be fewer than asked for.
+    /// The cloud answered. `got` is the number of machines that it started, which may be fewer than asked for.
     Answered { got: u32 },
     /// The cloud will never start these machines, for the reason that it gives.
     Refused { why: String },

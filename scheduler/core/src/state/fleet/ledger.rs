@@ -208,8 +208,8 @@ impl State {
         self.comes_back(id, EnvId::default(), &free, 0);
     }
 
-    /// Corrects what was booked for a machine for a period: `paid` was wrong, `instead` is right. The environment `env`
-    /// is charged or refunded the difference.
+    /// Corrects the booked cost of a machine for a period. `paid` is the wrong booking, and `instead` is the right
+    /// amount. The environment `env` is charged or refunded the difference.
     pub(crate) fn comes_back(&mut self, id: &InstanceId, env: EnvId, paid: &Due, instead: u64) {
         let Some(machine) = self.machines.get_mut(id) else {
             return;
@@ -303,8 +303,8 @@ impl State {
     }
 }
 
-/// The part of a machine's cost up to `to` that is not booked yet and that no photo used. The second number is an upper
-/// bound of what arose since `day`.
+/// The part of a machine's cost up to the time `to` that is not booked yet and that no photo used. The second number is
+/// an upper bound for how much of that part arose since the time `day`.
 fn unused(machine: &Machine, terms: &Terms, day: Time, to: Time) -> (u64, u64) {
     let all = machine.due(terms, Time(0), to).money;
     let own = all.saturating_sub(machine.used);

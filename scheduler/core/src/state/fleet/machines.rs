@@ -83,8 +83,8 @@ pub struct Machine {
     pub env: EnvId,
     /// The machine's pool: region, zone, type and market.
     pub pool: Pool,
-    /// The machine's vCPUs, as quotas count them. These, `bound` and `price` are 0 if the launch did not ask for such a
-    /// machine.
+    /// The machine's vCPUs, as quotas count them. This field, `bound` and `price` are 0 if the launch did not ask for
+    /// this kind of machine.
     pub vcpus: u32,
     /// Upper bound of the machine's price, in millionths of USD an hour: for spot, the on-demand price.
     pub bound: MicroUsd,
@@ -217,19 +217,20 @@ impl Machine {
         terms.is_free(ends.0.saturating_sub(began.0)) && now.0 < ends.0.saturating_add(RECLAIM_LATE)
     }
 
-    /// Records that the stopped machine runs again. `seen`: when it did at the latest, in case somebody else started
-    /// it.
+    /// Records that the stopped machine runs again. `seen`: the latest time at which it can have started; this serves
+    /// as its start time if somebody outside the cluster started it.
     pub(super) fn restart(&mut self, seen: Time, version: u16) {
         let by_cluster = matches!(self.spare, Some(Spare::Starting(..)));
-        // In older versions, an earlier start by the cluster stayed on record.
+        // Before version `STARTS`, the time of an earlier start stays on record.
         if !by_cluster && version >= STARTS || self.restarted.is_none() {
             self.restarted = Some(seen);
         }
         self.spare = None;
     }
 
-    /// True if the machine may be terminated because its agent never joined, has finished or is gone: the cluster has
-    /// not decided so yet, and the machine is not stopped, about to stop or [left to EC2](Self::is_left_to_cloud).
+    /// True if the machine may be terminated once its agent has failed to join, has finished or is gone. That holds if
+    /// it is not marked to be terminated yet, and is not stopped, about to stop or [left to
+    /// EC2](Self::is_left_to_cloud).
     pub fn may_end(&self, terms: &Terms, now: Time) -> bool {
         self.ending.is_none() && !self.rests() && !self.is_left_to_cloud(terms, now)
     }
@@ -239,9 +240,9 @@ impl Machine {
         self.joined.is_none() && self.notice.is_none() && self.stopped.is_none()
     }
 
-    /// The end of the minimum time that is billed for the machine. If the cloud has not listed the machine as running
-    /// yet, the time begins when the machine was started again; if it never was, when its agent joined; if it has not
-    /// joined, when the cluster first knew of the machine.
+    /// The end of the minimum period that is billed for the machine. The period begins at the first of these times that
+    /// is set: when the cloud says that the machine began to run, when it was started again, when its agent joined,
+    /// when the cluster first knew of it.
     pub fn paid_for_until(&self) -> Time {
         let joined = self.joined.map(|(_, at)| at);
         let began = self.running.or(self.restarted).or(joined).unwrap_or(self.known);

@@ -42,7 +42,7 @@ pub struct PoolRecord {
     /// The times at which the cluster learnt that EC2 takes back a machine of the pool, the newest last; at most
     /// [`TAKEN_KEPT`].
     pub taken: Vec<Time>,
-    /// How long the pool's machines ran, all together, in µs. In the state, this and `paid` and `at_most` have only
+    /// The total time that the pool's machines ran, in µs. In the state, this field, `paid` and `at_most` include only
     /// what is booked.
     pub ran: u64,
     /// What the pool's machines cost, in millionths of USD, stopped ones included.

@@ -100,7 +100,7 @@ impl State {
         // The cloud's list may be out of date and still show the machine as running before its last stop.
         match machine.spare {
             Some(Spare::Starting(_, stopped) | Spare::Stopped(stopped)) if since > stopped => {
-                // Older versions took the time at which the cluster saw that the machine runs.
+                // Before version `STARTS`, the start time is the time at which the cluster saw the machine running.
                 let seen = match version >= STARTS {
                     true => since.min(by_cloud(at)),
                     false => at,
@@ -217,8 +217,8 @@ impl State {
         context.tell(EnvId::default(), None, fact);
     }
 
-    /// Records that a machine's agent has joined. For the first time since the machine started, adds the time that this
-    /// took to the record of the machine's pool.
+    /// Records that a machine's agent has joined. If this is its first join since the machine started, adds the time
+    /// that joining took to the record of the machine's pool.
     pub(crate) fn machine_joined(&mut self, context: &mut Context, id: &InstanceId, worker: WorkerId) {
         let at = context.at;
         let Some(machine) = self.machines.get(id).filter(|one| one.is_live()).cloned() else {
@@ -233,8 +233,8 @@ impl State {
         }
         if machine.joined.is_none() {
             let up = self.workers.get(worker).map_or(0, |one| one.join.up);
-            // If somebody else started a stopped machine, it is not known when. Older versions took the whole time
-            // since its launch.
+            // If somebody outside the cluster started a stopped machine, the start time is unknown, so record nothing.
+            // Before version `DOCUMENTS`, the whole time since the launch is recorded.
             let is_known = !matches!(machine.spare, Some(Spare::Stopped(..)));
             if is_known || self.version() < DOCUMENTS {
                 self.note_joined(&machine, at, up);

@@ -119,7 +119,7 @@ impl State {
         let Some(Spare::Starting(_, stopped)) = machine.and_then(|one| one.spare) else {
             return;
         };
-        // In older versions, the environment that wanted the start went on paying for the stopped machine.
+        // Before version `STARTS`, the environment that wanted the start goes on paying for the stopped machine.
         let leaves_env = self.version() >= STARTS;
         if leaves_env {
             self.pay(id, context.at);

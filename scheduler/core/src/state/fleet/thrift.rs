@@ -65,8 +65,8 @@ impl State {
         context.tell(EnvId::default(), None, Fact::Braked { brake });
     }
 
-    /// True if the cloud's bill for an hour says something new. A cost in one of the last [`BILL_HOURS`] full hours is
-    /// new even if the books have nothing for that hour: it may be of machines that the cluster does not know.
+    /// True if the cloud's bill for an hour is new or has changed. A cost in one of the last [`BILL_HOURS`] full hours
+    /// is new even if the books have nothing for that hour: it may come from machines that the cluster does not know.
     pub fn is_billed_anew(&self, hour: u64, money: u64, now: Time) -> bool {
         let this = hour_of(now);
         match self.spend.range(hour..=hour).next() {

@@ -116,7 +116,8 @@ impl State {
         context.tell(env, Some(id), Fact::JobDeleted { tasks: job.tasks });
     }
 
-    /// Deletes up to `rows` rows of deleted jobs that earlier entries left, and lowers `rows` by their number.
+    /// Deletes rows of deleted jobs that earlier entries left. `rows` is the most that may be deleted, and is lowered
+    /// by the number deleted.
     fn clear_remains(&mut self, rows: &mut usize) {
         while *rows > 0 {
             let first = self.remains.iter().next().map(|(key, ())| *key);
@@ -127,8 +128,8 @@ impl State {
         }
     }
 
-    /// Deletes up to `rows` records of appends and retries of a deleted job, and lowers `rows` by their number. Returns
-    /// true if nothing is left.
+    /// Deletes a deleted job's records of appends and retries. `rows` is the most that may be deleted, and is lowered
+    /// by the number deleted. Returns true if nothing is left.
     fn clear(&mut self, env: EnvId, id: JobId, rows: &mut usize) -> bool {
         let all = (env, id, 0)..=(env, id, u64::MAX);
         let appends: Vec<_> = self

@@ -146,7 +146,7 @@ impl Keys {
     }
 }
 
-/// The first 16 bytes of sha256 over the parts, each after its length.
+/// The first 16 bytes of the sha256 of the parts, each prefixed with its length.
 pub fn hash(parts: &[&[u8]]) -> u128 {
     let mut sha = Sha256::new();
     for part in parts {

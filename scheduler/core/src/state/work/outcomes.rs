@@ -54,8 +54,8 @@ impl State {
         Ok(Reply::Ended { worker, verdicts })
     }
 
-    /// Judges one or more tasks of a report, from `at` on, and records their outcomes if they count. Returns the number
-    /// of these tasks and their common verdict.
+    /// Judges one or more tasks of a report, beginning at the task index `at`, and records their outcomes if they
+    /// count. Returns the number of these tasks and their common verdict.
     fn some_ended(
         &mut self,
         context: &mut Context,
@@ -337,7 +337,7 @@ impl State {
     }
 }
 
-/// Takes `count` attempts out of a report, from the task `at` on.
+/// Copies `count` attempts from a report, beginning at the task index `at`.
 fn ended_of(report: &Report, env: EnvId, worker: WorkerId, at: u64, count: u64) -> Ended {
     Ended {
         env,

@@ -81,8 +81,7 @@ impl State {
         late
     }
 
-    /// Of the tasks from `first` to before `end`, drops those that wait for a first or another attempt: they fail for
-    /// good.
+    /// Drops the tasks in `first..end` that wait for their first attempt or for another one: they fail for good.
     fn drop_waiting(&mut self, context: &mut Context, env: EnvId, id: JobId, first: u64, end: u64) {
         let job = self.jobs.get_mut(env, id).expect("just found");
         let fresh = job.fresh;

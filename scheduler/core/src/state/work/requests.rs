@@ -161,8 +161,9 @@ impl State {
         }
     }
 
-    /// False if this request has other photos than the job's first append. If the request also closes the job,
-    /// [`open_digest`] compares the photos instead. A request without photos fits any first append.
+    /// Checks a repeated open request: false if its photos differ from those of the job's first append. If the request
+    /// also closes the job, [`open_digest`] compares the photos instead. A request without photos fits any first
+    /// append.
     fn began_with(&self, env: EnvId, job: JobId, open: &Open) -> bool {
         let note = self.jobs.appends.get(&(env, job, 0));
         let same =

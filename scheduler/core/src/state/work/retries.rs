@@ -90,8 +90,8 @@ impl Retries {
         jobs
     }
 
-    /// If this server led before, its clock may have marked tasks as due whose wait is not over at `now`. Lets them
-    /// wait again, and returns their jobs.
+    /// Makes due tasks wait again if their wait is not over at `now`, and returns their jobs. Such tasks can exist if
+    /// this server led before, with a clock that was ahead.
     pub(crate) fn unripen(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
         let waiting = |retry: &Retry| retry.waiting.filter(|until| *until > now);
         let early: Vec<_> = self
@@ -135,7 +135,7 @@ impl Retries {
         self.table.insert(key, retry);
     }
 
-    /// The last of these tasks that has a record for which `which` is true.
+    /// The last task in the range whose retry record satisfies the predicate `which`.
     pub fn last_with(
         &self,
         env: EnvId,

@@ -139,7 +139,7 @@ impl Runs {
         run
     }
 
-    /// Takes `count` tasks out of a run, from `from` on. The worker keeps the rest.
+    /// Takes `count` tasks out of a run, beginning at the task index `from`. The worker keeps the rest.
     pub(crate) fn release(&mut self, key: RunKey, from: u64, count: u64) {
         let run = *self.table.get(&key.row()).expect("a run that was just found");
         let to = from + count - 1;

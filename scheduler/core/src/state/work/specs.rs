@@ -34,7 +34,7 @@ impl Specs {
         }
     }
 
-    /// Finds or creates a spec and counts one more job on it; `None` when there are too many specs.
+    /// Finds or creates a spec, and increments the number of jobs that use it; `None` when there are too many specs.
     pub(crate) fn share(&mut self, env: EnvId, spec: &Spec, index: Index) -> Option<SpecId> {
         if let Some(id) = self.by_spec.get(&(env, spec.clone())) {
             self.table.get_mut(&(env, *id)).expect("indexed").jobs += 1;
@@ -56,7 +56,7 @@ impl Specs {
         Some(id)
     }
 
-    /// Counts one job less on a spec. A spec without jobs is removed.
+    /// Decrements the number of jobs that use a spec. A spec without jobs is removed.
     pub(crate) fn release(&mut self, env: EnvId, id: SpecId) {
         let shared = self.table.get_mut(&(env, id)).expect("a job's spec");
         shared.jobs -= 1;

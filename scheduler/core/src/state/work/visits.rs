@@ -15,9 +15,9 @@ pub const VISIT_LABEL: &str = "visit";
 pub const STORE_LABEL: &str = "store";
 /// The name of the document with an environment's catalogue.
 pub const CATALOGUE: &str = "catalogue";
-/// What the names of reports begin with; the visit follows.
+/// The prefix of a report's name; the visit's name follows it.
 pub const REPORT: &str = "report/";
-/// What the names of documents with a rep's answers begin with; the visit follows.
+/// The name prefix of documents with a rep's answers; the visit's name follows it.
 pub const ANSWERS: &str = "answers/";
 
 /// Which jobs belong to which visit, and which visits need a report.
@@ -87,15 +87,15 @@ impl State {
         self.look_at_visit(env, key.1);
     }
 
-    /// Finds out anew whether the visit of a job that has ended is due.
+    /// After a job has ended, checks again whether its visit is due for a report.
     pub(crate) fn visit_went_on(&mut self, env: EnvId, id: JobId) {
         if let Some(visit) = self.visit_of(env, id) {
             self.look_at_visit(env, visit);
         }
     }
 
-    /// Finds out anew which visits are due after a document was written. A report concerns its own visit. The first
-    /// catalogue concerns all visits; later ones change nothing.
+    /// After a document was written, checks again which visits are due for a report. A report affects its own visit.
+    /// The first catalogue affects all visits; later catalogues change nothing.
     pub(crate) fn look_at_visit_of(&mut self, env: EnvId, document: &str, revision: u64) {
         if let Some(visit) = document.strip_prefix(REPORT) {
             self.look_at_visit(env, visit.to_owned());

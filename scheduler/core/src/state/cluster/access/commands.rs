@@ -26,7 +26,7 @@ impl State {
         }
     }
 
-    /// Rejects a new user or worker if the state has as many as it may.
+    /// Rejects a new user or worker if the limit on the number of users and workers is reached.
     fn room_for(&self, subject: &Subject) -> Result<(), Rejected> {
         match self.access.holder(subject).is_some() || self.access.holders.len() < HOLDERS_MAX {
             true => Ok(()),
@@ -74,7 +74,7 @@ impl State {
         }
     }
 
-    /// Adds a secret, or renews it if it is there for the same purpose.
+    /// Adds a secret, or renews it if it already exists with the same purpose.
     pub(crate) fn secret_add(
         &mut self,
         context: &mut Context,
@@ -113,9 +113,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// The user or worker that gets a certificate in return for a secret. `asked`: the one that the request names, if
-    /// any. The error is the same whether the secret has expired, was used up or never existed, so that guesses teach
-    /// nothing.
+    /// The user or worker that gets a certificate in return for a secret. `asked`: the user or worker that the request
+    /// names, if any. The error is the same whether the secret has expired, was used up or never existed, so that it
+    /// reveals nothing to somebody who guesses secrets.
     pub(crate) fn redeems(
         &self,
         at: Time,
@@ -145,8 +145,8 @@ impl State {
         }
     }
 
-    /// Whether a machine may get a certificate without a secret: the cluster bought it, or remembers that it has had
-    /// one.
+    /// Checks that a machine may get a certificate without a secret: the cluster bought the machine, or remembers that
+    /// the machine had a certificate before.
     pub(crate) fn vouches_for(&self, machine: &str) -> Result<(), Rejected> {
         let known = Subject::Worker {
             machine: machine.to_owned(),

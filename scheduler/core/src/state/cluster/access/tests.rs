@@ -186,7 +186,7 @@ fn a_code_is_for_nobody_else() {
     let bob = Subject::user("default", "bob");
     log.add(1, Purpose::Login(ada()), MINUTE, 1).unwrap();
     assert!(why(log.redeem(1, Some(bob.clone()))).contains("for user ada"));
-    // A secret that was drawn a second time must not become that of another user.
+    // A valid secret must not be added again for another user.
     let twice = log.add(1, Purpose::Login(bob.clone()), MINUTE, 1);
     assert_eq!(twice, Err(Rejected::Conflict { what: "hash" }));
     serial(log.redeem(1, None), &ada());
