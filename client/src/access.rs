@@ -58,8 +58,8 @@ impl Client {
         .await
     }
 
-    /// Audit records, oldest first, beginning with the one whose number is `first`: at most `limit`; 0: as many as one
-    /// answer has.
+    /// Reads audit records, oldest first, starting at record number `first`. Returns at most `limit` records; a limit
+    /// of 0 means as many as fit into one answer.
     pub async fn audit(&self, first: u64, limit: u32) -> Result<v1::AuditReply, ClientError> {
         let make = |timeout_us| v1::AuditRequest {
             timeout_us,

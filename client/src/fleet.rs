@@ -69,8 +69,8 @@ impl Client {
         .await
     }
 
-    /// What the cluster's machines cost, as far as the caller may see it, and the `jobs` most expensive jobs of the
-    /// caller's environment.
+    /// What the cluster's machines cost, as far as the caller may see it, and the most expensive jobs of the caller's
+    /// environment. `jobs` is the maximum number of jobs to list.
     pub async fn costs(&self, jobs: u32) -> Result<CostsReply, ClientError> {
         let make = |timeout_us| CostsRequest { timeout_us, jobs };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {
@@ -79,7 +79,7 @@ impl Client {
         .await
     }
 
-    /// The cluster's newest decisions about machines up to an instant, in µs since 1970; 0: up to now.
+    /// The cluster's newest decisions about machines up to the time `until_us`, in µs since 1970; 0 means now.
     pub async fn decisions(&self, until_us: u64) -> Result<DecisionsReply, ClientError> {
         let make = |timeout_us| DecisionsRequest { timeout_us, until_us };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {

@@ -89,10 +89,10 @@ const WATCH_GRACE: Duration = Duration::from_secs(2);
 pub struct Client {
     route: Arc<Route>,
     actor: MetadataValue<Ascii>,
-    /// Proves who calls, if the client has no certificate.
+    /// The token that authenticates the client if it has no certificate.
     token: Option<Token>,
-    /// The environment of the client's calls; `None`: that of the client's credentials, or else the cluster's default
-    /// environment.
+    /// The environment of the client's calls. `None` means the environment of the client's credentials, or else the
+    /// cluster's default environment.
     environment: Option<EnvironmentName>,
     timeout: Duration,
     /// How up to date the answer to the last read was. `None` unless the client accepts stale reads, which any server
@@ -138,7 +138,8 @@ impl Client {
         Ok(self.clone().within(Some(EnvironmentName::new(name)?)))
     }
 
-    /// This client in another environment. `None`: in that of its credentials, or else in the cluster's default one.
+    /// This client in another environment. `None` means the environment of the client's credentials, or else the
+    /// cluster's default environment.
     pub fn within(self, environment: Option<EnvironmentName>) -> Self {
         Self { environment, ..self }
     }

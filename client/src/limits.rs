@@ -12,7 +12,7 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for one server's status.
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest wait for the next part of a download: of a backup or of flights.
+/// Longest wait for the next part when downloading a backup or flights (recordings of the policy's decisions).
 pub const FRAME_WAIT: Duration = Duration::from_secs(60);
 /// Upper bound of the first pause between two tries of a call. The pause is drawn at random, and its bound doubles
 /// each time, up to [`PAUSE_MAX`]. A server may ask for a longer pause.

@@ -12,7 +12,8 @@ use crate::{Client, ClientError};
 
 impl Client {
     /// Writes a new revision of the environment's catalogue, and returns its number. `after` is the newest revision
-    /// that the caller knows (0: none): if there is a newer one, the call fails. `note` is JSON that lists show.
+    /// that the caller knows (0: none): if there is a newer one, the call fails. `note` is JSON that describes the
+    /// revision; the list of revisions includes it.
     pub async fn write_catalogue(&self, after: u64, content: Bytes, note: &str) -> Result<u64, ClientError> {
         let mut reply = v1::WriteCatalogueReply::default();
         for (part, content, last) in Part::split(&content) {
@@ -25,7 +26,7 @@ impl Client {
                 last,
                 note: if last { note.to_owned() } else { String::new() },
             };
-            // Safe to repeat: the cluster recognises a part that it has taken already.
+            // Safe to repeat: the cluster recognises a part of the catalogue that it has already accepted.
             let sent = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
                 shelf(c).write_catalogue(r).await
             });
@@ -66,7 +67,8 @@ impl Client {
         Ok(reply.await?.revisions)
     }
 
-    /// Visits whose names come after `after`, by name: at most `limit`; 0: as many as one answer has.
+    /// Lists visits in order of name, starting after the name `after`. Returns at most `limit` visits; a limit of 0
+    /// means as many as fit into one answer.
     pub async fn visits(&self, after: &str, limit: u32) -> Result<Vec<v1::Visit>, ClientError> {
         let make = |timeout_us| v1::VisitsRequest {
             timeout_us,
@@ -93,7 +95,7 @@ impl Client {
         .await
     }
 
-    /// Records what the rep says of an action: `done`, `not-possible` or `wrong`.
+    /// Records the sales rep's answer to an action of a report. `verdict` is `done`, `not-possible` or `wrong`.
     pub async fn answer(
         &self,
         visit: &str,
@@ -114,7 +116,7 @@ impl Client {
         reply.await.map(drop)
     }
 
-    /// The environment's webhook, and the reports that it has not taken.
+    /// The environment's webhook, and the reports that still wait for delivery or whose delivery was given up.
     pub async fn webhook(&self) -> Result<v1::WebhookReply, ClientError> {
         let make = |timeout_us| v1::WebhookRequest { timeout_us };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {
@@ -123,8 +125,8 @@ impl Client {
         .await
     }
 
-    /// Sets where reports are sent; an empty URL: nowhere. Returns the key with which calls are signed. If `key` is
-    /// empty, the present one stays, or the cluster makes one.
+    /// Sets the URL to which reports are sent; an empty URL turns the webhook off. Returns the key that signs the
+    /// webhook's calls. If `key` is empty, the cluster keeps the current key, or creates one if there is none.
     pub async fn set_webhook(&self, url: &str, key: &str) -> Result<String, ClientError> {
         let make = |timeout_us| v1::SetWebhookRequest {
             timeout_us,

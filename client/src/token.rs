@@ -6,12 +6,12 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::ClientError;
 
-/// A token that proves who calls. Debug output does not show it.
+/// A bearer token that authenticates the caller. Debug output does not show it.
 #[derive(Clone)]
 pub struct Token(MetadataValue<Ascii>);
 
 impl Token {
-    /// A token as `rebound user add --token` printed it: the whole line, or the part after its last `/`.
+    /// Parses a token that `rebound user add --token` printed: the whole line, or the part after its last `/`.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! `rebound photos`. The package `rebound-photos` renders and scores; here are the commands. Start with
+//! The commands of `rebound photos`. The package `rebound-photos` does the rendering and scoring. Start with
 //! [`command::run`].
 
 pub mod command;

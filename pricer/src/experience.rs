@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rebound_core::state::{Launch, Outcome, State};
 use rebound_core::types::{LaunchId, Pool, Resources, SECOND, Time};
 
-/// How long after its commit a launch that got too few machines is part of the experience, in µs.
+/// A launch that got too few machines stays in the experience for this long after its commit, in µs.
 const SHORT_FOR: u64 = 3_600 * SECOND;
 
 /// Totals of one pool, since the cluster began to remember it.

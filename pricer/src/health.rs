@@ -164,7 +164,8 @@ impl Feed {
             return intake;
         }
         self.absurd = None;
-        // A price may change how the next one of its pool is judged, so what counts is the result of recording.
+        // A recorded price can change whether the next price of its pool is plausible. So forget the rejections found
+        // above, and collect them again while recording.
         intake.refused.clear();
         for (index, told) in batch.iter().enumerate() {
             self.take_one(book, (index, told), now, &mut intake);

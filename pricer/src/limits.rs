@@ -72,8 +72,8 @@ pub const LAUNCH_PRIOR_ON_DEMAND: u64 = 10_000;
 
 /// Assumed time for one photo on one vCPU, in µs, where nothing was measured.
 pub const PRIOR_VCPU_US_PER_PHOTO: u64 = 2 * SECOND;
-/// Maximum number of machines that may run at the same time of an instance type whose speed was never measured with the
-/// recogniser.
+/// Maximum number of machines of an instance type that may run at the same time, as long as the type's speed was never
+/// measured with the recogniser.
 pub const PROBE_MAX: u32 = 1;
 /// Assumed machine time that is paid for and lost in an interruption, in µs: the boot of the new machine, and the photo
 /// that starts again. Only the ranking uses it.

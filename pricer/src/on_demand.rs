@@ -74,8 +74,8 @@ impl OnDemand {
         }
     }
 
-    /// Adds one listing. It replaces the present one for this type and region, unless only the present one is a Linux
-    /// price in dollars.
+    /// Adds one listing. It replaces an existing listing for this type and region, but a Linux price in dollars is
+    /// replaced only by another such price.
     ///
     /// # Errors
     ///

@@ -2,7 +2,8 @@
 //!
 //! A pool is written `TYPE@ZONE/MARKET`, for example `m4.10xlarge@use1-az4/spot`. Zone **ids** mean the same in every
 //! account. Zone names (`us-east-1a`), which older recordings use, do not. A zone name is kept unless a map gives its
-//! id. That is enough to replay a recording. To buy in no such pool, set `eligible::Limits::zone_ids_only`.
+//! id. That is enough to replay a recording. To exclude pools with a zone name from purchases, set
+//! `eligible::Limits::zone_ids_only`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

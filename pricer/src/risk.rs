@@ -137,8 +137,9 @@ impl Risks {
     }
 }
 
-/// The mean of a Beta distribution, in parts per 10^12, at most 10^12. `happened` events in `trials` trials (both in
-/// millionths) are combined with a prior of `prior` (parts per 10^12) that weighs as much as `weight` trials.
+/// The mean of a Beta distribution, in parts per 10^12, at most 10^12. It combines the observed counts of events
+/// (`happened`) and of trials, both in millionths, with the rate `prior`, in parts per 10^12. `weight` is the number of
+/// trials that the prior counts as.
 fn beta((happened, trials): (u64, u64), prior: u64, weight: u64) -> u64 {
     let whole = u128::from(MILLION * UNIT);
     let weight = u128::from(weight * UNIT);

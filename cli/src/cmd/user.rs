@@ -92,7 +92,7 @@ impl From<v1::Invitation> for InvitationView {
     }
 }
 
-/// Prints an invitation. `next` says what to do with it.
+/// Prints an invitation, then the note `next`, which tells the user how to use the invitation.
 pub fn show(ctx: &mut Context, invitation: v1::Invitation, next: &str) -> Result<(), Failure> {
     let view = InvitationView::from(invitation);
     ctx.out.one(&view, |out, view| out.line(&view.invitation))?;
@@ -188,7 +188,7 @@ async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
         by: one.by,
     };
     let secret = |one: v1::SecretInfo| HolderView {
-        // Invitations can be used a number of times, tokens until they expire.
+        // An invitation has a limited number of uses. A token can be used until it expires.
         state: if one.left == 0 && one.kind != "token" {
             "used up"
         } else {

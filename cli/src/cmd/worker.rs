@@ -143,8 +143,8 @@ async fn show(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {
 async fn find(ctx: &mut Context, worker: &str) -> Result<WorkerView, Failure> {
     let workers = ctx.client().workers().await?;
     let mut views: Vec<WorkerView> = workers.into_iter().map(Into::into).collect();
-    // Several workers may have had the same name. Sort a connected one last, or else the newest: the search begins at
-    // the end.
+    // Several workers may have had the same name. Prefer a connected worker, then the newest one. Sort the preferred
+    // worker last, because the search runs backwards.
     views.sort_by_key(|view| (is_there(view), view.worker));
     let found = views
         .into_iter()

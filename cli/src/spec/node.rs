@@ -70,7 +70,7 @@ impl Value {
         }
     }
 
-    /// The value as a whole number from `least` to `most`; an error if it is none.
+    /// The value as a whole number from `least` to `most`; an error if it is not a whole number in that range.
     pub fn whole(&self, least: u32, most: u32) -> Result<u32, Mistake> {
         let wanted = format!("must be a whole number from {least} to {most}");
         match self {

@@ -15,7 +15,8 @@ pub const TILT_PART: f32 = 0.018;
 struct Homography([f64; 9]);
 
 impl Homography {
-    /// The transformation that maps the corners (0,0), (w,0), (w,h), (0,h) to `to`, by Heckbert's closed form.
+    /// The transformation that maps the photo's corners (0,0), (w,0), (w,h), (0,h) to the four points in `to`. It uses
+    /// Heckbert's closed-form solution.
     fn of_frame(width: f64, height: f64, to: [[f64; 2]; 4]) -> Homography {
         let [[x0, y0], [x1, y1], [x2, y2], [x3, y3]] = to;
         let (sx, sy) = (x0 - x1 + x2 - x3, y0 - y1 + y2 - y3);
@@ -108,8 +109,8 @@ impl Camera {
         Camera::of_corners(dice, width, height, to)
     }
 
-    /// A camera whose photos of this size show `frame`, a part of the scene, in random light. The tilt moves each
-    /// corner by at most `tilt` pixels of the scene.
+    /// A camera with random lighting and tilt, for photos of this size in pixels. They show the rectangle `frame` of
+    /// the scene. The tilt moves each corner by at most `tilt` pixels of the scene in each direction.
     pub fn of_frame(dice: &mut Dice, (width, height): (u32, u32), frame: Rect, tilt: f32) -> Camera {
         let Rect { x0, y0, x1, y1 } = frame;
         let to = [[x0, y0], [x1, y0], [x1, y1], [x0, y1]]

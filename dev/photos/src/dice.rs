@@ -8,7 +8,8 @@ pub struct Dice {
 }
 
 impl Dice {
-    /// The random numbers for one photo or visit. `seed` is that of the whole set, `photo` the number in it, from 1.
+    /// The random numbers for one photo or visit. `seed` is the seed of the whole set. `photo` is the number of the
+    /// photo or visit in that set, from 1.
     pub fn of_photo(seed: u64, photo: u32) -> Dice {
         let mut mixed = Dice { state: seed };
         let start = mixed.word() ^ (u64::from(photo) << 20);
@@ -17,7 +18,8 @@ impl Dice {
         dice
     }
 
-    /// A stream of its own: however many numbers are taken from it, those that `self` gives later stay the same.
+    /// Splits off an independent stream. Drawing from the new stream does not change the numbers that `self` gives
+    /// later.
     pub fn split(&mut self) -> Dice {
         Dice { state: self.word() }
     }

@@ -10,12 +10,12 @@ use super::product::Printed;
 use super::shelf::Drawn;
 use super::truth::{Facing, Gap, Price, TRUTH_FORMAT, Truth, Word};
 
-/// A thing that the photo's edge cuts off counts as shown if at least this fraction of it is on the photo.
+/// An object that the photo's edge cuts off counts as shown if at least this fraction of it is on the photo.
 const LEAST_SHOWN: f32 = 0.5;
 /// A word that the photo's edge cuts off is in the truth if at least this many of its letters are on the photo.
 const LEAST_LETTERS: usize = 2;
 
-/// Takes a photo of `scene`, and packs it as JPEG of this quality, 1 to 100.
+/// Takes a photo of `scene`, and encodes it as JPEG of this quality, 1 to 100.
 pub fn take(dice: &mut Dice, camera: &Camera, scene: &Canvas, quality: u8) -> ImageResult<Vec<u8>> {
     let pixels = camera.take(dice, scene);
     let (width, height) = camera.size();
@@ -34,7 +34,8 @@ pub fn shows(camera: &Camera, area: Rect) -> bool {
     camera.shown(area) >= LEAST_SHOWN
 }
 
-/// What a photo shows of a drawn scene. `photo` is the photo's file name, and `seed` that of the whole set.
+/// The truth of a photo: what it shows of a drawn scene. `photo` is the photo's file name, and `seed` is the seed of
+/// the whole set of photos.
 pub fn truth(photo: String, seed: u64, camera: &Camera, drawn: &Drawn) -> Truth {
     let (width, height) = camera.size();
     let facings = drawn.facings.iter().filter(|f| shows(camera, f.area));
@@ -77,7 +78,8 @@ pub fn truth(photo: String, seed: u64, camera: &Camera, drawn: &Drawn) -> Truth 
     }
 }
 
-/// A printed word, or what the photo's edge leaves of it; `None` if that is less than [`LEAST_LETTERS`].
+/// The part of a printed word that is on the photo. `None` if the photo's edge cuts the word down to fewer than
+/// [`LEAST_LETTERS`] letters.
 fn word(camera: &Camera, printed: &Printed) -> Option<Word> {
     let Rect { x0, y0, x1, y1 } = printed.ink;
     let letters = printed.text.chars().count();

@@ -23,9 +23,9 @@ const BRAND_CAP_UNITS: (f32, f32) = (26.0, 44.0);
 pub const BETWEEN_UNITS: f32 = 4.0;
 /// Percentage of single places on the shelf that are empty, and of whole groups that are sold out.
 const EMPTY_PERCENT: (u32, u32) = (5, 3);
-/// Width of an upright, in pixels at a photo width of 1600.
+/// Width of an upright (a post that holds the boards), in pixels at a photo width of 1600.
 pub const POST_UNITS: f32 = 26.0;
-/// How many brands may be too wide for the end of a row before the row counts as full.
+/// A row counts as full once this many brands were tried and were too wide for the remaining space.
 const TRIES_TO_FILL: u32 = 6;
 /// Maximum number of rows of a shelf.
 const MAX_ROWS: f32 = 16.0;
@@ -244,8 +244,8 @@ fn fill_row(
     groups
 }
 
-/// Adds `group` with `count` places side by side, from `at` on. Some may be empty. Returns where the next group may
-/// begin.
+/// Adds `group` with `count` places side by side, starting at the x coordinate `at`. Some places may be empty. Returns
+/// the x coordinate where the next group may begin.
 fn push_group(
     dice: &mut Dice,
     groups: &mut Vec<Group>,
@@ -313,7 +313,7 @@ pub struct Pack {
 }
 
 impl Pack {
-    /// A random size for a row in which packs may be `room` pixels high.
+    /// Chooses a random size for a brand's pack. `room` is the greatest height that fits into the row, in pixels.
     pub fn new(dice: &mut Dice, fonts: &Fonts, brand: &Brand, room: f32, unit: f32) -> Pack {
         let ((least, most), (low, high)) = size_of(brand.shape);
         let part = label_part(brand.shape);

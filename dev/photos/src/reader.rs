@@ -11,12 +11,12 @@ use super::truth::Truth;
 pub struct Reader {
     /// Words that are not found at all.
     pub missed: u32,
-    /// Words with one letter or digit wrong, or without the last one.
+    /// Words that are read with one wrong letter or digit, or without their last character.
     pub misread: u32,
 }
 
 impl Default for Reader {
-    /// A little worse than `shelf-text` on rendered photos, which reads 99.7 % of the brands.
+    /// Error rates a little higher than those of `shelf-text`, which reads 99.7 % of the brands on rendered photos.
     fn default() -> Reader {
         Reader {
             missed: 5,
@@ -25,7 +25,7 @@ impl Default for Reader {
     }
 }
 
-/// Letters and digits that look alike: the printed one, and what the reader takes it for.
+/// Pairs of characters that look alike: the printed character, and the one that the reader returns by mistake.
 const ALIKE: [(char, char); 14] = [
     ('O', '0'),
     ('0', 'O'),
@@ -85,7 +85,8 @@ impl Reader {
     }
 }
 
-/// The text with one letter taken for another one that looks alike, or without its last letter.
+/// Misreads a text: replaces one character by a similar-looking one. If no character has a look-alike, drops the last
+/// character instead.
 fn misread_one(dice: &mut Dice, text: &str) -> String {
     let mut letters: Vec<char> = text.chars().collect();
     let alike = |letter: &char| ALIKE.iter().find(|(from, _)| from == letter).map(|(_, to)| *to);

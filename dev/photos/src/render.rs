@@ -36,7 +36,7 @@ pub const MAX_THREADS: usize = 16;
 pub struct RenderOptions {
     /// The folder for the files. It is created if it does not exist; files with the same names are overwritten.
     pub out: PathBuf,
-    /// Number of photos, 1 to [`MAX_COUNT`], or of visits.
+    /// Number of photos to render, 1 to [`MAX_COUNT`]. When visits are rendered, the number of visits.
     pub count: u32,
     /// The random seed. The same seed, size and quality give the same files, byte for byte. A photo does not depend on
     /// `count`.
@@ -134,8 +134,8 @@ pub fn render(options: &RenderOptions) -> Result<RenderSummary, RenderError> {
     Ok(written.into_iter().sum())
 }
 
-/// Does `work` for each number from 1 to `count`, using up to one thread per core, and returns the results in this
-/// order. After an error, nothing new is begun.
+/// Calls `work` for each number from 1 to `count`, using up to one thread per core, and returns the results in this
+/// order. After an error, no further call starts.
 pub fn each<T: Send>(
     count: u32,
     work: impl Fn(u32) -> Result<T, RenderError> + Sync,
@@ -226,7 +226,8 @@ pub fn write_json(path: PathBuf, value: &impl Serialize) -> Result<(), RenderErr
     write(path, serde_json::to_vec(value).map_err(io::Error::from))
 }
 
-/// Writes a file. If its content could not be made, the error names the file, too.
+/// Writes a file. `bytes` is the content, or the error from producing it. That error, like a write error, is returned
+/// with the file's path.
 pub fn write(path: PathBuf, bytes: io::Result<impl AsRef<[u8]>>) -> Result<(), RenderError> {
     bytes
         .and_then(|bytes| std::fs::write(&path, bytes))

@@ -31,8 +31,8 @@ use walk::Walk;
 
 /// Least and greatest number of photos of a fixture. A visit is to one or two fixtures.
 const PHOTOS: (u32, u32) = (2, 6);
-/// How many products must be in a store although no photo shows their category. A report cannot say whether they are
-/// missing.
+/// Number of must-stock products from categories that no photo of the visit shows. A report cannot say whether these
+/// products are missing.
 const ELSEWHERE: usize = 3;
 
 /// One visit to a store.
@@ -54,8 +54,8 @@ struct Stocked<'a> {
 }
 
 impl Visit {
-    /// Plans a visit, without drawing anything. `seed` is that of the whole set, `number` counts from 1, and `size` is
-    /// the width and height of the photos in pixels.
+    /// Plans a visit, without drawing anything. `seed` is the seed of the whole set of visits, `number` counts from 1,
+    /// and `size` is the width and height of the photos in pixels.
     pub fn new(seed: u64, number: u32, size: (u32, u32), assortment: &Assortment, fonts: &Fonts) -> Visit {
         let mut dice = Dice::of_photo(seed, number);
         let store = format!("S{number:04}");
@@ -133,8 +133,8 @@ impl Visit {
         self.scenes.push(scene);
     }
 
-    /// What a rep's app would submit, after a text recogniser has read the photos. The same visit always gives
-    /// the same mistakes.
+    /// The visit's photos, each with the words that the fake recogniser `reader` finds on it. The reader always makes
+    /// the same mistakes on the same visit.
     pub fn read(&self, reader: &Reader) -> Vec<Photo> {
         let read = |(task, truth): (u64, &Truth)| Photo {
             job: 1,
@@ -145,15 +145,16 @@ impl Visit {
         (0..).zip(&self.photos).map(read).collect()
     }
 
-    /// Draws the fixtures and photographs them. Returns JPEGs of this quality, 1 to 100, in the order of the truth.
+    /// Draws the fixtures and photographs them. Returns JPEGs of this quality, 1 to 100, in the order in which the
+    /// visit's truth lists the photos.
     pub fn photograph(&self, fonts: &Fonts, quality: u8) -> ImageResult<Vec<Vec<u8>>> {
         let photos = self.scenes.iter().map(|scene| scene.photograph(fonts, quality));
         Ok(photos.collect::<ImageResult<Vec<_>>>()?.concat())
     }
 }
 
-/// The store, its planograms, and what must be there: all planned products of the customer, with all their facings, and
-/// [`ELSEWHERE`] others.
+/// The catalogue entries for one store: the store, its planograms and its must-stock list. That list has all planned
+/// products of the customer, with all their facings, and [`ELSEWHERE`] products that no photo shows.
 fn rules(store: &str, chain: &str, planograms: Vec<Planogram>, assortment: &Assortment) -> Catalogue {
     let places = planograms.iter().flat_map(|planogram| &planogram.places);
     let planned: Vec<(&str, u32)> = places.map(|place| (place.sku.as_str(), place.facings)).collect();

@@ -10,7 +10,7 @@ use rebound_scheduler::config::ClockConfig;
 pub struct MarketClock(ClockConfig);
 
 impl MarketClock {
-    /// A clock that shows `shows` at this moment and runs `rate` times as fast as real time.
+    /// Starts a clock at the market time `shows`. It runs `rate` times as fast as real time.
     pub fn start(shows: Time, rate: u64) -> MarketClock {
         MarketClock(ClockConfig {
             rate,
@@ -50,8 +50,8 @@ impl MarketClock {
     /// Waits until the market's clock shows `at`.
     pub async fn reach(&self, at: Time) {
         let left = self.until(at);
-        // Do not sleep for nothing: even the shortest sleep takes a millisecond, so callers that wait for many moments
-        // in a row would fall behind.
+        // Skip the sleep if the time has come. Even the shortest sleep takes a millisecond, so callers that wait for
+        // many moments in a row would fall behind.
         if !left.is_zero() {
             tokio::time::sleep(left).await;
         }

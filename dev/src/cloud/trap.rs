@@ -28,7 +28,7 @@ pub struct Held {
 }
 
 /// Holds a launch's first call, which the cloud then never carries out. When the cluster repeats the call, the cloud
-/// carries it out, but the trap holds its answer. The trap does each only a limited number of times.
+/// carries it out, but the trap holds its answer. The trap holds only a limited number of calls and of answers.
 #[derive(Clone)]
 pub struct Trap {
     inside: Arc<Mutex<Inside>>,
@@ -41,8 +41,8 @@ struct Inside {
 }
 
 impl Trap {
-    /// Creates a trap that holds the first calls of `each` launches, and the answers to the second calls of `each`
-    /// launches. Also returns the channel on which the trap reports what it holds.
+    /// Creates a trap. `each` is how many first calls of launches it holds, and also how many answers to second calls.
+    /// Also returns the channel on which the trap reports what it holds.
     pub fn new(each: u64) -> (Trap, mpsc::UnboundedReceiver<Held>) {
         let (tell, told) = mpsc::unbounded_channel();
         let inside = Inside {

@@ -174,7 +174,8 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
                 Fact::Recorded {
                     first, count, given, ..
                 } => recorded.extend((first..first + count).map(|task| (job, task, given, *index))),
-                // No worker held the photos. The entry that dropped them stands for their assignment.
+                // No worker held these late photos when they were dropped. So use the index of the dropping entry as
+                // their fence.
                 Fact::Dropped { first, count } => {
                     recorded.extend((first..first + count).map(|task| (job, task, Given(*index), *index)));
                 }

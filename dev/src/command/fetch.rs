@@ -35,8 +35,8 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
         "Fetching the recogniser {name} and ONNX Runtime into {} (40 MB, once)",
         cache.display()
     ));
-    // The script writes into the project that it lies in. So run a copy of it in a temporary folder that is laid out
-    // like the project.
+    // The script writes into the project tree that contains it. So run a copy of the script in a temporary folder that
+    // is laid out like the project.
     let place = tempfile::tempdir_in(&cache).map_err(failed)?;
     let (script, models) = (
         place.path().join("deploy/setup.sh"),

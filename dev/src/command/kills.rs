@@ -121,8 +121,8 @@ fn killed(who: Who, name: String, recorded: u64, status: &StatusReply) -> Killed
     }
 }
 
-/// Kills the server `places_after` places after the leader in the list of servers, at a bad moment (see
-/// [`bad_moment`]). 0 kills the leader.
+/// Kills a server at a bad moment (see [`bad_moment`]). `places_after` is the server's offset from the leader in the
+/// list of servers; 0 kills the leader.
 async fn kill_server(
     house: &mut House,
     who: Who,

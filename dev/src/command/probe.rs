@@ -44,7 +44,7 @@ impl Answers {
     }
 }
 
-/// Probes from the moment when `from` results are recorded until `stop`. Earlier probing would be wasted: only the time
+/// Runs the probe until `stop` is set. It starts once the number of recorded results reaches `from`: only the time
 /// around the leader's death matters, and the probe uses much of the processor time of a small machine.
 pub async fn run(
     client: Client,

@@ -1,5 +1,5 @@
-//! The end of a burst through `shelf-text`: renders and submits the photos of a whole store visit, and shows the report
-//! that the rep gets. Start with [`show`].
+//! The last step of a burst with the recogniser `shelf-text`: renders and submits the photos of a whole store visit,
+//! and shows the report that the sales rep gets. Start with [`show`].
 
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ use crate::photos::{DEFAULT_HEIGHT, DEFAULT_QUALITY, DEFAULT_WIDTH};
 const SEED: u64 = 1;
 /// The visit's name and the number of its store, as the renderer gives them.
 const VISIT: (&str, &str) = ("visit-0001", "S0001");
-/// How many actions are printed; the page has all of them.
+/// How many actions are printed. The report's HTML page lists all actions.
 const ACTIONS_SHOWN: usize = 3;
 
 /// Renders a visit, submits its photos, and prints the first actions of its report. Returns the path of the report's
@@ -102,7 +102,7 @@ fn catalogue(folder: &Path) -> Result<Catalogue, Failure> {
     Ok(Catalogue::default().with(import).0)
 }
 
-/// The files of a folder with this ending, sorted by name.
+/// The files in a folder that have the extension `ending`, sorted by name.
 fn files(folder: &Path, ending: &str) -> Result<Vec<PathBuf>, Failure> {
     let all = std::fs::read_dir(folder).and_then(|all| all.map(|one| Ok(one?.path())).collect());
     let mut found: Vec<PathBuf> = all.map_err(|error| unreadable(folder, &error))?;
@@ -115,7 +115,7 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::failed(format!("{}: {error}", path.display()))
 }
 
-/// Writes the page to a file of its own that stays when the cluster's data is removed.
+/// Writes the report's HTML page to a new temporary file, which outlives the cluster's data. Returns the file's path.
 fn keep(page: &str) -> Result<PathBuf, Failure> {
     let file = tempfile::Builder::new()
         .prefix("rebound-report-")

@@ -15,8 +15,8 @@ use tokio::sync::watch;
 /// Size of the buffer that copies data through a gate, in bytes.
 const PIECE: usize = 64 * 1024;
 
-/// What the gates must do with connections, each named by the address of the agent's end: hold back what the agent
-/// sends, or cut the connection.
+/// The connections that the gates must hold back or cut. A connection is identified by its address on the agent's side.
+/// Holding affects only what the agent sends.
 #[derive(Clone, Default)]
 struct Orders {
     held: BTreeSet<SocketAddr>,

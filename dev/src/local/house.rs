@@ -54,8 +54,8 @@ struct Agent {
     args: Vec<String>,
     data: PathBuf,
     place: Place,
-    /// The path of another build's program `rebound`. The agent runs the program `rebound-agent` beside it. None: that
-    /// of this build.
+    /// The path of another build's program `rebound`. The agent runs the program `rebound-agent` beside it. `None`
+    /// means this build.
     build: Option<PathBuf>,
     process: Option<Process>,
 }

@@ -22,7 +22,7 @@ const BRIDGE: &str = "bridge0";
 /// The number of this process on the bridge: the last byte of its address. Its address is not among [`OTHERS`], so
 /// rules for all servers and agents do not apply to it.
 const OWN: u8 = 254;
-/// The number that stands for all agents in [`Network::cut`]. The single agents have the numbers after it.
+/// The number that stands for all agents in [`Network::cut`]. Individual agents have the numbers after it.
 pub const AGENTS: u8 = 96;
 /// Addresses of all agents.
 const AGENTS_AT: &str = "10.77.0.96/27";
@@ -68,7 +68,7 @@ fn name(number: u8) -> String {
     format!("n{number}")
 }
 
-/// Runs a command in a namespace. `OWN` is the one of this process.
+/// Runs a command in the namespace with this number. `OWN` means the namespace of this process.
 fn within(number: u8, line: &str) -> Result<(), Failure> {
     said_within(number, line).map(|_| ())
 }

@@ -169,7 +169,8 @@ impl Process {
     }
 }
 
-/// The last lines of a log, from its last error on: an error may list what was tried, one thing a line.
+/// The last five lines of a log, or all lines from its last error on if these are more. An error may take many lines,
+/// because it may list everything that was tried.
 fn last_words(log: &str) -> String {
     let lines: Vec<&str> = log.lines().collect();
     let error = lines.iter().rposition(|line| line.contains(" ERROR "));

@@ -1,6 +1,6 @@
-//! What only root may do: namespaces, disks and packet rules. All of it happens in this process' own mount namespace
-//! and, if requested, network namespace. Both end with the process. The machine's own mounts and packet rules stay as
-//! they are.
+//! Prepares for work that needs root: namespaces, disks and packet rules. This work happens in this process's own mount
+//! namespace and, if requested, network namespace. Both end with the process. The machine's own mounts and packet rules
+//! stay as they are.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

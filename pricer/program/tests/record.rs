@@ -299,7 +299,8 @@ fn placement_scores_are_asked_for_once_a_day_and_rank_pools() {
 fn a_runtime_that_cannot_start_is_no_fault_of_the_output() {
     let dir = tempfile::tempdir().unwrap();
     let address = serve(&[]).to_string();
-    // With one file more than stdin, stdout and stderr, the program starts, but its runtime does not.
+    // Allow only one open file besides stdin, stdout and stderr. The program then starts, but cannot create its async
+    // runtime.
     let script = "ulimit -n 4; exec \"$0\" record --region eu-west-1 --dir prices --address \"$1\"";
     let output = Command::new("sh")
         .args(["-c", script, env!("CARGO_BIN_EXE_rebound-pricer"), &address])

@@ -37,7 +37,7 @@ pub struct Band {
     price: Vec<u64>,
     /// For each part of the band's prices: how many seconds a price holds on average.
     hold_s: Vec<u64>,
-    /// Distribution of how long recorded prices held, each duration in permille of the mean of its part, which is in
+    /// Distribution of how long recorded prices held. Each duration is in permille of its part's mean duration in
     /// `hold_s`.
     shape: Draws,
     /// Transitions: index of the next band, and how often it followed.

@@ -80,7 +80,8 @@ pub(super) fn parts(len: usize) -> impl Iterator<Item = std::ops::Range<usize>> 
     (0..parts).map(move |part| part * len / parts..(part + 1) * len / parts)
 }
 
-/// Picks one of `of` sample values, all equally likely, and returns the index of the [`parts`] range that contains it.
+/// Picks a random position in a sample of size `of`, all equally likely, and returns the index of the [`parts`] range
+/// that contains it.
 pub(super) fn draw_part(of: u32, rng: &mut dyn RngCore) -> usize {
     let at = u128::from(below(u64::from(of), rng)) + 1;
     let parts = u128::from(of.min(VALUES_MAX as u32));

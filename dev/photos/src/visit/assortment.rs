@@ -1,5 +1,5 @@
-//! All products that can stand on the shelves of rendered visits: of each brand, one without a variety and one for each
-//! variety. Start with [`Assortment`].
+//! All products that can stand on the shelves of rendered visits. Each brand has one product without a variety, and one
+//! product for each variety. Start with [`Assortment`].
 
 use rebound_shelf::catalogue::{self, Catalogue, Period, PriceRule, Scope, Target};
 use rebound_shelf::price::Price;
@@ -11,7 +11,7 @@ use crate::plan::{HEADROOM_UNITS, Pack, new_price};
 
 /// The chains that stores belong to. Each has its own prices.
 pub const CHAINS: [&str; 2] = ["Northgate", "Southgate"];
-/// How many cents more everything costs in each chain than in the one before.
+/// The price difference between a chain and the previous chain in the list, in cents. It is the same for all products.
 const DEARER: Price = Price(10);
 /// How far a price tag may be from the agreed price.
 pub const TOLERANCE: Price = Price(5);
@@ -20,9 +20,9 @@ pub const LOW_UNITS: f32 = 159.0;
 pub const HIGH_UNITS: f32 = 234.0;
 /// How long a unit is in the shop.
 const MM_PER_UNIT: f32 = 0.8;
-/// The number of manufacturers. They take turns along the list of brands.
+/// The number of manufacturers. Brands are assigned to them round-robin.
 const MANUFACTURERS: usize = 7;
-/// The number of manufacturers, from the first one on, that are the customer's own.
+/// How many manufacturers belong to the customer. These are the first ones.
 const OWN_MANUFACTURERS: usize = 3;
 
 /// The products of all stores, with sizes and prices that depend on the seed of the whole set.
@@ -81,8 +81,8 @@ impl Assortment {
             .find(|product| product.brand.name == brand && product.variant.map(|v| v.word) == variant)
     }
 
-    /// What the customer's files say: about all products, about the prices and targets of the customer's own brands,
-    /// and about each store ([`Visit::rules`](super::Visit::rules)).
+    /// Builds the customer's catalogue: all products, the prices and targets of the customer's own brands, and the
+    /// entries of each store ([`Visit::rules`](super::Visit::rules)).
     pub fn catalogue(&self, stores: impl IntoIterator<Item = Catalogue>) -> Catalogue {
         let own = || self.products.iter().filter(|product| product.is_own);
         let prices = own().flat_map(|product| {
@@ -187,7 +187,7 @@ fn category(shape: Shape) -> &'static str {
     }
 }
 
-/// How much is in a pack. It is not printed large enough to be read.
+/// The weight or volume of a pack of this shape, for the catalogue. It cannot be read on the photos.
 fn size(shape: Shape) -> &'static str {
     match shape {
         Shape::Box => "375 g",
@@ -199,13 +199,13 @@ fn size(shape: Shape) -> &'static str {
     }
 }
 
-/// A word with a capital at its beginning, as catalogues write names that are printed in capitals.
+/// Converts a word in capitals to title case. Catalogues write names in this way, while packs show them in capitals.
 pub fn title(word: &str) -> String {
     let (first, rest) = word.split_at(1);
     first.to_owned() + &rest.to_lowercase()
 }
 
-/// The number under the barcode. Those that begin with 2 are free for use within a company.
+/// A product's GTIN, the number under its barcode. It begins with 2: such numbers are free for use within a company.
 fn gtin(sku: &str) -> String {
     let digits = format!("2{sku:0>11}");
     let weighted = |(at, digit): (usize, u8)| u32::from(digit - b'0') * [1, 3][at % 2];

@@ -13,14 +13,15 @@ use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, POST_UNITS};
 
 /// Usual width of a bay, which is 1 m.
 const BAY_UNITS: f32 = 1250.0;
-/// How many shelves are above each other. One of them is low.
+/// Number of shelves above each other in a bay. One shelf is low, the others are high.
 pub const SHELVES: u32 = 4;
 /// Height of all shelves together.
 pub const SHELVES_UNITS: f32 = LOW_UNITS + 3.0 * HIGH_UNITS + 4.0 * EDGE_UNITS;
 /// Maximum number of varieties in a block of one brand. Two such blocks may stand side by side by chance.
 const BLOCK_MAX: u32 = 3;
 
-/// Shapes that share a part of a fixture: one for its high shelves, one for its low shelf.
+/// A department is a pair of pack shapes that fill a part of a fixture: the first shape on the high shelves, the second
+/// on the low shelf.
 pub const DEPARTMENTS: [[Shape; 2]; 4] = [
     [Shape::Bottle, Shape::Can],
     [Shape::Pouch, Shape::Can],
@@ -53,7 +54,7 @@ pub struct Shelf<'a> {
     pub stands: Vec<Stand<'a>>,
 }
 
-/// Equal products beside each other, above their price tag.
+/// A group of packs of one product that stand side by side above their price tag.
 #[derive(Clone)]
 pub struct Stand<'a> {
     pub product: &'a Product,
@@ -65,7 +66,7 @@ pub struct Stand<'a> {
     pub price: Price,
     /// True if the product does not stand in its planned place.
     pub is_misplaced: bool,
-    /// True if a problem was planted here. Nothing else changes here then.
+    /// True if a problem was planted at this stand. Later changes to the shelf leave such a stand alone.
     pub is_planted: bool,
 }
 
@@ -87,7 +88,7 @@ impl Stand<'_> {
 
 /// Products that no shelf of the visit has yet.
 pub struct Stock<'a> {
-    /// In the order in which they are used: in blocks of up to [`BLOCK_MAX`] varieties of a brand.
+    /// The products in the order in which shelves take them: in blocks of up to [`BLOCK_MAX`] varieties of a brand.
     products: Vec<&'a Product>,
 }
 
@@ -111,7 +112,7 @@ impl<'a> Stock<'a> {
         }
     }
 
-    /// Takes the next product of this shape that fits into `room`.
+    /// Takes the next product of this shape that fits into the free width `room`, in units.
     fn take(&mut self, shape: Shape, room: f32) -> Option<&'a Product> {
         let fits =
             |product: &&Product| product.brand.shape == shape && product.pack.width + BETWEEN_UNITS <= room;
@@ -158,7 +159,7 @@ impl<'a> Fixture<'a> {
         }
     }
 
-    /// The planogram by which the fixture was filled. Call this before anything changes.
+    /// The planogram by which the fixture was filled. Call this before any problem is planted.
     pub fn plan(&self) -> Planogram {
         Planogram {
             name: self.planogram.clone(),
@@ -166,8 +167,8 @@ impl<'a> Fixture<'a> {
         }
     }
 
-    /// Notes that the product planned at `place` is sold out. Returns false if one planned beside it is sold out,
-    /// too: then nobody could tell to which of them an empty place belongs.
+    /// Notes that the product planned at `place` is sold out. Returns false if its neighbour in the planogram is sold
+    /// out, too: then nobody could tell to which of the two products an empty place belongs.
     pub fn miss(&mut self, place: Place) -> bool {
         let is_beside = |other: &Place| {
             (other.bay, other.shelf) == (place.bay, place.shelf)
@@ -194,7 +195,8 @@ impl<'a> Fixture<'a> {
         }
     }
 
-    /// True if a row is for such products: low ones stand only on the low row, and high ones only on the others.
+    /// True if the product may stand on this row: low products stand only on the low row, high products only on the
+    /// other rows.
     pub fn has_room(&self, row: u32, product: &Product) -> bool {
         is_low(product.brand.shape) == (row == self.low_row)
     }
@@ -228,8 +230,8 @@ impl<'a> Shelf<'a> {
         }
     }
 
-    /// Lets the products nearest to the place `near` spread over free space. If the shelf is too full, products of
-    /// other manufacturers lose facings instead. Returns false if that is not enough.
+    /// Fills the shelf's free space with more facings, first of the products nearest to the index `near`. If the shelf
+    /// is too full, products of other manufacturers lose facings first. Returns false if the shelf is still too full.
     pub fn settle(&mut self, width: f32, near: usize) -> bool {
         let free = |stands: &[Stand]| width - BETWEEN_UNITS - stands.iter().map(Stand::width).sum::<f32>();
         while free(&self.stands) < 0.0 {
@@ -248,7 +250,7 @@ impl<'a> Shelf<'a> {
         loop {
             let free = free(&self.stands);
             let may_grow = |at: &usize| !self.stands[*at].is_planted && self.stands[*at].step() <= free;
-            // The nearest product comes first, and of two neighbours that with fewer facings.
+            // Prefer the nearest product. Of two equally near products, prefer the one with fewer facings.
             let rank = |at: &usize| ((2 * at + 1).abs_diff(2 * near), self.stands[*at].places.len());
             let Some(at) = (0..self.stands.len()).filter(may_grow).min_by_key(rank) else {
                 return true;

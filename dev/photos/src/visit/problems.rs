@@ -1,5 +1,5 @@
-//! Plants problems on a fixture: what a sales rep finds in a store, and a correct report tells her to put right. Start
-//! with [`plant`].
+//! Plants problems on a fixture, such as a sold-out product or a wrong price. A correct report tells the sales rep to
+//! fix them. Start with [`plant`].
 
 use rebound_shelf::price::Price;
 use rebound_shelf::report::Task;
@@ -8,14 +8,14 @@ use super::fixture::{Fixture, Stand};
 use super::truth::Action;
 use crate::dice::Dice;
 
-/// Least and greatest number of problems to plant on a fixture. Some may find no place.
+/// Least and greatest number of problems to plant on a fixture. A problem that fits nowhere is left out.
 const PROBLEMS: (u32, u32) = (2, 7);
-/// How often to look for a place for a problem, before the problem is left out.
+/// How many random places are tried for a problem before it is left out.
 const TRIES: u32 = 20;
-/// Percentage of other manufacturers' products that are sold out, and of their single places that are empty. A report
-/// for the customer's reps says nothing about them.
+/// Percentage of other manufacturers' products that are sold out, and percentage of their single places that are empty.
+/// These gaps cause no action in a report for the customer's reps.
 const EMPTY_PERCENT: (u32, u32) = (3, 4);
-/// By how many cents a wrong price differs from the agreed one: more than its tolerance.
+/// The possible differences between a wrong price and the agreed price, in cents. All exceed the price's tolerance.
 const WRONG_BY: [i32; 8] = [-50, -30, -20, -10, 10, 20, 30, 100];
 
 #[derive(Clone, Copy)]
@@ -42,7 +42,7 @@ const ALL: [Problem; 6] = [
     Problem::WrongPrice,
 ];
 
-/// Where a stand is: the indexes of its shelf in [`Fixture::shelves`] and of itself on that shelf.
+/// The position of a stand: the index of its shelf in [`Fixture::shelves`], and its own index on that shelf.
 type Spot = (usize, usize);
 
 /// Plants problems on a fixture that is filled as planned. Returns what a correct report tells the rep to do.
@@ -51,7 +51,7 @@ pub fn plant(dice: &mut Dice, fixture: &mut Fixture) -> Vec<Action> {
     for _ in 0..dice.between(PROBLEMS.0, PROBLEMS.1) {
         let problem = dice.pick(&ALL).copied().unwrap_or(Problem::SoldOut);
         for _ in 0..TRIES {
-            // Whether a change fits is known only after it was made, so it is made to a copy.
+            // Plant the problem on a copy of the fixture: only the changed fixture shows whether the problem fits.
             let mut changed = fixture.clone();
             if let Some(planted) = problem.plant(dice, &mut changed) {
                 *fixture = changed;
@@ -76,8 +76,8 @@ fn sell(dice: &mut Dice, fixture: &mut Fixture) {
 }
 
 impl Problem {
-    /// Tries to plant the problem at a random product. Returns the actions that the report should contain; `None` if the product is not the customer's or has a problem
-    /// already, or if the problem does not fit.
+    /// Tries to plant the problem at a random product. Returns the actions that the report should contain; `None` if
+    /// the product is not the customer's or has a problem already, or if the problem does not fit.
     fn plant(self, dice: &mut Dice, fixture: &mut Fixture) -> Option<Vec<Action>> {
         let (at, index) = random_spot(dice, fixture)?;
         let width = fixture.bay_width;
@@ -136,7 +136,8 @@ fn random_spot(dice: &mut Dice, fixture: &Fixture) -> Option<Spot> {
     (stands > 0).then(|| (at, dice.below(stands) as usize))
 }
 
-/// A random spot for the product at `from`. `None` if it is on the same row, or on one for higher or lower products.
+/// Picks a random spot to which the product at `from` can move. `None` if the picked spot is on the product's own row,
+/// or on a row for products of another height.
 fn elsewhere(dice: &mut Dice, fixture: &Fixture, from: Spot) -> Option<Spot> {
     let product = fixture.shelves[from.0].stands[from.1].product;
     let to = random_spot(dice, fixture)?;
@@ -162,7 +163,7 @@ fn swap(dice: &mut Dice, fixture: &mut Fixture, one: Spot) -> Option<Vec<Action>
         return None;
     }
     let actions = stands.each_ref().map(|stand| move_back(fixture, stand));
-    // The price tags change places with the products, or stay.
+    // In half of the cases the price tags stay behind, so each product gets the other's price.
     if dice.chance(50) {
         let [one, other] = &mut stands;
         std::mem::swap(&mut one.price, &mut other.price);
@@ -182,7 +183,7 @@ fn settled(fixture: &mut Fixture, changed: [Spot; 2]) -> bool {
         .all(|(at, index)| fixture.shelves[at].settle(width, index))
 }
 
-/// Tells the rep to put a product where it is planned.
+/// The action that tells the rep to move a product back to its planned place.
 fn move_back(fixture: &Fixture, stand: &Stand) -> Action {
     let task = Task::Move {
         planogram: fixture.planogram.clone(),

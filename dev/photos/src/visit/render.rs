@@ -55,7 +55,8 @@ pub fn render(options: &RenderOptions) -> Result<VisitSummary, RenderError> {
     })
 }
 
-/// Writes a visit into its folder: the truth before the photos, so that a program that waits for photos finds it.
+/// Writes a visit into its folder. The truth is written first, so that a program that waits for photos always finds
+/// their truth.
 fn write(options: &RenderOptions, fonts: &Fonts, visit: &Visit) -> Result<RenderSummary, RenderError> {
     let folder = options.out.join(&visit.truth.visit);
     render::make_out(&folder)?;

@@ -27,7 +27,7 @@ impl Scene {
     pub fn new(dice: &mut Dice, fonts: &Fonts, fixture: &Fixture, walk: Walk, print: &Print) -> Scene {
         let plan = layout::plan(dice, fixture, &walk, print);
         let dice = dice.split();
-        // Only the list of what is drawn is needed here. On a canvas without pixels, that takes little time.
+        // Only the list of drawn objects is needed here. So draw on a canvas without pixels, which is fast.
         let (_, drawn) = draw(&mut dice.clone(), fonts, &plan, 0, 0);
         Scene {
             walk,
@@ -53,7 +53,7 @@ impl Scene {
             .collect()
     }
 
-    /// What is on each photo. `names` are the file names of the photos, and `seed` is that of the whole set.
+    /// The truth of each photo. `names` are the file names of the photos, and `seed` is the seed of the whole set.
     pub fn truths(&self, names: &[String], seed: u64) -> Vec<Truth> {
         let photos = self.walk.cameras.iter().zip(names);
         photos

@@ -21,8 +21,8 @@ pub struct ScoreArgs {
     pub truth: PathBuf,
 }
 
-/// Shares that are off by at most this many percentage points are close. One facing of a category with fewer than 50 is
-/// more than that.
+/// A reported share counts as close if it is off by at most this many percentage points. In a category with fewer than
+/// 50 facings, a single facing is more than that.
 const POINTS_CLOSE: f64 = 2.0;
 
 /// The score over all reports.
@@ -34,11 +34,11 @@ pub struct VisitScore {
     pub all_actions: Found,
     pub shares: ShareError,
     pub positions: Positions,
-    /// The actions that are missing in reports, or should not be there.
+    /// The actions that reports lack, and the reported actions that are not in the truth.
     pub mistakes: Vec<Mistake>,
 }
 
-/// How many actions reports have, and how many they should have.
+/// Counts of expected, reported and correct actions, with precision and recall.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Found {
     /// Actions that the truth has.
@@ -47,18 +47,18 @@ pub struct Found {
     pub reported: u64,
     /// Actions that both have.
     pub right: u64,
-    /// Right actions of the reported ones, 0 to 1; `None`: none was reported.
+    /// The fraction of the reported actions that are correct, 0 to 1; `None` if no action was reported.
     pub precision: Option<f64>,
-    /// Right actions of the expected ones, 0 to 1; `None`: none was expected.
+    /// The fraction of the expected actions that were reported, 0 to 1; `None` if no action was expected.
     pub recall: Option<f64>,
 }
 
-/// By how many percentage points the reported shares of brands in the facings of their categories are off.
+/// The error of the reported shares, in percentage points. A share is a brand's part of the facings of its category.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct ShareError {
     /// How many shares were compared.
     pub compared: u64,
-    /// How many of them are off by at most [`POINTS_CLOSE`].
+    /// How many of the compared shares are off by at most [`POINTS_CLOSE`].
     pub within_2_points: u64,
     /// How many of the others the reports call uncertain.
     pub called_uncertain: u64,
@@ -68,8 +68,8 @@ pub struct ShareError {
     sum: f64,
 }
 
-/// Planned facings, and whether reports judge them correctly: as in their place, or not. Reports give numbers for each
-/// shelf, so mistakes on one shelf may cancel out.
+/// How many planned facings the reports judge correctly as being in or out of their planned place. Reports give only a
+/// count for each shelf, so mistakes on one shelf may cancel out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Positions {
     pub planned: u64,
@@ -141,7 +141,7 @@ pub fn run(args: &ScoreArgs) -> Result<VisitScore, ScoreError> {
     Ok(score)
 }
 
-/// The reports by store. Of several reports for one store, that with the highest revision counts.
+/// Reads the reports, by store. If a store has several, the report with the highest revision counts.
 fn reports(json: impl Read, path: &Path) -> Result<BTreeMap<String, Report>, ScoreError> {
     let mut reports: BTreeMap<String, Report> = BTreeMap::new();
     let stream = serde_json::Deserializer::from_reader(json).into_iter::<Report>();
@@ -170,7 +170,7 @@ fn reports(json: impl Read, path: &Path) -> Result<BTreeMap<String, Report>, Sco
     }
 }
 
-/// The truths in the folders within `folder`, by store.
+/// Reads the `truth.json` in each subfolder of `folder`, by store.
 fn truths(folder: &Path) -> Result<BTreeMap<String, VisitTruth>, ScoreError> {
     let unread = |source| ScoreError::Read {
         path: folder.to_owned(),
@@ -259,7 +259,8 @@ pub fn kind(task: &Task) -> &'static str {
     }
 }
 
-/// True if the rep does the same for both. What a task says of the state that it found does not matter.
+/// True if both tasks ask the rep to do the same. Ignores what the tasks say was found on the shelf, such as the wrong
+/// price.
 fn asks_the_same(one: &Task, other: &Task) -> bool {
     match (one, other) {
         (Task::MoreFacings { want: one, .. }, Task::MoreFacings { want: other, .. }) => one == other,
@@ -305,7 +306,7 @@ impl ShareError {
                 [&truth, &reported].map(|shares| shares.get(brand).copied().unwrap_or(0.0));
             let off = (truth - reported).abs();
             self.compared += 1;
-            // The difference of two quotients may be a little more than exactly 2.
+            // Allow for floating-point rounding: an error of exactly 2 points may come out slightly larger.
             let is_close = off < POINTS_CLOSE + 1e-9;
             self.within_2_points += u64::from(is_close);
             self.called_uncertain += u64::from(!is_close && uncertain.contains(brand.0));
@@ -328,7 +329,7 @@ impl Positions {
             }
         }
         for shelf in &truth.positions {
-            // A shelf that the report leaves out is wrong as a whole.
+            // If the report leaves a shelf out, all planned facings of that shelf count as wrong.
             let count = reported.get(&(&*shelf.planogram, shelf.bay, shelf.shelf));
             let wrong = count.map_or(shelf.planned, |count| {
                 count.abs_diff(shelf.right).min(shelf.planned)

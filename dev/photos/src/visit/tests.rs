@@ -30,7 +30,7 @@ fn photos_show_the_whole_fixture_and_overlap() {
                 truth.seed
             );
         }
-        // What a photo shares with the next one is at its right side.
+        // The facings that a photo shares with the next photo are on its right side.
         for photo in 0..truth.photos.len() as u32 - 1 {
             let both = truth.facings.iter().filter_map(|facing| {
                 let on = |photo| facing.views.iter().find(|view| view.photo == photo);
@@ -51,8 +51,8 @@ fn photos_show_the_whole_fixture_and_overlap() {
     }
 }
 
-/// The truth lists what was planted. This finds the same actions again, except for prices, from the facings and the
-/// customer's files.
+/// The truth lists the actions for the planted problems. This test derives the same actions, except those for prices,
+/// from the facings and the customer's files.
 #[test]
 fn actions_follow_from_what_stands_where() {
     let mut kinds = BTreeMap::new();

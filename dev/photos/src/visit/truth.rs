@@ -21,14 +21,14 @@ pub struct VisitTruth {
     pub format: u32,
     /// The visit's name, which is also that of its folder.
     pub visit: String,
-    /// The customer's number of the store. Each visit is to a store of its own.
+    /// The store's number in the customer's files. Each visit is to a different store.
     pub store: String,
     /// The random seed of the whole set of visits.
     pub seed: u64,
     /// The file names of the photos, in the order in which they were taken: fixture by fixture, from left to right.
     /// Beside each photo is the [truth](crate::truth::Truth) of what is on it.
     pub photos: Vec<String>,
-    /// Each product at the front of the shelves once, fixture by fixture, row by row and from left to right.
+    /// All facings, each listed once: fixture by fixture, row by row and from left to right.
     pub facings: Vec<Facing>,
     /// What a correct report tells the rep to do.
     pub actions: Vec<Action>,
@@ -79,8 +79,8 @@ pub struct Share {
     pub of: u32,
 }
 
-/// How many facings of a planned shelf stand where the planogram wants them. Bays, and shelves from the top, count from
-/// 1.
+/// How many facings of a planned shelf stand where the planogram wants them. Bays and shelves are numbered from 1;
+/// shelf 1 is the top one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Positions {
     pub planogram: String,

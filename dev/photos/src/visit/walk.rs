@@ -1,4 +1,4 @@
-//! The rep's way along a fixture: where she stands for each photo. Start with [`Walk`].
+//! The sales rep's walk along a fixture: the position of the camera for each photo. Start with [`Walk`].
 
 use crate::camera::Camera;
 use crate::canvas::Rect;
@@ -8,16 +8,17 @@ use crate::plan::POST_UNITS;
 /// The photo height for which the lengths named `…_UNITS` are given, in pixels. A photo of any height shows all
 /// shelves.
 pub const UNIT_HEIGHT: f32 = 1200.0;
-/// Height of the scene. It is more than any photo shows.
+/// Height of the scene, in units. It is greater than the height that any photo shows.
 const SCENE_UNITS: f32 = 1400.0;
-/// How much of the usual width a photo shows, at least and at most: the rep's distance varies.
+/// Least and greatest factor on the width and height that a photo shows. The rep's distance from the fixture varies.
 const DISTANCE: (f32, f32) = (0.98, 1.08);
-/// The part of a photo that the photo before it shows too. The tilt changes it a little.
+/// Least and greatest overlap of a photo with the previous one, as a fraction of its width. The tilt changes the
+/// overlap a little.
 const OVERLAP: (f32, f32) = (0.23, 0.37);
-/// How far the angle may move a corner of the photo, and how much higher or lower the rep holds the camera.
+/// How far the tilt may move a corner of the photo, and how much higher or lower the rep may hold the camera, in units.
 const TILT_UNITS: f32 = 26.0;
 const LIFT_UNITS: f32 = 10.0;
-/// Least wall beside the fixture on the first and last photo.
+/// Least width of the wall that the first and the last photo show beside the fixture, in units.
 const WALL_UNITS: f32 = 20.0;
 
 /// The photos of one fixture, from left to right.
@@ -32,7 +33,8 @@ pub struct Walk {
 }
 
 impl Walk {
-    /// Plans `photos` photos of this size in pixels. The fixture is as wide as they can show.
+    /// Plans a walk with this number of photos, each of this size in pixels. The fixture is made as wide as the photos
+    /// can show together.
     pub fn new(dice: &mut Dice, photos: u32, (width, height): (u32, u32)) -> Walk {
         let unit = height as f32 / UNIT_HEIGHT;
         let (tilt, margin) = (TILT_UNITS * unit, (TILT_UNITS + WALL_UNITS + POST_UNITS) * unit);

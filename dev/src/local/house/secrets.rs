@@ -38,9 +38,9 @@ impl Secrets {
         }
     }
 
-    /// Creates the authority in the folder of the first of several servers, so that the invitations of the others exist
-    /// before they start. A single server creates its own authority, because it chooses a random id for the cluster
-    /// when it starts.
+    /// If there are several servers, creates the certificate authority in the first server's folder, so that the other
+    /// servers have their invitations before they start. A single server creates its own authority, because it chooses
+    /// a random id for the cluster when it starts.
     pub fn found(&mut self, config: &Config) -> Result<(), Failure> {
         if config.server != 1 {
             return Ok(());

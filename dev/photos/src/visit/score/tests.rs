@@ -39,8 +39,8 @@ fn truth() -> VisitTruth {
     }
 }
 
-/// A report with these actions, which says that Pulmero has 7 of 10 facings and Bruneka 3, and that of the first
-/// shelf's 10 planned facings 9 are in their place.
+/// A report with these actions. It says that Pulmero has 7 of 10 facings and Bruneka 3, and that 9 of the first shelf's
+/// 10 planned facings are in their place.
 fn report(revision: u32, actions: Value) -> Value {
     let ratio = |count| json!({"count": count, "of": 10, "share": f64::from(count) / 10.0});
     let share = |name, count| json!({"category": "Snacks", "kind": "brand", "name": name, "facings": ratio(count), "linear": null});
@@ -151,7 +151,8 @@ fn a_share_that_is_off_by_exactly_two_points_is_close() {
     assert_eq!((score.shares.within_2_points, score.shares.compared), (1, 2));
     assert_eq!(score.shares.called_uncertain, 0);
 
-    // A report may say of the category that its shares are uncertain. It counts only for those that are far off.
+    // A report may mark the shares of a category as uncertain. `called_uncertain` counts only those marked shares that
+    // are far off.
     for brand in 0..2 {
         report["shares"][brand]["uncertain"] = json!(true);
     }
