@@ -132,7 +132,7 @@ mod tests {
             at: Time(hours * HOUR),
             price: MicroUsd(price),
         };
-        // Twelve hours at 0.2 of on-demand, six at 1.01, six at 0.6.
+        // The price is 20 % of the on-demand price for twelve hours, then 101 % for six, then 60 % for six.
         let points = [at(0, 20), at(12, 101), at(18, 60)];
         let stats = price(&points, Time(DAY), MicroUsd(100)).unwrap();
         let wanted = PriceStats {

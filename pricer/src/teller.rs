@@ -24,8 +24,8 @@ use crate::series::Point;
 use crate::throughput::{Need, Throughputs};
 use crate::transfer::{Nat, Transfers};
 
-/// Maximum number of recognisers for which pools are ranked. One more recogniser clears the list. Those that still have
-/// work are then registered again.
+/// Maximum number of recognisers for which pools are ranked. Registering one more clears the list. The recognisers that
+/// still have work are then registered again.
 pub const RECOGNISERS_MAX: usize = 64;
 /// How far back the market view includes prices, in µs. The policy looks back [`PRICES_KNOWN`] µs by the cluster's
 /// clock, which may be ten minutes behind the clock of the server that makes the view.
@@ -124,7 +124,7 @@ impl Teller {
             self.wants(name, slot);
         }
         for (name, kind, us) in &experience.speeds {
-            // Ignore the error: only a speed of 0 µs is invalid, and clusters keep none.
+            // Ignore the error: only a speed of 0 µs is invalid, and a cluster never stores that speed.
             let _ = self.known.throughputs.note(name, kind, 1, *us);
         }
         let missing = self.missing(experience);
@@ -132,7 +132,7 @@ impl Teller {
             let before = self.counted.insert(pool.clone(), *totals).unwrap_or_default();
             let started = totals.started.saturating_sub(before.started);
             let lacked = totals.lacked.saturating_sub(before.lacked);
-            // A launch that is no longer remembered counts as one machine.
+            // If the cluster no longer remembers a launch that got too few machines, count one missing machine for it.
             let failed = lacked.max(missing.get(pool).copied().unwrap_or(0));
             let of = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
             if started + failed > 0 {
@@ -150,8 +150,8 @@ impl Teller {
         self.counted.retain(|pool, _| experience.pools.contains_key(pool));
     }
 
-    /// How many machines each pool did not give since the last call. EC2 does not say from which pool a missing machine
-    /// should have come, so each of the launch's pools that lacked machines gets an equal share.
+    /// How many requested machines each pool failed to start since the last call. EC2 does not say from which pool a
+    /// missing machine should have come, so each of the launch's pools that lacked machines gets an equal share.
     fn missing(&mut self, experience: &Experience) -> BTreeMap<Pool, u64> {
         let lacked = |pool: &&Pool| {
             let now = experience.pools.get(*pool).map_or(0, |totals| totals.lacked);

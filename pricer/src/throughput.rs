@@ -183,8 +183,8 @@ impl Throughputs {
         })
     }
 
-    /// Whether the table says how fast a recogniser is on this type, by a row of its own or, if the recogniser needs no
-    /// GPU, by one for [`OTHER`].
+    /// True if the table has the recogniser's speed on this instance type. The row for [`OTHER`] also counts, unless
+    /// the recogniser needs a GPU.
     pub fn knows(&self, need: &Need, instance_type: &str) -> bool {
         let key = (need.recogniser.clone(), instance_type.to_owned());
         self.measured.contains_key(&key) || need.slot.gpus == 0 && self.others.contains_key(&need.recogniser)

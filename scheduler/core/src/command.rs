@@ -81,8 +81,8 @@ pub enum Command {
     /// Sets the cluster's clock forward to the wall clock at once. In an idle cluster, the leader also writes it to
     /// record the time.
     AcceptClock { wall: Time },
-    /// Deletes expired idempotency keys, each named by the job that was opened with it (`keys`), and expired jobs
-    /// (`jobs`). With them go secrets, documents and records of workers' certificates that have expired.
+    /// Deletes expired idempotency keys (`keys`: the jobs that were opened with them) and expired jobs (`jobs`). Also
+    /// deletes expired secrets, documents and records of workers' certificates.
     Expire { keys: Vec<JobId>, jobs: Vec<JobId> },
     /// Changes an environment's weight and limits. Creates the environment if it is new.
     Environment(Box<Allot>),
@@ -197,7 +197,7 @@ pub enum Command {
     },
     /// Writes a part of a document of the caller's environment.
     Document(Box<Part>),
-    /// Notes that a revision of a document was sent to its receiver, or that this was given up.
+    /// Records that a revision of a document was sent to its receiver, or that sending it was abandoned.
     DocumentSent {
         environment: String,
         name: String,
@@ -211,8 +211,8 @@ pub enum Command {
 pub struct Part {
     /// The document's name, such as `catalogue`.
     pub name: String,
-    /// The newest revision that the writer knows; 0: none. The command is rejected if another one is the newest, unless
-    /// it only repeats the command that completed that one.
+    /// The newest revision that the writer knows; 0: none. The command is rejected if the document's newest revision is
+    /// a different one, unless the command is a retry of the part that completed that revision.
     pub after: u64,
     /// Identifies the new revision while it is incomplete: the entry with its first part. 0 in the first part itself.
     pub upload: EntryId,
@@ -225,8 +225,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Splits a document's content into pieces for its parts: at least one, which may be empty. Each comes with the
-    /// part's number, and with `true` if it is the last.
+    /// Splits a document's content into at least one part, which may be empty. Yields each part's number, its bytes,
+    /// and whether it is the last part.
     pub fn split(content: &Bytes) -> impl Iterator<Item = (u32, Bytes, bool)> + '_ {
         let last = content.len().saturating_sub(1) / DOCUMENT_PART_BYTES_MAX;
         (0..=last).map(move |number| {
@@ -394,8 +394,9 @@ struct StoredSpec {
     region: String,
 }
 
-/// Whether late photos are dropped, and what a minute is worth. The first two variants are encoded like the `bool` that
-/// was here before version [`JOB_MINUTES`](version::JOB_MINUTES). The log may contain the others from that version on.
+/// Whether late photos are dropped, and the value of finishing a minute sooner. The first two variants are encoded like
+/// the `bool` that versions before [`JOB_MINUTES`](version::JOB_MINUTES) store here. The log may contain the other two
+/// variants from that version on.
 #[derive(Serialize, Deserialize)]
 enum Late {
     Done,
@@ -498,8 +499,8 @@ mod tests {
     use super::*;
     use crate::records::table::{decode, encode};
 
-    /// Builds of before [`version::JOB_MINUTES`] wrote a `bool` in the place of [`Late`], and must be able to read
-    /// specs without a value of time.
+    /// Builds older than [`version::JOB_MINUTES`] store a `bool` instead of [`Late`]. They must still be able to read
+    /// specs that do not set `minute`.
     #[test]
     fn only_a_spec_with_a_value_of_time_has_a_new_form() {
         let spec = |drop_late, minute| Spec {

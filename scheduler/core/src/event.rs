@@ -1,5 +1,5 @@
-//! Facts that follow from applying an entry. The state keeps those that are decisions about machines. Servers make
-//! metrics and log lines of them, and simulators check them.
+//! Facts that follow from applying an entry. The state keeps the facts that are decisions about machines. Servers turn
+//! facts into metrics and log lines, and simulators check them.
 
 use serde::{Deserialize, Serialize};
 
@@ -143,7 +143,7 @@ pub enum Fact {
     },
     /// A revision of a document was written.
     DocumentWritten { name: String, revision: u64 },
-    /// A revision of a document was sent to its receiver, or this was given up.
+    /// A revision of a document was sent to its receiver, or sending it was abandoned.
     DocumentSent { name: String, revision: u64, sent: Sent },
     /// Results of consecutive tasks were recorded. `cause` is set when the photos failed for good.
     Recorded {
@@ -229,7 +229,7 @@ pub enum Fact {
     },
     /// A planned launch, or the planned start of a stopped machine, was dropped; `why` says what forbids it.
     LaunchDropped { count: u32, why: &'static str },
-    /// The outcome of a launch is known: it gave `got` machines and had asked for `of`.
+    /// The outcome of a launch is known. `got`: how many machines started. `of`: how many were requested.
     LaunchSettled {
         launch: LaunchId,
         got: u32,
@@ -268,8 +268,9 @@ pub enum Fact {
     },
     /// A spot pool became dear, or is no longer dear.
     PoolDear { flip: Flip },
-    /// A pool is closed: nothing is bought there until `until`, except from a capacity reservation. `lack` says why,
-    /// and `refusals` how many requests failed there in a row (1 if none did, but too many machines were taken back).
+    /// A pool is closed: until the time `until`, nothing is bought there except from a capacity reservation. `lack`:
+    /// the reason. `refusals`: how many requests failed there in a row, or 1 if the pool was closed because too many of
+    /// its machines were taken back.
     PoolClosed {
         pool: Pool,
         lack: Lack,
@@ -297,7 +298,7 @@ pub enum Fact {
     UserRevoked { user: Subject },
     /// A secret was added. The fact has neither the secret nor its hash.
     SecretAdded { purpose: Purpose },
-    /// A certificate was ordered. Its serial number is the index of the entry.
+    /// A certificate was ordered. Its serial number is the id of the entry.
     Enrolled { subject: Subject },
     /// A service uses its bearer token. This is noted about once an hour while the token is in use.
     SecretUsed { user: Subject },

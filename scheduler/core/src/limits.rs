@@ -13,7 +13,7 @@ pub const ELECTION_TICKS_MAX: usize = 20;
 /// Ticks between two raft heartbeats.
 pub const HEARTBEAT_TICKS: usize = 2;
 /// To know how fresh its data is, a follower sends readings of its clock to the leader, which returns them. The
-/// follower remembers this many readings. It cannot use an older one that comes back.
+/// follower remembers this many readings and cannot use an older one.
 pub const STAMPS_MAX: usize = 256;
 
 /// Interval between a worker's heartbeats, in µs.
@@ -79,8 +79,8 @@ pub const URI_BYTES_MAX: usize = 1_024;
 pub const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 /// Longest result, in bytes.
 pub const RESULT_BYTES_MAX: usize = 64 * 1024;
-/// Longest result that workers may send while the cluster runs at a version below 5, in bytes: older builds take no
-/// longer ones.
+/// Longest result that workers may send while the cluster runs at a version below 5, in bytes. Older builds accept no
+/// longer results.
 pub const RESULT_BYTES_BEFORE: usize = 16 * 1024;
 /// Longest failure message that a worker may report, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 1_024;
@@ -168,25 +168,25 @@ pub const SECRET_LASTS_MAX: u64 = 365 * 24 * 3600 * SECOND;
 pub const DOCUMENT_NAME_BYTES_MAX: usize = 128;
 /// Longest text that lists show of a document's revision, in bytes.
 pub const DOCUMENT_NOTE_BYTES_MAX: usize = 2_048;
-/// Longest part of a document, in bytes. Larger documents come in several entries, so that no entry holds up the
-/// others.
+/// Longest part of a document, in bytes. Larger documents are split over several entries, so that no large entry delays
+/// other entries.
 pub const DOCUMENT_PART_BYTES_MAX: usize = 256 * 1024;
 /// Largest document, in bytes.
 pub const DOCUMENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Maximum number of revisions that are kept of a document. The oldest one is deleted first.
 pub const DOCUMENT_REVISIONS_MAX: u64 = 20;
-/// Once a cluster has this many revisions of documents, it accepts no new documents, but new revisions of those that it
-/// has.
+/// Once a cluster has this many revisions of documents, it accepts no new documents. It still accepts new revisions of
+/// existing documents.
 pub const DOCUMENTS_MAX: usize = 2_000_000;
 /// Longest lifetime that can be set for a revision, in µs: ten years. One without a lifetime never expires.
 pub const DOCUMENT_LASTS_MAX: u64 = 3_660 * 24 * 3600 * SECOND;
-/// How much longer a report stays that has expired before the jobs of its visit were deleted, in µs: 30 days.
+/// How much longer an expired report is kept if the jobs of its visit are not deleted yet, in µs: 30 days.
 pub const DOCUMENT_STAYS: u64 = 30 * 24 * 3600 * SECOND;
-/// Parts of a document are deleted if the last one has not come within this time after the first, in µs.
+/// The parts of a document are deleted if its last part has not arrived within this time after its first part, in µs.
 pub const UPLOAD_LASTS: u64 = 3600 * SECOND;
-/// Maximum number of ordered reports for which a leader waits at once.
+/// Maximum number of visits' reports that a leader has ordered and not yet received.
 pub const REPORTS_AT_ONCE: usize = 64;
-/// A leader orders a report again if there is none after this time, in µs.
+/// A leader orders a visit's report again if it has not been written within this time, in µs.
 pub const REPORT_AGAIN: u64 = 30 * SECOND;
 /// For how many days audit records are kept by default.
 pub const AUDIT_DAYS: u32 = 365;
@@ -200,7 +200,7 @@ pub const AUDIT_WORDS_BYTES_MAX: usize = 512;
 /// Maximum number of records in one answer from the audit log.
 pub const AUDIT_PAGE_MAX: u32 = 1_000;
 /// Maximum number of calls that one entry adds to the audit log. They are calls that a server refused or answered
-/// itself. Equal calls count as one, and those that do not fit are summed up in the last.
+/// itself. Equal calls count as one. The last record summarises the calls that do not fit.
 pub const AUDITED_CALLS_MAX: usize = 16;
 /// Maximum number of jobs in a cluster, ended ones included.
 pub const JOBS_MAX: usize = 4_000_000;
@@ -223,11 +223,13 @@ pub const LINE_JOBS_MAX: usize = 10_000;
 /// A leader scans up to this many waiting jobs of each environment, even if the environment's part of [`LINE_JOBS_MAX`]
 /// is smaller.
 pub const LINE_JOBS_MIN: usize = 128;
-/// How long a leader reuses its last scan of an environment's waiting jobs while entries are applied: this many µs for
-/// each job seen beyond [`LINE_FRESH`], times the number of environments with work. A scan takes about 1 µs a job if
-/// the queue is long and not in the processor's cache. So all scans together take a twentieth of one processor's time.
+/// How long a leader reuses its last scan of an environment's waiting jobs while entries are applied. The time is this
+/// many µs for each scanned job beyond [`LINE_FRESH`], multiplied by the number of environments with work. A scan takes
+/// about 1 µs a job if the queue is long and not in the processor's cache. So all scans together take a twentieth of
+/// one processor's time.
 pub const LINE_STAYS: u64 = 20;
-/// For a queue of at most this many jobs, a leader reuses no scan from before the last applied entry: a scan is quick.
+/// A queue of at most this many jobs is quick to scan, so a leader reuses its scan only until the next entry is
+/// applied.
 pub const LINE_FRESH: usize = 16;
 /// How long a leader reuses its last scan of the waiting jobs while no entry is applied, in µs.
 pub const LINE_STAYS_SAME: u64 = 100 * MILLISECOND;
@@ -337,8 +339,8 @@ pub const CHOICES_PER_LAUNCH_MAX: usize = 60;
 pub const MACHINES_PER_LAUNCH_MAX: u32 = 1_000;
 /// Maximum number of bought machines at once. Stopped machines and those that have ended do not count.
 pub const MACHINES_MAX: usize = 10_000;
-/// Maximum number of ended machines that are kept for queries. As many settled launches are kept. The oldest are
-/// forgotten first.
+/// Maximum number of ended machines that are kept for queries. The same limit applies to settled launches. The oldest
+/// are forgotten first.
 pub const MACHINES_GONE_KEPT: usize = 4_096;
 /// If a machine cannot run the photos that it was bought for, its image version counts as unfit for them. For this long
 /// after the machine's end, in µs, no machine with this version is bought for such photos.
@@ -353,7 +355,7 @@ pub const SIGHTINGS_PER_ENTRY_MAX: usize = 1_024;
 /// Maximum number of pools that the state remembers. Pools that are neither banned nor closed nor dear are forgotten
 /// first.
 pub const POOLS_KEPT: usize = 4_096;
-/// For how many machines of each pool the time to readiness is kept. These are the latest ones.
+/// For each pool, the time to readiness is kept for this many of its latest machines.
 pub const READY_KEPT: usize = 16;
 /// For how many hours spending is kept: eight days.
 pub const SPEND_HOURS_KEPT: usize = 8 * 24;
@@ -427,15 +429,15 @@ pub const PHOTO_KB_MAX: u32 = 1_000_000;
 pub const PROFILED_MAX: usize = 16;
 /// For how many minutes a leader remembers how many photos arrived and how many ended.
 pub const LATELY_MINUTES: usize = 60;
-/// Photos that come in more than half of this many minutes count as a steady load.
+/// Number of past minutes from which the steady load is computed: it is their median number of photos a minute.
 pub const STEADY_MINUTES: usize = 9;
 /// For how many weeks the load of each quarter hour of the week is remembered.
 pub const PROFILE_WEEKS: usize = 10;
 /// Maximum number of different pairs of arrival time and deadline that a leader counts separately for one recogniser
 /// within a quarter hour. Further photos are counted with the last of these pairs.
 pub const ARRIVALS_MAX: usize = 4_096;
-/// Machines for forecast work are bought a little earlier than the slowest pool's time to readiness requires: by this
-/// many µs.
+/// Safety margin in µs. Machines for forecast work are bought ahead by the slowest pool's time to readiness plus this
+/// margin.
 pub const PROFILE_MARGIN: u64 = 10 * SECOND;
 
 /// Maximum number of measured speeds that are remembered, one for each pair of recogniser and instance type.
@@ -473,10 +475,10 @@ pub const PRICES_PER_ENTRY_MAX: usize = 256;
 /// millionths of USD.
 pub const BILL_LEAST: u64 = 50_000;
 /// The brake for the cost of photos compares recent photos with those of up to eight days before. It needs at least
-/// this many earlier ones.
+/// this many earlier photos.
 pub const WEEK_PHOTOS_LEAST: u64 = 10_000;
-/// For each pool, the state remembers when the cluster last learnt that EC2 takes machines back: at most this many
-/// times.
+/// Maximum number of interruption times that the state keeps for each pool: the latest times at which the cluster
+/// learnt that EC2 takes a machine back.
 pub const TAKEN_KEPT: usize = 32;
 
 /// Maximum number of servers of a cluster, not counting one that is about to replace another.

@@ -55,8 +55,8 @@ pub enum Mode {
 pub struct Threshold {
     /// Spot is too expensive from this price on, in thousandths of the on-demand price.
     pub high: u32,
-    /// µs for which the spot price must have been at or above `high` before the pool becomes dear. Here and
-    /// in `low_for`, a time longer than [`PRICES_KNOWN`](crate::plan::PRICES_KNOWN) counts as that.
+    /// µs for which the spot price must have been at or above `high` before the pool becomes dear. This time and
+    /// `low_for` are capped at [`PRICES_KNOWN`](crate::plan::PRICES_KNOWN).
     pub high_for: u64,
     /// Spot is no longer too expensive at this price or less, in thousandths of the on-demand price; at most `high`.
     pub low: u32,
@@ -95,7 +95,7 @@ pub struct LaunchBrakes {
     /// A machine whose agent has not joined this many µs after the machine began to run counts as one that never
     /// joined. The cluster also waits this long for an agent that was lost, and for a machine to stop.
     pub join_within: u64,
-    /// Launches stop once there were this many within an hour, counted from the first of them.
+    /// Launches stop once there were this many launches within an hour. The hour begins with the first of them.
     pub launches: u32,
     /// Launches stop if photos of the current and the previous hour cost more than this many times as much as those of
     /// the week before, unless little was spent or few photos were done; 0: no limit.
@@ -209,12 +209,12 @@ pub struct BuyingPolicy {
     /// The share of a purchase that one pool gets at most, in thousandths. A pool gets more if too few others cost
     /// about the same, or if only a few machines are bought.
     pub share: u32,
-    /// While the cluster has machines, it buys more only if the rate of photos that these cannot do in time is at least
-    /// this share of the machines' own rate, in thousandths. `again` names the exceptions.
+    /// While the cluster has machines, it buys more only if the missing rate of photos is at least this share of the
+    /// present machines' rate, in thousandths. See `again` for the exceptions.
     pub grown: u32,
-    /// Once this many µs have passed since the last launch, the cluster may also buy before `grown` is reached: if no
-    /// work has come for this long, or if waiting this long again would require over a tenth more machines. After 15 s
-    /// it may also buy to have photos sooner than their deadline.
+    /// µs after the last launch from which the cluster may buy although `grown` is not reached. It then buys if no work
+    /// has arrived for this many µs, or if waiting as long again would need over a tenth more machines. 15 s after the
+    /// last launch, it may also buy to finish photos sooner than their deadline requires.
     pub again: u64,
     /// When a spot pool is too expensive; `None`: never.
     pub threshold: Option<Threshold>,

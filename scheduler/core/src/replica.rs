@@ -297,7 +297,7 @@ impl Replica {
                 .map_err(|_| RecoverError::Unreadable("hard state"))?;
         }
         let applied = state.applied();
-        // All that the state contains is committed, but the commit index on disk may be older than the state.
+        // Every applied entry is committed, but the commit index on disk may lag behind the state.
         hard.commit = hard.commit.max(applied);
         let parse = |bytes: Bytes| RaftEntry::parse_from_carllerche_bytes(&bytes);
         let entries: Vec<RaftEntry> = entries
@@ -467,7 +467,7 @@ impl Replica {
         let Ok(message) = Message::parse_from_carllerche_bytes(bytes) else {
             return;
         };
-        // A sender that is not a known member may be the leader: the entry that added it may be on its way.
+        // Accept unknown senders: one may be the leader, added by an entry that has not arrived here yet.
         let from = ReplicaId(message.from);
         if message.to != self.config.id.0 || from == self.config.id || self.state.was_removed(from) {
             return;
@@ -542,9 +542,9 @@ impl Replica {
     }
 }
 
-/// True if a message's entries follow directly on the index that it names. A bug in raft 0.7.0 with `batch_append`
-/// breaks this: raft adds entries to a message that has none yet without a check of their index. An append can then say
-/// "after 313" and carry 306. A follower that took it would acknowledge entries that it does not have.
+/// True if a message's entries begin right after the index that it names. A bug in raft 0.7.0 with `batch_append`
+/// breaks this: raft adds entries to an empty message without checking their index. An append can then say "after 313"
+/// and carry entry 306. A follower that accepted it would acknowledge entries that it does not have.
 fn is_continuous(message: &Message) -> bool {
     message
         .get_entries()

@@ -126,8 +126,8 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
     }
 }
 
-/// The reason for a launch, with the machines that a cap left out. Too many if `launches` lacks others of the same
-/// purchase.
+/// The reason for a launch, and the number of machines that a cap prevented. This number is too high if `launches`
+/// lacks other launches of the same purchase.
 fn launched_because(own: &Launch, launches: &[(LaunchId, Launch)]) -> v1::LaunchReason {
     let of_purchase = |one: &&Launch| one.at == own.at && one.because.spec == own.because.spec;
     let launches = launches.iter().map(|(_, one)| one).filter(of_purchase);
@@ -326,7 +326,7 @@ pub fn because(own: &Sizing) -> v1::LaunchReason {
     }
 }
 
-/// One word for how the chosen pool differs from the best one, in which nothing could be bought.
+/// One word for how the chosen pool differs from the best pool, if nothing could be bought in the best pool.
 pub fn escape_words(escape: Escape) -> &'static str {
     match escape {
         Escape::Market => "market",

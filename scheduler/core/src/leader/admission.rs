@@ -45,7 +45,8 @@ pub(crate) struct LetIn {
     trace: TraceId,
 }
 
-/// The work of refused submits, whose callers will retry. At the time `at`, the cluster still needed `takes` µs for it.
+/// The work of refused submits, whose callers will retry. `takes`: how many µs the cluster would still need for this
+/// work, as of the time `at`.
 #[derive(Clone, Copy, Debug, Default)]
 struct TurnedAway {
     takes: u64,
@@ -94,7 +95,8 @@ impl Admission {
         }
     }
 
-    /// Measures the cluster's speed; to be called once in each raft tick. `takes` says which workers may get work.
+    /// Measures the cluster's speed. Call it once in each raft tick. `takes` returns true for workers that may get
+    /// work.
     pub fn sample(
         &mut self,
         now: Mono,

@@ -43,8 +43,8 @@ impl Arrivals {
         *all.entry(key).or_default() += photos;
     }
 
-    /// Returns the last quarter hour that is over, once: when it began and, by recogniser, the lowest rate, in photos
-    /// per 10^12 µs, at which a fleet that was ready from the start would have done everything in time.
+    /// Returns the last completed quarter hour, only once: its start time and a rate for each recogniser, in photos per
+    /// 10^12 µs. It is the lowest rate at which a fleet that was ready from the start would have met all deadlines.
     pub fn over(&mut self, now: Time) -> Option<(Time, Vec<(String, u64)>)> {
         self.turn(now);
         self.before.take()

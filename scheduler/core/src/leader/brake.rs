@@ -22,8 +22,8 @@ use crate::types::{JobId, SpecId, WorkerId};
 /// Failures in a row of photos of one spec on one worker.
 #[derive(Clone, Copy, Debug)]
 struct Streak {
-    /// When the first of these photos failed, or when failures that count last began a pause, if that was later. In µs
-    /// since the leader's server started.
+    /// The later of two times: the first of these failures, and the last time at which a failure that counts against
+    /// the worker began a pause. In µs since the leader's server started.
     since: u64,
     /// Number of failures.
     count: u32,
@@ -218,7 +218,8 @@ impl FailingWorkers {
         }
     }
 
-    /// True if a photo of the spec has succeeded on another worker after the time `since` of `worker`'s streak.
+    /// True if a photo of the spec has succeeded on another worker since this worker's streak of failures began, or
+    /// since it last led to a longer pause (`Streak::since`).
     fn others_do(&self, worker: WorkerId, spec: SpecId) -> bool {
         let since = self.workers.get(&worker).and_then(|trouble| trouble.0.get(&spec));
         let since = since.map_or(0, |streak| streak.since);

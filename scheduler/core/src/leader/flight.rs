@@ -71,7 +71,8 @@ pub struct Look {
     pub fleet: Fleet,
     /// What the leader decided about the machines.
     pub scale: Scale,
-    /// Only in the file: the market's prices and speeds, if the previous decision had others.
+    /// The market's prices and speeds. Set only in the file, and only if they differ from those of the previous
+    /// decision.
     market: Option<MarketView>,
 }
 

@@ -1,5 +1,5 @@
-//! Counts photos in each of the last [`LATELY_MINUTES`] minutes, by recogniser. A leader has one such count of the
-//! photos that ended and one of those that arrived. They show how much capacity was needed. Not replicated.
+//! Counts photos in each of the last [`LATELY_MINUTES`] minutes, by recogniser. A leader counts ended photos and
+//! arrived photos separately. The counts show how much capacity was needed. Not replicated.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -46,9 +46,8 @@ impl Lately {
         self.over.iter().cloned().collect()
     }
 
-    /// By recogniser, how many photos a minute are noted steadily: at least this many in more than half of the last
-    /// [`STEADY_MINUTES`] minutes. So a burst of a few minutes counts for nothing. Empty until this leader has seen as
-    /// many whole minutes.
+    /// The steady load of each recogniser, in photos a minute: the median of the last [`STEADY_MINUTES`] minutes. So a
+    /// burst of a few minutes has no effect. Empty until this leader has seen that many whole minutes.
     pub fn steady(&mut self, now: Time) -> Done {
         self.turn(now);
         let mut minutes: BTreeMap<&str, Vec<u64>> = BTreeMap::new();

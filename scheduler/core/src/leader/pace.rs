@@ -7,8 +7,7 @@ use crate::limits::{CREDIT_TASKS_MAX, PACE_US_MAX, TURN_ANSWERS};
 use crate::plan::PlacementLimits;
 use crate::types::SpecId;
 
-/// A worker's speed, as the worker measured it. Times are in µs; those above [`PACE_US_MAX`] count as that. 0: not
-/// measured yet.
+/// A worker's speed, as the worker measured it. Times are in µs and capped at [`PACE_US_MAX`]; 0: not measured yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pace {
     /// µs from sending results to receiving their answer: a network round trip and one log entry.
@@ -35,8 +34,8 @@ impl Pace {
         self.service(spec).max(running.map(|us| us.min(PACE_US_MAX)))
     }
 
-    /// µs from sending a result until a photo assigned in return is fetched. Two log entries are written meanwhile, one
-    /// with the result and one with the plan. Each takes about as long as `answer`.
+    /// µs from sending a result until the worker has fetched the photo that it gets next. Two log entries are written
+    /// meanwhile, one with the result and one with the plan. Each takes about as long as `answer`.
     pub fn turn(&self) -> u64 {
         let answer = self.answer.min(PACE_US_MAX);
         TURN_ANSWERS * answer + self.fetch.min(PACE_US_MAX)

@@ -195,7 +195,7 @@ pub(crate) mod tests {
         let none = Scale::default();
         book.note(7, Time(1), &buys(3, Market::Spot), &buys(3, Market::Spot));
         assert_eq!((book.looks, book.differed), (1, 0));
-        // The policy in force has bought; the one on trial still wants the same.
+        // The policy in force has bought its machines. The policy on trial buys nothing, so it repeats its request.
         for at in 2..9 {
             book.note(7, Time(at), &none, &buys(3, Market::Spot));
         }

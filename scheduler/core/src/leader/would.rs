@@ -1,6 +1,6 @@
 //! What a policy in `observe` mode would do. It plans from the same observations as if it acted, but nothing is carried
-//! out. So it wants the same thing in plan after plan. This counts as one wish, with the newest numbers. Not
-//! replicated: a new leader starts from zero.
+//! out. So it repeats the same action in plan after plan. The repeats count as one wish, which has the numbers of the
+//! newest plan. Not replicated: a new leader starts from zero.
 
 use std::collections::VecDeque;
 
@@ -93,9 +93,9 @@ impl WouldBook {
     }
 }
 
-/// Makes the policy in `observe` mode plan as if an agent with the current machine image had joined. Until that
-/// happens, only few machines are bought. In this mode no machine is bought, so it may never happen, but people want to
-/// see the whole purchase.
+/// Makes a policy in `observe` mode plan as if an agent with the current machine image had joined. A policy buys only a
+/// few machines until such an agent joins. In `observe` mode it buys none, so the agent may never join, and people
+/// would not see the whole purchase.
 pub fn as_if_proven(mut fleet: Fleet) -> Fleet {
     let control = &mut fleet.control;
     if control.scaling.mode == Mode::Observe {

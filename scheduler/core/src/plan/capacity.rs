@@ -106,8 +106,8 @@ pub struct Sizing {
     pub env: EnvId,
     /// Photos of the spec that have not ended.
     pub photos: u64,
-    /// Number of photos that are too many for the present and coming machines. 0 if machines are bought to have photos
-    /// before their deadlines.
+    /// Number of photos that the present and coming machines cannot do in time. 0 if machines are bought only to finish
+    /// photos sooner than their deadlines require.
     pub missing: u64,
     /// The deadline that decided how many machines are bought: the one that needs the highest rate of photos. For a
     /// machine to start: the earliest deadline that would be missed. If `ahead` is set: the time of the plan. Photos
@@ -115,8 +115,8 @@ pub struct Sizing {
     pub due: Time,
     /// µs until the started machine, or one bought now in the best pool, is ready.
     pub ready_in: u64,
-    /// Number of machines wanted before caps reduce it, in all launches for the same photos or minimum together; 1 for
-    /// a machine to start.
+    /// Number of machines wanted before caps apply, summed over all launches for the same photos or the same floor (a
+    /// minimum of machines); 1 for a machine to start.
     pub machines: u32,
     /// Number of present and coming machines before this purchase. If machines are bought to reach a minimum, only
     /// those that count towards it.
@@ -148,8 +148,9 @@ pub enum Ahead {
     /// The new machines replace more expensive ones. Of these, `machine` wasted the most: it has cost `extra`
     /// millionths of USD more than its replacement would have.
     Cheaper { machine: InstanceId, extra: u64 },
-    /// The new machines replace `machine`, which is too large: for some time, there were at most `photos` photos to do
-    /// in any minute. In that time `machine` has cost `extra` millionths of USD more than its replacement would have.
+    /// The new machines replace `machine`, which is too large. `photos`: the most photos that there were to do in any
+    /// minute of a recent period. `extra`: how much more `machine` cost in that period than its replacement would have,
+    /// in millionths of USD.
     Smaller {
         machine: InstanceId,
         photos: u64,
@@ -284,8 +285,8 @@ pub enum Grounds {
     /// There are no numbers: the reason says everything.
     #[default]
     Plain,
-    /// The machine was idle for `idle` µs, and worth keeping for `keep` µs: a share of the time that a new one takes to
-    /// be ready, or 0 if no photos came for all that time.
+    /// `idle`: how long the machine was idle, in µs. `keep`: how long it was worth keeping, in µs. That is a share of a
+    /// new machine's time to readiness, or 0 if no photos came during that whole time.
     Idle { idle: u64, keep: u64 },
     /// The machines together exceed this cap.
     Cap(Capped),
@@ -318,7 +319,8 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     let gaps = size::gaps(now, fleet);
     if fleet.control.frozen.is_some() {
         scale.short = short::change(now, fleet, &size::late(now, fleet), true);
-        // A freeze stops the policy's own wishes, but the caps still hold: release machines that exceed them.
+        // A freeze stops the policy's purchases and its releases to save money. The caps still hold, so release
+        // machines that exceed them.
         scale.let_go.extend(keep::over_caps(now, fleet));
         scale.let_go.truncate(DRAINS_PER_PLAN_MAX);
         return scale;

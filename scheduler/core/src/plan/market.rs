@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{MicroUsd, Pool, Resources, SECOND, Time};
 
-/// How far back the policy can look at a pool's prices, in µs. A longer time in its
-/// [`Threshold`](crate::policy::Threshold) counts as this one.
+/// How far back the policy can look at a pool's prices, in µs. The times in its [`Threshold`](crate::policy::Threshold)
+/// are capped at this value.
 pub const PRICES_KNOWN: u64 = 2 * 3_600 * SECOND;
 
 /// Prices and speeds of machines on the market at one moment.

@@ -35,7 +35,7 @@ pub struct Observation {
     pub workers: Vec<WorkerView>,
     /// True if there are more tasks to assign than `demand` shows.
     pub more: bool,
-    /// True if some tasks that `demand` does not show might fit on workers that have no room for the shown ones.
+    /// True if `demand` leaves out tasks that might fit on workers that have no room for the tasks in `demand`.
     pub hides_some: bool,
     /// Tails that might move to another worker: the tasks at the end of a run that its worker has not started.
     pub tails: Vec<Tail>,
@@ -107,9 +107,10 @@ pub struct WorkerView {
     /// Specs on probation: the worker was paused for them because their photos failed here and succeeded elsewhere. It
     /// gets a single photo of each as a test. `true`: it may get that photo now.
     pub probation: BTreeMap<SpecId, bool>,
-    /// µs from sending a result until a photo assigned in return is fetched ([`Pace::turn`]); 0 if unknown.
+    /// µs from sending a result until the worker has fetched the photo that it gets next ([`Pace::turn`]); 0 if
+    /// unknown.
     pub turn: u64,
-    /// µs that one photo takes in its slot at least, for the specs in `can` of which this is known
+    /// The least time in µs that one photo takes in its slot, for each spec in `can` with a known time
     /// ([`Pace::at_least`]).
     pub service: BTreeMap<SpecId, u64>,
     /// The specs in `can` whose photos are in another region than the worker.
@@ -183,7 +184,7 @@ pub fn has_recogniser(recognisers: &[Recogniser], wanted: &str) -> bool {
         .any(|one| one.name == name && (digest.is_empty() || hex::encode(&one.digest).starts_with(digest)))
 }
 
-/// True if a worker that joins like this has the recogniser and the resources for a photo of the spec.
+/// True if the worker that this join describes has the recogniser and the resources for a photo of the spec.
 pub fn could_run(worker: &crate::command::Join, spec: &Spec) -> bool {
     has_recogniser(&worker.recognisers, &spec.recogniser) && worker.resources.holds(&spec.resources) > 0
 }
@@ -454,8 +455,8 @@ fn share(state: &State, env: EnvId) -> Share {
 }
 
 /// Adds tasks of a job to `found`. Tasks that can still be in time come before late ones, and in both groups retries
-/// come before new tasks. Adds up to `room` tasks that every worker may get, and returns their number. Adds up to
-/// `room` others, which some workers must not get (`not_on`), so that neither kind hides the other.
+/// come before new tasks. Adds up to `room` tasks that every worker may get, and returns their number. Separately adds
+/// up to `room` tasks that some workers must not get (`not_on`), so that neither kind crowds out the other.
 fn pieces(
     state: &State,
     (env, id): (EnvId, JobId),

@@ -28,8 +28,8 @@ impl Left<'_> {
             .saturating_add(tail.service)
     }
 
-    /// The first position in the tail from which tasks are worth moving to a worker where they would end in `there` µs.
-    /// They must end sooner there by more than [`REGIVE_MARGIN`].
+    /// The first position in the tail from which tasks are worth moving to another worker. `there`: µs until a task
+    /// would end on that worker. A move must save more than [`REGIVE_MARGIN`].
     fn worth_from(&self, there: u64) -> u64 {
         let tail = self.tail;
         // The tasks that the worker's slots take next are about to start: leave them with the worker.
@@ -90,7 +90,8 @@ fn best_room(seen: &Observation, rooms: &[Room], left: &Left) -> Option<(usize, 
     rooms.iter().enumerate().find_map(|(at, room)| {
         let view = room.view;
         let turn = if view.turn == 0 { REGIVE_TURN } else { view.turn };
-        // If the new worker has not measured how long such photos take, assume the time of the present one.
+        // If the new worker has not measured how long such photos take, assume that it is as fast as the present
+        // worker.
         let service = view.service.get(&tail.spec).copied().unwrap_or(tail.service);
         let there = turn.saturating_add(service);
         let worth = left.count > 0 && left.worth_from(there) < left.count;

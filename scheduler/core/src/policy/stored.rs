@@ -1,6 +1,7 @@
-//! How the log and the records encode a buying policy. Up to cluster version 5 a policy had no value of time. A
-//! policy without one is still written in the old form, so that older builds can read it. A policy with one has a new
-//! form, which the log may contain from version [`MINUTES`](crate::version::MINUTES) on.
+//! How the log and the records encode a buying policy. Up to cluster version 5, a policy cannot have a value of time
+//! (`minute`: what it is worth to finish photos sooner). A policy without this value is written in the old form, so
+//! that older builds can read it. A policy with this value has a new form, which the log may contain from version
+//! [`MINUTES`](crate::version::MINUTES) on.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -70,7 +71,7 @@ enum Stored {
     Off(Rules),
     Observe(Rules),
     Act(Rules),
-    /// A policy with values of time: that of all photos, and that of each environment in `environments`.
+    /// A policy with values of time (`minute`): first the policy's own, then one for each rule in `environments`.
     Valued(Mode, Option<MicroUsd>, Vec<Option<MicroUsd>>, Rules),
 }
 
@@ -114,8 +115,8 @@ impl<'de> Deserialize<'de> for BuyingPolicy {
     }
 }
 
-/// A field that has its place only in formats for people. In records and log entries, [`Stored::Valued`] has the
-/// values.
+/// Serializes a field only in human-readable formats. In records and log entries, [`Stored::Valued`] holds the field's
+/// values instead.
 pub mod shown {
     use super::*;
 

@@ -14,7 +14,7 @@ use crate::types::{Mono, ReplicaId, Time};
 pub(super) struct Stamps {
     /// The cluster's clock after the last entry that was applied here; `Time(0)` before the first one.
     last: Time,
-    /// When `last` changed here; if it has not changed since this server started, when the server started.
+    /// When `last` changed on this server most recently, or when the server started if it has not changed since.
     at: Mono,
     /// True once this server has had a leader since its start. Until then all servers may have been off.
     led: bool,

@@ -94,10 +94,11 @@ pub(crate) struct Calls {
     budgets: BTreeMap<(Starts, String), Budget>,
     /// Regions to list once, even if the cluster knows of no machine there.
     look: BTreeSet<String>,
-    /// Set while raft checks whether this server still leads: the number of the question, and the index that was
-    /// applied when it was asked.
+    /// Set while raft checks whether this server still leads: the number of the read-index request, and the applied
+    /// index at the time of the request.
     confirming: Option<(u64, Index)>,
-    /// A confirmation that this server still leads, until it is used: the index that was applied when raft was asked.
+    /// Set from raft's confirmation that this server still leads until calls are ordered with it: the applied index at
+    /// the time of the read-index request.
     confirmed: Option<Index>,
     /// Regions that have machines, and machines that need calls. Cached until any machine changes.
     machines: Known,
@@ -163,8 +164,8 @@ impl Calls {
         budget.or_insert_with(|| Budget::new(elapsed, calls))
     }
 
-    /// Lists a region's machines soon, because something changes there. The list shows whether a call has worked,
-    /// before the call would be repeated. If the last list failed, its longer wait stays in force.
+    /// Schedules an early list of a region's machines, because something changes there. The list then shows whether a
+    /// call has worked before the call is due again. If the last list failed, its longer backoff stays in force.
     fn look_soon(&mut self, region: String, elapsed: u64) {
         let list = self.lists.entry(region).or_default();
         if list.failed == 0 {
@@ -187,7 +188,8 @@ impl Calls {
         tried.filter_map(|(id, one)| Some((*id, (one.failed, one.met?))))
     }
 
-    /// Notes raft's answer to the question with the number `context`: this replica led when it asked.
+    /// Records raft's answer to the read-index request with the number `context`: this replica was the leader at the
+    /// time of the request.
     pub(super) fn answered(&mut self, context: u64) {
         if let Some((_, index)) = self.confirming.take_if(|(asked, _)| *asked <= context) {
             self.confirmed = Some(index);
@@ -228,8 +230,8 @@ impl Replica {
         self.raft.read_index(context.to_be_bytes().to_vec());
     }
 
-    /// Adds to the output the calls to the cloud that are due. Those that change something need a new confirmation that
-    /// this server leads. A launch must also have been applied before raft was asked.
+    /// Adds to the output the calls to the cloud that are due. Calls that change something need a new confirmation that
+    /// this server leads. A launch's entry must have been applied before that confirmation was requested.
     pub(super) fn order_calls(&mut self, out: &mut Output) {
         let (elapsed, state) = (self.elapsed_by_clock(), &self.state);
         let cluster = &self.state.meta().cluster;

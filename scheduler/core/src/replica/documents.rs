@@ -14,8 +14,8 @@ use crate::types::EntryId;
 use crate::version::DOCUMENTS;
 
 impl Replica {
-    /// Orders the reports that are due and the documents that must be sent. Each leader orders them once, and a report
-    /// again if it does not come.
+    /// Orders the reports that are due and the documents that must be sent. A leader gives each order once. It orders a
+    /// report again if the report is not written in time.
     pub(super) fn order_reports(&mut self, out: &mut Output) {
         let (elapsed, state) = (self.elapsed, &self.state);
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
@@ -45,7 +45,7 @@ impl Replica {
                 });
             }
         }
-        // A new leader orders everything that is unsent, and then only what was just written.
+        // A new leader first orders the sending of all unsent revisions. After that, it orders only newly written ones.
         let unsent: Vec<Revision> = match std::mem::replace(&mut leader.is_sending, true) {
             false => state.documents.unsent().cloned().collect(),
             true => out.events.iter().filter_map(written).collect(),

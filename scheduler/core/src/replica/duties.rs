@@ -257,8 +257,8 @@ impl Replica {
                 leader.hear(worker, elapsed, Some((running, spooled)));
                 let heard = leader.heard.get_mut(&worker).expect("just heard");
                 heard.full = spool_full;
-                // Never clear the mark here: the cloud may have reported the machine's risk before the machine knew of
-                // it.
+                // Never clear `at_risk` here: the cloud may have reported the risk to the leader before the machine
+                // knew of it.
                 heard.at_risk |= at_risk;
             }
             WorkerReport::Results {
@@ -370,7 +370,7 @@ impl Replica {
             leader.trial.note(of, leader.clock.peek(self.now), &scale, &trial);
         }
         let scale = match control {
-            // Without an observation of machines, `scale` is always empty, which does not mean that nothing is wanted.
+            // Ignore plans made without observing machines: their empty `scale` does not mean that nothing is wanted.
             Some(control) if scale.is_of_a_look() => match control.scaling.mode {
                 Mode::Act => scale,
                 Mode::Observe => leader.would.keep(control, leader.clock.peek(self.now), scale),
@@ -438,8 +438,8 @@ impl Replica {
         }
     }
 
-    /// Asks the policy for a plan if something has changed, and about once a second for one about machines, unless the
-    /// last plan is still being made or not applied yet.
+    /// Asks the policy for a plan if something has changed, and about once a second for a plan about machines. Does
+    /// nothing while the last plan is still being made or not applied yet.
     pub(super) fn want_plan(&mut self, out: &mut Output) {
         let (elapsed, state, policy) = (self.elapsed, &self.state, &self.config.policy);
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {

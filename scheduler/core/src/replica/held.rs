@@ -1,5 +1,5 @@
-//! Questions that reached a new leader too early: before it was ready, knew which servers are silent, or had begun a
-//! new cluster.
+//! Questions that a new leader cannot answer yet: it is not ready, does not know yet which servers are silent, or has
+//! not yet initialised a new cluster.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -328,8 +328,8 @@ pub enum Answer {
     },
     /// The answer to a read of one job.
     Job(Box<JobView>),
-    /// A page of jobs. With a filter, it can have few jobs or none although more follow. For the next page, ask with
-    /// `next` as `before`; `None`: this is the last page.
+    /// A page of jobs. With a filter, a page can be short or empty although more jobs follow. To get the next page,
+    /// pass `next` as the request's `before`. `next` is `None` on the last page.
     Jobs { jobs: Vec<JobView>, next: Option<JobId> },
     /// The replica's caller must read the answer from the disk, after it has written `persist`.
     Fetch(Fetch),
@@ -416,8 +416,8 @@ pub struct MemberView {
 pub struct MemberBuild {
     /// The server's build.
     pub build: Build,
-    /// True if the build is the last one recorded, because the server is silent; false if this leader knows it from the
-    /// server.
+    /// True if the server is silent, so `build` is the last one recorded. False if the server reported it to this
+    /// leader.
     pub is_recorded: bool,
 }
 
@@ -441,7 +441,7 @@ pub enum Fetch {
     },
     /// One task, as the state in memory has it. Its result and its attempts are on the disk.
     Task(TaskView),
-    /// The content of a document's revision: these parts of it.
+    /// The content of a document's revision. `parts` says which parts to read.
     Document {
         revision: u64,
         document: Box<Document>,
@@ -481,7 +481,7 @@ pub struct JobView {
     /// them.
     pub suspects: u64,
     /// When the job will be done, as the leader estimates. `None` without an estimate: on other servers, in lists, in
-    /// answers to who watches the job, for ended jobs, and while the speed is unknown.
+    /// answers to clients that watch the job, for ended jobs, and while the speed is unknown.
     pub outlook: Option<Outlook>,
 }
 

@@ -85,14 +85,14 @@ pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
     scheduled.chain(foreseen.map(expected)).collect()
 }
 
-/// The floors for photos that keep coming. They matter when no photo waits at the moment: a few machines stay for the
-/// next ones.
+/// The floors (minimums of machines) for a steady stream of photos. They keep a few machines for the next photos while
+/// no photo waits.
 pub fn steady(fleet: &Fleet) -> Vec<Floor> {
     let lately = fleet.foreseen.iter().filter(|one| one.quarter == Foreseen::NOW);
     lately.map(expected).collect()
 }
 
-/// The floor that has room for the photos that are expected.
+/// The floor (a minimum of machines) that can process the expected rate of photos.
 fn expected(one: &Foreseen) -> Floor {
     Floor {
         recogniser: one.recogniser.clone(),
@@ -164,9 +164,9 @@ fn order(unit: &Unit) -> Order<'_> {
     (unit.price, unit.machine.as_ref())
 }
 
-/// The last of the working machines that stay for a schedule, in their order; `None` if fewer work than it asks for, or
-/// if something else than a schedule asks for them. Without this choice, a large machine from a burst could stay and a
-/// small one that was bought for the schedule could go.
+/// A schedule keeps the cheapest working machines. Returns the sort key of the last machine that it keeps; `None` if
+/// fewer machines work than the schedule asks for, or if the floor is not from a schedule. Without this order, a large
+/// machine from a burst could stay while a small one that was bought for the schedule is released.
 fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<Order<'a>> {
     let is_scheduled = matches!(floor.because, Ahead::Schedule { .. });
     let last = (floor.machines as usize)
@@ -203,8 +203,8 @@ impl<'a> Held<'a> {
         }
     }
 
-    /// True if all floors (minimums of machines) are still met without this machine, and no schedule keeps just this
-    /// one. A floor's rate must even be exceeded by the policy's spare percentage.
+    /// True if all floors (minimums of machines) are still met without this machine, and it is not among the cheapest
+    /// machines that a schedule keeps. The remaining rate must exceed a floor's rate by the policy's spare percentage.
     pub fn without(&mut self, unit: &Unit) -> bool {
         let Held { fleet, floors, have } = self;
         let works = |unit: &&Unit| unit.worker.is_some();

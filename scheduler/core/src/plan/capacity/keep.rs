@@ -19,8 +19,8 @@ pub fn let_go(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<L
     let mut all: Vec<LetGo> = Vec::new();
     let is_dear = |unit: &&Unit| super::rebound::is_dear(fleet, &unit.pool);
     if gaps.is_empty() {
-        // No new machines are wanted, although those in pools that are too expensive were not counted. So these
-        // machines can be released.
+        // `gaps` does not count machines in pools that are too expensive. It is empty, so the work does not need these
+        // machines, and they can be released.
         let others_ready = fleet
             .units
             .iter()
@@ -66,9 +66,9 @@ pub(super) fn vcpus(fleet: &Fleet, pool: &Pool) -> u64 {
     quote.map_or(0, |quote| u64::from(quote.vcpus))
 }
 
-/// Shortens `gone`, the idle machines to release, until no new machine would be wanted in their place. An idle machine
-/// can still be needed: while photos wait for another attempt, no worker holds them. If it were released, another one
-/// would be bought for these photos.
+/// Shortens `gone`, the list of idle machines to release, until their release would cause no new purchase. An idle
+/// machine can still be needed, because no worker holds photos that wait for another attempt. If the machine were
+/// released, a new one would be bought for these photos.
 pub(super) fn leave_missed(now: Time, fleet: &Fleet, gaps: &[Gap], gone: &mut Vec<&Unit>) {
     let busy = is_busy(fleet);
     gone.truncate(DRAINS_PER_PLAN_MAX);
@@ -135,9 +135,9 @@ pub fn let_go_of(unit: &Unit, why: EndWhy, grounds: Grounds) -> Option<LetGo> {
 pub fn idle_too_long(now: Time, fleet: &Fleet, unit: &Unit) -> Option<(u64, u64)> {
     let idle = now.0.saturating_sub(unit.idle?.0);
     let ready = offers::ready_in(fleet, &unit.pool);
-    // An idle machine costs as much per µs as a new one that is not ready yet. So it is enough to compare times. If no
-    // photos came for as long as a new machine takes to be ready, the burst is over, and keeping the machine is a
-    // waste.
+    // An idle machine costs as much per µs as a new one that is not ready yet. So compare the idle time with the time
+    // to readiness, instead of their costs. If no photos came for as long as a new machine takes to be ready, the burst
+    // is over, and keeping the machine is a waste.
     let quiet = fleet
         .last_work
         .is_some_and(|at| now.0.saturating_sub(at.0) > ready);

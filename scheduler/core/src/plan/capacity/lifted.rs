@@ -59,7 +59,7 @@ pub fn lifted(now: Time, fleet: &Fleet) -> Option<Lifted> {
     let cap = made_smaller.or_else(|| gaps.iter().find_map(stops))?;
     let late = size::late(now, &with(now, fleet, &bought));
     let photos = late.iter().map(|gap| gap.count()).sum();
-    // The limit on machines of an image that is not proven yet ends by itself.
+    // Do not report the cap on machines of a new image version: it ends by itself when the first of them joins.
     if photos == 0 || cap == Capped::Canary {
         return None;
     }

@@ -1,4 +1,4 @@
-//! If the caps allow only a few machines, buys large ones: small ones would use up that number and do less work.
+//! If the caps allow only a few machines, buys large ones: small machines would reach the cap and do less work.
 
 use std::cmp::Reverse;
 
@@ -26,8 +26,8 @@ pub(super) fn leave_small(rows: &mut Vec<Row>, want: Want, env: EnvId, room: &Ro
     let plenty = |row: &&Row| !row.committed && !row.is_limited();
     let first = rows.iter().filter(plenty).find(|row| want.done_by(row) > 0)?;
     let by_first = done(first)?;
-    // Until a new image version has proved itself, only a few machines may be bought. This ends soon, so keep the small
-    // sizes.
+    // Until a machine with a new image version has joined, only a few machines may be bought. That limit ends soon, so
+    // keep the small sizes.
     if by_first >= whole || room.is_trial() {
         return None;
     }

@@ -1,5 +1,5 @@
-//! Decides when a spot pool becomes too expensive and when it stops being so. After each change the pool cannot change
-//! again for a while, so that a fluctuating price does not change it again and again.
+//! Decides when to mark a spot pool as too expensive, and when to clear the mark. After each change the mark stays for
+//! a while, so that a fluctuating price does not toggle it again and again.
 
 use super::Flip;
 use crate::plan::PRICES_KNOWN;
@@ -50,8 +50,8 @@ pub fn flips(now: Time, fleet: &Fleet) -> Vec<Flip> {
 
 /// True if the pool's mark as too expensive must change; `dear`: it has the mark now. A pool gets the mark once its
 /// price has been at or above the upper threshold for long enough. It loses the mark once its price has been at or
-/// below the lower threshold for long enough. A time longer than [`PRICES_KNOWN`] counts as that,
-/// because older prices are unknown.
+/// below the lower threshold for long enough. Both times are capped at [`PRICES_KNOWN`], because older prices are
+/// unknown.
 fn crosses(now: Time, quote: &crate::plan::market::Quote, threshold: &Threshold, dear: bool) -> bool {
     let of = |share: u32| part(quote.on_demand, share);
     let range = |long: u64| quote.range_since(Time(now.0.saturating_sub(long.min(PRICES_KNOWN))));

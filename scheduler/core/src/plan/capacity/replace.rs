@@ -73,7 +73,7 @@ fn dearer<'a>(
         let own = speeds?.get(&unit.pool)?.us_per_photo.max(1);
         let since = unit.since?.max(opened.unwrap_or_default());
         let ran = now.0.saturating_sub(since.0);
-        // The hourly price of doing the same photos as fast in the spot pool. At least one whole machine is counted.
+        // The hourly price of the same throughput in the spot pool, but at least the price of one whole machine.
         let there =
             u128::from(row.quote.price.0) * u128::from(row.speed.us_per_photo.max(own)) / u128::from(own);
         let saved = unit.price.0.checked_sub(u64::try_from(there).ok()?)?;
@@ -128,8 +128,8 @@ fn look<T>(
     let spot = rows
         .iter()
         .filter(|row| row.pool.market == Market::Spot && row.of_type.is_none());
-    // Try the best pool of each size and region, not only the best of all: its machines may be large, and a large
-    // machine costs more than the small one to replace, however cheap its photos are.
+    // Try the best pool of each size and region, not only the best pool overall. That pool may have large machines,
+    // which cost more than the small machine to replace, even if their cost per photo is low.
     let mut sizes = BTreeSet::new();
     let best = spot
         .filter(counts)
@@ -215,8 +215,8 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         .collect()
 }
 
-/// Expensive machines to release because their replacements work by now. Those with the largest extra cost go first,
-/// and only as many as can go without a need for new machines.
+/// Expensive machines to release because their replacements now work, the largest extra cost first. Releases only as
+/// many as the fleet can lose without needing new machines.
 pub fn replaced(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<LetGo> {
     let cheaper = |unit: &Unit| unit.pool.market == Market::Spot && unit.worker.is_some() && !unit.leaves;
     if !fleet.units.iter().any(cheaper) {

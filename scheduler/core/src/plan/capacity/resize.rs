@@ -125,7 +125,7 @@ fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> 
     all.into_iter().take(KINDS).map(without).collect()
 }
 
-/// At most one machine to release: the others could have done its work for `Without::long` µs.
+/// At most one machine to release, because the other machines could have done its work for the last `Without::long` µs.
 pub fn outgrown(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<LetGo> {
     if fleet.done.is_empty() || fleet.needs.is_empty() {
         return Vec::new();
@@ -208,7 +208,7 @@ fn smaller<'r, 'a>(
             .0
             .checked_sub(price)
             .filter(|saved| *saved >= price)?;
-        // A smaller saving takes longer to add up to the same amount.
+        // The smaller the hourly saving, the longer it takes to add up to the waste that justifies a replacement.
         let long = u128::from(large.long) * u128::from(large.unit.price.0) / u128::from(saved.max(1));
         let long = u64::try_from(long).ok()?;
         let load = loads.beside(now, large.unit, long)?;

@@ -32,16 +32,17 @@ pub struct Mix {
     pub late: bool,
 }
 
-/// One grade of machines (running, stopped or yet to buy): the photos that one machine of it does in time, and the
-/// hourly cost of keeping one.
+/// One grade of machines (running, stopped or yet to buy): how many photos one such machine does in time, and the
+/// hourly cost of keeping it.
 #[derive(Clone, Copy)]
 struct Grade {
     photos: u64,
     price: MicroUsd,
 }
 
-/// How many machines of each grade to have for a burst of `burst` photos, at most `most` in all. The cheapest to keep
-/// come first. More expensive ones replace them only as far as the cheap ones cannot meet the deadline.
+/// How many machines of each grade to have for a burst. `burst`: its number of photos. `most`: the maximum number of
+/// machines in all. Prefers the grades that are cheapest to keep, and uses more expensive grades only as far as the
+/// deadline requires.
 fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
     let cold_alone = burst
         .checked_div(cold.photos)
@@ -52,8 +53,8 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
             ..Mix::default()
         };
     }
-    // The number of `better` machines with which all photos are done in time, if the rest of the `most` machines are
-    // `worse` ones.
+    // How many machines must be of the grade `better` to finish all photos in time, if the fleet has its maximum size
+    // (`most`) and all other machines are of the grade `worse`.
     let better = |better: Grade, worse: Grade| {
         let missing = burst.saturating_sub(worse.photos.saturating_mul(u64::from(most)));
         let gain = better.photos.checked_sub(worse.photos).filter(|gain| *gain > 0)?;
@@ -61,7 +62,8 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
             .ok()
             .filter(|machines| *machines <= most)
     };
-    // How many machines of the cheaper grade `of` are needed beside `count` of the grade `by`, within `most` in all.
+    // How many machines of the cheaper grade (`of`) are needed for the photos that `count` machines of the other grade
+    // (`by`) leave over. Both grades together have at most `most` machines.
     let rest = |of: Grade, by: Grade, count: u32| {
         let left = burst.saturating_sub(by.photos.saturating_mul(u64::from(count)));
         let machines = left
@@ -96,13 +98,13 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
 /// tenths of their time to readiness: 20 is twice that time. One machine in ten takes longer than the measured time,
 /// and with a shorter deadline each machine would have time for only a few photos.
 const SLACK: u64 = 20;
-/// The value of [`SLACK`] while stopped machines are kept, in tenths too. It is higher as a hysteresis: a small change
-/// of the measured time must not release or buy all of them.
+/// Replaces [`SLACK`] while stopped machines are kept; also in tenths. The higher value gives hysteresis: a small
+/// change of the measured time must not release or buy all stopped machines.
 const SLACK_KEPT: u64 = 25;
 
-/// The machines that should be kept now; `None` if the policy keeps none, or if no on-demand machine may be bought for
-/// them now. All machines are of one type, on which photos cost least on demand, so that hourly changes of spot prices
-/// have no effect.
+/// The machines that should be kept for a burst now; `None` if the policy keeps none, or if no on-demand machine may be
+/// bought for the burst now. All machines are of the type with the lowest on-demand cost per photo, so that hourly
+/// changes of spot prices have no effect.
 pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     let scaling = &fleet.control.scaling;
     let spares = scaling.spares.as_ref()?;
@@ -148,9 +150,9 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     })
 }
 
-/// The minimums of machines (floors) for the burst: hot machines of any market, on-demand machines that can be stopped,
-/// and the sum of both. The numbers do not grow or shrink with the number of present machines, so that the release of
-/// one causes no other purchase.
+/// The floors (minimums of machines) for the burst: one for hot machines of any market, one for on-demand machines that
+/// can be stopped, and one for the sum of both. The floors do not depend on the number of present machines, so
+/// releasing a machine causes no purchase.
 pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
     let (Some(spares), Some(mix)) = (&fleet.control.scaling.spares, mix) else {
         return Vec::new();
@@ -316,8 +318,8 @@ fn let_go(one: &Resting) -> LetGo {
     }
 }
 
-/// Stopped machines to release: those of another type than the mix wants, and those that exceed its number by more than
-/// a quarter, so that small changes of the mix have no effect. The most expensive to run go first.
+/// Stopped machines to release, the most expensive to run first: those of another type than the mix wants, and those
+/// beyond the mix's number plus a quarter. The extra quarter keeps small changes of the mix from releasing machines.
 pub fn surplus(fleet: &Fleet, mix: Option<&Mix>) -> Vec<LetGo> {
     // The policy keeps machines, but without a mix it is unknown which stopped ones are surplus.
     if fleet.control.scaling.spares.is_some() && mix.is_none() {

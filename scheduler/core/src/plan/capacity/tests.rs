@@ -93,7 +93,7 @@ fn scaling() -> BuyingPolicy {
         mode: Mode::Act,
         ready: MINUTE,
         caps,
-        // Most tests are about deadlines. `worth` has those about the value of time.
+        // Time has no value here, so only deadlines count. The tests of the value of time are in the module `worth`.
         minute: Some(MicroUsd(0)),
         ..BuyingPolicy::default()
     }

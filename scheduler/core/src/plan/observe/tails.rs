@@ -83,7 +83,7 @@ pub(super) fn tails(
             continue;
         };
         let mut found = of_worker(state, worker, cursors, pace, failed);
-        // Keep the last tails in the worker's order: they wait longest.
+        // Keep the tails that the worker would process last, because they wait longest.
         let most = TAILS_PER_WORKER_MAX.min(most - seen.tails.len());
         if found.len() > most {
             found.drain(..found.len() - most);
@@ -131,7 +131,7 @@ fn of_worker(
     found
 }
 
-/// The first task of the part of a run that may move to another worker: this task and all later ones.
+/// The first task of a run that may move to another worker. All later tasks of the run may move too.
 fn behind_fixed(state: &State, key: &RunKey, run: &Run, failed: &FailedPhotos) -> u64 {
     let stays = state
         .retries

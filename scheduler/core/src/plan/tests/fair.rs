@@ -63,7 +63,7 @@ impl Shop {
         }
     }
 
-    /// Submits a photo of `env` as if it were one of environment `of`.
+    /// Submits a photo to the environment `of`. Its waiting time is recorded for the environment `env`.
     fn submit(&mut self, env: u64, of: u64, tick: u64) {
         let open = Open {
             key: Vec::new(),

@@ -35,8 +35,8 @@ fn held_after(seen: &Observation, plan: &Plan, env: EnvId) -> u64 {
     seen.shares[&env].held + given.sum::<u64>()
 }
 
-/// Checks that no environment got a place if another one, which holds less for its weight, wanted that place and could
-/// have used it.
+/// Checks fair sharing: no environment got room on a worker that another environment wanted and could have used, if
+/// that other environment holds fewer tasks for its weight.
 pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCaseError> {
     for (env, share) in &seen.shares {
         prop_assert!(share.held >= share.most || held_after(seen, plan, *env) <= share.most);
@@ -52,7 +52,8 @@ pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCa
             continue;
         }
         for (rich, theirs) in &seen.shares {
-            // The environment that holds less for its weight could have used every place that the other one got.
+            // For each assignment of `rich`: whether `poor`, which holds less for its weight, could have used that
+            // room.
             let mut went = plan.assign.iter().filter_map(|a| {
                 let of = seen.demand.iter().find(|d| d.job == a.job && d.env == *rich)?;
                 let view = seen.workers.iter().find(|view| view.id == a.worker)?;

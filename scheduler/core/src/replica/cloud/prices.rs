@@ -90,8 +90,8 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
         }
         told.extend(of_pool);
     }
-    // If there are too many new prices, drop the first. These are all prices of some pools, which are written with the
-    // next market, and the oldest ones of one more pool.
+    // If there are too many new prices for one entry, drop the front of the list. That drops all prices of some pools,
+    // and the oldest prices of one more pool. The pools that lose all prices get them with the next market view.
     let over = told.len().saturating_sub(PRICES_PER_ENTRY_MAX);
     told.drain(..over);
     told

@@ -64,8 +64,8 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
     measured.pools.insert(pool("a", Market::OnDemand), record);
     assert_eq!(grades(&measured), (0, 10, 0), "as measured, not as said");
     assert_eq!(mix(NOW, &fleet(&[])), None);
-    // A cold machine takes a minute to be ready: half of the burst's time. That is soon enough while no machine is kept
-    // stopped, but not once one is. This hysteresis keeps small changes of the measured time from changing the mix.
+    // A cold machine takes a minute to be ready: half of the burst's time. Cold machines count at that speed only while
+    // the fleet has no stopped machine. This hysteresis keeps small changes of the measured time from changing the mix.
     let mut kept = keeping(600, 120, 10);
     kept.resting = vec![resting(0, true)];
     assert_eq!(grades(&kept), (0, 6, 0));
@@ -205,9 +205,9 @@ fn the_first_that_starts_does_not_put_the_others_off() {
         later(20),
         MicroUsd(200_000),
     )];
-    // A machine that is started now does 20 photos in time. So five are needed, and one of them is on its way. A
-    // machine bought now would be too late. The photos must keep their deadline all the same: with a later one, a
-    // single machine would seem enough.
+    // A stopped machine that is started now does 20 photos in time. So five are needed, and one of them is already
+    // starting. A machine bought now would be too late, but the plan must not move the deadline for that reason: with a
+    // later deadline, a single machine would seem enough.
     assert_eq!(plan(&fleet).start.len(), 4);
 }
 

@@ -116,7 +116,7 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
     // If the rest is nearly a large machine's work, one more large machine does it.
     let scale = plan(&wants(7_800));
     assert_eq!(types(&scale), [("m4.10xlarge", 2)]);
-    // Beside many large machines one more costs relatively little.
+    // In a purchase of many large machines, one more large machine adds relatively little to the cost.
     let scale = plan(&wants(40_000));
     assert_eq!(types(&scale), [("m4.10xlarge", 11)]);
 }
@@ -309,7 +309,8 @@ fn only_a_schedules_types_count_for_its_floor() {
 
 #[test]
 fn a_machine_that_may_wait_without_work_is_a_cheap_one() {
-    // A photo costs less on the large type, but a schedule that asks for machines pays for their time.
+    // A photo costs less on the large type. But the machines of a schedule run even without work, so their hourly price
+    // counts.
     for at_least in [1, 5] {
         let mut fleet = wants(0);
         fleet.needs.clear();
