@@ -78,8 +78,8 @@ impl Known {
             tokio::select! {
                 () = tokio::time::sleep(left + LOOK_EVERY) => {}
                 Ok(()) = changes.changed() => {
-                    // Thousands of agents may get certificates at the same time, and each one is a change. So check
-                    // once for many of them.
+                    // Thousands of agents may get certificates at the same time, and each certificate changes the
+                    // state. So pause, and check once for many changes.
                     tokio::time::sleep(LOOK_EVERY).await;
                 }
             }

@@ -335,8 +335,8 @@ fn allow(rule: Rule, principal: &Principal, headers: &HeaderMap) -> Result<Scope
     }
 }
 
-/// Writes the caller's environment and name into the request's headers, in place of what the caller has said. Only
-/// admins and servers may name an environment themselves.
+/// Writes the caller's proven environment and name into the request's headers, replacing what the caller has claimed.
+/// Only admins and servers may name an environment themselves.
 fn name(who: &Who, headers: &mut HeaderMap) {
     let value = |text: &str| HeaderValue::from_bytes(text.as_bytes());
     let (actor, environment) = match who {

@@ -116,7 +116,7 @@ pub struct Node {
     peers: Arc<Peers>,
     known: Known,
     roster: Arc<Roster>,
-    /// Log index of the last membership change, and the cluster version, that were passed to the roster.
+    /// What the roster was last told: the log index of the latest membership change, and the cluster version.
     roster_at: (Index, u16),
     inbox: Inbox,
     control: mpsc::UnboundedSender<Control>,
@@ -407,7 +407,8 @@ impl Node {
         self.stopping |= handed_over || Instant::now() >= until;
     }
 
-    /// Publishes this server's [`Standing`], and every [`FIGURES_EVERY`] the metrics of it and of the queues.
+    /// Publishes this server's [`Standing`]. Every [`FIGURES_EVERY`], also updates the metrics of the server and its
+    /// queues.
     fn tell(&mut self) {
         let now = Instant::now();
         let busy = self.replica.wake_at() <= self.clock.now().mono;

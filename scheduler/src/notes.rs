@@ -20,7 +20,8 @@ use crate::api::Api;
 const PAUSES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(300));
 /// Pause after notes could not be sent, for example because no server leads.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// An entry holds at most [`AUDITED_CALLS_MAX`] notes. The last one then stands for all further callers, under this name.
+/// The caller's name in the note that sums up all calls that do not fit: a log entry holds at most
+/// [`AUDITED_CALLS_MAX`] notes, including that one.
 const OTHERS: &str = "other callers";
 
 /// Notes that wait to be sent. Clones share them.

@@ -20,13 +20,13 @@ pub const ADMIN: &str = "admin";
 pub const FIRST_ADMIN: (&str, &str) = ("root", "default");
 /// How long the certificates of servers and of the first admin are valid.
 pub const LASTS: Duration = Duration::from_secs(30 * 86_400);
-/// These certificates are renewed once they expire in less than this time.
+/// The certificates of servers and of the first admin are renewed once they expire in less than this time.
 const RENEW_BEFORE: Duration = Duration::from_secs(10 * 86_400);
 /// How often the server looks whether certificates need to be renewed, and whether the authority's files have changed.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// How long a server waits for its first certificate.
 const ENROL_WITHIN: Duration = Duration::from_secs(60);
-/// How long an invitation is valid that was written together with a new authority.
+/// How long the invitations are valid that are written when a new authority is created.
 const INVITED: Duration = Duration::from_secs(86_400);
 
 /// How this server proves who it is, and how it signs others' certificates.
@@ -103,8 +103,8 @@ impl Secure {
 }
 
 /// If TLS is on, creates the credentials of a new cluster's first server (the one with the lowest id), unless its
-/// folder has them already. Also creates the cluster's authority, and invitations for the other founders. On those this
-/// fails if they have no credentials: they need an invitation.
+/// folder has them already. Also creates the cluster's authority, and invitations for the other founders. Fails on any
+/// other founder that has no credentials: that server needs an invitation.
 pub fn found(config: &Config, cluster: &str) -> Result<(), StartError> {
     let folder = config.tls.folder(&config.data_dir);
     if config.tls.mode == TlsMode::Off || Credentials::are_in(&folder) {

@@ -125,8 +125,8 @@ pub struct RunningServer {
 }
 
 impl Server {
-    /// Creates the data directory for a founding server of a new cluster. With TLS, the first of them also gets its
-    /// credentials; the others must have theirs.
+    /// Creates the data directory for a founding server of a new cluster. With TLS, the first founder also gets its
+    /// credentials; the other founders must already have theirs.
     pub fn init(config: &Config) -> Result<(), StartError> {
         if config.members.is_empty() {
             return Err(StartError::NoMembers);

@@ -15,7 +15,8 @@ use crate::support::{Cluster, open_request, runtime, within};
 /// A call that the receiver got: its signature and its body.
 type Call = (String, Vec<u8>);
 
-/// Answers calls with these statuses in turn, and all later ones with the last. Passes on each call.
+/// A webhook receiver. Answers calls with `statuses` in turn, repeating the last status, and sends each call to
+/// `calls`.
 async fn receiver(
     listener: TcpListener,
     statuses: &'static [&'static str],

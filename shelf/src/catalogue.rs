@@ -163,7 +163,7 @@ pub struct DisplayRule {
     pub scope: Scope,
     /// The brand that the displays are for; empty: all brands without agreed displays of their own.
     pub brand: String,
-    /// 0: none, even if a rule with a wider scope has some.
+    /// Number of agreed displays. 0 means none, even if a rule with a wider scope asks for some.
     pub displays: u32,
     pub period: Period,
 }

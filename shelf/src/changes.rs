@@ -14,15 +14,15 @@ const EXAMPLES_MAX: usize = 5;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Change {
     pub list: Kind,
-    /// How many things the list had. All rules for one product or brand in the same stores are one thing, on whatever
-    /// days they apply.
+    /// Number of items in the old list. All rules for one product or brand in the same stores count as one item, on
+    /// whatever days they apply.
     pub before: usize,
     pub added: Found,
     pub removed: Found,
     pub changed: Found,
 }
 
-/// How many things there are, and the first few of them.
+/// The number of added, removed or changed items, and the first few as examples.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Found {
     pub count: usize,
@@ -80,7 +80,8 @@ fn rule_name(what: &str, scope: &Scope) -> String {
     }
 }
 
-/// Compares one list; `None` if nothing is different. `name` gives what identifies an item, and what people call it.
+/// Compares the old and the new version of one list; `None` if they are equal. `name` returns an item's key, and its
+/// name for people.
 fn compare<'a, T: PartialEq, K: Ord>(
     list: Kind,
     old: &'a [T],

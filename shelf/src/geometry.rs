@@ -74,14 +74,15 @@ impl Area {
 /// An affine map between positions on two photos of the same flat thing.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Transform {
-    /// What a step to the right and a step down become, as the columns.
+    /// The linear part, a 2×2 matrix. Its columns are the images of the unit vectors to the right and down.
     linear: [[f64; 2]; 2],
     /// What (0, 0) becomes.
     shift: [f64; 2],
 }
 
 impl Transform {
-    /// Enlarges by `scale`, and turns so that a level line falls by `slope` for each pixel.
+    /// A map that scales by `scale`, and rotates so that a horizontal line falls by `slope` for each pixel to the
+    /// right.
     pub fn similarity(scale: f64, slope: f64) -> Transform {
         Transform {
             linear: [[scale, -scale * slope], [scale * slope, scale]],
@@ -118,7 +119,7 @@ impl Transform {
         self.linear[0][0]
     }
 
-    /// The way back; `None` if the map mirrors, or shrinks areas to less than a hundredth.
+    /// The inverse map; `None` if this map mirrors, or shrinks areas to less than a hundredth.
     pub fn inverse(&self) -> Option<Transform> {
         let [[a, b], [c, d]] = self.linear;
         let area = a * d - b * c;
@@ -130,9 +131,9 @@ impl Transform {
         (area > 0.01).then(|| back.shifted([-start[0], -start[1]]))
     }
 
-    /// The map that brings the first point of each pair nearest to the second one, by least squares. Two imaginary
-    /// points that fit this map keep its shape: one is `stiffness` pixels to the right of the centre of all others, and
-    /// one as far below it.
+    /// Fits a map that brings the first point of each pair nearest to the second one, by least squares. Two imaginary
+    /// points regularise the fit towards the linear part of `self`: one lies `stiffness` pixels to the right of the
+    /// centre of the real points, and the other as far below it.
     #[must_use]
     pub fn fit(&self, pairs: impl Iterator<Item = [[f64; 2]; 2]> + Clone, stiffness: f64) -> Transform {
         let (mut count, mut from, mut to) = (0.0, [0.0; 2], [0.0; 2]);

@@ -6,8 +6,8 @@
 //! 2. `columns` finds out what a table is about, and which column is which field. `words` has the names that customers
 //!    use, and `names` those that one customer has added.
 //! 3. `cells` reads numbers, days and so on, and `lists` makes products, stores and rules of them.
-//! 4. `reader` leads the tables through these steps.
-//! 5. `update` puts the lists into a catalogue, and `checks` finds what they refer to and do not have.
+//! 4. `reader` runs these steps on each table.
+//! 5. `update` puts the lists into a catalogue, and `checks` finds references to things that it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ pub use words::{Field, Kind};
 /// A file that a customer has given us.
 #[derive(Clone, Debug)]
 pub struct File {
-    /// The name in errors and reports. A planogram (`.psa`) without a name of its own is named after it.
+    /// The file's name, for errors and reports. A planogram (`.psa`) without a name of its own is named after the file.
     pub name: String,
     pub bytes: Vec<u8>,
 }
@@ -49,8 +49,8 @@ pub struct Import {
     pub kinds: BTreeSet<Kind>,
     /// The lists of these kinds. All others are empty.
     pub lists: Catalogue,
-    /// How each table was understood, except for tables of names. People should read this, because a column may be
-    /// ignored.
+    /// How each table was understood, except for tables that explain column names. People should read this, because a
+    /// column may be ignored.
     pub tables: Vec<TableReport>,
     /// Which stores use which planograms; empty: no file says it.
     users: BTreeSet<(Scope, String)>,

@@ -48,7 +48,8 @@ pub struct Texts {
     // Sentences.
     /// What to do with the product of this name, and why.
     pub action: fn(&str, &Task) -> String,
-    /// Asks for a photo again, by its number from 1. The reasons are those of [`Texts::fault`], with commas.
+    /// Asks the rep to take a photo again. Takes the photo's number, from 1, and the reasons: texts of
+    /// [`Texts::fault`], separated by commas.
     pub retake: fn(usize, &str) -> String,
     pub fault: fn(Fault) -> &'static str,
     pub why_not_checked: fn(WhyNotChecked) -> &'static str,

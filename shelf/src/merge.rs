@@ -1,5 +1,5 @@
-//! Overlapping photos of one shelf: what two photos show is counted once. Start with [`merge`]. Then [`fixtures`] has
-//! the order of the facings on whole fixtures.
+//! Merges overlapping photos of one shelf, so that an item on two photos counts once. Start with [`merge`]. After that,
+//! [`fixtures`] gives the order of the facings on whole fixtures.
 
 mod align;
 mod compare;
@@ -22,7 +22,7 @@ use crate::shelf::{Place, Shelf};
 
 /// The least [certainty](Alignment::certainty) with which photos are merged.
 const CERTAIN: f64 = 6.0;
-/// The least evidence for which two photos seem to overlap.
+/// Minimum evidence (see `compare.rs`) at which two photos seem to overlap.
 const LIKELY: f64 = 1.0;
 
 /// Finds photos that show parts of the same shelf, and marks what they show twice: `duplicate_of` of each duplicate
@@ -35,14 +35,14 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
         .zip(0..)
         .filter_map(|(shelf, photo)| Some((shelf.as_ref()?, photo)));
     let mut read: Vec<(&Shelf, u32)> = read.collect();
-    // The order of the photos must not change what counts. So their content decides in which order they are compared.
+    // The result must not depend on the order of the photos, so compare them sorted by content.
     read.sort();
     let (read, photos): (Vec<&Shelf>, Vec<u32>) = read.into_iter().unzip();
     let views = View::all(&read);
     let mut groups = Groups::default();
     let mut overlaps = Vec::new();
     let mut maps = Maps::new();
-    // For each photo the number of its fixture: photos that were merged, also by way of others, have the same.
+    // The number of each photo's fixture. Photos that were merged, directly or through other photos, share a number.
     let mut fixtures: Vec<usize> = (0..views.len()).collect();
     for ([first, second], found) in alignments(&views) {
         let is_certain = found.certainty() >= CERTAIN;
@@ -52,7 +52,7 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
         let (one, other) = (photos[first], photos[second]);
         let merged = is_certain && groups.join(&same);
         if fixtures[first] == fixtures[second] && (!merged || same.is_empty()) {
-            // The photos between them show how they lie, and this overlap contradicts that or adds nothing.
+            // Earlier merges already connect these two photos, and this overlap contradicts them or adds nothing.
             continue;
         }
         if merged {
@@ -97,7 +97,7 @@ fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
     found
 }
 
-/// Marks the items of a group as duplicates of the one among them that is shown best.
+/// Keeps the item of a group that its photo shows best, and marks the other items as its duplicates.
 fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], group: &[Member]) {
     let quality = |[photo, item]: &&Member| views[*photo].quality(*item);
     let best = group.iter().max_by_key(quality);

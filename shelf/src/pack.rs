@@ -102,7 +102,7 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
     }
 }
 
-/// Reads the next frame, and moves `packed` behind it.
+/// Reads the next frame, and advances `packed` past it.
 fn take_frame<T: DeserializeOwned>(packed: &mut &[u8]) -> Result<T, Unpackable> {
     let bytes = inflate(packed, UNPACKED_MAX)?;
     match postcard::take_from_bytes(&bytes) {
@@ -122,7 +122,7 @@ fn inflate(packed: &mut &[u8], most: u64) -> Result<Vec<u8>, Unpackable> {
     }
 }
 
-/// True if a catalogue keeps its limits, and is sorted as searching in it needs.
+/// True if a catalogue is within its size limits, and its lists are sorted as look-ups require.
 fn is_valid(catalogue: &Catalogue) -> bool {
     let places = catalogue
         .planograms
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn what_is_not_a_catalogue_says_why() {
-        // There is only one frame without displays. Of two, the second could be missing without a fault.
+        // Leave out the displays, so that there is only one frame. With two, a cut after the first would be no error.
         let packed = pack(&Catalogue {
             displays: Vec::new(),
             ..catalogue()

@@ -119,8 +119,8 @@ fn section(heading: &str, content: &Markup) -> Markup {
     }
 }
 
-/// A text that we did not write. Its direction, such as that of Arabic, does not change the order of the words around
-/// it.
+/// Shows a text from outside, such as a name. Its writing direction is isolated, so that Arabic, for example, does not
+/// reorder the words around it.
 fn name(text: &str) -> Markup {
     html! { bdi { (shortened(text)) } }
 }

@@ -89,7 +89,7 @@ fn rows<'a>(scene: &Scene<'_>, index: &'a Index) -> Vec<Row<'a>> {
     }
     for (row, lines) in rows.iter_mut().zip(lines) {
         let packs = packs::packs(lines, index);
-        // Words on, above or below a box of the detector belong to it.
+        // Words on, above or below a pack that the detector has found belong to that pack, and make no new one.
         let is_new = |pack: &Pack<'_>| {
             row.packs
                 .iter()

@@ -38,7 +38,7 @@ pub struct Region {
     /// The machine image for each architecture (`x86_64`, `arm64`). Without an image, no machines of that architecture
     /// are bought.
     pub images: BTreeMap<Arch, String>,
-    /// The value of the policy's `template` for which `version` and `images` are used, besides 0; `None`: any value.
+    /// `version` and `images` are used while the policy's `template` is this number or 0; `None`: whatever its number.
     /// After the policy changes to a new number, one machine must join before many are bought.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u32>,

@@ -65,7 +65,7 @@ pub struct Rules {
 pub enum Ask {
     /// Create a job, or find the existing one with the same key.
     Open(Box<Open>),
-    /// Read a part of a job's list of photos: those that were added together with this task's photo.
+    /// Read a part of a job's list of photos: the photos that were added together with the photo of `task`.
     List { job: JobId, task: u64 },
     /// Add photos to a job.
     Append { job: JobId, offset: u64, photos: Photos },

@@ -61,8 +61,8 @@ impl fmt::Display for Pattern {
 }
 
 impl Pattern {
-    /// The labels for the job with the photos of a folder, sorted by key. `folder` is bucket and path. Empty if the
-    /// folder does not match, or if a name is too long for a label.
+    /// The labels of the job that holds a folder's photos, sorted by key. `folder` includes the bucket. Empty if the
+    /// folder does not match the pattern, or if a name is too long for a label.
     pub fn labels(&self, folder: &str) -> Vec<(String, String)> {
         let names: Vec<&str> = folder.split('/').skip(1).collect();
         if self.0.is_empty() || names.len() != self.0.len() {

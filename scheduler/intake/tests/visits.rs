@@ -206,7 +206,7 @@ impl World {
 
     fn deliver(&mut self) {
         let now = self.cluster.now.0;
-        // The reader keeps what it holds hidden, but SQS sometimes delivers a message again anyway.
+        // The reader keeps its messages hidden in the queue, but SQS sometimes delivers one again anyway.
         for at in self.taken.values() {
             self.queue[*at].shown_at = now + HIDDEN;
         }

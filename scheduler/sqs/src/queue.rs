@@ -41,7 +41,7 @@ impl Queue {
         }
     }
 
-    /// Receives up to [`BATCH_MAX`] messages. Waits up to 20 s for the first one, then returns none.
+    /// Receives up to [`BATCH_MAX`] messages. Returns an empty list if none arrives within 20 s.
     ///
     /// # Errors
     ///

@@ -110,7 +110,7 @@ impl<'a> Reader<'a> {
         self.begun.elapsed().as_micros() as u64
     }
 
-    /// Starts the requests, deletions and hidings that are due.
+    /// Starts the calls that are due: requests to the cluster, and calls that delete or hide messages.
     fn go_on(&mut self) {
         let mut todo = self.machine.next(self.now());
         todo.delete.retain(|receipt| !self.stay.remove(receipt));

@@ -113,8 +113,8 @@ impl Api {
         })
     }
 
-    /// A server joins with its own kind of secret, which needs no log entry: the first servers of a cluster join before
-    /// there is a leader. A secret works here only until its server has connected to this one.
+    /// Signs the certificate of a joining server. A server's secret needs no log entry, because the first servers of a
+    /// cluster join before there is a leader. The secret works here only until its server has connected to this one.
     fn enrol_server(&self, request: &[u8], id: u64) -> Result<v1::EnrolReply, Status> {
         if secure::has_joined(&self.config.tls.folder(&self.config.data_dir), id) {
             let why = format!("server {id} has its certificate already; an invitation works once");
@@ -384,8 +384,8 @@ impl Api {
         self.signed(&wire.request, who, serial, lasts).map(Response::new)
     }
 
-    /// The caller to whom the audit log ascribes a certificate. Whoever redeems a secret has no name yet, and gets that
-    /// of the user or the machine that the certificate is for.
+    /// The caller to whom the audit log ascribes a certificate. A caller who redeems a secret has no name yet, so the
+    /// log names the user or the machine that the certificate is for.
     fn redeemer(&self, from: &From, hash: Option<&[u8; 32]>, subject: Option<&Subject>) -> From {
         let mut caller = from.caller.clone();
         let invited = hash.and_then(|hash| self.known.invited(hash));

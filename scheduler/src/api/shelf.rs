@@ -48,8 +48,8 @@ impl Api {
         self.reports.as_ref().ok_or_else(missing)
     }
 
-    /// Checks a catalogue whose last part has come: the parts before it are on disk already. So a damaged catalogue
-    /// never replaces a good one.
+    /// Checks a whole catalogue when its last part arrives, so that a damaged catalogue never replaces a good one. The
+    /// earlier parts are already on disk.
     async fn check_catalogue(&self, from: &From, part: &v1::WriteCatalogueRequest) -> Result<(), Status> {
         let mut content = match part.part {
             0 => Vec::new(),

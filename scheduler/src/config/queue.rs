@@ -46,8 +46,9 @@ pub struct QueueConfig {
     /// A visit with photos counts as complete after this many seconds without a message about it.
     #[serde(default = "idle_s")]
     pub idle_s: u64,
-    /// Name of the marker, an object in a visit's folder that tells the visit's number of photos: with `complete`, the
-    /// object `complete.12`. The visit is then complete with 12 photos, even if the marker came first. Empty: none.
+    /// Name of the marker, an object in a visit's folder that tells the visit's number of photos. If the name is
+    /// `complete`, the object `complete.12` says that the visit is complete with 12 photos, even if the marker arrives
+    /// before them. Empty: no markers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub marker: String,
     /// Where the names of folders contain the store and the visit, as in `visits/{store}/{visit}`: then visits get

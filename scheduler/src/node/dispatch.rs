@@ -63,8 +63,8 @@ impl Node {
         self.persist(persist, shown).await;
         let leads = self.standing.borrow().status.role == "leader";
         if events.iter().any(|event| raises_version(&event.fact)) {
-            // Agents learn with their welcome how long results may be. A newer version may allow longer ones, so they
-            // must connect again. Their work goes on meanwhile.
+            // The welcome tells an agent the size limit of results. A newer version may raise that limit, so make all
+            // agents reconnect. Their work goes on meanwhile.
             self.hang_up_all();
         }
         for (ask, answer) in replies {

@@ -44,7 +44,7 @@ pub enum Answered {
     Fetched(Fetched),
     /// The workers that the caller may see.
     Workers(Vec<v1::Worker>),
-    /// One of the other kinds of answer, from a server that need not be the leader, and how fresh it is.
+    /// Wraps an answer from a server that need not be the leader, together with how fresh the answer is.
     Stale(Box<Answered>, Seen),
     /// A record on disk could not be read.
     Unreadable(String),
@@ -141,7 +141,7 @@ pub struct Standing {
     pub tasks_waiting_max: u64,
     /// Number of tasks that are assigned to workers.
     pub tasks_given: u64,
-    /// How many bytes the jobs that have not ended count towards `open_bytes_max`.
+    /// Size of all unfinished jobs in bytes, as counted towards `open_bytes_max`.
     pub open_bytes: u64,
     /// Jobs and photos that would raise `open_bytes` above this are refused.
     pub open_bytes_max: u64,

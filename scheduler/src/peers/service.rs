@@ -224,8 +224,8 @@ impl PeerService {
         Ok(Caller { id, incarnation })
     }
 
-    /// Checks that the caller knows this server with its current data directory. If it knows an older one, this server
-    /// must not accept its messages: the caller's raft would rely on entries that were lost with the old disk.
+    /// Checks that the caller knows this server's current data directory. If the caller knows an older directory, this
+    /// server must refuse its messages: the caller's raft would rely on entries that were lost with the old disk.
     fn is_meant(&self, hello: &v1::PeerHello) -> Result<(), Status> {
         let (known, own) = (hello.to_incarnation, self.roster.incarnation());
         if known == 0 || known == own {

@@ -25,7 +25,7 @@ const WEBHOOK: &str = "webhook";
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Shortest and longest pause between two attempts. Each pause is twice as long as the one before.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(900));
-/// A report that its receiver has not taken this long after it was written is given up.
+/// Delivery is given up if the receiver has not accepted a report this long after the report was written.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
 /// Longest part of a receiver's answer that is shown, in bytes.
 const ANSWER_BYTES: usize = 200;
@@ -258,7 +258,8 @@ impl Reports {
                 let noted = self.note_sent(environment.clone(), name.clone(), revision, sent);
                 match noted.await {
                     Ok(()) | Err(Refused::NotLeader { .. }) => return,
-                    // Send it again: the receiver knows the revision by its number.
+                    // The outcome may not be recorded, so send the report again. The receiver recognises the revision
+                    // by its number.
                     Err(_) => {}
                 }
             }
@@ -302,9 +303,9 @@ impl Reports {
 enum Failed {
     /// The revision was deleted meanwhile, or cannot be read.
     Gone,
-    /// The cluster did not return the report for now, or the receiver did not take it. Try again.
+    /// The cluster cannot return the report at present, or the receiver did not accept it. Try again.
     Again(String),
-    /// The receiver did not take it, and the report is more than a day old.
+    /// The receiver did not accept the report, which is more than a day old.
     TooLate(String),
 }
 

@@ -18,8 +18,8 @@ type Place = Arc<OnceCell<Arc<Index>>>;
 pub struct Indexes(Arc<Mutex<BTreeMap<String, (u64, Place)>>>);
 
 impl Indexes {
-    /// The index of a catalogue, which `prepare` makes if it is not there yet. That takes seconds for a large
-    /// catalogue. So all callers wait for the same work, and it goes on if they give up.
+    /// Returns the index of a catalogue; calls `prepare` to build it if it is not cached. That takes seconds for a
+    /// large catalogue, so all callers wait for the same build, which continues even if they give up.
     pub async fn get<F>(
         &self,
         environment: &str,
@@ -41,7 +41,7 @@ impl Indexes {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match all.get(environment) {
             Some((known, place)) if *known == revision => return place.clone(),
-            // A report that began before the newest catalogue came.
+            // The caller's report began before the newest catalogue arrived: do not cache the older index.
             Some((known, _)) if *known > revision => return Place::default(),
             _ => {}
         }

@@ -21,7 +21,7 @@ use super::Disk;
 /// Total size of outputs and URIs at which a page of results is complete, in bytes, so that an answer fits into one
 /// message. A page of audit records is at most this large.
 pub const RESULTS_PAGE_BYTES: usize = 2 * 1024 * 1024;
-/// Maximum number of attempts shown for one task: the first ones that did not end it.
+/// Maximum number of attempts shown for one task. These are the earliest of the attempts that did not end the task.
 pub const ATTEMPTS_SHOWN_MAX: usize = 64;
 
 /// The kept records that answer a question.
@@ -252,8 +252,8 @@ impl Reader {
         Ok(Fetched::Results { results, next: None })
     }
 
-    /// The key from which to read results, beginning with this task's: a record that begins at an earlier task may
-    /// contain it.
+    /// The key at which to start reading the results from `task` on. A record that begins at an earlier task may
+    /// contain this task's result.
     fn holder(&self, env: EnvId, job: JobId, task: u64) -> Vec<u8> {
         let key = result_key(env, job, task);
         let prefix = kept_prefix(Kept::Results, env, job);

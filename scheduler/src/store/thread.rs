@@ -50,7 +50,7 @@ pub enum Job {
     /// Sends the current live and kept records in chunks. If no thread can be started for that, the channel closes at
     /// once.
     Snapshot(mpsc::Sender<SnapshotChunk>),
-    /// Makes everything durable, ends the store's threads and answers. If the disk fails, this is only logged.
+    /// Makes everything durable, ends the store's threads, and then replies. A disk failure here is only logged.
     Stop(oneshot::Sender<()>),
 }
 

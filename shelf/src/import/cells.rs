@@ -17,7 +17,7 @@ const TEXT_MAX: usize = 500;
 const CODE_MAX: usize = 50;
 /// Maximum number of texts in a cell that holds several.
 const TEXTS_MAX: usize = 100;
-/// The smallest width or height that is believed. Smaller numbers are usually in cm.
+/// Smallest plausible width or height, in mm. Smaller numbers are usually in cm.
 const SIDE_MIN_MM: f64 = 10.0;
 /// The largest width or height that is believed.
 const SIDE_MAX_MM: f64 = 5000.0;
@@ -29,7 +29,7 @@ pub struct Cells<'a> {
 }
 
 impl Cells<'_> {
-    /// The text of a cell as it stands in the file, but without marks that it is text.
+    /// The text of a cell as in the file, but without the quoting that makes a spreadsheet treat it as text.
     fn raw(&self, field: Field) -> &str {
         let text = self
             .columns
@@ -178,7 +178,8 @@ impl Cells<'_> {
         column.unwrap_or(field.name())
     }
 
-    /// A whole number from 1 to a million; `empty` if the cell is empty. If `empty` is 0, the cell may say 0, too.
+    /// Reads a whole number from 1 to a million. `empty` is the default for an empty cell; if the default is 0, the
+    /// cell may contain 0 too.
     pub fn count(&self, field: Field, empty: u32) -> Result<u32, FileError> {
         let text = self.text(field)?;
         match self.number(field, &text)? {
@@ -281,8 +282,9 @@ impl Cells<'_> {
         }
     }
 
-    /// A share in thousandths. Spreadsheets show 25 % where 0.25 is in the cell, so both may be in a file. The second
-    /// value is true for 25 and false for 0.25; `None`: the file itself says that it is a percentage.
+    /// Reads a share, in thousandths. A file may have 25 or 0.25 for 25 %, because spreadsheets store 25 % as 0.25. The
+    /// second value tells which form was assumed: true for 25, false for 0.25, `None` if the file says that it is a
+    /// percentage.
     pub fn share(&self, field: Field) -> Result<(u32, Option<bool>), FileError> {
         let text = self.text(field)?;
         let (percent, is_percent) = match self.percent(field)? {

@@ -7,7 +7,8 @@ use strsim::osa_distance;
 use super::names::Names;
 use super::words::{Field, Kind, PLANS, Plan, SIGNS};
 
-/// Fewest letters of a column's name that may have a wrong letter. Shorter names are too similar to others.
+/// A column's name needs at least this many letters to be recognised despite one wrong letter. Shorter names are too
+/// similar to others.
 const SIMILAR_MIN: usize = 6;
 /// Fewest known columns of a table.
 const KNOWN_MIN: usize = 2;
@@ -16,10 +17,10 @@ const KNOWN_MIN: usize = 2;
 #[derive(Clone, Debug)]
 pub struct Columns {
     pub kind: Kind,
-    /// True if the columns show the kind. False if it is only the most similar one.
+    /// True if the columns identify the table's kind. False if `kind` is only the closest match.
     pub is_sure: bool,
     pub all: Vec<Column>,
-    /// Columns that may be a field just as well as the column that has it.
+    /// Names of columns that match a field just as well as the column that was chosen for the field.
     rivals: Vec<(Field, String)>,
 }
 
@@ -38,7 +39,7 @@ impl Columns {
     /// Understands a header. `None` if it has too few known columns.
     pub fn of(header: &Row<'_>, names: &Names) -> Option<Columns> {
         let headings: Vec<Heading> = header.cells().map(|cell| Heading::of(cell, names)).collect();
-        // Most rows are no header, and looking for similar names takes long.
+        // Most rows are not headers: reject them before the slow search for similar names.
         if !headings.iter().any(|heading| heading.is_known) {
             return None;
         }
@@ -117,12 +118,12 @@ const MAP: &str = "or add a table with the columns `column` and `field` that say
 /// The name of a column, prepared for comparing.
 struct Heading {
     text: String,
-    /// The loose name.
+    /// The normalised name: only its letters and digits, without accents.
     whole: String,
-    /// The loose name without the unit and what is in brackets.
+    /// The normalised name, like `whole`, but without the unit and without text in brackets.
     name: String,
     unit: String,
-    /// True if the name is one of a field, in whatever kind of table, or if the customer's own table of names has it.
+    /// True if the name belongs to a field of any kind of table, or is in the customer's own table of names.
     is_known: bool,
     /// What the customer's own table of names says about the column.
     named: Vec<Option<Field>>,
@@ -153,7 +154,7 @@ impl Heading {
         }
     }
 
-    /// The fields of a plan that the column may be, each with a rank: 0 is the best.
+    /// The fields that this column may stand for in one kind of table (`plan`), each with a rank: 0 is the best.
     fn meanings(&self, plan: &Plan) -> Vec<(usize, Field)> {
         if !self.named.is_empty() {
             let fields = self.named.iter().flatten();
@@ -197,8 +198,8 @@ fn has_name(names: &str, name: &str) -> bool {
     names.split(' ').any(|known| known == name)
 }
 
-/// Gives the columns of a table the fields of a plan. Columns with only one meaning come first, so that `Artikel` is
-/// the name in a table with an `Artikelnummer`, and the number in a table with a `Bezeichnung`.
+/// Assigns the fields of one kind of table (`plan`) to columns. Columns with only one meaning are assigned first, so
+/// that `Artikel` is the name in a table with an `Artikelnummer`, and the number in a table with a `Bezeichnung`.
 fn assign(headings: &[Heading], plan: &Plan) -> Columns {
     let meanings: Vec<_> = headings.iter().map(|heading| heading.meanings(plan)).collect();
     let mut fields: Vec<Option<Field>> = vec![None; headings.len()];

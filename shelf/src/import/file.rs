@@ -19,7 +19,7 @@ const SHEET_MAX: usize = 512 << 20;
 /// From this number on, spreadsheets do not keep all digits.
 const WHOLE_MAX: f64 = 1e15;
 
-/// The type that is written behind the first 38 bytes of an ODS file.
+/// The MIME type that follows the first 38 bytes of an ODS file.
 const ODS: &[u8] = b"application/vnd.oasis.opendocument.spreadsheet";
 
 /// A file, or one sheet of a workbook.
@@ -195,10 +195,10 @@ fn text(value: &DataRef<'_>, format: Option<&str>) -> String {
     }
 }
 
-/// Writes a number. A format such as `00000` adds zeros in front, because people see them.
+/// Formats a number. A cell format such as `00000` adds leading zeros, because the spreadsheet shows them too.
 fn number(number: f64, format: &str) -> String {
     if number.abs() >= WHOLE_MAX {
-        // The sign marks it as shortened, so it is refused where each digit matters.
+        // `E+` marks the number as rounded, so that it is refused where each digit matters.
         return format!("{number:e}").replace('e', "E+");
     }
     let text = number.to_string();

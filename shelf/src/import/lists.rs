@@ -30,7 +30,7 @@ pub struct Lists {
     displays: Vec<Listed<DisplayRule>>,
     /// Which stores use which planograms.
     users: BTreeSet<(Scope, String)>,
-    /// For each table of targets with shares that do not say it themselves: whether these are percentages.
+    /// For each table of targets whose shares have no stated unit: true if they are percentages, false if fractions.
     are_percent: BTreeMap<usize, bool>,
     /// The bytes of text so far.
     text: BTreeMap<Kind, usize>,
@@ -41,7 +41,7 @@ struct Source {
     name: String,
     /// The names of columns that are ignored.
     ignored: Vec<String>,
-    /// True if the table has rules that are for all stores, since no known column says for which.
+    /// True if the table's rules apply to all stores, because no known column says to which stores they apply.
     is_global: bool,
 }
 
@@ -248,8 +248,8 @@ fn push<T>(
     Ok(())
 }
 
-/// Sorts a list with `order`, and removes rows that say the same. Rows that are equal in `order` are about the same
-/// thing, which `name` names. If they say different things about it, that is an error.
+/// Sorts a list and removes duplicate rows. Rows that `order` finds equal are about the same thing; if their content
+/// differs, that is an error. `name` returns the thing's name for the error message.
 fn unique<T: PartialEq>(
     mut list: Vec<Listed<T>>,
     tables: &[Source],
@@ -261,7 +261,7 @@ fn unique<T: PartialEq>(
     for pair in list.windows(2) {
         let [first, second] = pair else { continue };
         let table = &tables[second.table];
-        // An ignored column may say for which stores such a rule is.
+        // Rules that look equal may be for different stores, which an ignored column names.
         let may_differ = table.is_global && !table.ignored.is_empty();
         let is_same = first.item == second.item && !may_differ;
         if order(&first.item, &second.item).is_ne() || is_same {
@@ -296,7 +296,7 @@ fn product(cells: &Cells<'_>) -> Result<Product, FileError> {
         size: cells.text(Field::Size)?,
         width_mm: cells.side(Field::Width)?,
         height_mm: cells.side(Field::Height)?,
-        // Customers who list only their own products do not say so.
+        // Without a column that marks own products, assume that the customer lists only their own.
         own: !cells.columns.has(&[Field::Own]) || cells.yes(Field::Own)?,
         aliases: cells.texts(Field::Aliases)?,
     })

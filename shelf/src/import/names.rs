@@ -7,7 +7,7 @@ use rebound_text::{Row, plain_name};
 
 use super::words::Field;
 
-/// What a table of names says of columns that are to be ignored.
+/// The word with which a table of names marks a column that is to be ignored.
 const IGNORED: &str = "ignored";
 
 /// Maps names of columns to fields. It comes from a table with the columns `column` and `field`:

@@ -89,7 +89,7 @@ pub fn read(file: &str, text: &str) -> Result<Psa, FileError> {
     Ok(psa)
 }
 
-/// Counts bays, shelves and places, as people in front of the shelves do.
+/// Converts coordinates to numbers of bays, shelves and places, counted from 1, from the left and from the top.
 fn places(mut positions: Vec<Position>, bays: &[f64]) -> Vec<Place> {
     let bay = |position: &Position| {
         let before = bays.iter().filter(|end| **end <= position.x).count();

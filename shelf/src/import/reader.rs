@@ -1,4 +1,4 @@
-//! Leads the tables of all files through the steps of an import. Start with [`Reader`].
+//! Runs the steps of an import on the tables of all files. Start with [`Reader`].
 
 use std::cell::RefCell;
 
@@ -32,7 +32,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads a sheet if it is a table of names. All of them must be read before other tables.
+    /// Reads a sheet if it is a table of names, which explains column names. Read all such tables before any other.
     pub fn read_names(&mut self, sheet: &Sheet) {
         let Some(table) = sheet.table(Names::is_header) else {
             return;
@@ -52,8 +52,8 @@ impl Reader {
                 unknown.push(sheet);
             }
         }
-        // Workbooks often have sheets with notes. But if no sheet is known, one of them must be the table that the
-        // customer means.
+        // Skip unknown sheets: workbooks often have sheets with notes. But if all sheets are unknown, one of them must
+        // be the table that the customer means, so report an error.
         if unknown.len() < sheets.len() {
             unknown
                 .into_iter()
@@ -86,11 +86,12 @@ impl Reader {
         true
     }
 
-    /// Finds the header of a sheet: the row with the most known columns. Rows that show the table's kind come first.
+    /// Finds the header of a sheet: the row with the most known columns. Rows that identify the table's kind are
+    /// preferred.
     fn columns<'a>(&self, sheet: &'a Sheet) -> Option<(Row<'a>, Columns)> {
         let best: RefCell<Option<(Row<'a>, Columns)>> = RefCell::new(None);
         let rank = |columns: &Columns| (columns.is_sure, columns.known());
-        // No row is accepted, so that all rows that may be the header are looked at.
+        // The closure always returns false, so that it sees every row that may be the header.
         sheet.table(|row| {
             let columns = Columns::of(row, &self.names);
             let mut best = best.borrow_mut();

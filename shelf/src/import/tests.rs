@@ -72,7 +72,8 @@ fn the_same_products_saved_by_any_program_are_the_same() {
     }
 }
 
-/// The products with a sheet of notes before them. The first number shows its zeros only by its format.
+/// A workbook with a sheet of notes and a sheet of products. The first product's number gets its leading zeros only
+/// from the cell's format.
 fn workbook() -> Vec<u8> {
     let mut workbook = Workbook::new();
     let notes = workbook.add_worksheet();
@@ -192,7 +193,7 @@ fn displays_are_read_in_four_languages_and_from_a_workbook() {
             import.tables
         );
     }
-    // Names are written as in the other lists, and what these lack is a warning.
+    // Stores and brands get the spelling of the other lists. A store or brand that those lists lack gives a warning.
     let (catalogue, warnings) = import(&[
         PRODUCTS,
         "store,name\n007,Harbour\n",

@@ -1,4 +1,4 @@
-//! Puts imported lists into a catalogue, and checks what the lists say of each other. Start with [`Catalogue::with`].
+//! Puts imported lists into a catalogue, and checks the references between the lists. Start with [`Catalogue::with`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -9,11 +9,11 @@ use super::words::Kind;
 use crate::catalogue::{Catalogue, DisplayRule, MustStock, Planogram, PriceRule, Scope};
 
 impl Catalogue {
-    /// The catalogue with the imported lists in place of its own. Lists of kinds that the files do not have stay, but
-    /// follow the new lists in how names and numbers are written. Planograms are added to those that are there. Stores
-    /// keep their planograms, unless a file says which stores use which.
+    /// Returns this catalogue with the imported lists in place of its own. Lists that were not imported stay, but take
+    /// the new lists' spelling of names and numbers. Imported planograms are added to the existing ones. Stores keep
+    /// their planograms, unless a file says which stores use which.
     ///
-    /// The warnings name probable mistakes in the new catalogue, mostly what the lists refer to and do not have.
+    /// The warnings name probable mistakes in the new catalogue, mostly references to things that it lacks.
     #[must_use]
     pub fn with(&self, import: Import) -> (Catalogue, Vec<Warning>) {
         let mut new = self.clone();
@@ -115,8 +115,8 @@ impl Catalogue {
         }
     }
 
-    /// Adds planograms. Each takes the place of an earlier one with its name, since customers send single fixtures.
-    /// Returns their names.
+    /// Adds planograms, and returns their names. Each replaces only the earlier planogram of the same name, because
+    /// customers send single fixtures.
     fn add_planograms(&mut self, planograms: Vec<Planogram>) -> BTreeSet<String> {
         let names: BTreeSet<String> = planograms
             .iter()
@@ -129,8 +129,9 @@ impl Catalogue {
         names
     }
 
-    /// Gives each store its planograms. If no file says which ones, a store keeps those that it had in `old`. If a
-    /// file says it for the `renewed` planograms, stores keep their others, unless the list of stores is new too.
+    /// Gives each store its planograms. `users` says which stores use which; if it is empty, each store keeps the
+    /// planograms that it had in `old`. Otherwise a store also keeps its planograms that were not just imported
+    /// (`renewed`), unless the list of stores is new too.
     fn assign_planograms(
         &mut self,
         old: &Catalogue,
@@ -196,14 +197,14 @@ fn scopes<'a>(
     must_stock.chain(prices).chain(displays).chain(users)
 }
 
-/// Maximum number of bytes of the names of planograms in all stores.
+/// Maximum total length of the planogram names that all stores list, in bytes.
 const PLANOGRAM_NAMES_MAX: usize = 128 << 20;
 
 /// One way to write each name.
 struct Spelling(BTreeMap<String, String>);
 
 impl Spelling {
-    /// Prefers the most frequent way, and then the first in the alphabet.
+    /// Picks the most frequent spelling of each name; on a tie, the first in the alphabet.
     fn of<'a>(names: impl Iterator<Item = &'a String>) -> Spelling {
         let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
         names.for_each(|name| *counts.entry(name).or_default() += 1);
@@ -228,7 +229,7 @@ impl Spelling {
     }
 }
 
-/// Finds the customer's number of a product or store by other ways to write it.
+/// Finds the customer's number of a product or store from another spelling of the number, a barcode or a name.
 struct Numbers<'a> {
     numbers: BTreeSet<&'a str>,
     /// `None`: it may be several things.
@@ -236,7 +237,8 @@ struct Numbers<'a> {
 }
 
 impl<'a> Numbers<'a> {
-    /// `number` is the customer's number. `name` is another number or name, which counts where no number is the same.
+    /// Indexes a list. `number` returns an item's number. `name` returns its barcode or name, which is used only if no
+    /// number matches.
     fn of<T>(list: &'a [T], number: fn(&T) -> &str, name: fn(&T) -> &str) -> Numbers<'a> {
         let mut others = BTreeMap::new();
         for key in [number, name] {
@@ -259,7 +261,7 @@ impl<'a> Numbers<'a> {
         }
     }
 
-    /// Puts the customer's number in place of another way to write it. False if it is not known.
+    /// Replaces `text` by the customer's number that it stands for. False if `text` is unknown or ambiguous.
     fn correct(&self, text: &mut String) -> bool {
         if self.numbers.contains(text.as_str()) {
             return true;

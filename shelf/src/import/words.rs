@@ -123,14 +123,15 @@ impl Serialize for Field {
 /// The columns of one kind of table.
 pub struct Plan {
     pub kind: Kind,
-    /// Each field with its names, the best ones first. If a name belongs to two fields, its column has the first of
-    /// them that no other column has.
+    /// Each field with its column names, the best matches first. If a name belongs to two fields, its column gets the
+    /// first of these fields that no other column has.
     pub fields: &'static [(Field, &'static [&'static str])],
     /// The fields that a table must have: one of each group.
     pub needed: &'static [&'static [Field]],
 }
 
-/// What shows the kind of a table. The first entry whose groups all have a column decides.
+/// Rules that identify a table's kind, each with groups of fields. The first rule applies for which the table has a
+/// column from every group.
 pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
     use Field::*;
     const PRODUCT: &[Field] = &[Sku, Gtin];
@@ -153,7 +154,7 @@ pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
             &[PRODUCT, &[Brand, Manufacturer, Category, Width, Height, Own]],
         ),
         (Kind::Prices, &[PRODUCT, &[Price]]),
-        // With none of the last three columns, a table with the stores' names is a list of stores that also counts
+        // Without a column for brand or period, a table with the stores' names is a list of stores that also counts
         // displays.
         (Kind::Displays, &[&[Displays], SCOPE, &[Brand, From, To]]),
         (Kind::Stores, &[&[Store], &[Name]]),

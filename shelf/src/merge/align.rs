@@ -1,8 +1,8 @@
 //! Finds out how two photos of a shelf lie over each other. Start with [`align`].
 //!
-//! Two items that may be the same, one on each photo, suggest a shift. Rare products and prices come first, and of a
-//! group of equal facings only the ends, because its middle fits anywhere. The shifts that most pairs agree on are
-//! then tried: all items are compared, and an affine map is fitted to those that match.
+//! Two items that may be the same, one on each photo, suggest a shift. Rare products and prices are preferred. Only the
+//! ends of a group of equal facings are used, because the group's middle fits anywhere. The shifts that most pairs
+//! agree on are then tried: all items are compared, and an affine map is fitted to those that match.
 
 use super::compare::{Comparison, compare};
 use super::view::{Beside, Item, Kind, Label, View};
@@ -12,29 +12,29 @@ use crate::geometry::Transform;
 const HINTS_MAX: usize = 64;
 /// Maximum number of items of one product on a photo that suggest shifts.
 const EQUAL_MAX: usize = 32;
-/// Two hints agree if their shifts differ by less than this many widths of a facing plus this fraction of the distance
-/// between the hints, because perspective moves distant items differently.
+/// Two hints agree if their shifts differ by less than a tolerance: the first number times a facing's width, plus the
+/// second number times the distance between the hints. Perspective shifts distant items differently.
 const AGREEMENT: (f64, f64) = (0.25, 0.08);
 /// How many different shifts are tried.
 const TRIES: usize = 10;
-/// How often the photos are compared for one shift at most. Before each new time, a map is fitted to what matched.
+/// Maximum number of comparisons of the photos for one shift. Between two comparisons, a map is fitted to the matches.
 const ROUNDS: usize = 3;
 /// A shift with less evidence is given up at once.
 const HOPELESS: f64 = -30.0;
-/// How firmly a fitted map keeps the shape of things, in facings. See [`Transform::fit`].
+/// How strongly a fitted map keeps its initial scale and rotation, in widths of a facing. See [`Transform::fit`].
 const STIFFNESS: f64 = 4.0;
-/// The evidence that chance brings: of all the shifts of two photos that do not overlap, the best one fits a little.
+/// The evidence to expect by chance: even if two photos do not overlap, the best of all shifts fits a little.
 const CHANCE: f64 = 8.0;
 
 /// How two photos lie over each other.
 #[derive(Clone, Debug)]
 pub struct Alignment {
-    /// What both photos show whole, as in [`Comparison::pairs`]: a facing and a facing, for example, but no facing and
-    /// a gap.
+    /// The matching items, as in [`Comparison::pairs`], but only pairs in which neither item is cut off and both are of
+    /// the same kind: two facings, for example, but not a facing and a gap.
     pub pairs: Vec<[usize; 2]>,
     /// From the second photo to the first.
     pub map: Transform,
-    /// [`Comparison::evidence`] beyond what chance brings.
+    /// [`Comparison::evidence`] minus the evidence to expect by chance.
     pub evidence: f64,
     /// How much more evidence there is than for the next best alignment that pairs other items. In a long group of
     /// equal facings, a shift by one facing fits nearly as well.
@@ -54,7 +54,7 @@ struct Hint {
     weight: f64,
     /// Where the item is on the first photo.
     at: [f64; 2],
-    /// From the item's place on the second photo to that on the first.
+    /// The vector from the item's position on the second photo to its position on the first.
     shift: [f64; 2],
 }
 
@@ -89,7 +89,8 @@ pub fn align(first: &View, second: &View) -> Option<Alignment> {
     })
 }
 
-/// The map that brings items of the second photo to the same items of the first one, which `pairs` has first.
+/// Fits a map from positions on the second photo to positions on the first. Each pair has the indexes of one item on
+/// the first and on the second photo.
 pub fn fit(first: &View, second: &View, pairs: &[[usize; 2]]) -> Option<Transform> {
     let start = similarity(first, second, pairs)?;
     Some(fit_near(&start, first, second, pairs))
@@ -123,7 +124,8 @@ fn candidates(first: &View, second: &View) -> Vec<[usize; 2]> {
     pairs
 }
 
-/// Whether two equal items can both be the same end of a group. Price tags stand alone.
+/// Whether two equal items can both be the left end, or both the right end, of a group of equal facings. Always true
+/// for price tags, which form no groups.
 fn is_same_end(ours: &Item, theirs: &Item) -> bool {
     let sides = [0, 1].map(|side| [ours.beside[side], theirs.beside[side]]);
     let is_end = sides.iter().any(|side| side.contains(&Beside::Other));
@@ -137,7 +139,7 @@ fn is_same_end(ours: &Item, theirs: &Item) -> bool {
     }
 }
 
-/// How much larger things are on the first photo, and how it is turned.
+/// Estimates the scale and the rotation of the first photo relative to the second.
 fn similarity(first: &View, second: &View, pairs: &[[usize; 2]]) -> Option<Transform> {
     let scale = |&[ours, theirs]: &[usize; 2]| first.items[ours].size[0] / second.items[theirs].size[0];
     let mut scales: Vec<f64> = pairs.iter().map(scale).collect();
@@ -160,7 +162,8 @@ fn hints(first: &View, second: &View, pairs: &[[usize; 2]], start: &Transform) -
     pairs.iter().map(hint).collect()
 }
 
-/// Sorts hints by the weight of all that agree with them. `facing` is the width of a facing.
+/// Sorts hints by support, highest first. A hint's support is the total weight of the hints that agree with it.
+/// `facing` is the width of a facing.
 fn by_support(hints: Vec<Hint>, facing: f64) -> Vec<Hint> {
     let agree = |one: &Hint, other: &Hint| {
         let distance = (one.at[0] - other.at[0]).abs() + (one.at[1] - other.at[1]).abs();
@@ -176,12 +179,12 @@ fn by_support(hints: Vec<Hint>, facing: f64) -> Vec<Hint> {
     };
     let supports: Vec<f64> = hints.iter().map(support).collect();
     let mut sorted: Vec<(f64, Hint)> = supports.into_iter().zip(hints).collect();
-    // The sort is stable: of equal supports, the hint from the rarest items comes first.
+    // The sort is stable: among hints with equal support, the hint from the rarest items comes first.
     sorted.sort_by(|a, b| b.0.total_cmp(&a.0));
     sorted.into_iter().map(|(_, hint)| hint).collect()
 }
 
-/// Compares the photos after a shift, and improves the map between them with what matches.
+/// Compares the photos after a shift, then refits the map between them to the matching items and compares again.
 fn settle(first: &View, second: &View, start: &Transform, shift: [f64; 2]) -> Comparison {
     let mut found = compare(first, second, &start.shifted(shift));
     for _ in 1..ROUNDS {

@@ -8,19 +8,19 @@ use std::ops::Range;
 use super::view::{Item, Kind, Label, Row, View};
 use crate::geometry::Transform;
 
-/// The evidence of an item in exactly the right place, whatever it is.
+/// The evidence for an overlap from an item in exactly the right place, whatever its label.
 const IN_PLACE: f64 = 1.0;
-/// How far items that are the same usually are from each other, in widths.
+/// Typical distance between an item's positions on two aligned photos, in widths of the item.
 const USUAL_ERROR: f64 = 0.12;
-/// The most evidence against an overlap that an item out of place brings.
+/// Maximum evidence against an overlap from one item that is out of place.
 const OUT_OF_PLACE: f64 = 2.0;
-/// The evidence against an overlap if one photo shows something that the other one does not, or not so. Recognisers
-/// miss or misname one item in twelve, and the logarithm of 12 is 2.5.
+/// The evidence against an overlap if an item of one photo is missing on the other, or has a conflicting label there.
+/// Recognisers miss or misname one item in twelve, and the logarithm of 12 is 2.5.
 const CONTRADICTION: f64 = 2.5;
 /// An item is fully on a photo if its centre is at least this many widths and heights from the photo's edges.
 const WHOLE: f64 = 0.65;
 
-/// What two photos have in common if they lie over each other in one way.
+/// The matching items of two photos, and the evidence for an overlap, for one way to align the photos.
 #[derive(Clone, Debug, Default)]
 pub struct Comparison {
     /// Items in the same place: indexes into [`View::items`] of the first and the second photo. Sorted.
@@ -87,7 +87,8 @@ impl Overlay<'_> {
     fn walk(&mut self, ours: Range<usize>, theirs: Range<usize>) {
         let (first, second) = (self.first, self.second);
         let (mut i, mut j) = (ours.start, theirs.start);
-        // An affine map leaves out a part of the perspective. The error that this causes grows slowly along the row.
+        // An affine map only approximates perspective. `drift` tracks the resulting error, which grows slowly along the
+        // row.
         let mut drift = 0.0;
         let mut last = Label::Unknown;
         while i < ours.end && j < theirs.end {
@@ -119,8 +120,9 @@ impl Overlay<'_> {
         (j..theirs.end).for_each(|j| self.miss_ours(j));
     }
 
-    /// How far `other` is to the right of `one`, in pixels of the first photo. A photo's side may cut off a part of a
-    /// gap, and then the gap's centre is elsewhere. So of two gaps, the ends that are nearest to each other count.
+    /// How far `other` is to the right of `one`, in pixels of the first photo. A photo's edge may cut off a part of a
+    /// gap, which moves the gap's centre. So two gaps are compared by their left or their right ends, whichever are
+    /// closer.
     fn error(&self, one: &Item, other: &Item) -> f64 {
         let error = self.transform.apply(other.centre)[0] - one.centre[0];
         if one.kind != Kind::Gap || other.kind != Kind::Gap {
@@ -131,7 +133,8 @@ impl Overlay<'_> {
         if left.abs() < right.abs() { left } else { right }
     }
 
-    /// How wide the place of both items is. Tags are narrow, but stand far apart.
+    /// The width by which the distance between two items is judged: that of the wider item. Tags are narrow but stand
+    /// far apart, so they use the width of a facing.
     fn width(&self, one: &Item, other: &Item) -> f64 {
         match one.kind {
             Kind::Tag => self.first.facing,
@@ -154,12 +157,13 @@ impl Overlay<'_> {
     }
 }
 
-/// The evidence of an item's place. `error` is in widths.
+/// The evidence from how well an item's two positions match. `error` is their distance, in widths of the item.
 fn place(error: f64) -> f64 {
     (IN_PLACE - (error / USUAL_ERROR).powi(2) / 2.0).max(-OUT_OF_PLACE)
 }
 
-/// The evidence of what an item is. One that is like the item before says nothing new.
+/// The evidence from the labels of two items in the same place. A match adds nothing if it repeats `before`, the label
+/// of the previous pair in the row.
 fn content(one: &Item, other: &Item, before: Label) -> f64 {
     let brand = one.label.brand();
     match one.label.agrees(other.label) {
@@ -173,7 +177,7 @@ fn content(one: &Item, other: &Item, before: Label) -> f64 {
     }
 }
 
-/// Whether a photo should show all of an item of the other photo, from which `transform` leads here.
+/// Whether an item of the other photo lies wholly within `view`. `transform` maps the other photo to `view`.
 fn shows(view: &View, transform: &Transform, item: &Item) -> bool {
     let centre = transform.apply(item.centre);
     let is_inside = |axis: usize| {

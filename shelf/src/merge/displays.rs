@@ -1,8 +1,9 @@
 //! Displays that several photos show. Start with [`mark`].
 //!
-//! Photos that were merged are mapped onto each other, so a display in the same place is the same one. Other photos may
-//! show one display from two sides, or two displays. The same holds if a display stands so far in front of the shelf
-//! that the map does not fit. Then both count, and the later one says that it may be a duplicate.
+//! Merged photos are mapped onto each other, so two displays in the same place are one display. Photos that were not
+//! merged may show one display from two sides, or two displays. The same doubt arises if a display stands so far in
+//! front of the shelf that the map does not fit. Then both displays count, and the later one is marked as a possible
+//! duplicate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +12,12 @@ use super::view::View;
 use crate::geometry::{Area, Transform};
 use crate::shelf::{Display, Place, Shelf};
 
-/// Two areas are the same display if they share more than this part of the smaller one. A photo's side may cut a
-/// display off.
+/// Two areas are the same display if their intersection is more than this fraction of the smaller area. The smaller
+/// area counts because a photo's edge may cut a display off.
 const SAME: f64 = 0.5;
 
-/// How photos that seem to overlap lie over each other, by their indexes in the list of views: the map that leads from
-/// the second to the first. `None`: that is not certain.
+/// For each pair of photos that seem to overlap (as indexes into the list of views): the map from positions on the
+/// second photo to positions on the first. `None`: the alignment is uncertain.
 pub type Maps = BTreeMap<[usize; 2], Option<Transform>>;
 
 /// Whether displays on two photos are one display.
@@ -28,8 +29,8 @@ enum Match {
     Different,
 }
 
-/// Marks displays that other photos show too. `photos` has the index in `shelves` of each view, and `fixtures` the
-/// number of its fixture.
+/// Marks displays that other photos show too. For each view, `photos` has its index in `shelves`, and `fixtures` has
+/// the number of its fixture.
 pub fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], maps: &Maps, fixtures: &[usize]) {
     let finder = Finder {
         shelves,
@@ -102,7 +103,8 @@ impl Finder<'_> {
         groups
     }
 
-    /// Each duplicate with the display that counts: the one whose brand is known, or else the largest on its photo.
+    /// Maps each duplicate to the display of its group that counts. A display with a known brand is preferred, and then
+    /// the largest in pixels.
     fn duplicates(&self, same: &Groups) -> BTreeMap<Place, Place> {
         let mut duplicates = BTreeMap::new();
         for group in same.iter() {
@@ -129,7 +131,8 @@ impl Finder<'_> {
         photos
     }
 
-    /// The displays that count, but may be one that counts already. Displays that one photo shows are different ones.
+    /// Maps each display that counts, but may be a duplicate, to its possible original. Two displays on the same photo
+    /// are never duplicates of each other.
     fn doubtful(&self, duplicates: &BTreeMap<Place, Place>) -> BTreeMap<Place, Place> {
         let photos = self.photos_of(duplicates);
         let mut certain: Vec<Member> = Vec::new();
@@ -202,7 +205,7 @@ fn moved(area: Area, map: &Transform) -> Area {
     Area::around(&corners.map(|corner| map.apply(corner).map(|axis| axis.round() as i32)))
 }
 
-/// The part of the smaller area that both share, 0 to 1.
+/// The intersection of two areas as a fraction of the smaller area, 0 to 1.
 fn shared(one: Area, other: Area) -> f64 {
     let common = Area {
         left: one.left.max(other.left),

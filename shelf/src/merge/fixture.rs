@@ -1,4 +1,5 @@
-//! The order of the facings on whole fixtures, of which each photo may show a part. Start with [`fixtures`].
+//! Finds the order of the facings on whole fixtures; each photo may show only a part of a fixture. Start with
+//! [`fixtures`].
 
 use std::collections::BTreeMap;
 
@@ -52,7 +53,7 @@ pub fn fixtures(shelves: &[Option<Shelf>]) -> Vec<Fixture> {
     fixtures
 }
 
-/// How to get from a photo to its fixture's first photo.
+/// Converts a photo's positions and row numbers to those of its fixture's first photo.
 #[derive(Clone, Copy)]
 struct Frame {
     map: Transform,
@@ -90,7 +91,8 @@ fn shared(photos: &[u32], read: &[&Shelf], views: &[View]) -> Shared {
     shared
 }
 
-/// The photo that has most in common with one whose frame is known, and its own frame.
+/// Picks the photo without a frame that shares the most facings with a photo that has one. Returns the picked photo and
+/// its new frame.
 fn attach(views: &[View], shared: &Shared, frames: &[Option<Frame>]) -> Option<(usize, Frame)> {
     let is_open = |[known, new]: &[usize; 2]| frames[*known].is_some() && frames[*new].is_none();
     let open = shared.iter().filter(|(photos, _)| is_open(photos));
@@ -108,7 +110,7 @@ fn attach(views: &[View], shared: &Shared, frames: &[Option<Frame>]) -> Option<(
     Some((new, Frame { map, row }))
 }
 
-/// A fixture while photos are added. Each `f64` says how far to the right something is.
+/// A fixture to which photos are still being added. Each `f64` is a horizontal position, in pixels of the first photo.
 #[derive(Default)]
 struct Draft {
     photos: Vec<(f64, u32)>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// A photo, and an item on it.
 pub type Member = [usize; 2];
 
-/// Groups of items, each of which has at most one item of each photo.
+/// Groups of items that are the same thing. A group has at most one item from each photo.
 #[derive(Default)]
 pub struct Groups {
     groups: Vec<Vec<Member>>,
@@ -14,8 +14,8 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Notes that the items of each pair are the same thing. Pairs that contradict earlier ones are left out. If half
-    /// of them or more do, nothing is noted, and the answer is false.
+    /// Records that the two items of each pair are the same thing, and skips pairs that contradict earlier ones. If at
+    /// least half of the pairs contradict, records nothing and returns false.
     pub fn join(&mut self, pairs: &[[Member; 2]]) -> bool {
         let fitting = pairs.iter().filter(|pair| self.fitting(**pair).is_some()).count();
         if !pairs.is_empty() && 2 * fitting <= pairs.len() {
@@ -31,7 +31,7 @@ impl Groups {
         true
     }
 
-    /// The groups of a pair, if they can be one: if no photo has an item in both.
+    /// The groups of a pair's two items; `None` if they are different groups and some photo has an item in both.
     fn fitting(&mut self, pair: [Member; 2]) -> Option<[usize; 2]> {
         let groups = pair.map(|member| self.group(member));
         let [one, other] = groups.map(|group| &self.groups[group]);
@@ -48,7 +48,7 @@ impl Groups {
         })
     }
 
-    /// The items of each group; none if it has become part of another.
+    /// The items of each group. A group that was merged into another one is empty.
     pub fn iter(&self) -> impl Iterator<Item = &[Member]> {
         self.groups.iter().map(Vec::as_slice)
     }

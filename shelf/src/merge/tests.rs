@@ -95,8 +95,8 @@ fn what_two_photos_show_counts_once_and_the_fixture_is_put_together() {
     assert_eq!(written(&fixtures[0], &shelves), rows);
 }
 
-/// What merging says of each display on a photo: the photo and number of the one that counts, with `?` if it may be the
-/// same, or `counts`.
+/// Describes each display on a photo after merging: `photo.index` of its original if it is a duplicate, the same with
+/// `?` if it may be one, else `counts`.
 fn displays(shelves: &[Option<Shelf>], photo: usize) -> Vec<String> {
     let name = |place: Place| format!("{}.{}", place.photo, place.index);
     let displays = shelves[photo].iter().flat_map(|shelf| &shelf.displays);
@@ -130,7 +130,7 @@ fn a_display_on_overlapping_photos_counts_once() {
     };
     let counts = || "counts".to_owned();
 
-    // Both show one display, which the side of the first photo cuts off. The others are on one photo each.
+    // Both photos show one display, which the first photo's edge cuts off. The other displays are on one photo each.
     show(0, &[display("Dorn", 50, 250), display("Dorn", 850, 1000)]);
     let second = [display("Dorn", 150, 350), display("Dorn", 700, 900)];
     let said = show(1, &second);
@@ -140,7 +140,7 @@ fn a_display_on_overlapping_photos_counts_once() {
     let said = show(1, &[display("Velda", 150, 350)]);
     assert_eq!(said, [vec![counts(); 2], vec![counts()], vec![]]);
 
-    // One photo shows the display elsewhere than the other: it stands in front of the shelf, or there are two.
+    // The two photos show the display in different places: it stands in front of the shelf, or there are two.
     let said = show(1, &[display("Dorn", 400, 600)]);
     let doubtful = said[..2]
         .concat()
@@ -149,7 +149,8 @@ fn a_display_on_overlapping_photos_counts_once() {
         .count();
     assert_eq!(doubtful, 1, "{said:?}");
 
-    // A photo without a shelf has no place. Two of its displays may be the one on another photo, but only one can be.
+    // A photo without a shelf cannot be aligned. Two of its displays could each be the display on another photo, but
+    // not both at once.
     show(0, &[]);
     show(1, &[display("Dorn", 700, 900)]);
     let said = show(
@@ -464,7 +465,7 @@ fn any_content_is_merged_without_a_fault() {
 /// What merging does to photos of invented fixtures, in percent.
 #[derive(Debug)]
 struct Figures {
-    /// How many facings too many the sum of all photos has.
+    /// Excess of facings over the true number, if the facings of all photos are simply added up.
     sum: f64,
     /// The same after merging.
     merged: f64,
@@ -507,7 +508,7 @@ fn measure(longest: u32, overlap: f64) -> Figures {
     }
 }
 
-/// Whether most facings that two photos share are the same in truth.
+/// Whether most of the facings that merging has matched between two photos really are the same packs.
 fn is_aligned(pair: [u32; 2], photos: &[Photo], shelves: &[Option<Shelf>]) -> bool {
     let facings = |photo: u32| {
         let facings = &shelves[photo as usize].as_ref().unwrap().facings;

@@ -10,7 +10,7 @@ use crate::shelf::{Cut, Facing, Part, Shelf};
 /// One photo. Lengths are in pixels.
 #[derive(Debug)]
 pub struct View {
-    /// Facings and gaps by row and from left to right, and then tags likewise.
+    /// First the facings and gaps, then the tags; both sorted by row and from left to right.
     pub items: Vec<Item>,
     pub rows: Vec<Row>,
     /// Where each label is in `items`. [`Label::Unknown`] is left out.
@@ -29,15 +29,16 @@ pub struct View {
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
     pub kind: Kind,
-    /// True for what is in [`Shelf::cut`]: it shows how photos overlap, but it neither counts nor is a duplicate.
+    /// True for an item that the photo's edge cuts off ([`Shelf::cut`]). Such an item helps to align photos, but is
+    /// neither counted nor marked as a duplicate.
     pub is_cut: bool,
-    /// The index in the list of this kind, in [`Shelf`] or [`Cut`].
+    /// The item's index in the list of facings, gaps or tags of its [`Shelf`] or [`Cut`].
     pub index: usize,
     pub row: u32,
     pub label: Label,
     /// How certain the label of a facing is, in percent.
     pub confidence: u8,
-    /// The evidence for an overlap if another photo shows the same label here: rare labels bring much.
+    /// The evidence for an overlap if another photo shows the same label here: the rarer the label, the higher.
     pub weight: f64,
     pub centre: [f64; 2],
     /// Width and height.
@@ -54,7 +55,7 @@ pub enum Kind {
     Tag,
 }
 
-/// What is known of an item. Names have numbers, which are quicker to compare.
+/// What is known of an item. Products and brands are numbered, because numbers are quicker to compare than names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
     /// A product, and its brand if it has one.
@@ -97,7 +98,7 @@ fn number<'a>(name: &'a str, names: &mut Names<'a>) -> u32 {
     *names.entry(name).or_insert(next)
 }
 
-/// The brands that the photos of a visit show whole, each with its [`letters`].
+/// The brands of the facings that a visit's photos show whole, each with its name as [`letters`] writes it.
 struct Brands<'a>(BTreeMap<&'a str, String>);
 
 impl<'a> Brands<'a> {
@@ -148,7 +149,7 @@ impl Label {
         }
     }
 
-    /// Whether both can be the same thing. `None`: too little is known.
+    /// Whether two items with these labels can be the same thing. `None`: too little is known.
     pub fn agrees(self, other: Label) -> Option<bool> {
         match (self, other) {
             (Label::Unknown, _) | (_, Label::Unknown) => None,
@@ -209,7 +210,7 @@ impl View {
                 *brands.entry(Label::Brand(brand)).or_default() += count;
             }
         }
-        // A pack of which only the brand is known may be any pack of the brand.
+        // A pack of which only the brand is known may be any pack of that brand, so its weight uses the brand's total.
         counts.extend(brands);
         for item in views.iter_mut().flat_map(|view| &mut view.items) {
             item.weight = counts
@@ -323,7 +324,7 @@ fn facing(items: &[Item]) -> f64 {
     widths.get(widths.len() / 2).copied().unwrap_or(100.0)
 }
 
-/// The least-squares slope of the steps from item to item in all rows.
+/// The slope of the rows: a least-squares fit to the offsets between neighbouring items in all rows.
 fn slope(items: &[Item]) -> f64 {
     let (mut down, mut across) = (0.0, 0.0);
     for pair in items.windows(2).filter(|pair| pair[0].line() == pair[1].line()) {

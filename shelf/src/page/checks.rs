@@ -167,7 +167,7 @@ impl Page<'_> {
         (self.labels.of)(&self.texts.number(ratio.count), &self.texts.number(ratio.of))
     }
 
-    /// A share of 0 to 1 as a number and as a bar, which has a line at the target.
+    /// A list item that shows a share of 0 to 1 as a percentage and as a bar, with a line at the target.
     fn row(&self, label: &Markup, details: &str, share: f64, target: Option<f64>) -> Markup {
         html! {
             li {

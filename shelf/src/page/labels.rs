@@ -21,11 +21,11 @@ pub struct Labels {
     pub failed: &'static str,
     /// Explains the sketches of the photos.
     pub sketches: &'static str,
-    /// Names the list of photos that overlap, with its length.
+    /// Title of the list of overlapping photos. Takes the list's length.
     pub overlaps: fn(usize) -> String,
-    /// Two photos, by their numbers, show this many facings twice. They count once.
+    /// Says that two photos share facings, which count once. Takes the photos' numbers and the number of facings.
     pub merged: fn(usize, usize, u32) -> String,
-    /// Two photos, by their numbers, may show the same products, which count twice then.
+    /// Says that two photos may show the same products, which then count twice. Takes the photos' numbers.
     pub not_merged: fn(usize, usize) -> String,
 }
 

@@ -12,7 +12,7 @@ use crate::shelf::Shelf;
 use super::{Page, name, section};
 
 impl Page<'_> {
-    /// All photos with the numbers of the actions at their places, and what overlaps.
+    /// The section with all photos: each action's number at its place on a photo, and which photos overlap.
     pub fn photos(&self) -> Markup {
         let numbers = |overlap: &Overlap| overlap.photos.map(|photo| photo as usize + 1);
         // Photos may overlap so little that they have no whole facing in common.
@@ -72,7 +72,7 @@ impl Page<'_> {
         }
     }
 
-    /// Says which photo shows a place, with a small sketch, and leads to the photo's large one.
+    /// A link to a photo's large sketch. It shows the photo's number, and a small sketch with `area` marked.
     pub fn link(&self, index: u32, area: Option<Area>) -> Markup {
         let Some(photo) = self.report.shelves.get(index as usize) else {
             return html! {};
@@ -103,7 +103,7 @@ impl Page<'_> {
     }
 }
 
-/// The width and height of a photo. If they are not known, everything that was found fits.
+/// The width and height of a photo. If they are not known, the smallest size that contains everything that was found.
 fn size(shelf: &Shelf) -> (u32, u32) {
     if shelf.width > 0 && shelf.height > 0 {
         return (shelf.width, shelf.height);

@@ -1,5 +1,5 @@
-//! What the rep should do: photos to take again, then actions, each with its place. She can tick them off. Her
-//! browser keeps the ticks while the tab is open; nobody else learns of them.
+//! What the rep should do: photos to take again, then actions, each with its place. The rep can tick these tasks off.
+//! The browser keeps the ticks while the tab is open, and sends them nowhere.
 
 use maud::{Markup, html};
 

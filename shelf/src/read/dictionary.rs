@@ -1,5 +1,5 @@
-//! All terms of a catalogue, each with a number, and found even with one wrong letter. Start with
-//! [`Dictionary::exact`] and [`Dictionary::near`].
+//! Numbers all terms of a catalogue, and finds long words even with one wrong letter. Start with [`Dictionary::exact`]
+//! and [`Dictionary::near`].
 
 use std::collections::HashMap;
 
@@ -16,8 +16,8 @@ const GUESSED_MAX: usize = 32;
 
 /// Shortest word, in bytes, that is recognised despite two additional letters before or behind it.
 const WITHIN_MIN: usize = 6;
-/// Longest text that may be several words without spaces, and the shortest of these words, in bytes. Shorter words are
-/// in many longer ones.
+/// Longest text that is split into words, and shortest word of such a split, in bytes. Shorter words occur inside too
+/// many longer ones.
 const JOINED_MAX: usize = 48;
 const PART_MIN: usize = 4;
 
@@ -30,8 +30,8 @@ pub struct Dictionary {
     terms: Vec<Term>,
     /// Only looked up, never iterated, so its order does not matter.
     ids: HashMap<Term, TermId>,
-    /// For each long word: digests of the word, and of the word without each one of its letters. Two words that differ
-    /// by one letter have a digest in common. Sorted.
+    /// For each long word: hashes of the word, and of each variant with one letter deleted. Two words that differ by
+    /// one letter have a hash in common. Sorted.
     digests: Vec<(u32, TermId)>,
 }
 
@@ -69,8 +69,9 @@ impl Dictionary {
         self.ids.get(term).copied()
     }
 
-    /// The words of which `term` consists if text recognition has missed the spaces between them; `None` if it is a
-    /// known word, or does not consist of known ones. The edge of a pack may look like a letter before or behind them.
+    /// Splits `term` into known words, in case text recognition has missed the spaces. `None` if `term` is a known
+    /// word, or does not consist of known words. Allows a stray letter at one end, because a pack's edge may look like
+    /// a letter.
     pub fn parts(&self, term: &Term) -> Option<Vec<Term>> {
         let text = term.text.as_str();
         if term.is_amount || text.len() > JOINED_MAX || self.exact(term).is_some() {
@@ -83,7 +84,7 @@ impl Dictionary {
         texts.into_iter().find_map(words).or_else(|| self.within(text))
     }
 
-    /// The known word that is left of a text without two letters at one end. A part of the next pack may look like these.
+    /// The known word that remains if two letters are dropped from one end of `text`. They may come from the next pack.
     fn within(&self, text: &str) -> Option<Vec<Term>> {
         let (from, _) = text.char_indices().nth(2)?;
         let (to, _) = text.char_indices().nth_back(1)?;
@@ -96,7 +97,8 @@ impl Dictionary {
 
     /// The known words that make up a text without spaces.
     fn split(&self, text: &str) -> Option<Vec<Term>> {
-        // For each place in the text that known words reach: where the last one of them begins.
+        // For each offset up to which the text consists of known words: the offset at which the last of these words
+        // begins.
         let mut begins: Vec<Option<usize>> = vec![None; text.len() + 1];
         for from in (0..text.len()).filter(|from| text.is_char_boundary(*from)) {
             if from > 0 && begins[from].is_none() {
@@ -138,8 +140,8 @@ impl Dictionary {
     }
 }
 
-/// The digests of a word and of the word without each one of its letters; none for amounts, and for words that are too
-/// short or too long.
+/// Hashes of a word and of each variant with one letter deleted; none for amounts, and for words that are too short or
+/// too long.
 fn digests(term: &Term, shortest: usize) -> impl Iterator<Item = u32> {
     let letters = term.text.chars().count();
     let is_guessed = !term.is_amount && (shortest..=GUESSED_MAX).contains(&letters);

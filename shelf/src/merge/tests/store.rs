@@ -1,4 +1,5 @@
-//! Invented fixtures, and photos of them with the truth of what is the same. Start with [`Store::new`].
+//! Generates fixtures and photos of them, with the ground truth of which facings are the same. Start with
+//! [`Store::new`].
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -14,7 +15,7 @@ pub const VIEW: [f64; 2] = [130.0, 173.0];
 /// The camera's distance from the shelf in cm.
 const DISTANCE: f64 = 140.0;
 
-/// A fixture, and the dice that decide how its photos turn out.
+/// A fixture, and the random number generator for its photos.
 pub struct Store {
     dice: SmallRng,
     products: u32,
@@ -56,7 +57,8 @@ struct Group {
 }
 
 impl Store {
-    /// A fixture of this width in cm, with `products` products in groups of up to `longest` equal packs.
+    /// Generates a fixture. `width` is in cm, `products` is the number of different products, and `longest` is the
+    /// maximum number of equal packs in a group.
     pub fn new(seed: u64, [longest, products]: [u32; 2], rows: u32, width: f64) -> Store {
         let mut store = Store {
             dice: SmallRng::seed_from_u64(seed),
@@ -122,7 +124,7 @@ impl Store {
         add(What::Tag(group.product), middle - 3.0, top + room + 0.5, 6.0, 3.0);
     }
 
-    /// Photos from left to right, each of which shows the part `overlap` of the one before.
+    /// Takes photos from left to right. `overlap` is the fraction of each photo that the next one shows too.
     pub fn walk(&mut self, photos: u32, overlap: f64) -> Vec<Photo> {
         let place = |photo: u32| VIEW[0] * (0.5 + f64::from(photo) * (1.0 - overlap));
         (0..photos)
@@ -130,8 +132,8 @@ impl Store {
             .collect()
     }
 
-    /// A photo with about this middle. Of all things 8 % are missed. Of the packs 4 % are misnamed and 5 % not named,
-    /// and 20 % of the prices are not read.
+    /// Takes a photo centred near `middle`. The recogniser misses 8 % of all things, misnames 4 % of the packs, leaves
+    /// 5 % of the packs unnamed, and cannot read 20 % of the prices.
     pub fn photo(&mut self, middle: [f64; 2]) -> Photo {
         let camera = Camera::new(&mut self.dice, middle);
         let mut shelf = Shelf {
