@@ -1,4 +1,4 @@
-//! Writes a model of `shelf-text` as the agent simplifies it when it loads it: `simplify MODEL OUT`.
+//! `simplify MODEL OUT` simplifies a model of `shelf-text`, as the agent does when loading it, and writes it to OUT.
 //!
 //! `make int8` needs this, because the agent cannot simplify a model that already computes with 8-bit integers.
 

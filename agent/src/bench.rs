@@ -28,7 +28,7 @@ use usage::{Machine, Usage};
 
 /// Longest measurement, in seconds.
 const MAX_SECONDS: u64 = 86_400;
-/// If other programs used more than this share of the processors, the measurement says so.
+/// The benchmark prints a warning if other programs used more than this share of the processors.
 const OTHERS_MAX: f64 = 0.05;
 
 /// Options of `rebound-agent bench`.
@@ -115,8 +115,8 @@ pub struct Row {
     pub photos_per_second: f64,
     /// Processor time for a photo, in seconds.
     pub cpu_seconds: f64,
-    /// Peak memory of all recogniser processes together, in MiB. Pages of files, which they share, count once. None for
-    /// recognisers of kind `command`, whose programs have ended.
+    /// Peak memory of all recogniser processes together, in MiB. Shared file-backed pages count once. None for
+    /// recognisers of kind `command`, because their programs have already ended.
     pub memory_mib: Option<u64>,
     /// Time from the start of the first recogniser process to the first result, in seconds, while all slots start.
     pub first_result_seconds: f64,
@@ -263,11 +263,11 @@ impl Bench<'_> {
         }
     }
 
-    /// Keeps all slots busy for the measurement's time. Returns the photos recognised in a second, and the number of
-    /// all photos.
+    /// Keeps all slots busy for the duration of the measurement. Returns the photos per second, and the total number of
+    /// photos.
     ///
-    /// A slot's speed is the number of its photos divided by the time at which the last of them was done. The slot
-    /// works on until the time is over for all slots, so that none is faster at the end because others are idle.
+    /// A slot's speed is measured up to its first photo that ends after that duration. The slot then works on until all
+    /// slots are measured, so that no slot gets faster at the end because others are idle.
     async fn steady(&self, runner: &Runner, slots: usize) -> Result<(f64, u64), String> {
         let begun = Instant::now();
         let (over, all) = (Cell::new(0), Cell::new(0));

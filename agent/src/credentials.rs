@@ -1,5 +1,5 @@
-//! The machine's certificate: the first one comes with an invitation, and each is renewed long before it expires. See
-//! [`open`].
+//! The machine's certificate. The agent gets the first one in exchange for an invitation, and renews each one long
+//! before it expires. See [`open`].
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

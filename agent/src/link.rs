@@ -270,7 +270,8 @@ impl Search {
     }
 }
 
-/// What a server says about a stream that it does not take. Unspecified if the status is not from a server's services.
+/// Decodes why a server refused a stream. The kind is `Unspecified` if the gRPC status did not come from one of
+/// Rebound's services.
 fn refusal(status: &tonic::Status) -> v1::Refusal {
     v1::Refusal::decode(status.details()).unwrap_or_default()
 }

@@ -205,9 +205,8 @@ pub struct Config {
     /// Maximum size of all results in the spool, in bytes. Each task in progress reserves room for a result of the
     /// largest size.
     pub spool_max_bytes: usize,
-    /// If the cloud takes the machine back, the agent ends all attempts this long before that, in µs, and returns their
-    /// tasks: [`NOTICE_MARGIN_US`](limits::NOTICE_MARGIN_US), or less when a simulated market runs faster than real
-    /// time.
+    /// How long before the cloud takes the machine back the agent stops all attempts and returns their tasks, in µs:
+    /// [`NOTICE_MARGIN_US`](limits::NOTICE_MARGIN_US), or less when a simulated market runs faster than real time.
     pub notice_margin_us: u64,
     /// How long the machine had been up when this process started, in µs; 0: unknown.
     pub up_us: u64,

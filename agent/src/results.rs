@@ -34,7 +34,7 @@ impl Results {
 
     /// Stores the result of a photo as `CLUSTER/JOB/TASK`, and retries until S3 accepts it: a finished photo must not
     /// be processed again because S3 fails. Returns the result that S3 holds, for the cluster to record. If an earlier
-    /// attempt at the task has already stored a result, that is the earlier one.
+    /// attempt at the task has already stored a result, returns that result.
     pub async fn keep(&self, cluster: &str, task: TaskKey, output: &Bytes) -> Bytes {
         let key = format!("{}{cluster}/{}/{}", self.prefix, task.job, task.task);
         let (mut wait, mut said) = (RETRY, String::new());

@@ -77,7 +77,7 @@ pub struct RunnerConfig {
     /// Memory that a child process may allocate, in MiB (`RLIMIT_DATA`); `None`: no limit.
     pub child_memory_mib: Option<u64>,
     /// Marks the processes of this agent's recognisers, see [`tree::MARK`](crate::recognise::tree::MARK). No other
-    /// agent on the machine has the same.
+    /// agent on the machine has the same mark.
     pub mark: String,
 }
 
@@ -252,8 +252,8 @@ impl Runner {
         }
     }
 
-    /// Processes one photo of this machine outside of any job, on this number of GPUs. Returns the result, or why there
-    /// is none.
+    /// Processes one local photo outside of any job; `gpus` is the number of GPUs that it asks for. Returns the result,
+    /// or an error message.
     pub async fn recognise(&self, recogniser: &str, gpus: u32, photo: &Path) -> Result<Bytes, String> {
         let resources = v1::Resources {
             gpus,
@@ -351,8 +351,9 @@ impl Runner {
         }
     }
 
-    /// Returns an idle child of this recogniser that uses a GPU or not, as asked, and if possible with the digest in
-    /// `wanted`. If there is none, makes room for a new child: ends an idle one if as many are idle as there are slots.
+    /// Returns an idle child of this recogniser that runs on a GPU exactly if `on_gpu` is set. Prefers a child with the
+    /// digest that `wanted` names. If there is no such child, makes room for a new one: ends an idle child if as many
+    /// are idle as there are slots.
     fn take_idle(&self, name: &str, wanted: &str, on_gpu: bool) -> Option<Child> {
         let mut idle = self.idle();
         while let Some(children) = idle.get_mut(name) {

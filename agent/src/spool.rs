@@ -252,7 +252,7 @@ fn replay(kind: u8, body: &[u8], order: &mut u64, results: &mut BTreeMap<TaskKey
     true
 }
 
-/// Reads a file from a position of its own, instead of the one that all users of the open file share.
+/// Reads a file at its own offset, without using the file position that all users of the open file share.
 struct At {
     file: File,
     at: u64,

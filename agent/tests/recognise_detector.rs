@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use crate::support::recogniser::{Child, recogniser, runtime_is_here};
 
-/// Red of brightness 0.8, which the models give as their confidence.
+/// Red with a brightness of 0.8. The test's models report the brightness as their confidence.
 const RED: Rgb<u8> = Rgb([204, 0, 0]);
 /// Blue of brightness 1.
 const BLUE: Rgb<u8> = Rgb([0, 0, 255]);
@@ -146,8 +146,8 @@ fn a_wide_photo_is_searched_in_tiles_and_nothing_is_found_twice() {
         return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
     }
     let dir = tempfile::tempdir().unwrap();
-    // Three tiles of 100 pixels, which share 20 with the next one: from 0, 80 and 160. The model finds one red thing on
-    // each tile. The first thing here is on both the first and the second tile.
+    // Three tiles of 100 pixels start at 0, 80 and 160, so neighbours share 20 pixels. The model finds one red object
+    // on each tile. The first object here is on both the first and the second tile.
     let things = [[82, 40, 98, 60], [200, 10, 240, 90]];
     let photo = photo(dir.path(), (260, 100), &things.map(|area| (RED, area)));
     let mut child = Child::ready(
@@ -195,7 +195,7 @@ fn a_detector_with_the_models_of_shelf_text_finds_words_too() {
     }
     let dir = tempfile::tempdir().unwrap();
     let folder = detector(dir.path(), "yolov8", "");
-    // Its files, then its sections `[detector]` and `[reader]`.
+    // Append the end of the manifest of `shelf-text`: its files, and its sections `[detector]` and `[reader]`.
     let manifest = fs::read_to_string(words.join("manifest.toml")).unwrap();
     let files = &manifest[manifest.find("[[files]]").unwrap()..];
     let own = fs::read_to_string(folder.join("manifest.toml")).unwrap();

@@ -28,8 +28,8 @@ impl CommandLine for Cli {
         (self.global, self.command)
     }
 
-    /// True for `rebound report`, and for every command of `rebound sim`: the program `rebound-sim`, which runs those,
-    /// refuses HTML where there are no pages.
+    /// Whether the command may be asked for HTML output. True for `rebound report` and for all of `rebound sim`: the
+    /// program `rebound-sim` itself refuses HTML for those of its commands that have none.
     fn has_pages(command: &Command) -> bool {
         matches!(command, Command::Sim(_) | Command::Report(_))
     }

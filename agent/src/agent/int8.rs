@@ -1,7 +1,7 @@
 //! Chooses between a recogniser's models and quantised ones, which compute with 8-bit integers. Start with [`choose`].
 //!
-//! The quantised models of the recogniser NAME are a recogniser of their own, in the folder `NAME-int8` beside it: its
-//! twin. The agent offers the twin under NAME if it is faster on this machine and reads the same.
+//! The quantised models of the recogniser NAME form a second recogniser, its *twin*, in the folder `NAME-int8` beside
+//! it. The agent offers the twin under NAME if the twin is faster on this machine and finds nearly the same words.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use crate::runner::{Runner, RunnerConfig};
 
 /// Ending of a twin's name.
 const ENDING: &str = "-int8";
-/// Folder with the photos of the check, in the twin's folder.
+/// Sub-folder of the twin's folder with the photos on which the twin is compared with the original recogniser.
 const PHOTOS: &str = "photos";
-/// The twin may take at most this percentage of the time.
+/// The twin may take at most this percentage of the original recogniser's time.
 const TIME_PERCENT: u32 = 90;
-/// At least this percentage of the words must be equal.
+/// The twin and the original recogniser must agree on at least this percentage of the words.
 const EQUAL_PERCENT: usize = 98;
-/// Names that Linux gives to instructions for 8-bit integers of which ONNX Runtime makes use: VNNI and AMX on x86, dot
-/// products and matrix products on Arm.
+/// Linux's names for the 8-bit integer instructions that ONNX Runtime uses: VNNI and AMX on x86, dot products and
+/// matrix products on Arm.
 const INSTRUCTIONS: [&str; 5] = ["avx512_vnni", "avx_vnni", "amx_int8", "asimddp", "i8mm"];
 
 /// When the agent uses quantised models.
@@ -44,8 +44,9 @@ pub enum Int8 {
     Equal,
 }
 
-/// Replaces each recogniser by its twin where the twin is to be used, of those in `wanted`, or of all if that is empty.
-/// The twin keeps its own digest, so a job that asks for a certain version never gets the other one.
+/// Replaces each recogniser by its quantised twin, if the twin is chosen. Considers only the recognisers in `wanted`,
+/// or all if that list is empty. The twin keeps its own digest, so a job that asks for a certain version never gets the
+/// other version.
 pub(super) async fn choose(
     when: Int8,
     runner: &RunnerConfig,
@@ -123,14 +124,14 @@ fn has_instructions(cpuinfo: &str) -> bool {
         .any(|name| INSTRUCTIONS.contains(&name))
 }
 
-/// What a recogniser and its twin made of the same photos.
+/// Compares a recogniser with its twin on the same photos: the time that each took, and the words that each found.
 #[derive(Debug, Clone, Default)]
 struct Check {
     /// Time that the recogniser took for all photos.
     float: Duration,
     /// Time that its twin took.
     int8: Duration,
-    /// Number of words, of the one that found more on a photo.
+    /// Number of words on all photos. For each photo, the higher of the two recognisers' counts is added.
     words: usize,
     /// Number of words that both found on the same photo.
     equal: usize,
@@ -143,7 +144,7 @@ impl Check {
         is_equal && (is_faster || when == Int8::Equal)
     }
 
-    /// Rounded down, so that what fails the check does not look as if it had passed.
+    /// Percentage of the words that both recognisers found. Rounded down, so that a failed check never looks passed.
     fn equal_percent(&self) -> usize {
         self.equal * 100 / self.words.max(1)
     }
@@ -159,7 +160,8 @@ impl Check {
     }
 }
 
-/// Gives the photos in the twin's folder to both in turns, so that other work on the machine slows down both.
+/// Runs the recogniser and its twin on the photos in the twin's folder. The two take turns on each photo, so that other
+/// load on the machine slows down both alike.
 async fn compare(runner: &RunnerConfig, float: &Manifest, twin: &Manifest) -> Result<Check, String> {
     let photos = Photos::open(Some(&twin.dir().join(PHOTOS)))?;
     let config = RunnerConfig {

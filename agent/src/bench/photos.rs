@@ -14,14 +14,13 @@ const SHELVES: [&[u8]; 4] = [
     include_bytes!("../../assets/shelves/shelf-0004.jpg"),
 ];
 
-/// The photos of a measurement, in an order in which any number of successive photos comes from all parts of the
-/// folder.
+/// The photos of a measurement. They are ordered so that any series of successive photos samples the whole folder.
 pub struct Photos {
     paths: Vec<PathBuf>,
-    /// Distance between two successive photos in `paths`. It has no common divisor with their number, so that each
-    /// photo has its turn.
+    /// Distance in `paths` from one photo to the next. It is coprime to the number of photos, so that every photo is
+    /// used.
     stride: usize,
-    /// Folder with the shelves that come with the program; it is removed when this is dropped.
+    /// Temporary folder with the built-in shelf photos; it is removed when this is dropped.
     _shelves: Option<TempDir>,
 }
 
@@ -45,7 +44,7 @@ impl Photos {
     }
 
     fn new(paths: Vec<PathBuf>, shelves: Option<TempDir>) -> Self {
-        // The golden ratio spreads each sequence of photos most evenly.
+        // A stride at the golden ratio of the list's length spreads successive photos most evenly over the list.
         let golden = (paths.len() as f64 * 0.618) as usize;
         let stride = (golden.max(1)..).find(|stride| divisor(*stride, paths.len()) == 1);
         Self {

@@ -8,10 +8,11 @@ use std::path::Path;
 
 use super::Measured;
 
-/// Stands for all types of machines that have no row of their own.
+/// Instance type of the fallback row, which applies to all types that have no row of their own.
 pub const OTHER: &str = "other";
 
-/// Columns of the table. Readers need the first three, and `vcpus` for [`OTHER`]; the processor is for people.
+/// Columns of the table. Programs that read it need the first three, and `vcpus` in the row [`OTHER`]. The column
+/// `processor` only informs people.
 const HEADER: &str = "instance_type,recogniser,photos_per_hour,vcpus,processor";
 
 /// Longest name of an instance type, in bytes.
@@ -21,7 +22,7 @@ const MAX_TYPE_BYTES: usize = 64;
 ///
 /// # Errors
 ///
-/// If it could not be a name.
+/// If the name is empty or too long, or has characters other than lower-case letters, digits, `.` and `-`.
 pub fn check_type(name: &str) -> Result<(), String> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '-');
     match !name.is_empty() && name.len() <= MAX_TYPE_BYTES && name.chars().all(plain) {
@@ -32,11 +33,12 @@ pub fn check_type(name: &str) -> Result<(), String> {
     }
 }
 
-/// Writes the speed with the most slots to the table at `path`. It replaces the row of the same type and recogniser.
+/// Writes the speed that was measured with the most slots to the table at `path`. It replaces the row of the same type
+/// and recogniser.
 ///
 /// # Errors
 ///
-/// If the file cannot be written, or is another table.
+/// If the file cannot be read or written, or has a different header line.
 pub fn write(path: &Path, measured: &Measured) -> Result<(), String> {
     let wrong = |problem: String| format!("--out: {}: {problem}", path.display());
     let before = match fs::read_to_string(path) {

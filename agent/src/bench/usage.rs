@@ -6,9 +6,9 @@ use std::time::Duration;
 /// The sum of what some processes use.
 #[derive(Debug, Default)]
 pub struct Usage {
-    /// Processor time since the processes' start, with that of programs that they have run and waited for.
+    /// Processor time since the processes started, including that of the children that they have waited for.
     pub cpu: Duration,
-    /// Peak memory in MiB. Pages of files count once, because all processes have the same ones.
+    /// Peak memory in MiB. File-backed pages count once, because all processes map the same files.
     pub memory_mib: u64,
 }
 
@@ -41,7 +41,7 @@ fn cpu_of(stat: &str) -> Option<Duration> {
     Some(ticks(times.filter_map(|time| time.parse::<u64>().ok()).sum()))
 }
 
-/// The time of this many clock ticks, in which Linux reports processor time.
+/// Converts clock ticks, the unit in which Linux reports processor time, to a duration.
 fn ticks(count: u64) -> Duration {
     // SAFETY: only returns a number.
     let a_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
@@ -64,7 +64,8 @@ impl Machine {
     /// The times up to now.
     pub fn now() -> Machine {
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        // The fields are user, nice, system, idle, iowait, irq, softirq and steal. Guests' times are in the first two.
+        // The fields are user, nice, system, idle, iowait, irq, softirq and steal. The time of virtual machines
+        // (guests) is already included in the first two.
         let times = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
         let times: Vec<u64> = times.take(8).filter_map(|time| time.parse().ok()).collect();
         let idle = times.iter().skip(3).take(2).sum::<u64>();
@@ -75,7 +76,8 @@ impl Machine {
         }
     }
 
-    /// The share of the processors that others used since `before`, if we used `own`.
+    /// The share of the machine's processor time that other programs used since the sample `before`. `own` is the time
+    /// that the benchmark itself used meanwhile.
     pub fn others(&self, before: &Machine, own: Duration) -> f64 {
         let busy = self.busy.saturating_sub(before.busy).saturating_sub(own);
         let total = self.total.saturating_sub(before.total);

@@ -286,7 +286,7 @@ impl Web {
         let url = Url::parse(uri)
             .map_err(|error| Failure::new(Cause::Input, format!("{:?} is no URL: {error}", shown(uri))))?;
         places::check(&url, &self.allowed).map_err(|refusal| match refusal {
-            // The name may be a secret, so the message has only the host.
+            // The user name in the URL may be a secret, so the message shows only the host.
             Refusal::UserName => {
                 let host = url.host_str().unwrap_or_default();
                 Failure::new(Cause::Input, format!("{host} {refusal}"))

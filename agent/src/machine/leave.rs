@@ -52,8 +52,8 @@ impl Machine {
         }
     }
 
-    /// Starts to leave the cluster. `hurried`: the process was asked to end; false: the cluster drained the worker. A
-    /// second request to end exits at once.
+    /// Starts to leave the cluster. `hurried` is true if the process was asked to end, and false if the cluster drained
+    /// the worker. After a second request to end, the process exits at once.
     pub(super) fn leave(&mut self, now: Now, why: String, hurried: bool, out: &mut Vec<Action>) {
         let work_until_us = match hurried {
             true => now.mono_us.saturating_add(LEAVE_WORK_US),

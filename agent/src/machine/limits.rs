@@ -85,8 +85,7 @@ pub const MIN_SILENCE_US: u64 = 3_000_000;
 /// How long running attempts may continue after a request to end the process, in µs.
 pub const LEAVE_WORK_US: u64 = 30_000_000;
 
-/// If the cloud takes the machine back, the agent ends all attempts this long before that, in µs, and returns their
-/// tasks.
+/// How long before the cloud takes the machine back the agent stops all attempts and returns their tasks, in µs.
 pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 
 /// How long a leaving agent that runs nothing more waits for the answers to its last results, in µs. If it was only

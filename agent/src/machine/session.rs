@@ -37,9 +37,10 @@ pub struct Kept {
     /// What the worker offered when it joined, such as slots and recognisers, as text. If it has changed, the worker
     /// must join again.
     pub offer: String,
-    /// True if the next process must join again. Either the session was already resumed once: the cluster counts lost
-    /// attempts only when a session ends, so a photo that crashes the agent would be retried forever. Or the process
-    /// was told to end or its machine will be taken back, so the cluster drains this worker.
+    /// True if the next process must join again, for one of two reasons. (1) The session was already resumed once. The
+    /// cluster counts lost attempts only when a session ends, so a photo that crashes the agent would otherwise be
+    /// retried forever. (2) The process was told to end or its machine will be taken back, so the cluster drains this
+    /// worker.
     pub ends: bool,
 }
 

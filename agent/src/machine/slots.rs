@@ -89,8 +89,9 @@ impl Slots {
         Some(slot)
     }
 
-    /// Whether a task that needs `need` fits beside the running ones on a machine that has `have`. On an idle machine
-    /// every task fits: one that needs more than the machine has would otherwise wait for ever.
+    /// Whether a task fits beside the running ones. `need` is what the task requires, `have` the machine's total
+    /// resources. On an idle machine every task fits: a task that needs more than the machine has would otherwise wait
+    /// for ever.
     pub fn fits(&self, need: &v1::Resources, have: &v1::Resources) -> bool {
         let fits = |((used, need), have): ((&u64, u64), u64)| used + need <= have;
         let sums = self.used.iter().zip(amounts(need)).zip(amounts(have));

@@ -427,7 +427,8 @@ fn keep_in_order(run: &mut Run, out: &mut Vec<Action>) {
     }
 }
 
-/// Removes from `before` the part of an old run that starts at `task` and reaches to `end` at most.
+/// Removes from `before` the part of an old run that starts at index `task`, and returns it. The part stops before
+/// index `end`, or earlier if the old run ends earlier.
 fn take_out(wanted: &v1::Run, task: u64, end: u64, before: &mut BTreeMap<Place, Run>) -> Option<Run> {
     let place = before
         .range((wanted.job, wanted.given, 0)..=(wanted.job, wanted.given, task))

@@ -20,7 +20,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// The class of products that the detector does not tell apart.
+    /// The class of a product that the detector finds but does not identify.
     pub const PRODUCT: &str = "product";
     /// The class of price tags.
     pub const TAG: &str = "price-tag";
@@ -84,7 +84,7 @@ mod tests {
             + objects.iter().map(size).sum::<usize>();
         assert_eq!(fit(&mut words, &mut objects, all), 0);
         assert_eq!((words.len(), objects.len()), (2, 2));
-        // One byte too few for the first, then for the second.
+        // Even without the least certain entry the result is one byte too large, so a second entry is dropped.
         let without_one = all - size(&objects[0]);
         assert_eq!(fit(&mut words, &mut objects, without_one - 1), 2);
         assert_eq!(

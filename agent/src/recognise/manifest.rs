@@ -127,7 +127,8 @@ impl Default for Limits {
     }
 }
 
-/// Resources that one photo needs while the recogniser works on it. For people only: the job's own resources count.
+/// Resources that one photo needs while the recogniser works on it. They only inform people: scheduling uses the
+/// resources in the job's spec.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DefaultResources {
@@ -172,7 +173,7 @@ pub enum Settings {
     Classifier(ClassifierSettings),
     /// Settings of the detector and the reader of a recogniser of [`Kind::ShelfText`].
     ShelfText(DetectorSettings, ReaderSettings),
-    /// Settings of a recogniser of [`Kind::Detector`]. If it also reads words, those of `shelf-text` follow.
+    /// Settings of a recogniser of [`Kind::Detector`]. If it also reads words, it has the settings of `shelf-text` too.
     Detector(ObjectsSettings, Option<(DetectorSettings, ReaderSettings)>),
     /// Settings of a recogniser of [`Kind::Command`].
     Command(CommandSettings),
@@ -237,7 +238,8 @@ impl Manifest {
         self.digest
     }
 
-    /// True if the recogniser has models that can run on a GPU. A program chooses its GPU itself.
+    /// True if the recogniser has models that can run on a GPU. False for kind `command`: its program chooses a GPU
+    /// itself.
     pub fn has_models(&self) -> bool {
         self.kind != Kind::Command
     }

@@ -153,8 +153,8 @@ fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Resul
     }
 }
 
-/// The picture as it looks on white paper. Transparent pixels are often black: black text on them could not be read
-/// otherwise.
+/// Blends the picture onto a white background. Transparent pixels often have the colour black, so black text on them
+/// would otherwise be unreadable.
 fn on_white(photo: &RgbaImage) -> RgbImage {
     let mut flat = RgbImage::new(photo.width(), photo.height());
     for (from, to) in photo.pixels().zip(flat.pixels_mut()) {

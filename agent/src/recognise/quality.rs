@@ -19,14 +19,15 @@ use super::settings::Resize;
 const COPY_SIDE: u32 = 1024;
 /// Side of a tile and height of a band, in pixels of the copy.
 const TILE_SIDE: u32 = 32;
-/// From one measured band to the next, in pixels of the copy.
+/// Distance from the top of one measured band to the top of the next, in pixels of the copy.
 const BAND_STEP: usize = 3 * TILE_SIDE as usize;
-/// Least difference between a tile's brightest and darkest pixel, of 255. The steps in a flatter tile are mostly noise.
+/// A tile is measured only if its brightest and darkest pixel differ by at least this, on a scale of 0 to 255. With
+/// less contrast, the differences between pixels are mostly noise.
 const CONTRAST_LEAST: u8 = 48;
-/// A pixel is blown out if all its colours are at least this bright, of 255.
+/// A pixel is overexposed if all its colour values are at least this, on a scale of 0 to 255.
 const GLARE_LEAST: u8 = 250;
 
-/// The size and quality of an upright photo, as results have it in `photo`.
+/// The size and quality of an upright photo: the field `photo` of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Quality {
     /// Width of the photo in pixels.
@@ -87,8 +88,8 @@ pub(super) fn luma([red, green, blue]: [u8; 3]) -> u8 {
     ((u32::from(red) * 299 + u32::from(green) * 587 + u32::from(blue) * 114 + 500) / 1000) as u8
 }
 
-/// The steepest step between neighbours in the tile of these rows that begins at column `left`, as a part of the tile's
-/// contrast. `None` if the tile has too little contrast.
+/// The largest difference between two neighbouring pixels of a tile, as a fraction of the tile's contrast. The tile
+/// begins at column `left` of these rows. `None` if the tile has too little contrast.
 fn steepness(rows: &[&[u8]], left: usize) -> Option<f32> {
     let (mut darkest, mut brightest, mut step) = (u8::MAX, 0, 0);
     let mut above: Option<&[u8]> = None;

@@ -131,7 +131,8 @@ fn filter(how: Resize, x: f64) -> f64 {
     }
 }
 
-/// The weights for `len` new pixels from `start` on, when `old` pixels are resized to `new`.
+/// Computes the weights for resizing one axis. `old` and `new` are its lengths before and after, in pixels. Covers only
+/// `len` pixels of the result, from index `start` on.
 fn weights(old: u32, new: u32, start: u32, len: u32, how: Resize) -> Weights {
     let scale = f64::from(old) / f64::from(new);
     let stretch = scale.max(1.0);
@@ -185,7 +186,7 @@ fn squeeze_row(from: &[[u8; LANES]], to: &mut [u8], columns: &Weights) {
                 sums[lane] = sums[lane].wrapping_add(weights[at].wrapping_mul(i32::from(old[at][lane])));
             }
         }
-        // One by one: `copy_from_slice` would call `memcpy` for each pixel.
+        // Copy the three values one by one: `copy_from_slice` would call `memcpy` for each pixel.
         let pixel = &mut to[x * CHANNELS..][..CHANNELS];
         pixel[0] = to_u8(sums[0]);
         pixel[1] = to_u8(sums[1]);

@@ -23,7 +23,7 @@ pub const MAX_TILES_ACROSS: u32 = 8;
 /// Largest fraction of its length that a tile may share with the next one.
 pub const MAX_TILE_OVERLAP: f32 = 0.5;
 
-/// Interpolation for resizing pictures. When a picture becomes smaller, all of its pixels count.
+/// Interpolation for resizing pictures. When a picture shrinks, all its pixels contribute to the result (antialiasing).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Resize {
@@ -140,7 +140,8 @@ pub struct ObjectsSettings {
     /// Number of tiles along the photo's shorter side. The longer side gets as many as it needs.
     #[serde(default = "one_tile")]
     pub tiles: u32,
-    /// The fraction of its length that a tile shares with the next one. It should be longer than the largest product.
+    /// The fraction of its length that a tile shares with the next one. The shared strip should be wider than the
+    /// largest product.
     #[serde(default = "usual_tile_overlap")]
     pub tile_overlap: f32,
     /// Of two objects that overlap by more than this fraction, only one stays.
@@ -207,8 +208,8 @@ pub struct DetectorSettings {
     pub threshold: f32,
     /// Regions of text with a lower mean probability are dropped.
     pub box_threshold: f32,
-    /// How far to enlarge a region of text on each side, because the model finds shrunken ones: area × this ÷
-    /// circumference.
+    /// The model finds regions smaller than their text. Each region is enlarged on each side by its area × this factor
+    /// ÷ its circumference.
     pub unclip: f32,
     /// Maximum number of regions of text that are read in one photo. The most certain ones are read first.
     pub max_boxes: usize,

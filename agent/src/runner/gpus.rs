@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Clone)]
 pub(super) struct Gpus(Arc<Mutex<Vec<usize>>>);
 
-/// A process's place on a GPU. It is free again when this is dropped.
+/// Counts one process as a user of a GPU, until this is dropped.
 pub(super) struct Gpu {
     /// The GPU's number, as CUDA counts them.
     pub device: usize,
@@ -18,7 +18,7 @@ impl Gpus {
         Gpus(Arc::new(Mutex::new(vec![0; count as usize])))
     }
 
-    /// A place on the GPU that the fewest processes use; none if the machine has no GPU.
+    /// Assigns a process to the GPU that the fewest processes use; none if the machine has no GPU.
     pub fn take(&self) -> Option<Gpu> {
         let mut users = self.users();
         let device = (0..users.len()).min_by_key(|device| users[*device])?;

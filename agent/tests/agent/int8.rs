@@ -4,7 +4,7 @@ use rebound_agent::recognise::manifest::Manifest;
 
 use super::*;
 
-/// The models of a recogniser's twin read the photos in the twin's folder before the agent joins.
+/// Before the agent joins, it compares a recogniser with its quantised twin on the photos in the twin's folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quantised_models_are_used_if_they_read_the_same() {
     let cases = [

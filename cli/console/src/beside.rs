@@ -21,8 +21,8 @@ pub fn program(name: &str) -> Result<PathBuf, Failure> {
     Ok(here.parent().unwrap_or(Path::new(".")).join(name))
 }
 
-/// Replaces this process by the program with this name. Returns only if that fails; `lack` then tells the user how to
-/// install the program.
+/// Replaces this process by the program with this name. Returns only if that fails. `lack` is the part of the error
+/// message that tells the user how to install the program.
 ///
 /// # Errors
 ///

@@ -11,7 +11,7 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 /// Maximum number of commands that are suggested in place of an unknown one.
 const SUGGESTED_MAX: usize = 5;
 
-/// The error with a better message, or unchanged if clap's own is good. `words` are those of the command line.
+/// Returns the error with a better message, or unchanged if clap's message is good. `words` is the command line.
 pub fn explained(mut error: Error, program: &Command, words: &[String]) -> Error {
     match error.kind() {
         ErrorKind::ValueValidation => match number(&error) {
@@ -37,8 +37,8 @@ fn text(error: &Error, kind: ContextKind) -> Option<&str> {
     }
 }
 
-/// The message about a value that is no number, or too large a one. clap itself only says "invalid digit found in
-/// string" or the like.
+/// The message for a value that is not a number, or is too large. clap itself only says "invalid digit found in string"
+/// or the like.
 fn number(error: &Error) -> Option<String> {
     let source = error.source()?;
     let why = match source.downcast_ref::<ParseIntError>().map(ParseIntError::kind) {

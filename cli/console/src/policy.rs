@@ -269,9 +269,9 @@ impl Loaded {
         self.mode
     }
 
-    /// The policy for a cluster that has one already (`now`). If the file leaves out the mode, or a cap on machines,
-    /// vCPUs or money, that stays as it is: a newer build with higher built-in caps must not let the cluster spend
-    /// more.
+    /// The policy that this file gives in a cluster whose current policy is `now`. If the file leaves out the mode, or
+    /// a cap on machines, vCPUs or money, the current value stays: a newer build with higher built-in caps must not let
+    /// the cluster spend more.
     pub fn after(mut self, now: &BuyingPolicy) -> BuyingPolicy {
         let (own, now_caps) = (&mut self.scaling.caps, &now.caps);
         let [instances, vcpus, hour, day] = self.caps;
@@ -453,7 +453,7 @@ fn usd(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong
     }
 }
 
-/// What it is worth to have a thousand photos one minute sooner, converted from dollars.
+/// Converts the worth of having a thousand photos one minute sooner from dollars to millionths of USD.
 fn minute(field: &'static str, value: Option<f64>) -> Result<Option<MicroUsd>, Wrong> {
     let given = value.map(|value| usd(field, Some(value), 0));
     Ok(given.transpose()?.map(MicroUsd))

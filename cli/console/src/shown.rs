@@ -69,8 +69,8 @@ pub fn reason(because: &LaunchReason) -> ReasonView {
     }
 }
 
-/// Why a launch chose its pool, if cost alone did not decide; else empty. `escape` says how the pool differs from the
-/// best one, if that one was not available. `committed`: the pool's machines are already paid for.
+/// Why a launch chose its pool, if cost alone did not decide; else empty. If the best pool was not available, `escape`
+/// says how the chosen pool differs from it. `committed` is true if the pool's machines are already paid for.
 fn how(escape: &str, committed: bool) -> String {
     match (escape, committed) {
         (_, true) => "; paid for already".to_string(),
@@ -106,7 +106,8 @@ pub fn reason_lines(one: &ReasonView) -> Vec<String> {
     let instead = format!("{}{instead}", how(&one.escape, one.committed));
     let due = to_the_second(&one.due);
     let photos = counted(one.photos, "photo");
-    // No deadline is at risk if no photo would miss one: the machines are worth their cost because they save time.
+    // If no photo would miss its deadline, the machines were bought because the time that they save is worth their
+    // cost.
     let why = match one.missing {
         0 => format!("{photos} would be done in time; with more machines it takes until {due}"),
         missing => format!("{missing} of {photos} would miss the deadline {due}"),
@@ -263,8 +264,8 @@ pub fn top_label(output: &Value) -> Option<(&str, f64)> {
     ))
 }
 
-/// The words and the recogniser's confidence in each, if its output is of the kind `words`. Detectors have another
-/// kind, even if they read words.
+/// The words and the recogniser's confidence in each, if its output is of the kind `words`. The output of a detector
+/// has another kind, even if it includes words.
 pub fn words(output: &Value) -> Option<impl Iterator<Item = (&str, f64)>> {
     if output.get("kind")? != "words" {
         return None;

@@ -32,7 +32,8 @@ pub struct JobView {
     pub late: u64,
     /// Failed photos that were dropped because their deadline had passed.
     pub dropped: u64,
-    /// Photos of the same environment that go before this job's. Not known if the job has ended, or was in a list.
+    /// Unfinished photos of the same environment that run before this job's photos. Not known for a job that has ended,
+    /// or in a list of jobs.
     pub ahead: Option<u64>,
     /// When the job is expected to end, in RFC 3339.
     pub expected_done_at: Option<String>,

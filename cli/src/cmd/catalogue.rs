@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::select::agrees;
 
-/// Longest file that is read, in bytes: more than a workbook with the largest catalogue has.
+/// Largest file that is imported, in bytes. Even a workbook with the largest catalogue is smaller.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The subcommands of `rebound catalogue`.

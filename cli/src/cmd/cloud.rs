@@ -51,8 +51,8 @@ struct FindingView {
     says: String,
 }
 
-/// What the cluster with this configuration will need in its AWS account. The number of vCPUs is the limit in the
-/// policy in force, or in the default policy if no server tells it.
+/// What the cluster with this configuration will need in its AWS account. The number of vCPUs is the cap of the policy
+/// in force, or that of the default policy if no server reports a cap.
 async fn needs(config: &Config, limits: &Limits, login: Login) -> Needs {
     let members = config.members.iter().map(|member| member.client.clone());
     let servers: Vec<String> = members.chain([config.listen.client.clone()]).collect();
@@ -137,8 +137,8 @@ pub async fn run(ctx: &mut Context, command: CloudCommand) -> Result<Exit, Failu
         );
     }
     let tag = cluster.or_else(|| cloud.machines_of.clone());
-    // The id that is derived from the members is a guess: a cluster that began with one server, or from a backup, has
-    // another one.
+    // Prefer the cluster id in the data directory. The id derived from the members is only a guess: a cluster that
+    // began with one server, or from a backup, has another id.
     let begun = || Store::identity_in(&config.data_dir).ok()?.map(|own| own.cluster);
     let cluster = tag.or_else(begun).unwrap_or_else(|| config.cluster_id().0);
     let setup = Setup {

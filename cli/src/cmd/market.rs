@@ -168,7 +168,7 @@ fn ranks(reply: &PoolsReply, recogniser: Option<&str>, photos: Option<&Photos>) 
         let best = others
             .map(|(_, (one, ..))| one.total_usd)
             .min_by(f64::total_cmp)?;
-        // The part of the cost that is proportional to the machine's price. The transfer cost does not depend on it.
+        // Machine cost and risk are proportional to the machine's price; the transfer cost is not.
         let moves = own.machine_usd + own.risk_usd;
         (moves > 0.0 && *price > 0.0).then(|| ((best - own.transfer_usd) / moves * price).max(0.0))
     };

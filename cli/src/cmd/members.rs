@@ -10,7 +10,7 @@ use rebound_proto::v1;
 use serde::Serialize;
 use tokio::time::Instant;
 
-/// Pause between two looks at the list of members, while a server is added or removed.
+/// Pause between two polls of the list of members, while a server is added or removed.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Options of `rebound operator add`.
@@ -209,7 +209,8 @@ pub async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         ctx.out.note(&next);
         return Ok(Exit::Ok);
     }
-    // JSON output is one value, which comes at the end. But the server needs the invitation to start.
+    // Print the invitation now, because the new server needs it to start. JSON output is one value that comes only at
+    // the end, so with JSON the invitation goes to stderr.
     match (invitation, ctx.settings.output.value) {
         (Some(invitation), Format::Table) => ctx.out.line(invitation)?,
         (Some(invitation), _) => ctx.out.note(invitation),
@@ -284,8 +285,8 @@ fn told(ctx: &mut Context, server: u64, role: &str, text: &str) -> Result<Exit, 
     Ok(Exit::Ok)
 }
 
-/// Asks for the list of members until `wanted` accepts it, or until the time limit `--timeout` has passed. `why` is the
-/// error message for that.
+/// Polls the list of members until the condition `wanted` holds. Fails with the message `why` once the time limit
+/// `--timeout` has passed.
 async fn wait(ctx: &Context, wanted: impl Fn(&[MemberView]) -> bool, why: &str) -> Result<(), Failure> {
     let deadline = Instant::now() + ctx.settings.timeout.value;
     loop {

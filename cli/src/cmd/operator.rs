@@ -302,8 +302,8 @@ fn servers_table(servers: &[ServerView]) -> Table {
     for (server, address) in &silent {
         no_answer(&server.to_string(), address);
     }
-    // The settings may name a silent member by a second address. So leave out such addresses as long as a member is
-    // silent: otherwise it might be listed twice.
+    // List unreachable addresses without a server id only if all members answered. Such an address from the settings
+    // may be a second address of a silent member, which would then be listed twice.
     if silent.is_empty() {
         for view in servers.iter().filter(|view| !view.reached) {
             no_answer("-", &view.address);

@@ -103,8 +103,8 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
             let file = load(&file)?;
             let client = ctx.client();
             let now = client.scale_status().await?;
-            // A policy file without a mode or a cap keeps what was just read. So require that the policy has not
-            // changed since.
+            // If the file leaves out the mode or a cap, that value comes from the policy that was just read. So require
+            // that the policy has not changed since.
             let check = check_index.or((!file.is_whole()).then_some(now.since));
             let then = then(file, &now)?;
             let reply = client.apply_policy(policy_out(&then), check).await?;
@@ -116,8 +116,8 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The policy that a file puts in force in place of the present one. A cluster that never had a policy gets the caps of
-/// this build where the file sets none.
+/// The policy that will be in force once the file is applied. In a cluster that never had a policy, caps that the file
+/// leaves out get this build's defaults.
 fn then(file: Loaded, now: &ScaleStatusReply) -> Result<BuyingPolicy, Failure> {
     Ok(match now.since {
         0 => file.or(mode(now)),
@@ -125,7 +125,7 @@ fn then(file: Loaded, now: &ScaleStatusReply) -> Result<BuyingPolicy, Failure> {
     })
 }
 
-/// Warns about times of the threshold that are longer than prices are known.
+/// Warns if `threshold.high_for` or `threshold.low_for` is longer than the known price history.
 fn warn(ctx: &mut Context, policy: &BuyingPolicy) {
     let Some(threshold) = policy.threshold else {
         return;

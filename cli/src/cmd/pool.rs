@@ -82,8 +82,8 @@ impl Shown {
     }
 }
 
-/// How long the steps from a launch to the first results took in a pool, and the restart of a stopped machine, in µs.
-/// Each value is a 90th percentile of its own; 0: unknown.
+/// Durations in a pool, in µs: of each step from a launch to the first results, and of the restart of a stopped
+/// machine. Each value is a separate 90th percentile; 0: unknown.
 #[derive(Serialize)]
 pub(super) struct Parts {
     pub call_us: u64,

@@ -40,8 +40,8 @@ struct ReportView {
     words: Vec<CountView>,
     /// Photos whose answer is neither labels nor a list of words. An empty list of words does not count here.
     other_answers: u64,
-    /// How often labels and words without a count of their own were found: of each kind, only the first
-    /// [`REPORT_DISTINCT_MAX`] different ones are counted singly.
+    /// Total number of finds of the labels and words that have no count of their own. Only the first
+    /// [`REPORT_DISTINCT_MAX`] different labels get one, and as many different words.
     not_counted_singly: u64,
     failures: Vec<FailureView>,
 }

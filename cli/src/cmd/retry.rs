@@ -15,7 +15,7 @@ use rebound_proto::v1::{Job, JobSpec, Label, Outcome};
 use super::select::Selection;
 use super::submit::tell;
 
-/// The new job's label. Its value is the id of the job whose failed photos the new one runs.
+/// Name of the label that marks a job as a retry. Its value is the id of the original job.
 const RETRY_OF: &str = "retry-of";
 /// `rebound job show` names at most this many retries of a job.
 const SHOWN_MAX: usize = 16;

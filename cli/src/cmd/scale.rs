@@ -97,7 +97,7 @@ struct Short {
     not_before: Option<String>,
 }
 
-/// Photos that a cap makes late, and what the policy would need to have them in time.
+/// Photos that are late because of a cap, and the machines that would be needed to finish them in time.
 #[derive(Serialize)]
 struct WithoutCaps {
     cap: String,

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 mod print;
 
-/// Pause between two looks at a report that is being watched.
+/// Pause between two polls of a report that is being watched.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Options of `rebound report`.
@@ -126,7 +126,7 @@ fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> Result
         return Ok(());
     }
     match ctx.out.format {
-        // Pass on all that the servers have written, with fields that this program may not know.
+        // Print the server's whole report, including fields that this program may not know.
         Format::Json | Format::Jsonl => {
             let all: Value = serde_json::from_slice(&reply.report).map_err(unreadable)?;
             ctx.out.json(&all)?;

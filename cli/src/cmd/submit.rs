@@ -351,7 +351,7 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
     Ok(Exit::Ok)
 }
 
-/// For how many jobs of one submit the expected end is printed. JSON output has it for all jobs.
+/// Maximum number of jobs for which `rebound submit` prints the expected end. JSON output has it for all jobs.
 const OUTLOOKS_TOLD: usize = 5;
 
 fn tell_outlook(ctx: &mut Context, view: &SubmittedView) {

@@ -13,13 +13,13 @@ use crate::recognise::settings::Resize;
 /// Brightness of the padding beside a picture that does not fill the model's input, as in the training of YOLO.
 const PADDING: u8 = 114;
 
-/// Mean and standard deviation of the colours in ImageNet, of 1.
+/// Mean and standard deviation of red, green and blue in ImageNet, on a scale of 0 to 1.
 const IMAGENET: [(f32, f32); 3] = [(0.485, 0.229), (0.456, 0.224), (0.406, 0.225)];
 
 /// Pixels between two cells of YOLOX's three grids.
 const YOLOX_STRIDES: [u32; 3] = [8, 16, 32];
 
-/// An export format. The shapes below are without the first dimension, the picture's number; `classes` is their count.
+/// An export format. The shapes below leave out the first dimension (the batch); `classes` is the number of classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Export {
@@ -53,8 +53,8 @@ pub struct Candidate {
 }
 
 impl Export {
-    /// The picture as input of a model with this width and height: planes of colours. Also returns how many columns and
-    /// rows the picture fills, from the top left corner.
+    /// Scales the picture to the model's input size and converts it to one plane per colour channel. Also returns how
+    /// many columns and rows the picture fills, from the top left corner.
     pub fn model_input(self, picture: &RgbImage, (width, height): (u32, u32)) -> (Vec<f32>, (u32, u32)) {
         let filled = match self {
             Self::RtDetr | Self::RfDetr | Self::Detr => (width, height),
@@ -246,7 +246,7 @@ impl Table {
         Self::named(outputs, name, columns)
     }
 
-    /// The model's first output, which has one column for each box.
+    /// The model's first output, transposed: the model gives one column for each box, the table has one row.
     fn first_turned(outputs: &SessionOutputs, columns: usize) -> Result<Self, Failure> {
         let name = outputs.keys().next().unwrap_or_default();
         let (shape, values) = tensor(outputs, name)?;
@@ -263,7 +263,7 @@ impl Table {
 
     fn named(outputs: &SessionOutputs, name: &str, columns: usize) -> Result<Self, Failure> {
         let (shape, values) = tensor(outputs, name)?;
-        // Single values for each box have no dimension of their own.
+        // An output with one value per box has no dimension for columns, so its shape is not checked.
         if columns > 1 && shape.last() != Some(&(columns as i64)) {
             return Err(unexpected(name, shape, columns));
         }

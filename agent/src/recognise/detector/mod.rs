@@ -38,7 +38,7 @@ pub struct Detector {
     session: Session,
     /// Name of the input that gets the picture.
     picture_input: String,
-    /// Sides of the input [`MASK_INPUT`], if the model has it.
+    /// Height and width of the input [`MASK_INPUT`], if the model has that input.
     mask: Option<[usize; 2]>,
     reader: Option<ShelfText>,
 }
@@ -68,7 +68,7 @@ impl Detector {
             .find(|input| input.name() == MASK_INPUT)
             .map(|input| {
                 let shape = input.dtype().tensor_shape();
-                // A side that the model leaves open is −1, and gets the picture's length.
+                // A dynamic dimension is −1 in the model's shape. It gets the size of the input picture.
                 let side = |axis: usize, open: u32| {
                     let fixed = shape.and_then(|shape| usize::try_from(*shape.get(axis)?).ok());
                     fixed.unwrap_or(open as usize)

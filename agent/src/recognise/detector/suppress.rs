@@ -1,8 +1,8 @@
-//! Keeps one box of each thing (non-maximum suppression). See [`suppress`].
+//! Keeps one box for each object on a photo (non-maximum suppression). See [`suppress`].
 
 use crate::recognise::found::Object;
 
-/// Most boxes of one photo that are compared, the most certain ones first.
+/// Maximum number of boxes compared for one photo. If there are more, the least certain ones are dropped.
 const MAX_SIGHTINGS: usize = 10_000;
 
 /// Something that the model saw on one tile.
@@ -16,14 +16,16 @@ pub struct Sighting {
     pub area: [f32; 4],
     /// Number of the tile.
     pub tile: usize,
-    /// The box ends at the tile's border, where the photo goes on. It may show only a part of the thing.
+    /// True if the box touches a border between tiles, so that it may show only a part of the object.
     pub is_cut: bool,
 }
 
-/// The sightings without those that show again what a better one shows, the most certain ones first. `classes` has the
-/// names of the model's classes. Whole boxes are better than cut ones, and certain ones better than doubtful ones.
+/// Removes duplicates: each box that overlaps a better one by more than `max_overlap`. Whole boxes are better than cut
+/// ones; otherwise the higher confidence wins. Returns the rest, the most certain first. `classes` has the names of the
+/// model's classes.
 ///
-/// Two products in one place are one facing, even if the model names them differently. A tag on a product is not.
+/// Two products in one place are duplicates (one facing), even if the model gives them different classes. A price tag
+/// on a product is not a duplicate of the product.
 pub fn suppress(mut found: Vec<Sighting>, classes: &[String], max_overlap: f32) -> Vec<Sighting> {
     found.sort_by(|a, b| b.confidence.total_cmp(&a.confidence));
     found.truncate(MAX_SIGHTINGS);
@@ -50,8 +52,8 @@ fn sort_of(class: &str) -> &str {
     }
 }
 
-/// How much two boxes overlap, 0 to 1. Within a tile this is their common area ÷ the area that both cover. A box of
-/// another tile may show only a part of the thing, so there the common area is divided by the smaller box.
+/// How much two boxes overlap, 0 to 1. For boxes of the same tile, this is intersection over union. A box of another
+/// tile may show only a part of the object, so then the intersection is divided by the area of the smaller box.
 fn overlap(a: &Sighting, b: &Sighting) -> f32 {
     let size = |[left, top, right, bottom]: [f32; 4]| (right - left).max(0.0) * (bottom - top).max(0.0);
     let [p, q] = [a.area, b.area];

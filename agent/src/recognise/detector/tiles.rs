@@ -24,8 +24,8 @@ pub struct Tile {
     photo: (u32, u32),
 }
 
-/// The tiles of a photo with this width and height, row by row. The photo's shorter side has `settings.tiles` tiles.
-/// The longer side has as many as give the tiles nearly the shape of the model's input.
+/// Divides a photo of this width and height into tiles, row by row. The photo's shorter side has `settings.tiles`
+/// tiles. The number on the longer side is chosen so that tiles have nearly the aspect ratio of the model's input.
 pub fn tiles(photo: (u32, u32), settings: &ObjectsSettings) -> Vec<Tile> {
     let (width, height) = photo;
     let shape = f64::from(width) / f64::from(height) * f64::from(settings.height) / f64::from(settings.width);
@@ -71,8 +71,8 @@ impl Tile {
         imageops::crop_imm(photo, self.left, self.top, self.width, self.height).to_image()
     }
 
-    /// Moves a box from the model's input to the photo. The tile fills the first `filled` columns and rows of it.
-    /// `None` if nothing of the box is on the tile.
+    /// Converts a box from pixels of the model's input to pixels of the photo. `filled` says how many columns and rows
+    /// of the input the tile covers. `None` if the box lies wholly outside the tile.
     pub fn place(&self, found: Candidate, filled: (u32, u32)) -> Option<Sighting> {
         /// A box ends at the tile's border if it comes this close, as a fraction of the tile.
         const NEAR: f32 = 0.005;

@@ -161,7 +161,7 @@ impl Rectangle {
         let side = |half: f32| (2.0 * half).round().clamp(1.0, 2.0 * MAX_SIDE as f32) as u32;
         let (width, height) = (side(self.half_width), side(self.half_height));
         let mut line = RgbImage::new(width, height);
-        // From one pixel of the line to the next one on its right and below, in pixels of the photo.
+        // Horizontal and vertical distance between two pixels of the cut-out line, in pixels of the photo.
         let (across, down) = (
             2.0 * self.half_width / width as f32,
             2.0 * self.half_height / height as f32,
@@ -190,7 +190,8 @@ impl Rectangle {
     }
 }
 
-/// The colour between four pixels of the photo. Beyond its border, the photo goes on with the colours at the border.
+/// The colour at a point of the photo, interpolated bilinearly. A point outside the photo gets the colour of the
+/// nearest point on the border.
 fn colour_at(photo: &RgbImage, (x, y): (f32, f32)) -> [u8; 3] {
     let (last_x, last_y) = (photo.width() as usize - 1, photo.height() as usize - 1);
     let (x, y) = (x.clamp(0.0, last_x as f32), y.clamp(0.0, last_y as f32));

@@ -36,11 +36,11 @@ use detect::Detector;
 use print::Print;
 use read::Reader;
 
-/// Before prints are compared, lines are scaled down by the largest whole number that leaves the photo's longer side at
-/// least this many pixels.
+/// Lines of text are scaled down before their images (prints) are compared. The divisor is the largest whole number
+/// that leaves the photo's longer side at least this many pixels.
 const PRINTS_SIDE: u32 = 1280;
 
-/// Only readings that are at least this sure count for other lines with the same print.
+/// Least confidence at which a line's text is reused for other lines that look the same.
 const SURE: f32 = 0.9;
 
 /// A loaded recogniser of kind `shelf-text`.
@@ -50,7 +50,7 @@ pub struct ShelfText {
     min_confidence: f32,
 }
 
-/// What was done last, for [`ShelfText::words_by_stage`].
+/// The stage of recognition that has just ended, as [`ShelfText::words_by_stage`] reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
@@ -151,8 +151,8 @@ struct Reading {
 }
 
 impl Reading {
-    /// Whether a line with this print has the same text. Lines with digits are always read: a 6 and an 8 look much
-    /// alike, and prices seldom repeat.
+    /// Whether this reading's text can be reused for the line with this print. Text with digits is never reused: a 6
+    /// and an 8 look much alike, and prices seldom repeat.
     fn counts_for(&self, print: &Print) -> bool {
         let is_word = !self.text.contains(|letter: char| letter.is_numeric());
         self.confidence >= SURE && is_word && self.print.is_same_as(print)

@@ -117,7 +117,7 @@ pub struct Attribute {
     kind: Option<i32>,
 }
 
-/// Numbers with a shape. They are in `raw` (little-endian) or in the list of their type.
+/// An array of numbers with its shape. The numbers are in `raw` (little-endian), or in the list field for their type.
 #[derive(Clone, PartialEq, Message)]
 pub struct Tensor {
     /// Length of each dimension.
@@ -219,7 +219,7 @@ impl Tensor {
         }
     }
 
-    /// The tensor's values. Empty if they are no floats, or not as many as the shape says.
+    /// The tensor's values. Empty if they are not floats, or if their number does not match the shape.
     pub fn values(&self) -> Vec<f32> {
         let values: Vec<f32> = match &self.raw {
             _ if self.element() != FLOAT => Vec::new(),

@@ -1,8 +1,8 @@
-//! Tells whether two lines of text show the same print, so that a word that is on many facings is read once. See
-//! [`Print::is_same_as`].
+//! Tells whether two lines of text look the same, so that a word that is on many facings is read only once. A *print*
+//! is the greyscale image of a line. See [`Print::is_same_as`].
 //!
-//! Two lines are laid on top of each other where their columns and rows fit best. Then each part of a line, about as
-//! wide as a letter, must look the same in both, because one letter can be the whole difference between two words.
+//! The two lines are aligned by the mean brightness of their columns and rows. Then each part of a line, about as wide
+//! as a letter, must look the same in both, because one letter can be the whole difference between two words.
 
 use std::ops::RangeInclusive;
 
@@ -21,17 +21,18 @@ const HEIGHTS_DIFFER_BY: u32 = 4;
 /// The text of a line is about this far from the line's edges, in pixels of the print.
 const MARGIN: u32 = 5;
 
-/// Lines with a shorter side are not compared, in pixels of the print: their letters are too small.
+/// A line is not compared if its width or height is less than this, in pixels of the print: its letters are too small.
 const LEAST_SIDE: u32 = 20;
 
-/// Least correlation of each part of two lines with the same print. On rendered shelves, 96 % of the pairs of lines
-/// with the same word reach it. Pairs with different words reach 0.6 at most, and pairs with different numbers 0.84.
+/// Two lines count as the same only if each letter-wide part has at least this correlation. On rendered shelves, 96 %
+/// of the pairs of lines with the same word reach it. Pairs with different words reach 0.6 at most, and pairs with
+/// different numbers 0.84.
 const LEAST_CORRELATION: f32 = 0.87;
 
-/// Least correlation of two whole lines whose parts are worth a comparison.
+/// The parts of two lines are compared only if the whole lines have at least this correlation.
 const LEAST_OF_WHOLE: f32 = 0.6;
 
-/// A part with a lower variance of its brightness is blank.
+/// A part of a line counts as blank if the variance of its brightness is below this.
 const BLANK: f32 = 36.0;
 
 /// A line of text in shades of grey.
@@ -53,8 +54,8 @@ struct Part {
 }
 
 impl Print {
-    /// The print on a line that was cut out of a photo. Each pixel of the print covers `step` × `step` pixels of the
-    /// photo. A `step` of 0 counts as 1.
+    /// Makes the print of a line that was cut out of a photo: a greyscale copy in which each pixel covers `step` ×
+    /// `step` pixels of the photo. A `step` of 0 counts as 1.
     pub fn of(line: &RgbImage, step: u32) -> Self {
         let line = match step {
             0 | 1 => grey(line),
@@ -113,7 +114,8 @@ impl Print {
             && self.parts_are_in(text, other, (x, y))
     }
 
-    /// Whether each part of `text` is in the other line, at most two pixels away from where the whole text is.
+    /// Whether each letter-wide part of the area `text` matches the other line. (`x`, `y`) is where the whole area fits
+    /// best in the other line; a part may be shifted from there by at most two pixels.
     fn parts_are_in(&self, text: Part, other: &Self, (x, y): (u32, u32)) -> bool {
         let width = (text.height * 3 / 5).min(text.width);
         let last = text.width - width;
@@ -183,7 +185,8 @@ fn correlation(a: &GrayImage, part: Part, b: &GrayImage, (x, y): (u32, u32)) -> 
         let theirs = pixels(b, x, y + row, part.width);
         let (mut a, mut b, mut aa, mut bb, mut ab) = (0_u32, 0_u32, 0_u32, 0_u32, 0_u32);
         for x in 0..ours.len() {
-            // Cannot overflow: no print is so wide. Checks would take longer than the sums.
+            // The sums cannot overflow, because no print is wide enough. Overflow checks would take longer than the
+            // sums.
             let (ours, theirs) = (u32::from(ours[x]), u32::from(theirs[x]));
             a = a.wrapping_add(ours);
             b = b.wrapping_add(theirs);

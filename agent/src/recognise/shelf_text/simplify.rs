@@ -3,16 +3,16 @@
 //!
 //! PP-OCR's models have three things that ONNX Runtime does not merge into the convolutions around them:
 //!
-//! - The activation *hard swish*, x · min(max(x + 3, 0), 6) ÷ 6, as four operations. ONNX Runtime merges x times a hard
-//!   sigmoid of x.
-//! - A *scale*, x · a + b with two numbers a and b, as two operations. ONNX Runtime merges a batch normalisation into
-//!   the convolution before it.
+//! - The activation *hard swish*, x · min(max(x + 3, 0), 6) ÷ 6, as four operations. It is rewritten as x times a hard
+//!   sigmoid of x, which ONNX Runtime does merge.
+//! - A *scale*, x · a + b with two numbers a and b, as two operations. It is rewritten as a batch normalisation, which
+//!   ONNX Runtime merges into the convolution before it.
 //! - A scale before a convolution. Here it becomes a part of the convolution's weights.
 //!
 //! Three more changes save work on large tensors:
 //!
 //! - x + x · *gate*, where the gate is one number for each channel, becomes x · (gate + 1).
-//! - The detector's last two layers become convolutions of single pixels; see [`doublings`].
+//! - The detector's last two layers become 1 × 1 convolutions; see [`doublings`].
 //! - The detector reads small pictures before it enlarges them; see [`pyramid`].
 
 mod doublings;
@@ -25,7 +25,7 @@ use prost::Message;
 
 use super::onnx::{Attribute, Graph, Model, Node, Tensor};
 
-/// The model with fewer operations. A file with parts that are not known here stays as it is.
+/// Returns the model with fewer operations. A file with fields that the parser does not know is returned unchanged.
 pub fn simplified(file: &[u8]) -> Cow<'_, [u8]> {
     let Some(mut model) = Model::parse(file) else {
         return file.into();
@@ -43,10 +43,10 @@ pub fn simplified(file: &[u8]) -> Cow<'_, [u8]> {
     model.encode_to_vec().into()
 }
 
-/// A graph while it changes. An operation that is no longer needed has no outputs; [`Work::finish`] removes it.
+/// A graph that is being rewritten. An operation that is no longer needed has no outputs; [`Work::finish`] removes it.
 struct Work {
     nodes: Vec<Node>,
-    /// New operations, by the index of the one before which they run.
+    /// New operations. The key is the index of the existing operation before which they run.
     inserted: BTreeMap<usize, Vec<Node>>,
     weights: BTreeMap<String, Tensor>,
     /// The operations that read a tensor, by the tensor's name.
@@ -82,7 +82,7 @@ impl Work {
                 readers.entry(input.clone()).or_default().push(at);
             }
         }
-        // The model's results have a reader outside of the graph.
+        // Give each output of the model a placeholder reader, because it is read from outside the graph.
         for output in &graph.outputs {
             readers.entry(output.name().into()).or_default().push(usize::MAX);
         }
@@ -154,7 +154,8 @@ impl Work {
         }
     }
 
-    /// If a hard swish begins with the addition at `add`: its input, and its clip, product and division.
+    /// Matches a hard swish that begins with the addition at index `add`. Returns the name of its input, and the
+    /// indices of its `Clip`, `Mul` and `Div` operations.
     fn hard_swish(&self, add: usize) -> Option<(String, [usize; 3])> {
         let (x, three) = self.with_number(add, "Add")?;
         let clip = self.only_reader(add, "Clip")?;
@@ -210,7 +211,8 @@ impl Work {
         scales
     }
 
-    /// If a scale begins with the product at `times`: its input and factor, and its addition and offset.
+    /// Matches a scale that begins with the multiplication at index `times`. Returns the name of its input, its factor,
+    /// the index of its addition, and its offset.
     fn scale(&self, times: usize) -> Option<(String, f32, usize, f32)> {
         let (x, factor) = self.with_number(times, "Mul")?;
         let add = self.only_reader(times, "Add")?;
@@ -218,8 +220,8 @@ impl Work {
         Some((x, factor, add, offset))
     }
 
-    /// Makes scales a part of the convolutions that read them. Those that a convolution reads with a border of zeros
-    /// stay, because the border is not scaled.
+    /// Folds scales into the weights of the convolutions that read them. A scale stays if such a convolution pads its
+    /// input with zeros, because the padding must not be scaled.
     fn merge_scales(&mut self, scales: Vec<Scale>) {
         for scale in scales {
             let result = self.result(scale.node).to_string();
@@ -239,7 +241,8 @@ impl Work {
         }
     }
 
-    /// The weights of a convolution that reads no border and has all its numbers in the file.
+    /// The kernel of the operation at index `at`, if it is an ungrouped convolution without padding whose kernel and
+    /// bias are constants.
     fn kernel(&self, at: usize) -> Option<Tensor> {
         let node = self.nodes.get(at)?;
         let borderless = node
@@ -283,7 +286,7 @@ impl Work {
         name
     }
 
-    /// Lets an operation run before the one at `at`, after those that were inserted there earlier.
+    /// Inserts an operation before the one at index `at`, and after those that were inserted there earlier.
     fn insert(&mut self, at: usize, node: Node) {
         self.inserted.entry(at).or_default().push(node);
     }
@@ -293,7 +296,8 @@ impl Work {
         self.nodes[at].outputs.first().map_or("", String::as_str)
     }
 
-    /// The operation of type `operator` that alone reads what the one at `at` makes.
+    /// Index of the only operation that reads the result of the operation at index `at`. `None` unless there is exactly
+    /// one reader and its type is `operator`.
     fn only_reader(&self, at: usize, operator: &str) -> Option<usize> {
         match self.readers.get(self.result(at))?[..] {
             [reader] => self.nodes.get(reader)?.is(operator).then_some(reader),
@@ -301,7 +305,8 @@ impl Work {
         }
     }
 
-    /// Length of the first dimension of the weight with this name, if it has values: a convolution's channels.
+    /// Length of the first dimension of the weight with this name; for a convolution's kernel, the number of output
+    /// channels. `None` if the weight has no values.
     fn first_side(&self, name: &str) -> Option<usize> {
         let weight = self
             .weights
@@ -318,7 +323,8 @@ impl Work {
         }
     }
 
-    /// If the operation at `at` is of type `operator` and combines a tensor with one number: both.
+    /// Matches an operation of type `operator` at index `at` that combines a tensor with one constant number. Returns
+    /// the tensor's name and the number.
     fn with_number(&self, at: usize, operator: &str) -> Option<(String, f32)> {
         let node = self.nodes.get(at).filter(|node| node.is(operator))?;
         let [a, b] = &node.inputs[..] else {

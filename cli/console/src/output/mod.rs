@@ -130,8 +130,9 @@ pub fn counted(n: u64, thing: &str) -> String {
     format!("{n} {thing}{plural}")
 }
 
-/// The output format that a command line asks for. Without `--output` it is `env`, the value of `REBOUND_OUTPUT`. Finds
-/// `--output` even if the rest is invalid, since the format is used to report errors in that command line.
+/// The output format that a command line asks for. Without `--output`, the format comes from `env`, the value of
+/// `REBOUND_OUTPUT`. Finds `--output` even if the rest of the command line is invalid, because that error is reported
+/// in this format.
 pub fn asked(args: &[String], env: &str) -> Format {
     let mut asked = Format::from_str(env, false).unwrap_or(Format::Table);
     for (i, arg) in args.iter().enumerate() {

@@ -6,7 +6,7 @@ use rebound_console::output::{Align, Out, Table, clean, counted};
 use rebound_shelf::report::{Action, DisplayCheck, Language, Ratio, Report, Retake};
 use rebound_shelf::visit::{Answer, Verdict};
 
-/// Prints a report: what to do, the key figures, and what they leave open.
+/// Prints a report: photos to take again, what to do, the key figures, and notes on what is uncertain.
 pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     out.line(&head(report))?;
     if !report.retakes.is_empty() {

@@ -1,8 +1,8 @@
-//! Writes the last layers of PP-OCR's detector so that they take less time.
+//! Rewrites the last layers of PP-OCR's detector so that they take less time.
 //!
 //! The detector doubles the size of its result twice, with transposed convolutions that mix no neighbouring pixels.
-//! They become convolutions of single pixels. The 4 × 4 pixels that come from one pixel are channels until the end,
-//! where one operation puts them in place.
+//! These become 1 × 1 convolutions. The 4 × 4 output pixels of each input pixel are kept as 16 channels, until a final
+//! `DepthToSpace` operation puts them in place.
 
 use super::{Attribute, Node, Tensor, Work};
 
@@ -22,8 +22,8 @@ struct Doublings {
 }
 
 impl Work {
-    /// Writes two doublings in a row, with a bias, a batch normalisation and a rectifier between them, as convolutions
-    /// of single pixels.
+    /// Rewrites two consecutive transposed convolutions that each double the picture's size as 1 × 1 convolutions.
+    /// Between the two there must be a bias, a batch normalisation and a ReLU.
     pub(super) fn join_doublings(&mut self) {
         for first in 0..self.nodes.len() {
             if let Some(doublings) = self.doublings(first) {

@@ -6,11 +6,11 @@
 //!
 //! - Where a picture was doubled, 3 × 3 pixels show only 2 × 2 different ones. So four convolutions of 2 × 2 pixels of
 //!   the small picture give the four pixels of the result; see [`Work::read_doubled`].
-//! - A picture whose many channels were made from a few is read before that; see [`Work::split_sum`].
+//! - Where a picture's many channels were mixed from a few, the convolution reads those few; see [`Work::split_sum`].
 
 use super::{Attribute, Node, Tensor, Work};
 
-/// What ONNX adds to a variance if a batch normalisation says nothing else.
+/// ONNX's default for `epsilon`, which a batch normalisation adds to the variance.
 const EPSILON: f32 = 1e-5;
 
 /// A picture that was enlarged by repeating its pixels.
@@ -22,7 +22,7 @@ struct Enlarged {
 }
 
 impl Work {
-    /// Changes all convolutions that read enlarged pictures in one of the two known ways.
+    /// Rewrites all convolutions that read a concatenation or a sum with enlarged pictures in it.
     pub(super) fn read_small_pictures(&mut self) {
         for at in 0..self.nodes.len() {
             self.split_join(at);
@@ -32,8 +32,8 @@ impl Work {
         }
     }
 
-    /// If the convolution at `at` reads enlarged pictures that are joined with one in full size, it now reads the one
-    /// in full size, and another convolution reads the others at half size.
+    /// Splits the convolution at index `at` if its input concatenates enlarged pictures with one full-size picture. The
+    /// convolution then reads only the full-size picture, and new convolutions read the others at half size.
     fn split_join(&mut self, at: usize) -> Option<()> {
         let kernel = self.window(at)?;
         let join = self.maker(&self.nodes[at].inputs[0], "Concat")?;
@@ -51,7 +51,8 @@ impl Work {
         let (mut for_small, mut for_full) = (Vec::new(), Vec::new());
         for (values, factor) in kernel.values().chunks_exact(9 * inputs).zip(&factors) {
             let (small, full) = values.split_at(9 * of_small);
-            // The normalisation comes before the sum, so its factor must be in this kernel.
+            // The small pictures' result is added after the batch normalisation, so their kernel must include its
+            // factor.
             for_small.extend(small.iter().map(|value| value * factor));
             for_full.extend(full);
         }
@@ -77,11 +78,12 @@ impl Work {
         Some(())
     }
 
-    /// If the convolution at `at` reads the sum of a doubled picture and another one, both are read alone.
+    /// Splits the convolution at index `at` if it reads the sum of a doubled picture and a second picture. Each of the
+    /// two is then convolved separately.
     ///
-    /// The other one has many channels. Each was mixed from the few channels of a third picture, and then multiplied by
-    /// a number that depends on the photo, its *gate*. Mixture and gates become a part of the kernel here, while the
-    /// model runs. So the convolution reads the few channels.
+    /// The second picture has many channels. Each was mixed from the few channels of a third picture, and then
+    /// multiplied by a number that depends on the photo, its *gate*. New operations fold the mixture and the gates into
+    /// the kernel while the model runs. So the convolution reads only the few channels.
     fn split_sum(&mut self, at: usize) -> Option<()> {
         let kernel = self.window(at)?;
         let sum = self.maker(&self.nodes[at].inputs[0], "Add")?;
@@ -149,8 +151,8 @@ impl Work {
         Some(())
     }
 
-    /// Inserts, before the operation at `at`, what gives the same as if `x` were doubled and then read by a convolution
-    /// with this kernel of 3 × 3 pixels and a border of 1. Returns the result's name.
+    /// Inserts operations before index `at` that give the same result as doubling the size of `x` and then convolving
+    /// it with this 3 × 3 kernel and a padding of 1. Returns the result's name.
     fn read_doubled(&mut self, at: usize, x: &str, kernel: &Tensor) -> String {
         let result = format!("{}/far", self.nodes[at].outputs[0]);
         let shape = vec![kernel.shape[0], kernel.shape[1], 2, 2];
@@ -160,7 +162,7 @@ impl Work {
             let mut sums = vec![0.0; values.len() / 9 * 4];
             for (values, sums) in values.chunks_exact(9).zip(sums.chunks_exact_mut(4)) {
                 for (place, value) in values.iter().enumerate() {
-                    // Which of the 2 × 2 small pixels is at this place of the 3 × 3 large ones.
+                    // Find the pixel of the small 2 × 2 window that lies at this place of the enlarged 3 × 3 window.
                     let (y, x) = ((place / 3 + 1 - row) / 2, (place % 3 + 1 - column) / 2);
                     sums[2 * y + x] += value;
                 }
@@ -183,7 +185,8 @@ impl Work {
         result
     }
 
-    /// Name of the enlarged picture at half of its size. Inserts, before `at`, what makes it.
+    /// Returns the name of a tensor with the picture at half of its enlarged size. If that tensor needs a new `Resize`
+    /// operation, inserts it before index `at`.
     fn halved(&mut self, at: usize, picture: &Enlarged) -> String {
         let mut node = self.nodes[picture.node].clone();
         if picture.by == 2.0 {
@@ -197,7 +200,8 @@ impl Work {
         result
     }
 
-    /// If the picture with this name was enlarged by repeating pixels, and only an operation of type `reader` reads it.
+    /// Describes how the picture with this name was enlarged. `None` unless it was enlarged by repeating pixels, and
+    /// its only reader is an operation of type `reader`.
     fn enlarged(&self, name: &str, reader: &str) -> Option<Enlarged> {
         let node = self.maker(name, "Resize")?;
         self.only_reader(node, reader)?;
@@ -217,7 +221,7 @@ impl Work {
         (repeats.into_iter().all(says) && height == width).then_some(Enlarged { node, by: width })
     }
 
-    /// The kernel of a plain convolution of 3 × 3 pixels with a border of 1.
+    /// The kernel of the operation at index `at`, if it is a plain 3 × 3 convolution with a padding of 1.
     fn window(&self, at: usize) -> Option<Tensor> {
         let node = self
             .nodes
@@ -237,7 +241,7 @@ impl Work {
         (kernel.shape.get(2..) == Some(&[3, 3]) && !kernel.values().is_empty()).then(|| kernel.clone())
     }
 
-    /// By what a batch normalisation multiplies each channel.
+    /// The factor by which a batch normalisation multiplies each channel.
     fn factors(&self, norm: usize) -> Option<Vec<f32>> {
         let node = &self.nodes[norm];
         let epsilon = node.attribute("epsilon").map_or(EPSILON, Attribute::number);

@@ -10,8 +10,8 @@ use crate::recognise::{runtime, session};
 /// A process can have only one.
 static ENVIRONMENT: OnceLock<Environment> = OnceLock::new();
 
-/// Two rounds of convolution, scale, hard swish and scale, as in PP-OCR, and a last convolution. The second
-/// convolution has no border, the others have one.
+/// A model with two rounds of convolution, scale, hard swish and scale, as in PP-OCR, and a last convolution. Only the
+/// second convolution has no padding.
 fn layers() -> Vec<u8> {
     let numbers = [
         ("zero", 0.0),
@@ -75,7 +75,8 @@ fn a_simplified_model_has_fewer_operations_and_the_same_results() {
     let graph = Model::parse(&short).and_then(|model| model.graph).unwrap();
     let operators: Vec<&str> = graph.nodes.iter().map(Node::operator).collect();
     let layer = ["Conv", "BatchNormalization", "HardSigmoid", "Mul"];
-    // The scale before the second convolution is a part of it. That before the last one stays, because of the border.
+    // The scale before the second convolution is folded into it. The scale before the last one stays, because that
+    // convolution has padding.
     assert_eq!(
         operators,
         [&layer[..], &layer, &["BatchNormalization", "Conv"]].concat()
@@ -168,7 +169,7 @@ fn pictures_are_read_before_they_are_enlarged() {
         weight("four to two", &[2, 4, 3, 3]),
         weight("six to three", &[3, 6, 3, 3]),
         Tensor::of("norm".into(), vec![3], &[0.5, 2.0, 1.5]),
-        // Resize reads this, but needs it for another mode only.
+        // An input of `Resize` that only another mode uses, so it is empty.
         Tensor::of("part".into(), vec![0], &[]),
         Tensor::of("twice".into(), vec![4], &[1.0, 1.0, 2.0, 2.0]),
         Tensor::of("four times".into(), vec![4], &[1.0, 1.0, 4.0, 4.0]),
@@ -190,7 +191,7 @@ fn pictures_are_read_before_they_are_enlarged() {
     let nodes = vec![
         node("Resize", &["x", "part", "twice"], "middle"),
         node("Resize", &["x", "part", "four times"], "large"),
-        // The sum of a large picture with gates and a middle one.
+        // The sum of the large picture, multiplied by gates, and the doubled middle-sized picture.
         node("Conv", &["large", "mixture"], "mixed"),
         node("GlobalAveragePool", &["mixed"], "means"),
         node("Sigmoid", &["means"], "gate"),
