@@ -4,9 +4,9 @@
 //! camera's resolution. To save time, only every third band of the copy is made and measured.
 //!
 //! **Sharpness** is the part of an edge's contrast that lies between two neighbouring pixels: 1 if the edge is one
-//! pixel wide, 0.4 if it is blurred with a standard deviation of 1 pixel, 0.2 with 2 pixels. Each band is cut into small
-//! tiles. Each tile with enough contrast gives the steepest step in it, divided by its contrast. Sharpness is the value
-//! that a quarter of these tiles reach: a shelf in focus is sharp, even if the floor before it is not.
+//! pixel wide, 0.4 if it is blurred with a standard deviation of 1 pixel, 0.2 with 2 pixels. Each band is cut into
+//! small tiles. Each tile with enough contrast gives the steepest step in it, divided by its contrast. Sharpness is the
+//! value that a quarter of these tiles reach: a shelf in focus is sharp, even if the floor before it is not.
 
 use image::{Rgb, RgbImage};
 use serde::Serialize;
