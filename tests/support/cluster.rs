@@ -213,7 +213,7 @@ impl Cluster {
         process.wait(Deadline::seconds(PATIENCE_S)).code()
     }
 
-    /// Starts the server at this index. `more` are further arguments.
+    /// Starts the server at this index. `more` holds additional command-line arguments.
     pub fn start_server(&mut self, at: usize, more: &[&str]) {
         let server = &mut self.servers[at];
         let mut command = command("rebound", self.dir.path());

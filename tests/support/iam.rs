@@ -9,9 +9,9 @@ use serde_json::{Map, Value};
 const REQUEST_TAG: &str = "aws:RequestTag/rebound-cluster";
 const RESOURCE_TAG: &str = "aws:ResourceTag/rebound-cluster";
 
-/// The condition keys that AWS provides for an action on a kind of resource, besides the region, as far as the policies
-/// here use them. Source: "Actions, resources, and condition keys" of each service in the Service Authorization
-/// Reference.
+/// For each action and kind of resource, the condition keys that AWS provides besides the region. Lists only the keys
+/// that the project's policies use. Source: "Actions, resources, and condition keys" of each service in the Service
+/// Authorization Reference.
 const SAID: [(&str, &str, &[&str]); 23] = [
     ("cloudwatch:PutMetricData", "*", &["cloudwatch:namespace"]),
     ("ec2:CreateFleet", "instance", &[REQUEST_TAG]),

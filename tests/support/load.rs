@@ -14,8 +14,8 @@ pub fn uri(job: usize, photo: usize) -> String {
     format!("file:///visit/{job}/{photo}.jpg")
 }
 
-/// Submits jobs of `photos` photos, one after another, until `stop` is set. The cluster must acknowledge each within
-/// `timeout`. Adds the jobs' ids to `acknowledged`.
+/// Submits jobs one after another until `stop` is set; `photos` is the number of photos in each. The cluster must
+/// acknowledge each job within `timeout`. Adds the jobs' ids to `acknowledged`.
 pub fn submit_all(
     dir: &Path,
     addresses: &str,

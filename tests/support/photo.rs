@@ -39,7 +39,8 @@ pub fn claims(width: u32, height: u32) -> Vec<u8> {
     bytes
 }
 
-/// A PNG with a small picture, and a colour profile that has `unpacked_bytes` when it is unpacked.
+/// A PNG with a small picture and a compressed colour profile. `unpacked_bytes` is the profile's size after
+/// decompression.
 pub fn profile_bomb(unpacked_bytes: usize) -> Vec<u8> {
     let photo = RgbImage::from_pixel(64, 64, Rgb([200, 30, 30]));
     let mut bytes = Vec::new();

@@ -81,7 +81,7 @@ impl Queue {
         messages.all.values().filter(|(of, ..)| *of == url).count()
     }
 
-    /// How many messages were received, counting each as often as it was received.
+    /// The number of deliveries to readers so far. A message that was received twice counts twice.
     pub fn taken(&self) -> u64 {
         self.state.lock().taken
     }

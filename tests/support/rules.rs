@@ -24,8 +24,8 @@ const LINT_OFF: [&str; 2] = [
     concat!("clippy::", "disallowed_types"),
 ];
 
-/// For each package, those of ours that it may name in its Cargo.toml, written without the prefix `rebound-`. A package
-/// that is missing here is refused.
+/// For each package, the project's packages that it may depend on in its Cargo.toml, written without the prefix
+/// `rebound-`. A package without a row here breaks the rule.
 const MAY_NAME: [(&str, &str); 25] = [
     ("rebound-proto", ""),
     ("rebound-text", ""),
@@ -154,9 +154,9 @@ pub fn left_open(path: &str, text: &str) -> Vec<String> {
     })
 }
 
-/// Finds sleeps in tests: a sleep is too short on a busy machine, or too long on an idle one. Checks all of a file that
-/// is named `tests.rs` or `…_tests.rs`, or in a folder `tests`, and other files, also those in `tests/trials`, from
-/// their first `#[cfg(test)]` on.
+/// Finds sleeps in tests: a sleep is too short on a busy machine, or too long on an idle one. Checks the whole file if
+/// it is named `tests.rs` or `…_tests.rs`, or lies in a folder `tests`. Checks other files, including those in
+/// `tests/trials`, from their first `#[cfg(test)]` on.
 pub fn sleeps(path: &str, text: &str) -> Vec<String> {
     let whole = (path.starts_with("tests/") && !path.starts_with("tests/trials/"))
         || path.contains("/tests/")

@@ -31,8 +31,8 @@ pub struct Source {
 /// Size of the largest text file, in bytes. A larger file is treated as data.
 pub const TEXT_BYTES: u64 = 1 << 20;
 
-/// All files that git tracks, and new ones that it would add: so a check fails before a bad file is committed. None,
-/// with a message, if git or its directory is missing, as in a source archive.
+/// All files that git tracks, and new files that it would add, so that a check fails before a bad file is committed.
+/// Prints a message and returns `None` if git or its directory is missing, as in a source archive.
 pub fn files() -> Option<Vec<Source>> {
     let root = root();
     let listed = Command::new("git")

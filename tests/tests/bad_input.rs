@@ -424,8 +424,8 @@ fn a_machine_without_onnx_runtime_is_told_how_to_get_it() {
             done.stderr
         );
     }
-    // Name no library of ONNX Runtime, and use a home directory without one. Skip this if the machine has one in a
-    // system folder.
+    // Hide ONNX Runtime's library from the agent: give no path to it, and use a home directory without it. Skip this
+    // case if the machine has the library in a system folder.
     let system = [
         "/usr/local/lib",
         "/usr/lib/x86_64-linux-gnu",

@@ -169,7 +169,8 @@ fn a_killed_agents_work_is_done_by_another() {
     wait_for_work(&cluster, "a");
     cluster.agent("a").kill();
     cluster.agent_ended("a");
-    // Set the grace to zero: a new leader would add it to the lease, and the test would have to wait longer.
+    // Set the grace to zero. Otherwise a new leader would add the grace to the lease, and the test would have to wait
+    // longer.
     let set = cluster.json(0, &["operator", "settings", "set", "lease=2s", "grace=0s"]);
     let lease = set
         .as_array()

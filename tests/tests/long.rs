@@ -65,8 +65,8 @@ fn a_cluster_buys_on_a_market_that_is_played_and_accounts_for_every_machine() {
     let crossings = figures["crossings"].as_array().expect("a list");
     assert_eq!(crossings.len(), 2);
     assert!(crossings[0]["followed"].is_string(), "{crossings:?}");
-    // Compare two counts of what the same machines cost: the cloud's, with the price in force, and the cluster's, with
-    // the last price that the cluster had read.
+    // Compare two totals of what the same machines cost. The cloud's total uses the price in force. The cluster's total
+    // uses the last price that the cluster had read.
     let usd = |name: &str| {
         figures[name]
             .as_f64()
@@ -155,7 +155,7 @@ fn the_clusters_clock_does_not_follow_a_clock_that_jumps() {
 }
 
 /// Checks only that the campaign measures its figures, and that the cluster refuses the excess, keeps working and does
-/// everything it accepted. Here, the campaign may fail because of its figures.
+/// everything it accepted. The test passes even if the figures miss the campaign's targets.
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn ten_times_the_peak_is_refused_and_the_rest_is_done() {

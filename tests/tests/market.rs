@@ -1,5 +1,5 @@
-//! Buying policies: operators change them, try them, and stop all launches. `rebound dev` runs a cluster with them on a
-//! replayed market.
+//! Buying policies: operators change policies, try them out, and stop all launches. `rebound dev` runs a cluster with
+//! such policies on a replayed market.
 
 use std::fmt::Write as _;
 

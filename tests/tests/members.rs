@@ -149,7 +149,7 @@ fn a_server_gets_another_address_while_the_cluster_works() {
         (&moved["peer_address"], &moved["client_address"]),
         (&peer.into(), &client.into())
     );
-    // While another server is down, the cluster needs the one that has moved for its majority.
+    // Kill another server, so that the cluster has a majority only with the server that has moved.
     cluster.kill_server((at + 1) % 3);
     works(&cluster);
     cluster.restart_server((at + 1) % 3);
@@ -261,8 +261,9 @@ fn a_copy_of_a_data_directory_does_not_speak_beside_the_server_that_it_was() {
     assert_eq!(cluster.stop_server(follower), Some(0));
     let copied = cluster.one_more_server(id as u64);
     copy(&cluster.data_dir(follower), &cluster.data_dir(copied));
-    // The leader counts a server as alive if it heard from the server a moment ago. So wait until the stopped follower
-    // no longer counts as alive. Once it does again, the leader has heard from the restarted process.
+    // The leader counts a server as alive if it heard from the server a moment ago. So first wait until the stopped
+    // follower no longer counts as alive. When the follower counts as alive again, the leader has heard from the
+    // restarted process.
     cluster.wait_until(|| !all_alive(&cluster), "the leader to miss the follower");
     cluster.restart_server(follower);
     cluster.wait_until(|| all_alive(&cluster), "the leader to hear everybody");

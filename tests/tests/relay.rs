@@ -47,7 +47,7 @@ fn an_agent_cut_off_from_the_leader_alone_works_on_through_another_server() {
         "the session went on"
     );
 
-    // Make a server the leader that the agent can reach. The agent must connect to it directly.
+    // Transfer leadership to a server that the agent can reach. The agent must connect to that server directly.
     let streams = direct(&cluster);
     let next = (leader + 1) % SERVERS;
     cluster.json(

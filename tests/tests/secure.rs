@@ -14,7 +14,7 @@ use serde_json::Value;
 /// The exit code of `rebound` if the servers refuse the caller.
 const DENIED: i32 = 5;
 
-/// A person with a settings folder of her own, as if she used a machine of her own.
+/// A user with a separate settings folder, as if on a separate machine.
 struct Person {
     home: PathBuf,
     servers: String,
@@ -138,8 +138,8 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
         works(&cluster);
     }
 
-    // The first admin invites another one. From here on, `cluster` runs commands as this second one, unless they name
-    // other credentials.
+    // The first admin invites a second admin. From here on, `cluster` runs commands as the second admin, unless a
+    // command names other credentials.
     let root = cluster.data_dir(0).join("tls/admin").display().to_string();
     let own = cluster.json(
         0,
@@ -207,7 +207,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
         ),
     ]);
     ada.succeeds(&submit);
-    // Positions in the log would tell her how much others write.
+    // Answers to Ada must hide real log indexes, which would reveal how much other environments write.
     let said = |args: &[&str]| -> Value {
         let done = ada.succeeds(&[args, &["-o", "json"]].concat());
         serde_json::from_str(&done.stdout).expect("JSON")
@@ -229,7 +229,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
         .stdout;
     assert!(!costs.contains("default"), "{costs}");
 
-    // Admins see her jobs only if they name her environment.
+    // Admins see Ada's jobs only if they name Ada's environment.
     let sees = |more: &[&str]| {
         rows(&cluster, &[&["job", "list"], more].concat())
             .iter()

@@ -39,7 +39,8 @@ fn any_server_answers_and_says_how_old_its_answer_is() {
             let fresh: Vec<&str> = read.iter().copied().filter(|word| *word != "--stale").collect();
             let fresh = cluster.rebound(&fresh);
             assert!(!fresh.stderr.contains("As of index "), "{}", fresh.stderr);
-            // Compare the output only for jobs: only the leader knows when it last heard from a worker.
+            // Compare the output only for jobs. The output for workers may differ between servers: only the leader
+            // knows when it last heard from a worker.
             if read[0] == "job" {
                 assert_eq!(stale.stdout, fresh.stdout, "{read:?} of server {}", at + 1);
             }

@@ -352,7 +352,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Damages the write-ahead log `log` as a loss of power may: only after byte `floor`, up to which it was synced.
+/// Damages a write-ahead log as a loss of power may: only after the offset `floor`, up to which the file was synced.
 /// Returns the remaining length; none if bytes may have changed.
 fn damage(log: &Path, floor: u64, length: u64, rng: &mut Rng) -> Option<u64> {
     let file = fs::OpenOptions::new()

@@ -86,7 +86,8 @@ fn nobody_lifts_the_bans_of_the_pure_packages() {
     each_text(is_pure, rules::bans_lifted);
 }
 
-/// Clippy reads the nearest clippy.toml. Without these files, the pure packages could read a clock unnoticed.
+/// Each pure package needs a clippy.toml with these bans, because Clippy reads only the nearest such file. Without it,
+/// the package could read a clock unnoticed.
 #[test]
 fn the_pure_packages_ban_clocks_and_hash_maps() {
     let must = [

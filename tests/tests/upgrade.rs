@@ -1,6 +1,6 @@
 //! A short run of the upgrade campaign, which needs no second build. A server built with the feature `next` differs
-//! only in its version's name and in the cluster versions that it supports. This test passes both to an ordinary server
-//! when it starts. `make upgrade` runs the campaign with two real builds.
+//! only in its version's name and in the cluster versions that it supports. This test starts an ordinary server with
+//! that name and those versions. `make upgrade` runs the campaign with two real builds.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};

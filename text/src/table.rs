@@ -70,9 +70,9 @@ impl<'a> Table<'a> {
         Some(std::iter::once(Ok(table.first.clone())).chain(table))
     }
 
-    /// Finds the table whose header `is_header` accepts in rows that are already split into cells, such as those of a
-    /// workbook. Each row has its line number. There, a number such as `1.234` is an error, whatever the other numbers
-    /// look like.
+    /// Finds a table in rows that are already split into cells, such as those of a workbook. `is_header` recognises the
+    /// header. Each row comes with its line number. In such a table, an ambiguous number such as `1.234` is an error,
+    /// whatever the other numbers look like.
     pub fn in_rows(
         file: &'a str,
         rows: &'a [(u64, Vec<String>)],
@@ -100,7 +100,8 @@ impl<'a> Table<'a> {
         });
         let first = first.find(is_header)?;
         let width = first.width();
-        // Cells beside the table are notes, because each cell of a workbook has its own place.
+        // Drop cells to the right of the header's columns. In a workbook each cell has a fixed place, so these cells
+        // are notes and not shifted data.
         let fitted = rows.map(move |mut cells| {
             cells.truncate(width);
             (cells.len()..width).for_each(|_| cells.push_field(""));
@@ -117,8 +118,8 @@ impl<'a> Table<'a> {
     }
 
     /// Accepts rows that end early, and takes their missing cells as empty. Excel writes such rows where the last
-    /// columns are empty. A row is still an error if it looks like the second part of one that a line break has cut in
-    /// two: if it and the row above differ in length, and together have one cell more than the header.
+    /// columns are empty. A short row is still an error if it looks like the second half of a row that a line break has
+    /// split. The signs: the row and the row above differ in length, and together have one cell more than the header.
     #[must_use]
     pub fn with_short_rows(self) -> Self {
         Self {
@@ -127,7 +128,7 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// Finds the first row that `is_first` accepts, among the first `most` lines that are not empty.
+    /// Finds the first row that `is_first` accepts. `most` is the maximum number of non-empty lines to try.
     fn search(
         file: &'a str,
         text: &'a str,
@@ -220,7 +221,7 @@ impl<'a> Iterator for Table<'a> {
             }
             let has = row.cells.len();
             let above = std::mem::replace(&mut self.above, has);
-            // The two parts of a cell with a line break count as two cells.
+            // A line break splits one cell in two, so both halves of the row together have one cell too many.
             let is_cut =
                 |width| has < width && (!self.short_rows || above != has && above + has == width + 1);
             return Some(match self.width {
@@ -249,7 +250,7 @@ impl Row<'_> {
         self.cells.iter().map(bare)
     }
 
-    /// The position of the first cell with this name. `A` to `Z` equal `a` to `z`, and `_` equals a space.
+    /// The position of the first cell with this name. The comparison ignores ASCII case, and treats `_` as a space.
     pub fn position(&self, name: &str) -> Option<usize> {
         let plain = |byte: u8| {
             if byte == b' ' {
@@ -291,7 +292,8 @@ impl Row<'_> {
             Marks::Thousands => plain(text, None),
             Marks::Either(mark) => match self.source.decimal() {
                 Some(decimal) => plain(text, Some(decimal)),
-                // If the other numbers do not decide it: where commas separate cells, a point is before decimals.
+                // The table's other numbers do not show the decimal mark. If commas separate the cells, take a point as
+                // the decimal mark.
                 None if mark == '.' && self.source.separator == b',' => Cow::Borrowed(text),
                 None => {
                     let (whole, point) = (plain(text, None), plain(text, Some(mark)));
@@ -316,7 +318,7 @@ impl Source<'_> {
         let Some(at) = cells.position() else {
             return 0;
         };
-        // The reader's position of a row is above the empty lines before it, so add their number.
+        // The CSV reader reports a row as starting at the empty lines above it, so add the number of these lines.
         let before = self.text[at.byte() as usize..].bytes();
         let empty = before
             .take_while(|byte| matches!(byte, b'\r' | b'\n'))

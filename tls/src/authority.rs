@@ -88,9 +88,9 @@ impl Authority {
         PrivatePkcs8KeyDer::from(self.issuer.key().serialize_der()).into()
     }
 
-    /// Signs a certificate for `name` and the key in `request`. Everything else in the request is ignored. The
-    /// certificate expires `lasts` after `now`. `serial` is the index of the log entry that ordered it. If it is 0,
-    /// none did, and the certificate gets a number that is longer than 64 bits.
+    /// Signs a certificate for `name` and the key in `request`. Everything else in the request is ignored. `lasts` is
+    /// how long the certificate is valid, counted from `now`. `serial` is the id of the log entry that ordered the
+    /// certificate. If no entry did, pass 0: the certificate then gets a serial number that is longer than 64 bits.
     pub fn sign(
         &self,
         request: &[u8],

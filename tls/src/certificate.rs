@@ -16,8 +16,8 @@ use crate::name::Name;
 pub struct Certificate {
     /// Who the certificate belongs to.
     pub name: Name,
-    /// The certificate's serial number. If a log entry ordered the certificate, this is the index of the entry. 0
-    /// stands for all numbers that are longer than 64 bits, which certificates without such an entry have.
+    /// The certificate's serial number: the id of the log entry that ordered the certificate. A certificate without
+    /// such an entry has a number that is longer than 64 bits. This field is 0 for all such numbers.
     pub serial: u64,
     /// When the certificate's validity begins.
     pub from: SystemTime,

@@ -75,13 +75,14 @@ impl PartialEq for Credentials {
 }
 
 impl Credentials {
-    /// True if the folder has a certificate. All else that is needed is written before it, so the folder is complete
-    /// then.
+    /// True if the folder has a certificate. The certificate is written after all other files that are needed, so such
+    /// a folder is complete.
     pub fn are_in(folder: &Path) -> bool {
         folder.join(CHAIN).exists()
     }
 
-    /// Reads the credentials in a folder. If it has no certificate, they are only the trusted authorities.
+    /// Reads the credentials in a folder. If the folder has no certificate, the credentials contain only the trusted
+    /// authorities.
     pub fn load(folder: &Path) -> Result<Credentials, CredentialsError> {
         let authorities = folder.join(AUTHORITIES);
         let (chain, key) = match read_pair(folder, [KEY, CHAIN])? {
@@ -135,13 +136,14 @@ fn create(folder: &Path) -> Result<(), CredentialsError> {
     files::folder(folder).map_err(|error: io::Error| wrong(folder.to_owned())(error.to_string()))
 }
 
-/// The file in which a new key waits until its certificate is there too.
+/// The name of the temporary file that holds a new key until the key's certificate is written too.
 fn waiting(key: &str) -> String {
     format!("{key}.next")
 }
 
-/// Replaces a key and its certificates, which are in the files `names`. If the process ends in between, [`read_pair`]
-/// still finds the old pair or the new one. A folder that has the certificates is complete.
+/// Replaces a key and its certificates. `names` holds the names of the key's file and of the certificates' file. If the
+/// process ends in between, [`read_pair`] still finds the old pair or the new one. A folder that has the certificates
+/// is complete.
 fn write_pair(
     folder: &Path,
     names: [&str; 2],
@@ -155,7 +157,8 @@ fn write_pair(
     fs::rename(folder.join(next), &path).map_err(|error| wrong(path)(error.to_string()))
 }
 
-/// Reads a key and its certificates from the files `names`. `None` if there are none.
+/// Reads a key and its certificates. `names` holds the names of the key's file and of the certificates' file. Returns
+/// `None` if neither file exists.
 fn read_pair(folder: &Path, names: [&str; 2]) -> Result<Option<Pair>, CredentialsError> {
     let [key, certificates] = names.map(|name| folder.join(name));
     if !certificates.exists() && !key.exists() {
@@ -189,8 +192,8 @@ fn write(folder: &Path, name: &str, text: &str) -> Result<(), CredentialsError> 
 pub enum Trust {
     /// It has the authorities' certificates.
     Authorities(Vec<CertificateDer<'static>>),
-    /// It knows only the [`fingerprint`] of the authority's certificate, from an invitation. The other end presents the
-    /// certificate itself.
+    /// The process knows only the [`fingerprint`] of the authority's certificate, from an invitation. The other end
+    /// presents the certificate itself.
     Fingerprint(String),
 }
 

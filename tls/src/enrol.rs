@@ -70,7 +70,7 @@ pub async fn enrol(invitation: &Invitation, asks: Asks, limit: Duration) -> Resu
     ask(&invitation.servers, live, secret, asks, limit).await
 }
 
-/// Gets a new certificate. The one in `live` proves who asks.
+/// Gets a new certificate. The caller proves its identity with its current certificate, which is in `live`.
 pub async fn renew(
     servers: &[String],
     live: Arc<Live>,

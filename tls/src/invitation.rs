@@ -1,5 +1,6 @@
-//! What somebody needs for a first connection to a cluster: [`Invitation`]. Also the secrets in servers' invitations,
-//! which any server of the cluster can check without the replicated state: the first servers join before there is one.
+//! What somebody needs for a first connection to a cluster: [`Invitation`]. This module also makes the secrets in
+//! servers' invitations. Any server of the cluster can check these secrets without the replicated state, because the
+//! first servers join before that state exists.
 
 use std::fmt;
 use std::path::Path;
@@ -98,7 +99,8 @@ impl FromStr for Invitation {
 }
 
 impl Authority {
-    /// The secret with which the server `id` can join within the next `lasts`.
+    /// Makes the secret with which the server with this id can join. `lasts` is how long the secret is valid, counted
+    /// from `now`.
     pub fn server_secret(&self, id: u64, now: SystemTime, lasts: Duration) -> String {
         let until = seconds(now + lasts);
         let head = format!("{SERVER}{id}-{until}");
@@ -106,8 +108,8 @@ impl Authority {
         format!("{head}-{}", hex::encode(tag))
     }
 
-    /// The id of the server that may join with this secret. `None`: it is no server's secret. An error says why the
-    /// secret is not accepted.
+    /// The id of the server that may join with this secret. Returns `None` if the text is not a server's secret. An
+    /// error says why the secret is not accepted.
     pub fn server_of(&self, secret: &str, now: SystemTime) -> Option<Result<u64, &'static str>> {
         let rest = secret.strip_prefix(SERVER)?;
         Some(self.check_server(secret, rest, now))
@@ -132,7 +134,8 @@ impl Authority {
         }
     }
 
-    /// The key for servers' secrets. All servers have the authority's key, so all of them can derive this one.
+    /// The HMAC key that signs servers' secrets. It is derived from the authority's private key, which all servers
+    /// have.
     fn secrets(&self) -> hmac::Key {
         let own = self.key();
         let derived = Sha256::new()

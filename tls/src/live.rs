@@ -23,7 +23,8 @@ use crate::name::Who;
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// gRPC's protocol.
 const GRPC: &[u8] = b"h2";
-/// The protocols that servers take. A client that offers both wants metrics, which are served with HTTP/1.1 alone.
+/// The protocols that servers accept (ALPN), in order of preference. A client that offers both is taken to want
+/// metrics, which are served only over HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", GRPC];
 
 /// The credentials of a process. New connections use the newest ones; open connections stay as they are.
@@ -39,7 +40,8 @@ pub(crate) struct Loaded {
     pub credentials: Credentials,
     pub own: Option<Certificate>,
     pub trust: Trust,
-    /// `None` without a certificate of its own: the process then accepts no connections with TLS.
+    /// The settings for accepting TLS connections. `None` if the process has no certificate: it then accepts no
+    /// connections with TLS.
     pub server: Option<Arc<ServerConfig>>,
 }
 
@@ -312,9 +314,9 @@ fn only_tls13() -> Error {
     Error::General("only TLS 1.3 is spoken".to_owned())
 }
 
-/// Lets clients finish the handshake with any certificate, or none, as long as they hold its key. [`Loaded::judge`]
-/// decides afterwards what the certificate is worth. So a refused client gets the reason as the answer to its call,
-/// where an aborted handshake could give it only a code.
+/// Lets a client finish the handshake without a certificate, or with any certificate whose key it holds.
+/// [`Loaded::judge`] verifies the certificate afterwards. So a refused client gets the reason as the answer to its
+/// call; an aborted handshake could give it only a code.
 #[derive(Debug)]
 struct Anyone {
     provider: Arc<CryptoProvider>,

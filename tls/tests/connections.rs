@@ -31,7 +31,8 @@ fn ada() -> Name {
     name(CLUSTER, who)
 }
 
-/// Credentials that `authority` signed at `when`, for an hour. They trust the authorities in `trusted`.
+/// Credentials that this authority signed at the given time, valid for an hour. They trust the authorities in
+/// `trusted`.
 fn issued(authority: &Authority, name: &Name, when: SystemTime, trusted: &[&Authority]) -> Credentials {
     let request = Request::create().unwrap();
     let signed = authority.sign(&request.der, name, 7, when, HOUR).unwrap();
@@ -59,7 +60,8 @@ async fn proof(server: &Live, client: &Security) -> Proof {
     };
     tokio::select! {
         proof = accepting => proof,
-        // The channel is ready only once the server has spoken HTTP/2, which this one never does.
+        // This branch never ends: the channel is ready only once the server has spoken HTTP/2, and the test's server
+        // never does.
         _ = async { let _ = calling.await; std::future::pending::<()>().await } => unreachable!(),
     }
 }
@@ -174,7 +176,7 @@ async fn an_authority_is_replaced_while_both_are_trusted() {
         let client = Security::Tls(Arc::new(Live::new(client).unwrap()));
         assert!(matches!(proof(&server, &client).await, Proof::Certificate(_)));
     }
-    // The server's next certificate is the new authority's, and the old authority is no longer trusted.
+    // Give the server a certificate from the new authority, and let it stop trusting the old authority.
     server.replace(issued(&new, &own, now, &[&new])).unwrap();
     let late = issued(&old, &ada(), now, &[&old, &new]);
     let late = Security::Tls(Arc::new(Live::new(late).unwrap()));

@@ -125,9 +125,9 @@ fn guarded(seed: u64, choice: &Choice, run: impl FnOnce(World) -> Outcome) -> Ou
     }
 }
 
-/// Runs seeds in order on several threads, as long as `go_on` returns true. `each` gets every outcome as it arrives.
-/// `begins` gets the list of all running seeds each time that one starts. If a seed then hangs or ends the process, it
-/// is in the last list.
+/// Runs seeds in order on several threads, as long as `go_on` returns true. Calls `each` with every outcome as it
+/// arrives. Calls `begins` with all running seeds whenever a seed starts. So the last such call names any seed that
+/// hangs or ends the process.
 pub fn run(
     run: &Run,
     go_on: impl Fn() -> bool + Sync,

@@ -25,8 +25,8 @@ pub trait Sequential {
     /// The model's state before the first call.
     fn begin(&self) -> Self::State;
 
-    /// The state after the call `ask` was answered with `answer`. `None` if the model would have answered differently.
-    /// If there was no answer, the state after the call took effect.
+    /// Returns the state after a call with this question and this answer, or `None` if the model would have answered
+    /// differently. For a call without an answer, returns the state after the call took effect.
     fn step(
         &self,
         state: &Self::State,
@@ -60,7 +60,7 @@ const STEPS_MAX: u64 = 2_000_000;
 pub enum Verdict {
     /// Some order of the calls explains all their answers.
     Linearizable,
-    /// No order explains the answers of all calls; the best one explains this many calls.
+    /// No order explains the answers of all calls. The longest valid order contains `explained` calls.
     Not { explained: usize },
     /// The search was given up: there are too many orders of the calls.
     TooLong,

@@ -102,7 +102,7 @@ pub struct Server {
     pub leaving: bool,
     /// The server has stopped for good.
     pub gone: bool,
-    /// The server lost its disk, on which entries up to this index were durable. Its present disk is a new one.
+    /// Set if the server lost its disk and now has a new one: the last log index that was durable on the lost disk.
     pub lost: Option<Index>,
 }
 
@@ -171,7 +171,7 @@ impl Server {
         Ok(())
     }
 
-    /// Hands inputs to the replica. None while the server is down.
+    /// Hands inputs to the replica and returns its output. Returns `None` while the server is down.
     pub fn handle(&mut self, at: u64, inputs: Vec<Input>) -> Option<Output> {
         let now = self.clocks.now(at);
         self.waited = self.waits();

@@ -56,8 +56,8 @@ pub struct Net {
     /// How bad the network is now.
     pub weather: Weather,
     rng: Rng,
-    /// Directed links `(from, to)` that are cut, each with the number of reasons that still cut it. Each call of the
-    /// method `cut` is a reason.
+    /// Directed links `(from, to)` that are cut. Cuts may overlap, so each link has a count: the calls of the method
+    /// `cut` that named the link and are not yet undone.
     cut: BTreeMap<(Node, Node), u32>,
     /// The links that each reason cut.
     reasons: BTreeMap<u64, Vec<(Node, Node)>>,
@@ -104,8 +104,8 @@ impl Net {
         self.rng.within(self.weather.delay_min, self.weather.delay_max)
     }
 
-    /// When a message arrives that is due at `at`, in µs. On a clogged path it arrives only once the path is free
-    /// again.
+    /// The real arrival time of a message that is due at the time `at`, in µs. On a clogged path, the message arrives
+    /// only once the path is free again.
     pub fn through(&self, from: Node, to: Node, at: u64) -> u64 {
         self.clogged.get(&(from, to)).map_or(at, |until| at.max(*until))
     }
@@ -132,7 +132,7 @@ impl Net {
         mild && self.cut.is_empty() && self.clogged.values().all(|until| *until <= now)
     }
 
-    /// Cuts directed links. Returns a number (the reason), with which [`Self::mend`] can undo this cut.
+    /// Cuts directed links. Returns the id of this cut (its `reason`), with which [`Self::mend`] can undo the cut.
     pub fn cut(&mut self, links: Vec<(Node, Node)>) -> u64 {
         for link in &links {
             *self.cut.entry(*link).or_default() += 1;
@@ -142,7 +142,7 @@ impl Net {
         self.next_reason - 1
     }
 
-    /// Undoes one cut. Its links work again, except those that another reason still cuts.
+    /// Undoes the cut with this id. Its links work again, except those that another cut still covers.
     pub fn mend(&mut self, reason: u64) {
         for link in self.reasons.remove(&reason).unwrap_or_default() {
             if let Some(count) = self.cut.get_mut(&link) {

@@ -68,8 +68,8 @@ impl Point {
         Point::ALL[self as usize].1
     }
 
-    /// True for the points of snapshots and launches. A single server rarely comes to them, so the simulator ends the
-    /// first server that does.
+    /// True for the crash points in snapshots and launches. Any given server rarely reaches these points, so the
+    /// simulator crashes the first server that does.
     pub fn is_rare(self) -> bool {
         self >= Point::SnapshotOrdered
     }

@@ -22,7 +22,7 @@ struct Waiting {
     /// How many times readers have taken the message. Each time the reader gets a receipt; only the last receipt is
     /// valid.
     taken: u64,
-    /// The reader that has the message for itself; `None` if the queue may show the message to another reader, for
+    /// The reader that holds the message exclusively; `None` if the queue may show the message to another reader, for
     /// example because the first reader was paused.
     reader: Option<u64>,
     /// How many times in a row the reader failed to extend the time for which the message is hidden.
@@ -33,8 +33,8 @@ struct Waiting {
 pub struct Taken {
     /// The message as the reader receives it.
     pub message: Message,
-    /// The reader that had the message for itself until now, if any. If it still runs, the queue has shown the message
-    /// too early.
+    /// The reader that held the message exclusively until now, if any. If that reader still runs, the queue has shown
+    /// the message too early.
     pub was_with: Option<u64>,
     /// True when the message was taken before.
     pub again: bool,
@@ -64,8 +64,8 @@ impl Queue {
         self.messages.is_empty()
     }
 
-    /// Gives a reader up to ten visible messages in random order. With `again` it also gets a hidden one, since SQS may
-    /// deliver a message twice.
+    /// Gives a reader up to ten visible messages in random order. If `again` is true, adds one hidden message, since
+    /// SQS may deliver a message twice.
     pub fn receive(&mut self, now: u64, reader: u64, again: bool, rng: &mut Rng) -> Vec<Taken> {
         let shown = self.messages.iter().filter(|(_, one)| one.shown_at <= now);
         let mut numbers: Vec<u64> = shown.map(|(number, _)| *number).collect();

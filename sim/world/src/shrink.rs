@@ -22,8 +22,8 @@ pub fn id(violation: &str) -> &str {
     violation.split(':').next().unwrap_or(violation)
 }
 
-/// Shrinks a seed. None when the seed does not fail. After each try, `tell` gets the kind that was switched off, and
-/// whether the failure remained.
+/// Finds the kinds of faults that a seed needs to fail. Returns `None` if the seed does not fail. After each try, calls
+/// `tell` with the kind that was switched off, and whether the failure remained.
 pub fn shrink(seed: u64, choice: &Choice, mut tell: impl FnMut(Kind, bool)) -> Option<Shrunk> {
     let first = run_seed(seed, choice);
     let broken = id(first.violations.first()?).to_owned();

@@ -82,7 +82,7 @@ pub(crate) enum Happening {
     },
     /// Somebody asks a server to commit an entry, to see whether the cluster takes writes.
     Probe,
-    /// What a replica ordered to persist is durable on its server's disk.
+    /// The data that a replica asked to persist has become durable on its server's disk.
     Synced {
         server: u64,
         life: u64,
@@ -148,7 +148,7 @@ pub(crate) enum Happening {
         stream: Stream,
         worker: WorkerId,
     },
-    /// The agent of a relayed stream tries to reach the leader directly.
+    /// An agent whose stream is relayed by another server tries to reach the leader directly.
     TryDirect {
         agent: usize,
         stream: Stream,
@@ -281,8 +281,8 @@ pub struct World {
     /// The new fences of runs that were taken from one worker and assigned to another.
     regiven: BTreeSet<Given>,
     last_term: Term,
-    /// The greetings (handshakes) between servers so far: which life of one server greeted which life of another one,
-    /// and the incarnation (the number of the disk) that the greeting server had then.
+    /// The handshakes (greetings) between servers so far. The key names both servers, each with its `life`. The value
+    /// is the incarnation (the number of the disk) that the greeting server had then.
     met: BTreeMap<greet::Met, u64>,
     operator: members::Operator,
     lookers: lookers::Known,

@@ -20,7 +20,7 @@ pub struct Visits {
     pub photos: u64,
     /// All photos of one visit arrive within this time; some are overwritten later.
     pub within: u64,
-    /// If there is no news about a visit for this time, the visit is complete.
+    /// A visit is complete once no message about it has arrived for this long.
     pub idle: u64,
 }
 

@@ -12,11 +12,11 @@ use super::Sequential;
 /// What a call asks about the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// Open the job, with all its photos (`whole`) or with none.
+    /// Open the job: with all its photos if `whole` is true, otherwise with none.
     Open { photos: u64, whole: bool },
     /// Add `count` photos to the job, the first of them at position `offset`.
     Append { offset: u64, count: u64 },
-    /// Close the job, which must have `total` photos: it takes no more.
+    /// Close the job, so that it accepts no more photos. `total` is the number of photos that the job must have.
     Close { total: u64 },
     /// Cancel the job.
     Cancel,
@@ -27,15 +27,15 @@ pub enum Ask {
 /// The answer to a call about the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The job exists and has `next` photos. `repeated`: it existed before this call.
+    /// The job exists. `next` is its number of photos; `repeated` is true if the job existed before this call.
     Opened { repeated: bool, next: u64, phase: Phase },
     /// All photos before `next` are in the job.
     Appended { next: u64 },
-    /// The job takes no more photos, because of this call or since before it.
+    /// The job accepts no more photos. Either this call caused that, or it was so before.
     Done,
     /// The job takes no more photos.
     NotOpen { phase: Phase },
-    /// The job has `have` photos, not as many as the close said.
+    /// The request to close the job gave a wrong number of photos. `have` is the true number.
     WrongTotal { have: u64 },
     /// The job's number of photos, how many of them have ended, its phase, and the log entry that last changed it.
     View {
@@ -48,14 +48,14 @@ pub enum Answer {
     NotFound,
 }
 
-/// How far the job is. The model knows only what calls have shown.
+/// The stage that the job has reached. The model knows only what calls have shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     Unknown,
     Open,
     Closed,
-    /// A cancel took effect when the job was closed, or may have been. If all its photos had ended before, the job is
-    /// done, else it is cancelled. No call has shown yet which of the two is true.
+    /// A cancel took effect while the job was closed or possibly closed. If all its photos had ended before, the job is
+    /// done, otherwise it is cancelled. No call has shown yet which of the two is true.
     Over,
     Done,
     Cancelled,

@@ -160,7 +160,7 @@ impl World {
             let live = state.workers.live_count();
             return Err(format!("{live} sessions of {} go on", state.meta().cluster));
         }
-        // Fewer photos may wait than before: some jobs drop photos that are late, and the restore ends those photos.
+        // The restore may reduce the number of waiting photos: it ends late photos of jobs that drop such photos.
         let now = (state.environments.waiting(), state.environments.given());
         if now.0 > waiting + given || now.1 > 0 {
             return Err(format!(

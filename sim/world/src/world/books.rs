@@ -20,7 +20,7 @@ const FREEZES: u64 = 30_000;
 /// Each time the operator acts: the chance that it ends a freeze of launches, in ppm.
 const FROZEN_ON: u64 = 300_000;
 
-/// The completed hours in a state's books, each with its cost multiplied by `times`.
+/// The cost of each completed hour as recorded in this state, multiplied by `times`.
 fn hours(state: &State, times: u64) -> Vec<(u64, u64)> {
     let this = hour_of(state.now());
     let over = state.spend.hours().filter(|(hour, _)| *hour < this);
@@ -64,8 +64,8 @@ impl World {
         self.buys_again(BILLS_EVERY, Step::Bill);
     }
 
-    /// Now and then the operator freezes launches, and releases that save money, for a while. Once faults have stopped,
-    /// it ends any freeze.
+    /// Now and then the operator begins a freeze for a while: no machine is launched, and none is released only to save
+    /// money. Once faults have stopped, the operator ends any freeze.
     pub(super) fn freezes(&mut self) {
         let frozen = self
             .newest_state()

@@ -70,8 +70,8 @@ impl World {
     }
 
     /// Damages a record on a server's disk, unless half of the servers or more would then have a damaged or a lost
-    /// disk. In 30 % of cases the server also crashes. Its restart finds the damage, except in a kept record, which no
-    /// restart reads.
+    /// disk. In 30 % of cases the server also crashes, and finds the damage when it restarts. The exception is a kept
+    /// record (one that is only on disk), which no restart reads.
     pub(super) fn rot(&mut self) {
         let kind = Kind::Rot;
         let id = self.leader_or_any(kind);

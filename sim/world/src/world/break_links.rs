@@ -67,7 +67,8 @@ impl World {
                 pairs.extend(others.iter().map(|other| (alone, *other)));
             }
             1 => {
-                // Each server reaches only its neighbours in a ring. Of three servers, two reach only the third.
+                // Each server reaches only its neighbours in a ring. With three servers, two are cut off from each
+                // other, and both still reach the third.
                 self.count("majority rings");
                 let present = self.present();
                 let all = present.len();
@@ -100,7 +101,8 @@ impl World {
         self.cut_for(links, long);
     }
 
-    /// Cuts links in one direction: a server is not heard, hears nothing, or does not hear one other server.
+    /// Cuts links in one direction only. A server loses all messages that it sends to other servers, all that they send
+    /// to it, or those that one of them sends to it.
     pub(super) fn one_way(&mut self) {
         let kind = Kind::OneWay;
         let (alone, long) = (self.leader_or_any(kind), self.length(kind));

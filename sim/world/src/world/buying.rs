@@ -50,8 +50,8 @@ const THRESHOLD: Threshold = Threshold {
     low_for: 5 * SECOND,
     hold: 10 * SECOND,
 };
-/// Caps on money that no run reaches, in millionths of USD. `committed` is how long a machine is assumed to cost money
-/// after its release, in µs.
+/// Spending caps so high that no run reaches them, in millionths of USD. `committed` is how long a machine is assumed
+/// to cost money after its release, in µs.
 const PLENTY: Money = Money {
     hour: 10_000_000,
     day: 50_000_000,
@@ -59,8 +59,8 @@ const PLENTY: Money = Money {
 };
 const REGION: &str = "us-east-1";
 const ZONES: [&str; 3] = ["use1-az1", "use1-az2", "use1-az3"];
-/// Instance types: name, vCPUs, and on-demand price in millionths of USD an hour. Two are equally large and cost the
-/// same. So a launch may name both, and get machines of one when the other has run out.
+/// Instance types: name, vCPUs, and on-demand price in millionths of USD an hour. Two types have the same size and
+/// price. So a launch may name both, and get machines of one type when the other has run out.
 const TYPES: [(&str, u32, u64); 3] = [
     ("c5.large", 2, 85_000),
     ("c6i.large", 2, 85_000),
@@ -154,8 +154,8 @@ pub(crate) struct Buying {
     /// True if an outage begins with the next launch: the cloud then answers neither the call for this launch nor later
     /// calls for a while.
     cut_at_launch: bool,
-    /// The end of the last outage that began with a launch and lasted until the call for that launch could no longer be
-    /// repeated, in µs; 0 if there was none.
+    /// An outage that begins with a launch may last until the call for that launch can no longer be repeated. This is
+    /// the end of the last such outage, in µs; 0 if there was none.
     cut_until: u64,
     watch: Watch,
     purse: Purse,

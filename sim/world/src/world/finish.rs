@@ -77,8 +77,8 @@ impl World {
         let announced = self.intake.as_ref().map_or(0, |intake| intake.photos());
         let photos = photos + announced;
         let slots = self.faults.load.agents * u64::from(self.faults.load.slots);
-        // A limit says how many photos may be assigned at once. In the worst case, a few workers hold all of them: up
-        // to `credit` photos for each slot. The other slots then have no work.
+        // A limit caps the number of photos that are assigned at once. In the worst case, a few workers hold all these
+        // photos: up to `credit` for each slot. The other slots then have no work.
         let credit = self.servers[0].config.policy.credit_per_slot;
         let wants = || self.faults.load.tenants.iter().map(|tenant| tenant.wants);
         let least = |own: fn(&Allotment) -> u64, setting: u64| {

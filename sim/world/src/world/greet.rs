@@ -21,9 +21,9 @@ pub(super) type Met = ((u64, u64), (u64, u64));
 
 /// Why one server does not listen to another.
 enum Refusal {
-    /// The sender was removed, or has another disk than the receiver knows.
+    /// The sender was removed, or its disk is not the one that the receiver knows it by.
     Sender(Stranger),
-    /// The receiver has another disk than the sender knows.
+    /// The receiver's disk is not the one that the sender knows it by.
     Receiver,
     /// The sender's build is too old for the version at which the receiver runs.
     SenderTooOld,
@@ -32,8 +32,8 @@ enum Refusal {
 }
 
 impl World {
-    /// True when `to` listens to `from`. Messages that a server sent before it crashed still reach the servers that it
-    /// had greeted.
+    /// True if the receiver (`to`) accepts messages from the sender (`from`). Messages that a server sent before it
+    /// crashed still reach the servers that it had greeted.
     pub(super) fn greets(&mut self, from: u64, to: u64) -> bool {
         self.meets(from, to, false)
     }

@@ -11,16 +11,17 @@ use crate::faults::Kind;
 
 /// How long a stopping server waits for another one to take over, in µs; the same as in `scheduler/src/node.rs`.
 const RESIGN_TIMEOUT: u64 = 2 * SECOND;
-/// Time between two checks of a stopping server whether another one has taken over, in µs.
+/// How often a stopping server checks whether another server has taken over: the interval, in µs.
 const LOOKS: u64 = 10 * MILLISECOND;
-/// Timeout of an operator's request, in µs: longer than a leader tries to hand over, so that the leader can say how it
-/// ended.
+/// Timeout of an operator's request for a transfer, in µs. It is longer than a leader tries to hand over, so that the
+/// leader can report the outcome.
 const ANSWERED_IN: u64 = 10 * SECOND;
 /// Half of the crashes come within this time after the start of a transfer, in µs: mostly while it is under way.
 const ENDS_WITHIN: u64 = 400 * MILLISECOND;
 /// The other crashes come after `ENDS_WITHIN`, and at most this long after the start of a transfer, in µs.
 const ENDS_LATER: u64 = 2 * SECOND;
-/// How long the old or the new leader is cut off, in µs: longer than a leader tries to hand over, so that it gives up.
+/// How long the old or the new leader is cut off, in µs. This is longer than a leader tries to hand over, so the old
+/// leader gives up the transfer.
 const CUT_OFF: u64 = 3 * SECOND;
 
 /// A stop or a crash that follows the start of a leadership transfer.
@@ -33,7 +34,8 @@ pub(crate) enum Step {
         until: u64,
         down: u64,
     },
-    /// Server `one` crashes. `from` is the server that hands leadership over, `term` the term in which it led.
+    /// A server crashes; `one` is its id. `from` is the server that hands leadership over, and `term` is the term in
+    /// which that server led.
     End { one: u64, from: u64, term: Term },
 }
 

@@ -27,8 +27,8 @@ const LOOK_EVERY: u64 = 100 * MILLISECOND;
 const CALL_MAX: u64 = 50 * MILLISECOND;
 /// Share of announced photos that are overwritten by another version, in ppm.
 const OVERWRITTEN_PPM: u64 = 50_000;
-/// If the cluster remembers idempotency keys for less than this, in µs, a photo that is announced again may be
-/// recognised again.
+/// A time in µs. If the cluster remembers idempotency keys for less than this time, a photo that is announced twice may
+/// be recognised twice.
 const REMEMBERED: u64 = 3_600 * SECOND;
 
 /// An event of the queue or of its readers.
@@ -182,8 +182,9 @@ impl Intake {
         }
     }
 
-    /// Checks invariant J8 at the end of a run. Returns up to five violations: photos of which an announced version is
-    /// in no job or, if the cluster remembers idempotency keys long enough (`remembers`), in more than one.
+    /// Checks invariant J8 at the end of a run, and returns up to five violations. Each announced version of a photo
+    /// must be in a job. If `remembers` is true, the cluster keeps idempotency keys long enough, and no version may be
+    /// in more than one job.
     fn wrong(&self, remembers: bool) -> Vec<String> {
         let mut inside: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         let objects = self.lists.values().flat_map(Photos::iter);

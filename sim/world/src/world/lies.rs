@@ -90,8 +90,8 @@ impl World {
         })
     }
 
-    /// Sometimes falsifies a heartbeat: how far the worker is with its own runs, with those of others or with invented
-    /// ones; how fast it is; or how many photos and results it holds.
+    /// Sometimes falsifies a heartbeat. The lie concerns the worker's progress (on its own runs, on other workers' runs
+    /// or on invented runs), its speed, or the number of photos and results that it holds.
     fn lies_in(&mut self, agent: usize, heartbeat: &mut v1::Heartbeat) {
         let ppm = self.faults.ppm(Kind::Liar);
         let session = self.session_of(agent);

@@ -26,7 +26,8 @@ const PAGE_MAX: u64 = 20;
 pub(crate) enum Look {
     /// A stale read of the job, from any server.
     Stale { job: JobId },
-    /// A page of the job's results. No result that was read before the moment `asked` may be missing from it.
+    /// A page of the job's results. `asked` is the moment of the request; the page must not omit a result that was read
+    /// before then.
     Results { job: JobId, asked: u64 },
     /// A request to open a job, with the client's key but other content.
     Reuse,
@@ -117,9 +118,9 @@ impl World {
         }
     }
 
-    /// Checks invariant C5 for a stale answer, which says how old it is. At some moment within the last `age` µs, a
-    /// leader must have known of no committed entry after `index`. `age` must include the time in which this leader's
-    /// message travelled or waited for a paused server.
+    /// Checks invariant C5 for a stale answer, which states its log index and its age in µs. At some moment within that
+    /// age, a leader must have known of no committed entry after that index. The age must include the time in which
+    /// this leader's message travelled or waited for a paused server.
     fn check_age(&mut self, server: u64, index: Index, age: Option<u64>) {
         let applied = self
             .host(server)

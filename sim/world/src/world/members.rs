@@ -20,7 +20,7 @@ use crate::hosts::Server;
 
 /// Time between two actions of the operator, in µs.
 const LOOKS: u64 = 2 * SECOND;
-/// The operator gives up a change that has not begun after this time, in µs.
+/// If a change of members has not begun within this time, in µs, the operator gives it up.
 const PATIENCE: u64 = 60 * SECOND;
 /// Each time the operator acts while a change is under way: the chance that somebody asks for another change, in ppm.
 const SECOND_PPM: u64 = 500_000;
@@ -67,7 +67,7 @@ impl World {
         next.copied().unwrap_or(1)
     }
 
-    /// The state of the server that has applied most. All of it is committed.
+    /// The state of the server that has applied the most log entries. It contains only committed changes.
     pub(super) fn newest_state(&self) -> Option<&State> {
         let own = self.servers.iter().filter(|server| server.lost.is_none());
         let states = own.filter_map(|server| Some(server.replica.as_ref()?.state()));
@@ -129,8 +129,8 @@ impl World {
         }
     }
 
-    /// Finds out how far the change is that the operator wants. The operator forgets a change that is complete, or that
-    /// has not begun in time.
+    /// Checks the progress of the change of members that the operator wants. The operator forgets a change that is
+    /// complete, or that has not begun in time.
     fn judge_aim(&mut self) {
         let Some((aim, since)) = self.operator.aim else {
             return;

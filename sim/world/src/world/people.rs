@@ -42,7 +42,7 @@ impl World {
         let next = self.next_server(self.clients[client].server);
         let one = &mut self.clients[client];
         if one.ask.is_some() {
-            // The client's last question got no answer in time: another server may know more.
+            // The client's last question got no answer in time, so try the next server.
             one.server = next;
             one.unanswered += 1;
         } else {

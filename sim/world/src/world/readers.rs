@@ -28,8 +28,9 @@ impl World {
         self.calls[client].len() - 1
     }
 
-    /// Records that the client asks its question. If earlier tries got no answer, they all count as one more call,
-    /// whose outcome is unknown: a question takes effect once, however often it is asked.
+    /// Records in the job's history that the client asks its question. If earlier tries got no answer, all of them
+    /// together count as one more call with an unknown outcome. One call is enough, because a question takes effect
+    /// only once, however often it is asked.
     pub(super) fn client_calls(&mut self, client: usize) {
         let Some(ask) = self.clients[client].ask() else {
             return;

@@ -1,6 +1,7 @@
-//! Catalogues and reports of visits. An operator writes the catalogue, and this module plays the part of the programs
-//! around the core, which carry out its orders. Checks that a revision never has two contents, however often leaders
-//! change (V1), that no visit stays without its report (V2), and that a part that comes twice makes one revision (V3).
+//! Catalogues and reports of visits. An operator writes the catalogue. This module stands in for the server code that
+//! carries out the core's orders to make and send reports. Checks that a revision never has two contents, however often
+//! leaders change (V1), that every visit gets its report (V2), and that a part of an upload that arrives twice makes
+//! only one revision (V3).
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,7 @@ const SENT_PPM: u64 = 500_000;
 /// Catalogues that the operator writes in two parts.
 #[derive(Default)]
 pub(super) struct Uploads {
-    /// Last parts that the operator must still send, one each time it acts.
+    /// The last parts of uploads that the operator must still send. It sends one part each time it acts.
     to_send: Vec<Part>,
     /// The revision that each upload became; 0: none yet.
     became: BTreeMap<EntryId, u64>,
@@ -132,8 +133,8 @@ impl World {
         uploads.became.insert(upload, 0);
     }
 
-    /// Carries out a server's orders. As in a real server, an answer that is lost changes nothing: an order to make a
-    /// report comes again, and reports are sent until the log says so.
+    /// Carries out a replica's orders to make and send reports. As in a real server, a lost answer does no harm: the
+    /// order to make a report comes again, and a report is resent until the log records it as sent.
     pub(super) fn carries_out(&mut self, server: u64, orders: Vec<Order>) {
         for order in orders {
             let Some(replica) = &self.server(server).replica else {
@@ -222,7 +223,8 @@ impl World {
         }
     }
 
-    /// The receiver compares a revision with what it got before under the same number.
+    /// Delivers a revision of a report to its receiver. Checks invariant V1: if the receiver got this revision before,
+    /// the content must be the same.
     fn receives(&mut self, server: u64, environment: &str, name: &str, revision: u64) {
         let replica = self.server(server).replica.as_ref();
         let state = replica.expect("it has just ordered this").state();
@@ -244,7 +246,7 @@ impl World {
         }
     }
 
-    /// How many reports are missing or not sent, in words; `None`: none.
+    /// Describes how many reports are missing or not yet sent; `None` if there are no such reports.
     pub(super) fn unreported(&self) -> Option<String> {
         let state = self.newest_state().filter(|state| state.version() >= DOCUMENTS)?;
         let (due, unsent) = (state.visits.due().count(), state.documents.unsent().count());

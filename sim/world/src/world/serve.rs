@@ -48,7 +48,7 @@ pub(crate) enum Asker {
     },
     /// The part of the server that makes reports.
     Reporter,
-    /// Somebody from another environment than the client's.
+    /// A caller from another environment, who asks about this client's job.
     Stranger {
         client: usize,
     },
@@ -299,7 +299,8 @@ impl World {
             (durable.len().checked_sub(1)).map_or(Index::MAX, |last| durable[last / 2])
         };
         let agreed = |voters: &Voters| on_majority(&voters.incoming).min(on_majority(&voters.outgoing));
-        // Accept the voters before or after this call: the committed entries may have changed them.
+        // A majority of the voters from before this call, or of those from after it, is enough: the committed entries
+        // may have changed the set of voters.
         let on_disks = agreed(&before).max(agreed(&self.host(id).voters.1));
         if on_disks < committed {
             self.checks.violated(format!(
@@ -350,8 +351,8 @@ impl World {
     /// Checks invariant C3: a vote or an acknowledgement leaves only once the data that it promises is durable.
     fn check_promise(&mut self, from: u64, bytes: &Bytes) {
         let server = &self.servers[from as usize - 1];
-        // Messages of a server that lost its disk are checked on arrival instead (`check_heard`), because perhaps
-        // nobody listens to them.
+        // Messages of a server that lost its disk are checked on arrival instead (`check_heard`), because the other
+        // servers may refuse these messages.
         if server.lost.is_none() {
             self.checks.promise(ReplicaId(from), server.disk.durable(), bytes);
         }
@@ -367,9 +368,9 @@ impl World {
         self.strikes(id, point)
     }
 
-    /// Checks invariant O5: a submit is refused for its deadline only if something waits: an unfinished photo, or an
-    /// entry that is in the log or on its way there. A replica first answers questions and then applies entries, which
-    /// may end what waited. So what waited before the replica's call counts too.
+    /// Checks invariant O5: a submit is refused for its deadline only if other work is pending: an unfinished photo, or
+    /// an entry that is in the log or on its way there. In one call, a replica first answers questions and then applies
+    /// entries, which may finish the pending work. So work that was pending before the call counts too.
     fn check_refusal(&mut self, server: u64, ask: AskId, answer: &Result<Answer, Refused>) {
         let Err(Refused::Overloaded { what, .. }) = answer else {
             return;

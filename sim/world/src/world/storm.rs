@@ -119,7 +119,7 @@ impl World {
         self.servers.iter().find(leads).map(|server| server.id().0)
     }
 
-    /// Plans a server's crash. The crash points take turns.
+    /// Plans a server's crash at the next crash point. The points are used in rotation.
     fn arm(&mut self) {
         let kind = Kind::Crash;
         let (point, _) = Point::ALL[self.next_point % Point::ALL.len()];

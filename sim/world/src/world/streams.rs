@@ -10,7 +10,7 @@ use rebound_proto::v1::{self, agent_message, server_message::Body};
 use super::{Asker, Happening, World};
 use crate::agents::Stream;
 
-/// Time between two tries of a relayed stream's agent to reach the leader directly, in µs.
+/// While its stream is relayed, an agent tries to reach the leader directly at this interval, in µs.
 const DIRECT_AFTER: u64 = 10 * SECOND;
 /// Time between two signs of life that the leader sends on each stream, in µs.
 const WORKER_SIGN: u64 = SECOND;
@@ -149,8 +149,8 @@ impl World {
             if let WorkerReport::Heartbeat { spool_full: true, .. } = report {
                 self.count("heartbeats with a full spool");
             }
-            // The check of leases ignores messages that waited for a paused server: another server may lead now, and
-            // never received them.
+            // The check of leases ignores a message that waited for a paused server if another server has led since:
+            // the newer leader never received that message.
             let host = self.host(stream.server);
             let waited = host.paused_until == self.now;
             if host.leads() && !(waited && self.checks.is_followed(ReplicaId(stream.server))) {
@@ -299,7 +299,7 @@ impl World {
         self.at(at, happening);
     }
 
-    /// When a message that is sent on this stream now arrives, in µs. Messages of one stream keep their order.
+    /// The arrival time, in µs, of a message that is sent on this stream now. Messages of one stream keep their order.
     pub(super) fn stream_time(&mut self, agent: usize, stream: Stream, to_agent: bool) -> u64 {
         let mut hops = vec![self.agents[agent].node];
         hops.extend(stream.via.map(|(via, _)| via));

@@ -125,8 +125,8 @@ impl World {
         }
     }
 
-    /// Counts how often the policy saw several environments share the workers, and how often one held as many photos as
-    /// it may.
+    /// Counts how often the policy saw several environments share the workers, and how often an environment held the
+    /// maximum number of photos that it may hold.
     pub(super) fn note_shares(&mut self, seen: &Observation) {
         if seen.shares.len() > 1 {
             self.count("environments that shared the workers");

@@ -21,8 +21,8 @@ const SWAPS_PPM: u64 = 400_000;
 const LATE_PPM: u64 = 500_000;
 /// A server that gets the older build back is down for at most this long, in µs.
 const LATE_DOWN: u64 = 300 * MILLISECOND;
-/// Chance that the operator asks to finalize the upgrade, perhaps too early, where a server would otherwise get another
-/// build, in ppm.
+/// Each time a server is due to get another build: the chance that the operator asks to finalize the upgrade instead,
+/// perhaps too early, in ppm.
 const TRIES_PPM: u64 = 250_000;
 
 /// The build of a release that knows cluster versions up to `newest`.
@@ -114,8 +114,9 @@ impl World {
         }
     }
 
-    /// Sometimes a server gets the older build back at the moment of the upgrade. The leader still knows this server by
-    /// its newer build, and the older build learns of the new version only from the upgrade's log entry.
+    /// Sometimes gives a server the older build back just as the upgrade is finalized. The leader still believes that
+    /// this server runs the newer build, and the older build learns of the new version only from the upgrade's log
+    /// entry.
     fn swaps_late(&mut self) {
         let kind = Kind::Versions;
         let (id, late) = (self.any_server(kind), self.dice(kind).chance(LATE_PPM));

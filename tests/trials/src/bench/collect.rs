@@ -34,7 +34,8 @@ pub struct Expected {
 }
 
 impl Expected {
-    /// Compares results with the expected ones of the tasks from `first` on. An error contains the first wrong result.
+    /// Compares results with the expected ones. `first` is the index of the task of the first result. An error contains
+    /// the first wrong result.
     pub fn compare(&self, job: Taken, first: u64, results: &[TaskResult]) -> Result<(), Failure> {
         for (task, result) in (first..).zip(results) {
             let uri = self.photos.uri(job.part.first + task);
@@ -58,7 +59,8 @@ impl Expected {
     }
 }
 
-/// Reads the results of all small jobs that arrive on `told`, until it closes. Returns how many results were compared.
+/// Reads the results of all small jobs that arrive on the channel `told`, until the channel closes. Returns how many
+/// results were compared.
 pub async fn small_jobs(
     client: Client,
     expected: Expected,
@@ -155,7 +157,8 @@ async fn small_job(client: &Client, expected: &Expected, job: Taken) -> Result<u
     Ok(read)
 }
 
-/// Reads the results of all large jobs that arrive on `told`, until it closes. Returns how many results were compared.
+/// Reads the results of all large jobs that arrive on the channel `told`, until the channel closes. Returns how many
+/// results were compared.
 pub async fn large_jobs(
     client: Client,
     expected: Expected,

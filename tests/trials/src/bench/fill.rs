@@ -26,9 +26,9 @@ pub struct Taken {
     pub part: JobPart,
 }
 
-/// Submits a load in jobs with this spec, `at_once` small jobs at a time, through the clients in turn. Sends each small
-/// job to `small` when it is acknowledged, and each large one to `large` when it is opened. Closed channels are
-/// ignored.
+/// Submits a load in jobs with this spec, using the clients in turn. `at_once` is the number of small jobs that are
+/// submitted at the same time. Sends each small job to the channel `small` when it is acknowledged, and each large job
+/// to the channel `large` when it is opened. Closed channels are ignored.
 pub async fn fill(
     clients: &[Client],
     load: Arc<Load>,

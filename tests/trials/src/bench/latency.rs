@@ -65,8 +65,8 @@ struct Figures {
     servers: u64,
     workers: u64,
     jobs: u64,
-    /// Time from a client's request to raise a counter until its answer: that of one replicated and synced commit.
-    /// These requests alternate with jobs.
+    /// Time of one replicated and synced commit: from a client's request to raise a counter until the answer. These
+    /// requests alternate with jobs.
     commit_ms: Quantiles,
     /// Time from a job's submit to its acknowledgement.
     acknowledged_ms: Quantiles,

@@ -59,8 +59,8 @@ pub struct Level {
 pub async fn level(house: &mut House, clients: &[Client], tasks: u64) -> Result<Level, Failure> {
     let queued = waiting(house).await?;
     let tasks = PROBE.min(tasks / 4);
-    // Tasks of small jobs cost several times what those of large ones do. So give every environment the same share of
-    // both: then the first assigned tasks are the same mixture, however long the queue is.
+    // Tasks of small jobs cost several times as much as tasks of large jobs. So give every environment the same share
+    // of both kinds: then the first assigned tasks are the same mixture, however long the queue is.
     let large = (tasks / 2).div_ceil(clients.len().max(1) as u64);
     let probe = Load::of(tasks, large, Photos::Numbered);
     let mut rounds = Vec::with_capacity(ROUNDS);

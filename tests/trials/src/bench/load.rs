@@ -128,7 +128,8 @@ impl Answers {
     }
 }
 
-/// True if a text is the beginning of this chain: the hex SHA-256 of the URI, that of this digest, and so on.
+/// True if `hex` is a prefix of the URI's hash chain in hex: the SHA-256 of the URI, then the SHA-256 of that digest,
+/// and so on.
 fn is_chain(uri: &str, hex: &[u8]) -> bool {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut digest = Sha256::digest(uri.as_bytes());
@@ -194,8 +195,8 @@ mod tests {
 
     #[test]
     fn right_answers_are_known_from_wrong_ones() {
-        // The output of `printf file:///a | sha256sum`. In `long`, the first 8 bytes of the next digest follow: the
-        // SHA-256 of these 32 bytes.
+        // `first` is the output of `printf file:///a | sha256sum`. `long` adds the first 8 bytes of the next digest in
+        // the chain, which is the SHA-256 of the 32 bytes of `first`.
         let first = "49f9160320a550b553674d8f187473b19e1860dc993baa6b556069a4c195c652";
         let answers = Answers::Noop(64);
         assert!(answers.is_right("file:///a", &first.into()));

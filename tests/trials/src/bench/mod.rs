@@ -52,7 +52,8 @@ fn tls_mode(tls: bool) -> TlsMode {
     }
 }
 
-/// Measures a new cluster in `dir`, and the speed of the disk alone before it starts and after it has stopped.
+/// Measures a new cluster in `dir`. Also measures the speed of the disk alone, before the cluster starts and after it
+/// has stopped.
 async fn with_syncs<F>(
     ctx: &mut Context,
     layout: &Layout,

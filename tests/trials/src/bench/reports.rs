@@ -132,8 +132,9 @@ async fn measure(args: &ReportsArgs, dir: &Path) -> Result<Figures, Failure> {
     })
 }
 
-/// Reads all photos of all visits first. No report is due without a catalogue, so all are due at once when the
-/// catalogue comes.
+/// Measures the time for all reports that are due at once, in seconds, and the times for single reports. No report is
+/// due without a catalogue. So the cluster first reads the photos of all visits, and then gets the catalogue, which
+/// makes all reports due at once.
 async fn timed(
     client: &Client,
     args: &ReportsArgs,
@@ -152,7 +153,7 @@ async fn timed(
     let written = client.write_catalogue(0, catalogue.into(), "{}").await;
     written.map_err(asked("catalogue"))?;
     let begun = Instant::now();
-    // Reports come in any order. All visits up to `last` have theirs.
+    // Reports are finished in any order. Each visit up to and including `last` has its report.
     let mut last = String::new();
     while last != name(args.visits - 1) {
         let page = client.visits(&last, 0).await.map_err(asked("visits"))?;

@@ -9,7 +9,7 @@ use rebound_dev::local::root::run;
 
 /// The programs that a disk in a file needs.
 pub const TOOLS: [&str; 5] = ["losetup", "mkfs.ext4", "mount", "umount", "cp"];
-/// How often a disk is copied at most. A copy is useless if the system writes to the disk meanwhile.
+/// Maximum number of attempts to copy a disk. A copy is useless if the system writes to the disk meanwhile.
 const COPIES_MAX: u32 = 50;
 
 /// A mounted disk in a file. Unmounted when dropped.

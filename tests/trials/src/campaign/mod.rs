@@ -112,7 +112,7 @@ struct Record<C> {
 }
 
 impl<C> Record<C> {
-    /// Checks a condition. If it does not hold, records `otherwise`.
+    /// Checks a condition. If it does not hold, records the message that `otherwise` returns.
     fn must(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
         if !holds {
             self.broken.push(otherwise());
@@ -137,18 +137,18 @@ struct Report<C> {
     audit: Audit,
 }
 
-/// What [`campaign`] hands to the function that injects the faults, its argument `work`.
+/// The input of the closure that injects the faults. [`campaign`] takes that closure as its argument `work`.
 struct Stage<'a, 'h, C, R> {
     ctx: &'a mut Context,
     drill: &'a mut Drill<'h>,
     record: &'a mut Record<C>,
     rng: Rng,
-    /// What `place` prepared for the cluster: disks or a network, for example.
+    /// What the closure `place` prepared for the cluster: disks or a network, for example.
     with: &'a mut R,
 }
 
-/// Runs a campaign: prepares disks or a network with `place`, starts the cluster and a load, and injects the faults
-/// with `work`. Then all results are read back and audited.
+/// Runs a campaign. Calls `place` to prepare disks or a network, starts the cluster and a load, and calls `work` to
+/// inject the faults. Then reads all results back and audits them.
 async fn campaign<C: Serialize, R>(
     ctx: &mut Context,
     name: &'static str,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{Common, REST, Record, SERVERS, Stage, WITHIN, campaign, in_ms, normal, skipped};
 
-/// Time from the network's healing until everything must be normal.
+/// The cluster must work normally again within this time after the network heals.
 const NORMAL_WITHIN: Duration = Duration::from_secs(10);
 /// How long [`Break::Flap`] isolates the leader, and how long it then reconnects it.
 const FLAP: Duration = Duration::from_millis(500);

@@ -49,7 +49,7 @@ struct Cut {
     /// Number of copies that were made until each disk's copy showed a single moment, for all disks together.
     copies: u32,
     images: Vec<ImageSeen>,
-    /// The newest job that was acknowledged before the cut. Its id is the index of its log entry.
+    /// The id of the newest job that was acknowledged before the cut. A job has the id of the log entry that opened it.
     acknowledged: u64,
     /// Number of jobs acknowledged before the cut that are on none of these disks; counted only if all servers lost
     /// power.
@@ -71,7 +71,8 @@ struct ImageSeen {
     applied: u64,
 }
 
-/// The servers' disks. Each disk alternates between two files; its number counts the swaps.
+/// The servers' disks, each with a count of its swaps. A disk alternates between two files: in a swap, the copy takes
+/// the place of the original.
 struct Disks {
     dir: PathBuf,
     disks: Vec<(Option<LoopDisk>, u64)>,

@@ -197,7 +197,7 @@ async fn soak(ctx: &mut Context, house: &mut House, args: &SoakArgs) -> Result<S
     Ok(soak)
 }
 
-/// The fault if the number of results is not that of the tasks in these jobs, which are done.
+/// Returns an error message if the number of results differs from the number of tasks in these finished jobs.
 fn lacking(taken: &[Taken], results: u64) -> Option<String> {
     let tasks: u64 = taken.iter().map(|job| job.part.count).sum();
     (results != tasks).then(|| format!("{results} results of {tasks} tasks were read back"))

@@ -35,7 +35,8 @@ pub struct UpgradeArgs {
 #[derive(Debug, Serialize)]
 struct Step {
     what: &'static str,
-    /// The process that changed, or `cluster`, or `finalize` if that call was refused.
+    /// The name of the process that changed; `cluster` for the finalized upgrade; `finalize` for a refused request to
+    /// finalize.
     who: String,
     /// The build that the process now runs, or else the outcome of the step.
     build: String,

@@ -96,8 +96,8 @@ impl World {
         wrong.into_iter().for_each(|wrong| self.checks.violated(wrong));
     }
 
-    /// Says in words how many launches and machines the cluster or the cloud still has. A run ends only when there are
-    /// none.
+    /// Describes the launches and machines that the cluster or the cloud still has; `None` if there are none. A run
+    /// ends only when there are none.
     pub(crate) fn unbought(&self) -> Option<String> {
         let buying = self.buying.as_ref()?;
         let state = self.newest_state()?;

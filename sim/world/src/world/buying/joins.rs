@@ -4,8 +4,8 @@ use rebound_sim::cloud::Trouble;
 
 use super::*;
 
-/// An agent that starts only after the cluster has given its machine up starts at most this much later, in µs. The
-/// machine is still being terminated then.
+/// A late agent starts after the cluster has given up on its machine, but at most this much later, in µs. The machine
+/// is still being terminated then.
 const LATE: u64 = 5 * SECOND;
 
 /// What goes wrong with a newly launched machine.
@@ -89,7 +89,8 @@ impl World {
         }
     }
 
-    /// A stopped machine starts again: its agent usually starts sooner than after a launch, or never.
+    /// Schedules the boot of a stopped machine that starts again. Its agent usually starts sooner than after a launch.
+    /// With a fault, the agent never starts.
     pub(super) fn machine_starts(&mut self, machine: &InstanceId) {
         let now = self.now;
         let Some(buying) = &mut self.buying else { return };

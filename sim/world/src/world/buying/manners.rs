@@ -20,11 +20,12 @@ const TURNS_MAX: u32 = 1;
 const AGAIN_PART: u64 = 10;
 /// This many repeated calls are always allowed, whatever share of all calls they are.
 const AGAIN_LEAST: u64 = 5;
-/// Highest speed of the cluster's clock relative to virtual time, as a fraction, if the servers' clocks are right. The
-/// cluster's clock runs faster while it catches up. So by this clock, a machine may have run longer than it really has.
+/// Highest speed of the cluster's clock relative to virtual time, as (numerator, denominator), if the servers' clocks
+/// are right. The cluster's clock runs faster while it catches up, so it may overstate how long a machine has run.
 const PAID: (u64, u64) = (21, 20);
 
-/// Whether the number of machines last grew or shrank while demand stayed the same, and how often that has changed.
+/// The trend of the fleet's size while demand stays the same: whether the number of machines last grew or shrank, and
+/// how often that direction has changed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Course {
     grows: Option<bool>,
@@ -247,10 +248,10 @@ impl World {
         None
     }
 
-    /// Returns a violation of invariant M5 if an idle machine is released too early. The cluster must keep the machine
-    /// until it has been idle for the policy's share (`keep`) of the time that a new machine takes to be ready, and has
-    /// run for the shortest time that the cloud bills. The first rule ends with the burst: once no photos came for as
-    /// long as a new machine takes to be ready.
+    /// Returns a violation of invariant M5 if an idle machine is released too early. Two rules apply. First, the
+    /// machine must have been idle for a share (the policy's `keep`) of the time that a new machine takes to be ready.
+    /// This rule lapses once no photos have come for that whole time. Second, the machine must have run for the
+    /// shortest time that the cloud bills.
     fn lets_go_early(&self, now: Time, fleet: &Fleet, machine: &InstanceId) -> Option<String> {
         let unit = fleet
             .units
@@ -277,8 +278,8 @@ impl World {
         })
     }
 
-    /// Checks a plan by what the policy saw: refusals for lack of money (M3), releases of idle machines (M5), prices
-    /// and closed pools (M6).
+    /// Checks a plan against the fleet as the policy saw it: refusals for lack of money (M3), releases of idle machines
+    /// (M5), prices and closed pools (M6).
     pub(in crate::world) fn judges_plan(&mut self, now: Time, fleet: &Fleet, scale: &Scale) {
         self.check_thrift(fleet, scale);
         let old = fleet.prices_are_old(now);

@@ -15,7 +15,8 @@ enum Spoilt {
     Thousandfold,
     /// Prices carry a time that is one hour ahead.
     Future,
-    /// The feed is right: a spot machine really costs more than one on demand, and the cloud gives none for less.
+    /// The feed is right, but spot prices have risen above the on-demand price. The cloud gives no spot machine for
+    /// less than its true price.
     Jump,
 }
 

@@ -104,7 +104,7 @@ impl World {
     }
 
     /// For a while, either a zone's network has no free address, or pools have no machines and launches get fewer than
-    /// they asked for. Where spot is short, on-demand often is as well.
+    /// they asked for. When a spot pool runs out, the matching on-demand pool often runs out too.
     fn runs_dry(&mut self) {
         let kind = Kind::Dry;
         let ppm = self.faults.ppm(kind);

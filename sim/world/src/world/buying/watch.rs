@@ -14,10 +14,11 @@ use crate::hosts::Server;
 pub(super) const LOOK: u64 = SECOND / 2;
 /// A machine must stop getting new work within this time after its interruption notice, in µs.
 const HEEDED: u64 = 7 * SECOND;
-/// A machine must have no photos left this long before it goes, in µs.
+/// A machine must hold no photos this long before the cloud takes it back, in µs.
 const EMPTY: u64 = 10 * SECOND;
-/// A machine is checked for photos only if its agent, the servers and the network had no trouble for this long, in µs.
-/// This includes the moment when the agent hands back its running photos, `NOTICE_MARGIN_US` before the machine goes.
+/// The check that a machine holds no photos applies only if its agent, the servers and the network had no trouble for
+/// this long, in µs. This period includes the moment when the agent hands back its running photos, `NOTICE_MARGIN_US`
+/// before the cloud takes the machine back.
 const WELL_FOR: u64 = rebound_agent::machine::limits::NOTICE_MARGIN_US + 2 * SECOND - EMPTY;
 /// Photos of a machine that went without notice must be free for other workers within this time after its lease ends,
 /// in µs.
@@ -29,8 +30,8 @@ const RECOVERS: u64 = 30 * SECOND;
 struct Told {
     at: u64,
     goes: u64,
-    /// When the machine's agent was last unreachable, in µs. Updated only while the machine holds photos, or is not yet
-    /// `heeded`.
+    /// When the machine's agent was last unreachable, in µs. Updated only while the machine holds photos, or `heeded`
+    /// is still false.
     troubled: u64,
     /// True once the cluster gives the machine no new work, or once the time allowed for that is over.
     heeded: bool,
@@ -108,7 +109,7 @@ impl World {
         }
     }
 
-    /// True while the cluster may be late to see what machines cost, or to release them.
+    /// True while faults may delay the cluster in seeing what machines cost, or in releasing machines.
     pub(super) fn is_hindered(&self) -> bool {
         // An outage of the cloud may outlast all other faults. `notes_trouble`, which updates `hindered`, may no longer
         // run then.

@@ -102,8 +102,9 @@ pub fn starts(photos: &[Photo]) -> Quantiles {
     Quantiles::of(photos.iter().map(Photo::start_ms).collect(), 1)
 }
 
-/// For each second from `from_us` on, looks at the photos whose submits were due in it: the 99th percentile of the time
-/// from when the submit was due until the photo started, in ms. `None` if there are no such photos.
+/// Groups photos by the second in which their submits were due, from `from_us` on. Returns for each second the 99th
+/// percentile of the time from when the submit was due until the photo started, in ms; `None` for a second without
+/// photos.
 pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
     let mut windows: Vec<Vec<f64>> = vec![Vec::new(); count as usize];
     for photo in photos.iter().filter(|photo| photo.submit_us >= from_us) {
@@ -115,7 +116,8 @@ pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
     windows.into_iter().map(p99).collect()
 }
 
-/// The index of the first of `seconds` seconds in a row in which all values are at most `most`.
+/// Finds the first stretch of consecutive one-second windows whose values are all at most the limit `most`. `seconds`
+/// is the length of the stretch. Returns the index of its first window.
 pub fn back(windows: &[Option<f64>], most: f64, seconds: usize) -> Option<usize> {
     let good = |window: &Option<f64>| window.is_some_and(|p99| p99 <= most);
     (0..windows.len().saturating_sub(seconds - 1))

@@ -154,7 +154,7 @@ async fn pause(
     })
 }
 
-/// Submits a job for all slots, ahead of all other jobs.
+/// Submits a job with the highest priority, and with enough photos to fill the slots of all agents.
 async fn submit(house: &House, photos: &Photos, args: &PauseArgs) -> Result<Taken, Failure> {
     let spec = JobSpec {
         recogniser: SLOW.into(),

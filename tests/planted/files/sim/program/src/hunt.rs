@@ -17,7 +17,7 @@ use workspace_hack::BUGS;
 
 /// Largest value of `--seeds`.
 const SEEDS_MAX: u64 = 100_000;
-/// The beginning of a bug's description if tests find the bug, and not the simulator.
+/// A bug's description has this prefix if tests find the bug, and not the simulator.
 const FOR_TESTS: &str = "(tests) ";
 /// Maximum number of characters of a violation in the table: some violations contain whole histories.
 const SHOWN: usize = 140;
@@ -153,7 +153,7 @@ fn report(ctx: &mut Context, args: &HuntArgs, hunted: Vec<Hunted>) -> Result<Exi
         hunted,
     };
     let some = !args.names.is_empty();
-    // If the user named only some bugs, not every check must have found one.
+    // Each consistency check must have found a bug, unless the user named only some bugs.
     let idle = report.records.iter().any(|one| one.bugs.is_empty());
     let all = report.found == report.bugs && (some || !idle);
     ctx.out.one(&report, |out, report| {
