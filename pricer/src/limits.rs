@@ -46,8 +46,8 @@ pub const CHANGES_A_DAY_EXPECTED: u64 = 2;
 pub const FROZEN_CHANGES: u64 = 20;
 /// Minimum time before a feed counts as frozen, in µs: EC2 changes many prices at once, and then none for a while.
 pub const FROZEN_AFTER_LEAST: u64 = HOUR;
-/// When a feed or a pool's newest price is no longer trusted, the last good price is used for this long, in µs, and
-/// then the on-demand price. The time starts when the trust ends, however old the price is.
+/// For how many µs a pool's last good price is still used once its newest price, or the whole price feed, is
+/// distrusted. After that, the on-demand price is used. The time starts when the trust ends, however old the price is.
 pub const LAST_GOOD_FOR: u64 = HOUR;
 /// If the date of on-demand prices is longer ago than this, in µs, `rebound-pricer` warns. The prices are still used,
 /// since on-demand prices hardly change.
@@ -72,8 +72,8 @@ pub const LAUNCH_PRIOR_ON_DEMAND: u64 = 10_000;
 
 /// Assumed time for one photo on one vCPU, in µs, where nothing was measured.
 pub const PRIOR_VCPU_US_PER_PHOTO: u64 = 2 * SECOND;
-/// Maximum number of machines that may run at the same time of an instance type whose speed was never measured with the
-/// recogniser.
+/// Maximum number of machines of an instance type that may run at the same time, as long as the type's speed was never
+/// measured with the recogniser.
 pub const PROBE_MAX: u32 = 1;
 /// Assumed machine time that is paid for and lost in an interruption, in µs: the boot of the new machine, and the photo
 /// that starts again. Only the ranking uses it.

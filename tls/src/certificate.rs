@@ -16,8 +16,8 @@ use crate::name::Name;
 pub struct Certificate {
     /// Who the certificate belongs to.
     pub name: Name,
-    /// The certificate's serial number. If a log entry ordered the certificate, this is the index of the entry. 0
-    /// stands for all numbers that are longer than 64 bits, which certificates without such an entry have.
+    /// The certificate's serial number: the id of the log entry that ordered the certificate. A certificate without
+    /// such an entry has a number that is longer than 64 bits. This field is 0 for all such numbers.
     pub serial: u64,
     /// When the certificate's validity begins.
     pub from: SystemTime,
@@ -108,7 +108,7 @@ impl Certificate {
         let whole = self.until.duration_since(self.from).unwrap_or_default();
         match whole.checked_sub(CLOCKS_DIFFER) {
             Some(lasts) if !lasts.is_zero() => lasts,
-            // Another authority signed this certificate, and did not backdate it.
+            // The cluster backdates its own certificates by that margin. This one is shorter, so it has no margin.
             _ => whole,
         }
     }

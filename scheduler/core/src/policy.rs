@@ -55,8 +55,8 @@ pub enum Mode {
 pub struct Threshold {
     /// Spot is too expensive from this price on, in thousandths of the on-demand price.
     pub high: u32,
-    /// µs for which the spot price must have been at or above `high` before the pool becomes dear. Here and
-    /// in `low_for`, a time longer than [`PRICES_KNOWN`](crate::plan::PRICES_KNOWN) counts as that.
+    /// µs for which the spot price must have been at or above `high` before the pool becomes dear. This time and
+    /// `low_for` are capped at [`PRICES_KNOWN`](crate::plan::PRICES_KNOWN).
     pub high_for: u64,
     /// Spot is no longer too expensive at this price or less, in thousandths of the on-demand price; at most `high`.
     pub low: u32,
@@ -95,7 +95,7 @@ pub struct LaunchBrakes {
     /// A machine whose agent has not joined this many µs after the machine began to run counts as one that never
     /// joined. The cluster also waits this long for an agent that was lost, and for a machine to stop.
     pub join_within: u64,
-    /// Launches stop once there were this many within an hour, counted from the first of them.
+    /// Launches stop once there were this many launches within an hour. The hour begins with the first of them.
     pub launches: u32,
     /// Launches stop if photos of the current and the previous hour cost more than this many times as much as those of
     /// the week before, unless little was spent or few photos were done; 0: no limit.
@@ -133,15 +133,15 @@ pub enum Foresight {
 /// How another pool may differ from the best one, if nothing may be bought in the best one now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Escape {
-    /// The alternative is on demand instead of spot, or the reverse.
+    /// Buy in the other market: on-demand instead of spot, or the reverse.
     Market,
-    /// The alternative is in another zone of the region.
+    /// Buy in another zone of the same region.
     Zone,
-    /// The alternative is of another family of instance types.
+    /// Buy another family of instance types.
     Type,
-    /// The alternative is another size of the same family.
+    /// Buy another size of the same family.
     Size,
-    /// The alternative is in another region.
+    /// Buy in another region.
     Region,
 }
 

@@ -83,7 +83,8 @@ fn a_type_that_rocksdb_never_gets_over_is_told_by_its_checksum() {
             let place = places[places.len() / 2];
             assert_eq!(bytes[place], 1);
             bytes[place] = wrong;
-            // If `good`, the type is the only damage. Otherwise also change a byte of the record's content.
+            // The record's type byte is now wrong. Unless the record should stay readable (`good`), damage its content
+            // too.
             bytes[place + 9] ^= u8::from(!good);
         });
         match entries(&path) {

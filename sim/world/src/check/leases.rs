@@ -11,8 +11,8 @@ const OLD: u64 = 300 * SECOND;
 /// A leader that hears no majority of the servers steps down within this time, in µs.
 const TWO_LEADERS: u64 = 3 * SECOND;
 
-/// When a leader last heard each worker, and when the worker last broke a silence that was long enough to lose its
-/// session.
+/// Checks that only silent workers lose their session. For each worker it keeps when a leader last heard it, and when
+/// its last silence of about a lease or longer ended.
 pub struct Leases {
     silence: u64,
     spoke: BTreeMap<WorkerId, (u64, Option<u64>)>,

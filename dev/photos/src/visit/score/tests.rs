@@ -39,8 +39,8 @@ fn truth() -> VisitTruth {
     }
 }
 
-/// A report with these actions, which says that Pulmero has 7 of 10 facings and Bruneka 3, and that of the first
-/// shelf's 10 planned facings 9 are in their place.
+/// A report with these actions. It says that Pulmero has 7 of 10 facings and Bruneka 3, and that 9 of the first shelf's
+/// 10 planned facings are in their place.
 fn report(revision: u32, actions: Value) -> Value {
     let ratio = |count| json!({"count": count, "of": 10, "share": f64::from(count) / 10.0});
     let share = |name, count| json!({"category": "Snacks", "kind": "brand", "name": name, "facings": ratio(count), "linear": null});
@@ -121,7 +121,7 @@ fn the_latest_report_is_scored_by_what_it_tells_the_rep() {
         .collect();
     assert_eq!(mistakes, [("2", false), ("4", false), ("2", true)]);
 
-    // Both brands are off by 10 points. The brand without facings is not compared.
+    // Two brands have facings, and each share is off by 10 points. A third brand has no facings, so it is not compared.
     assert_eq!(score.shares.compared, 2);
     assert!((score.shares.mean - 10.0).abs() < 1e-9 && (score.shares.largest - 10.0).abs() < 1e-9);
     // One facing of the first shelf is judged wrongly, and all 10 of the second one, which the report leaves out.
@@ -151,7 +151,8 @@ fn a_share_that_is_off_by_exactly_two_points_is_close() {
     assert_eq!((score.shares.within_2_points, score.shares.compared), (1, 2));
     assert_eq!(score.shares.called_uncertain, 0);
 
-    // A report may say of the category that its shares are uncertain. It counts only for those that are far off.
+    // A report may mark the shares of a category as uncertain. `called_uncertain` counts only those marked shares that
+    // are far off.
     for brand in 0..2 {
         report["shares"][brand]["uncertain"] = json!(true);
     }

@@ -90,7 +90,7 @@ impl Want {
     }
 }
 
-/// How many machines a plan has requested so far from pools and types of which only a few may be bought.
+/// How many machines a plan has requested so far from each pool and type that limits the number of machines.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     pools: BTreeMap<Pool, u32>,
