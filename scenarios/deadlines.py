@@ -10,12 +10,14 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tables import DEADLINES_TITLE, HERE, NO_CAPS, PAGE, compare
+from tables import DEADLINES_TITLE, HERE, PAGE, compare
 
 SCENARIOS = ["trax-burst", "m4-2016-waves", "m4-2016-day"]
 DEADLINES = ["2m", "3m", "5m", "15m", "30m"]
 OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
 POLICIES = ["default", *OTHERS]
+# After a policy's name, this sets caps that are too high to matter.
+NO_CAPS = ":caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
 COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".2f"), ("p50_age_s", ".0f")]
 INTRODUCTION = """
 Each cell has the cost in USD, the percentage of late photos and the median age in seconds. A policy is marked with * if it beats `default`:

@@ -24,6 +24,8 @@ CHANGED = {
     "default:keep_percent=0": "`default` that ends idle machines at once",
     "floor:machines=1": "`default` and a machine all day",
 }
+# The scenarios in which the variants are played: a calm market, and one that often takes machines back.
+VARIED = ["trax-burst", "p3-2023-waves"]
 # Policies that the page leaves out: `threshold` decides as `default` does in nearly all scenarios, and `peak-hours` is
 # late by design.
 LEFT_OUT = ["threshold", "peak-hours"]
@@ -39,10 +41,6 @@ SCENARIOS = [
     "c5-2024-day",
 ]
 IN_TIME = 1.0  # percent of photos that may be late
-SOONER = ["5m", "3m", "90s"]
-# After a policy's name, this sets caps that are too high to matter.
-NO_CAPS = ":caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
-NO_OPTIONS = {"about", "source", "types", "week", "policies", "seeds", "deadline"}
 COLUMNS = [
     ("USD", "cost_usd", ".2f"),
     ("× least", "times_least", ".2f"),
@@ -71,12 +69,6 @@ SUMMARY = """
 """
 # The page ends with this section, which deadlines.py writes.
 DEADLINES_TITLE = "\n## Other deadlines, with and without caps\n"
-HURRY = """
-## Waves that are wanted sooner
-
-The same waves under `default` without caps, their photos due within less than a quarter of an hour. Below a slack of 2, machines that are
-bought when photos come cannot be in time: `rebound sim advise` says what must be kept ready for that, and what it costs.
-"""
 
 
 def compare(rebound, *args):
@@ -102,7 +94,8 @@ def play(rebound, path, scenario):
     """What the scenario's policies cost, then our variants."""
     began = time.monotonic()
     policies = [name for name in scenario["policies"] if name not in LEFT_OUT]
-    lines = compare(rebound, str(path), "--policies", ",".join([*policies, *CHANGED]))
+    variants = CHANGED if path.stem in VARIED else {}
+    lines = compare(rebound, str(path), "--policies", ",".join([*policies, *variants]))
     print(f"{path.stem}: {time.monotonic() - began:.0f} s", file=sys.stderr)
     return lines
 
@@ -141,21 +134,6 @@ def summary(played):
     return text
 
 
-def hurried(rebound, scenarios):
-    """Our own policy, where photos of waves are due sooner."""
-    lines = []
-    for path, scenario in scenarios.items():
-        options = []
-        for field, value in scenario.items():
-            if field not in NO_OPTIONS:
-                values = value if isinstance(value, list) else [value]
-                options += [f"--{field.replace('_', '-')}={one}" for one in values]
-        for deadline in SOONER:
-            line = compare(rebound, *options, f"--deadline={deadline}", "--policies", "default" + NO_CAPS)[0]
-            lines.append((f"{path.stem}, {deadline}", line))
-    return "\n".join([HURRY, *rows(lines)])
-
-
 def kept():
     """What stays of the page: the introduction, which is written by hand, and the last section."""
     page = PAGE.read_text()
@@ -178,12 +156,8 @@ def main():
         # Write the page after each scenario, so that an interrupted run keeps what is finished.
         if not named:
             PAGE.write_text(text + deadlines)
-    waves = {path: one for path, one in scenarios.items() if one.get("load") == "waves"}
-    text += hurried(rebound, waves) + "\n"
     if named:
         print(text, end="")
-    else:
-        PAGE.write_text(text + deadlines)
 
 
 if __name__ == "__main__":

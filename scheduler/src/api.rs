@@ -8,9 +8,9 @@ use prost::Message as _;
 use rebound_core::codec::client;
 use rebound_core::command::AuditedCall;
 use rebound_core::limits::{ASK_TIMEOUT, NAME_BYTES_MAX};
-use rebound_core::replica::{Answer, JobView, Outlook, Read, Request as Asked};
+use rebound_core::replica::{Answer, Outlook, Read, Request as Asked};
 use rebound_core::reply::{Refused, Rejected, Reply};
-use rebound_core::types::{Caller, Index, TraceId};
+use rebound_core::types::{Caller, TraceId};
 use rebound_ec2::identity::Certificates;
 use rebound_proto::{ACTOR_KEY, AGE_KEY, ENVIRONMENT_KEY, INDEX_KEY, STALE_KEY, v1};
 use tokio::sync::Semaphore;
@@ -39,6 +39,7 @@ mod identity;
 pub mod jobs;
 pub mod operator;
 mod shelf;
+mod tenant;
 pub mod wire;
 mod write;
 
@@ -343,50 +344,6 @@ impl From {
             self.caller.environment = PROBE_ENVIRONMENT.to_owned();
         }
         self
-    }
-
-    /// A position in the log as the caller may see it. All environments share the log, so positions tell how much others
-    /// write. Callers who see only their own environment get 0.
-    fn position(&self, index: Index) -> Index {
-        match self.scope {
-            Scope::All => index,
-            Scope::Own => 0,
-        }
-    }
-
-    /// Like [`position`](Self::position), for the fence of an attempt. It is 1 in place of 0, which means that there is no
-    /// attempt.
-    fn fence(&self, given: Index) -> Index {
-        self.position(given).max(given.min(1))
-    }
-
-    /// A job as the caller may see it. Its estimate and its reason to wait could show the work of other environments.
-    fn job(&self, view: JobView) -> JobView {
-        match self.scope {
-            Scope::All => view,
-            Scope::Own => view.for_tenant(),
-        }
-    }
-
-    /// Whether a worker could run a new job, and the job's estimate, as the caller may see them; see [`Self::job`].
-    fn prospects(&self, placeable: bool, outlook: Option<Outlook>) -> (bool, Option<Outlook>) {
-        match (self.scope, outlook.map(Outlook::for_tenant)) {
-            (Scope::Own, Some(own)) => (placeable && own.is_some(), own),
-            _ => (placeable, outlook),
-        }
-    }
-
-    /// A refusal as the caller may see it: only callers who see all environments learn how much work all have together.
-    fn refusal(&self, refused: Refused) -> Refused {
-        match refused {
-            Refused::Rejected(Rejected::Full { retry_after, .. }) if self.scope == Scope::Own => {
-                Refused::Overloaded {
-                    what: "the cluster has no room for more work",
-                    retry_after,
-                }
-            }
-            other => other,
-        }
     }
 
     /// The call's time limit in µs: `asked`, or the default if that is 0, but never longer than `grpc-timeout` allows.

@@ -419,12 +419,13 @@ fn a_misread_price_is_not_a_wrong_price() {
         texts(&Visited::new(catalogue.clone(), &["oat=1990"]).report()),
         [""; 0]
     );
-    // Another photo shows the same tag with the agreed price.
+    // Two photos, each with its own tag: the tag with 1.89 must be corrected.
     let mut visited = Visited::new(catalogue, &["oat=189", "oat=199"]);
     assert_eq!(
         texts(&visited.report()),
         ["Correct the price of OAT: 1.99, not 1.89."]
     );
+    // Now both photos show the same tag. One reads the agreed price, so the other counts as misread.
     visited.shelves[1].as_mut().unwrap().tags[0].duplicate_of = Some(Place { photo: 0, index: 0 });
     let report = visited.report();
     assert_eq!(texts(&report), [""; 0]);
