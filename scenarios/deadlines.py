@@ -13,6 +13,8 @@ from pathlib import Path
 from tables import DEADLINES_TITLE, HERE, PAGE, compare
 
 SCENARIOS = ["trax-burst", "m4-2016-waves", "m4-2016-day"]
+# Scenarios that are played for fewer hours than their file says, to save time.
+HOURS = {"m4-2016-waves": 8}
 DEADLINES = ["2m", "3m", "5m", "15m", "30m"]
 OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot", "tracking", "peak-hours", "peak"]
 POLICIES = ["default", *OTHERS]
@@ -30,6 +32,8 @@ def with_deadline(path, deadline, folder):
     """A copy of the scenario with another deadline. Its paths become absolute."""
     lines = path.read_text().replace('"../', f'"{path.parent}/../').splitlines()
     lines = [f'deadline = "{deadline}"' if line.startswith("deadline") else line for line in lines]
+    if path.stem in HOURS:
+        lines = [f"hours = {HOURS[path.stem]}" if line.startswith("hours") else line for line in lines]
     copy = Path(folder) / path.name
     copy.write_text("\n".join(lines) + "\n")
     return copy
@@ -63,6 +67,8 @@ def cells(lines):
 def table(rebound, path):
     """The lines of one scenario's table."""
     yield f"\n### {path.stem} by deadline\n"
+    if path.stem in HOURS:
+        yield f"The first {HOURS[path.stem]} hours.\n"
     yield "| deadline | caps | " + " | ".join(f"`{name}`" for name in POLICIES) + " |"
     yield "|---" * (2 + len(POLICIES)) + "|"
     for deadline in DEADLINES:

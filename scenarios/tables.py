@@ -24,8 +24,8 @@ CHANGED = {
     "default:keep_percent=0": "`default` that ends idle machines at once",
     "floor:machines=1": "`default` and a machine all day",
 }
-# The scenarios in which the variants are played: a calm market, and one that often takes machines back.
-VARIED = ["trax-burst", "p3-2023-waves"]
+# The scenarios in which the variants are played.
+VARIED = ["trax-burst"]
 # Policies that the page leaves out: `threshold` decides as `default` does in nearly all scenarios, and `peak-hours` is
 # late by design.
 LEFT_OUT = ["threshold", "peak-hours"]

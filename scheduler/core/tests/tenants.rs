@@ -11,10 +11,11 @@ use rebound_core::types::*;
 use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
 
+/// Opens a job. A job without photos stays open.
 fn photos(count: usize, deadline: Deadline) -> Request {
     job(|open| {
         open.photos = std::iter::repeat_n("s3://shelf/1.jpg", count).collect();
-        open.deadline = deadline;
+        (open.deadline, open.close) = (deadline, count > 0);
     })
 }
 

@@ -28,7 +28,7 @@ use tokio::sync::{mpsc, oneshot};
 
 const HOUR: u64 = 3_600 * SECOND;
 /// How many hours of virtual time the test runs: enough for a thousand launches.
-const HOURS: u64 = 50;
+const HOURS: u64 = 56;
 /// How many of a million launch calls are refused, and with which error.
 const REFUSALS: [(u64, StatusCode, &str); 5] = [
     (50_000, StatusCode::SERVICE_UNAVAILABLE, "RequestLimitExceeded"),
