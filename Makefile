@@ -158,8 +158,8 @@ tables: build ## Policies on seven scenarios, and ours without its parts: docs/T
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
 .PHONY: deadlines
-deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/TABLES.md; about 40 minutes
-	@echo "deadlines: plays all policies with five deadlines, and writes docs/TABLES.md. About 40 minutes."
+deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/TABLES.md; about half an hour
+	@echo "deadlines: plays all policies with five deadlines, and writes docs/TABLES.md. About half an hour."
 	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
 
 .PHONY: queue

@@ -20,7 +20,7 @@ OTHERS = ["uniform-progress", "keda", "karpenter", "spot-hedge", "tracking-spot"
 POLICIES = ["default", *OTHERS]
 # After a policy's name, this sets caps that are too high to matter.
 NO_CAPS = ":caps.instances=10000:caps.vcpus=10000:caps.hour_usd=10000:caps.day_usd=100000"
-COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".2f"), ("p50_age_s", ".0f")]
+COLUMNS = [("cost_usd", ".2f"), ("late_percent", ".2f"), ("p50_age_s", ".1f")]
 INTRODUCTION = """
 Each cell has the cost in USD, the percentage of late photos and the median age in seconds. A policy is marked with * if it beats `default`:
 it is cheaper, has no more late photos, and no higher median age. *Either* means that caps changed no figure. `make deadlines` plays these

@@ -1,5 +1,6 @@
-//! Replaces on-demand machines with cheaper spot machines. The replacement comes first: a machine that works, or that
-//! is kept for work, is released only when another one is there in its place.
+//! Replaces machines with those of a cheaper spot pool: on-demand machines, and spot machines that have run for long. The
+//! replacement comes first: a machine that works, or that is kept for work, is released only when another one is there
+//! in its place.
 //!
 //! When a cheaper pool becomes available again, it is unknown how long the present machines will be busy. So a machine
 //! is not replaced at once, but when it has cost a certain amount more than a machine of that pool would have:
@@ -17,14 +18,17 @@ use super::pick::{Room, choice};
 use super::size::{RATE, gaps, lasts};
 use super::{Ahead, Buy, Grounds, LetGo, Sizing};
 use crate::limits::{DRAINS_PER_PLAN_MAX, MACHINES_PER_LAUNCH_MAX};
+use crate::plan::market::Quote;
 use crate::plan::observe::fleet::{Fleet, Place, Unit};
 use crate::policy::bill::cost;
 use crate::state::fleet::launches::Wanted;
 use crate::state::fleet::machines::EndWhy;
-use crate::types::{EnvId, InstanceId, Market, MicroUsd, Time};
+use crate::types::{EnvId, InstanceId, Market, MicroUsd, SECOND, Time};
 
 /// A machine is replaced once its extra cost exceeds this many times what the replacement costs before it works.
 const TIMES: u64 = 10;
+/// A spot machine is replaced only after it has worked for this many µs. The machines for a burst are gone by then.
+const SPOT_STAYS: u64 = 15 * 60 * SECOND;
 
 /// A machine, and how much more it has cost than a machine of a cheaper pool would have.
 struct Dearer<'a> {
@@ -57,7 +61,7 @@ pub(super) fn home(fleet: &Fleet) -> Place {
     }
 }
 
-/// On-demand machines whose extra cost over this spot pool justifies a replacement, the largest extra cost first.
+/// Machines whose extra cost over this spot pool justifies a replacement, the largest extra cost first.
 fn dearer<'a>(
     now: Time,
     fleet: &'a Fleet,
@@ -73,11 +77,20 @@ fn dearer<'a>(
         let own = speeds?.get(&unit.pool)?.us_per_photo.max(1);
         let since = unit.since?.max(opened.unwrap_or_default());
         let ran = now.0.saturating_sub(since.0);
-        // The hourly price of the same throughput in the spot pool, but at least the price of one whole machine.
-        let there =
-            u128::from(row.quote.price.0) * u128::from(row.speed.us_per_photo.max(own)) / u128::from(own);
-        let saved = unit.price.0.checked_sub(u64::try_from(there).ok()?)?;
-        let extra = cost(MicroUsd(saved), ran);
+        // What the same throughput costs in the spot pool, but at least what one whole machine costs.
+        let there = |one: u64| {
+            u64::try_from(u128::from(one) * u128::from(row.speed.us_per_photo.max(own)) / u128::from(own))
+        };
+        let saved = unit.price.0.checked_sub(there(row.quote.price.0).ok()?)?;
+        let extra = match unit.pool.market {
+            // Spot prices change, so compare what both pools really cost: a short peak is no reason to move.
+            Market::Spot if saved > 0 => {
+                let here = fleet.market.pools.get(&unit.pool)?;
+                let since = since.max(here.lately.first()?.0).max(row.quote.lately.first()?.0);
+                paid_since(here, since, now).checked_sub(there(paid_since(row.quote, since, now)).ok()?)?
+            }
+            _ => cost(MicroUsd(saved), ran),
+        };
         let replacing = cost(row.quote.price, row.ready);
         (extra > replacing.saturating_mul(TIMES)).then_some(Dearer {
             unit,
@@ -91,18 +104,34 @@ fn dearer<'a>(
             .machine
             .as_ref()
             .is_some_and(|machine| paid.contains(machine));
-        works(unit) && !is_paid && serves(fleet, row, unit)
+        is_replaceable(now, unit) && unit.pool != *row.pool && !is_paid && serves(fleet, row, unit)
     };
     let mut all: Vec<Dearer> = fleet.units.iter().filter(may).filter_map(of).collect();
     all.sort_by(|a, b| (b.extra, &b.unit.machine).cmp(&(a.extra, &a.unit.machine)));
     all
 }
 
-fn works(unit: &&Unit) -> bool {
-    unit.pool.market == Market::OnDemand && unit.machine.is_some() && unit.worker.is_some() && !unit.leaves
+/// What a machine of a spot pool has cost from `since` until `now`, in millionths of USD.
+fn paid_since(quote: &Quote, since: Time, now: Time) -> u64 {
+    let ends = quote.lately.iter().skip(1).map(|(at, _)| *at).chain([now]);
+    let steps = quote.lately.iter().zip(ends);
+    let costs =
+        steps.map(|((at, price), until)| cost(*price, until.min(now).0.saturating_sub(since.max(*at).0)));
+    costs.fold(0, u64::saturating_add)
 }
 
-/// Finds the best spot pool for the present work and the on-demand machines to replace with machines from there, and
+fn is_replaceable(now: Time, unit: &Unit) -> bool {
+    let may = match unit.pool.market {
+        Market::OnDemand => true,
+        Market::Spot => unit
+            .since
+            .is_some_and(|since| now.0.saturating_sub(since.0) >= SPOT_STAYS),
+        Market::None => false,
+    };
+    may && unit.machine.is_some() && unit.worker.is_some() && !unit.leaves
+}
+
+/// Finds the best spot pool for the present work and the machines to replace with machines from there, and
 /// passes both to `then`. The floors (minimums of machines) that `asked` selects must still be met without the replaced
 /// machines.
 fn look<T>(
@@ -112,7 +141,7 @@ fn look<T>(
     asked: impl Fn(&Floor) -> bool,
     then: impl FnOnce(&Row, Vec<Dearer>) -> T,
 ) -> Option<T> {
-    if !fleet.units.iter().any(|unit| works(&unit)) {
+    if !fleet.units.iter().any(|unit| is_replaceable(now, unit)) {
         return None;
     }
     let worked_on = fleet.needs.first().map(|need| &need.recogniser);
@@ -223,6 +252,10 @@ pub fn replaced(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<LetGo> {
         return Vec::new();
     }
     let go = |_: &Row, dearer: Vec<Dearer>| {
+        let stays = |unit: &&Unit| dearer.iter().all(|one| one.unit.machine != unit.machine);
+        if !fleet.units.iter().filter(stays).any(cheaper) {
+            return Vec::new();
+        }
         let mut gone: Vec<&Unit> = Vec::new();
         for one in dearer.iter().take(DRAINS_PER_PLAN_MAX) {
             gone.push(one.unit);

@@ -286,6 +286,29 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
 }
 
 #[test]
+fn a_spot_machine_is_replaced_once_its_pool_has_been_dearer_for_long() {
+    // The pool's price has been a quarter above that of the best pool for `minutes`.
+    let dearer_for = |minutes: u64| {
+        let mut fleet = dear_one(HOUR, 300);
+        (fleet.units[0].pool, fleet.units[0].price) = (spot("c"), MicroUsd(75_000));
+        let quote = Arc::make_mut(&mut fleet.market)
+            .pools
+            .get_mut(&spot("c"))
+            .unwrap();
+        quote.price = MicroUsd(75_000);
+        quote.lately.push((Time(NOW.0 - minutes * MINUTE), quote.price));
+        fleet
+    };
+    assert!(plan(&dearer_for(5)).is_empty(), "a short peak");
+    let mut fleet = dearer_for(55);
+    let scale = plan(&fleet);
+    assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
+    assert!(scale.let_go.is_empty(), "replacement first");
+    fleet.units.push(working(2, spot("a"), None));
+    assert_eq!(plan(&fleet).let_go[0].machine.0, "i-1");
+}
+
+#[test]
 fn nothing_is_replaced_for_work_that_is_soon_over() {
     // The machine does one photo a second, and a replacement would be ready in a minute. So the work must last for two
     // minutes.
