@@ -1,4 +1,4 @@
-//! A tenant's estimates and refusals do not depend on whether other environments have work.
+//! A tenant's estimates, refusals and reasons to wait do not depend on whether other environments have work.
 
 use rebound_core::command::Deadline;
 use rebound_core::leader::Pace;
@@ -10,6 +10,7 @@ use rebound_core::types::*;
 
 use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
+use crate::till::Run;
 
 /// Opens a job. A job without photos stays open.
 fn photos(count: usize, deadline: Deadline) -> Request {
@@ -75,4 +76,28 @@ fn estimates_and_refusals_do_not_show_a_tenant_that_others_have_work() {
         busy.0 > quiet.0 && busy.1 != quiet.1,
         "admins get the better estimate"
     );
+}
+
+#[test]
+fn the_reason_to_wait_does_not_show_a_tenant_the_machines_of_others() {
+    const NONE: &str = "there is no worker";
+    const BUSY: &str = "all workers are busy, or its photos wait for another attempt";
+    let mut run = Run::new(|_| {});
+    let [(south, _), (north, job)] = ["south", "north"].map(|name| {
+        run.environment = name;
+        let job = run.open(["s3://shelf/1.jpg"].into_iter().collect(), Deadline::None, true);
+        (run.state.environments.find(name).unwrap(), job)
+    });
+    // The reason that `north` gets, and the reason that an admin gets.
+    let reasons = |run: &Run| {
+        let job = run.state.jobs.get_in(north, job).unwrap();
+        [true, false].map(|for_tenant| run.state.waiting_for(job, for_tenant))
+    };
+    assert_eq!(reasons(&run), [NONE, NONE]);
+    run.env = south;
+    run.machines(1);
+    assert_eq!(reasons(&run), [NONE, BUSY]);
+    run.env = north;
+    run.machines(1);
+    assert_eq!(reasons(&run), [BUSY, BUSY]);
 }

@@ -4,7 +4,6 @@ use super::Replica;
 use crate::leader::brake::Trouble;
 use crate::leader::outlook::Outlook;
 use crate::limits::{AUDIT_PAGE_MAX, LIST_LOOK_MAX, LIST_MAX, RESULTS_PAGE_MAX};
-use crate::plan::observe::has_recogniser;
 use crate::replica::io::{Answer, Fetch, Heard, JobFilter, JobView, Read, TaskView, WorkerView};
 use crate::reply::Rejected;
 use crate::state::cluster::environments::Environment;
@@ -200,8 +199,8 @@ impl Replica {
             id,
             environment,
             job: job.clone(),
-            waiting_for: self.waiting_for(job, |_| true),
-            tenant_waits_for: self.waiting_for(job, |id| !self.state.is_bought_for_others(id, job.spec)),
+            waiting_for: self.state.waiting_for(job, false),
+            tenant_waits_for: self.state.waiting_for(job, true),
             suspects: self.suspects(id),
             outlook: None,
             spec,
@@ -211,37 +210,6 @@ impl Replica {
     fn suspects(&self, job: JobId) -> u64 {
         let suspects = self.state.retries.suspects(job, 0..=u64::MAX);
         suspects.count() as u64
-    }
-
-    /// Why no worker has a task of the job; empty if one has, or if no task waits. `counts` says which workers to
-    /// consider.
-    fn waiting_for(&self, job: &Job, counts: impl Fn(WorkerId) -> bool) -> &'static str {
-        if job.waiting() == 0 || job.given > 0 {
-            return "";
-        }
-        let Some(spec) = self.state.specs.get(job.spec) else {
-            return "";
-        };
-        let mut workers = self
-            .state
-            .workers
-            .iter_live()
-            .filter(|(id, _)| counts(*id))
-            .map(|(_, worker)| &worker.join)
-            .peekable();
-        if workers.peek().is_none() {
-            return "there is no worker";
-        }
-        let mut with = workers
-            .filter(|join| has_recogniser(&join.recognisers, &spec.recogniser))
-            .peekable();
-        if with.peek().is_none() {
-            return "no worker has its recogniser";
-        }
-        match with.any(|join| join.resources.holds(&spec.resources) > 0) {
-            true => "all workers are busy, or its photos wait for another attempt",
-            false => "no worker is large enough for its resources",
-        }
     }
 
     fn jobs(&self, environment: &str, before: JobId, limit: u32, filter: &JobFilter) -> Answer {

@@ -15,4 +15,5 @@ pub(crate) mod runs;
 pub(crate) mod sessions;
 pub(crate) mod specs;
 pub mod visits;
+mod waiting;
 pub(crate) mod workers;

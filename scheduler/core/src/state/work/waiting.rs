@@ -1,0 +1,37 @@
+//! Explains why a job waits. See [`State::waiting_for`].
+
+use super::jobs::Job;
+use crate::plan::observe::has_recogniser;
+use crate::state::State;
+
+impl State {
+    /// Why no worker has a task of the job; empty if a worker has one, or if no task waits. With `for_tenant`, the reason
+    /// ignores machines that were bought for other environments, because they would show that others have work.
+    pub fn waiting_for(&self, job: &Job, for_tenant: bool) -> &'static str {
+        if job.waiting() == 0 || job.given > 0 {
+            return "";
+        }
+        let Some(spec) = self.specs.get(job.spec) else {
+            return "";
+        };
+        let mut workers = self
+            .workers
+            .iter_live()
+            .filter(|(id, _)| !(for_tenant && self.is_bought_for_others(*id, job.spec)))
+            .map(|(_, worker)| &worker.join)
+            .peekable();
+        if workers.peek().is_none() {
+            return "there is no worker";
+        }
+        let mut with = workers
+            .filter(|join| has_recogniser(&join.recognisers, &spec.recogniser))
+            .peekable();
+        if with.peek().is_none() {
+            return "no worker has its recogniser";
+        }
+        match with.any(|join| join.resources.holds(&spec.resources) > 0) {
+            true => "all workers are busy, or its photos wait for another attempt",
+            false => "no worker is large enough for its resources",
+        }
+    }
+}
