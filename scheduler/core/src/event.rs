@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::Sent;
-use crate::plan::capacity::{Flip, Grounds, Short, Sizing};
+use crate::plan::capacity::{Capped, Flip, Grounds, Lacking, Short, Sizing};
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::fleet::control::Brake;
 use crate::state::fleet::launches::{Lack, Outcome};
@@ -302,4 +302,18 @@ pub enum Fact {
     Enrolled { subject: Subject },
     /// A service uses its bearer token. This is noted about once an hour while the token is in use.
     SecretUsed { user: Subject },
+}
+
+impl Fact {
+    /// The cap that limited this launch or caused this shortage; `None` for all other facts.
+    pub fn cap(&self) -> Option<Capped> {
+        match self {
+            Fact::Launched { because, .. } => because.capped,
+            Fact::Short { short: Some(short) } => match short.why {
+                Lacking::Capped(cap) => Some(cap),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
 }

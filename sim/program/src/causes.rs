@@ -116,16 +116,8 @@ pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
 /// The caps that made purchases smaller or prevented them, and how many times each did. Leaves out the limit on
 /// machines of an image that is not proven yet, because that limit ends by itself.
 fn caps_met<'a>(facts: impl Iterator<Item = &'a Fact>) -> BTreeMap<Capped, u64> {
-    let met = |fact: &Fact| match fact {
-        Fact::Launched { because, .. } => because.capped,
-        Fact::Short { short: Some(short) } => match short.why {
-            Lacking::Capped(cap) => Some(cap),
-            _ => None,
-        },
-        _ => None,
-    };
     let mut all = BTreeMap::new();
-    for cap in facts.filter_map(met).filter(|cap| *cap != Capped::Canary) {
+    for cap in facts.filter_map(Fact::cap).filter(|cap| *cap != Capped::Canary) {
         *all.entry(cap).or_default() += 1;
     }
     all

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::command::{Command, Join};
 use rebound_core::event::{Event, Fact};
-use rebound_core::plan::{Lacking, plan};
+use rebound_core::plan::plan;
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::replica::{Answer, Input, Output, Question, Request};
 use rebound_core::replica::{Config, Election, Recovered, Replica};
@@ -507,6 +507,7 @@ impl<'a> Play<'a> {
     }
 
     fn note(&mut self, event: Event) {
+        self.outcome.capped |= event.fact.cap().is_some();
         match &event.fact {
             Fact::Recorded { first, count, .. } => {
                 if let Some(job) = event.job {
@@ -514,13 +515,7 @@ impl<'a> Play<'a> {
                 }
                 return;
             }
-            Fact::Launched { because, .. } => {
-                self.outcome.launches += 1;
-                self.outcome.capped |= because.capped.is_some();
-            }
-            Fact::Short { short: Some(short) } => {
-                self.outcome.capped |= matches!(short.why, Lacking::Capped(_))
-            }
+            Fact::Launched { .. } => self.outcome.launches += 1,
             Fact::PoolDear { .. } => self.outcome.rebounds += 1,
             Fact::Braked { .. } => self.outcome.brakes += 1,
             Fact::SpareStarting { .. }

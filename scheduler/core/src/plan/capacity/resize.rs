@@ -47,7 +47,7 @@ impl<'a> Loads<'a> {
         let before = self.0.done.get(..minutes)?;
         let mut most: BTreeMap<&str, u64> = BTreeMap::new();
         for need in &self.0.needs {
-            let photos: u64 = need.due.iter().map(|(_, photos)| photos).sum();
+            let photos = need.photos();
             *most.entry(&need.recogniser).or_default() += photos;
         }
         for (name, photos) in before.iter().flatten() {

@@ -207,7 +207,7 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         env: fleet.needs[at].env,
         place: fleet.needs[at].place.clone(),
         recogniser: fleet.needs[at].recogniser.clone(),
-        photos: fleet.needs[at].due.iter().map(|(_, photos)| photos).sum(),
+        photos: fleet.needs[at].photos(),
         missing,
         soon: (now, 0),
         sooner: sooner.get(&at).map(|(.., machines)| *machines),
@@ -220,7 +220,7 @@ pub fn lasts(fleet: &Fleet, now: Time, until: Time) -> bool {
     let there = fleet.units.iter().filter(|unit| !unit.leaves);
     let mut free: Vec<(&Unit, u64)> = there.map(|unit| (unit, unit.ready.max(now).0)).collect();
     fleet.needs.iter().any(|need| {
-        let photos = need.due.iter().map(|(_, photos)| photos).sum();
+        let photos = need.photos();
         work_off(&mut free, need.spec, until.0, photos, |_, time, _| time) > 0
     })
 }

@@ -65,7 +65,7 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
             .needs
             .iter()
             .filter(|need| need.recogniser == lately.recogniser);
-        let photos = |need: &&Need| (need.due.iter().map(|(_, photos)| photos).sum::<u64>(), need.spec);
+        let photos = |need: &&Need| (need.photos(), need.spec);
         Some((same.max_by_key(photos)?.spec, lately.rate))
     };
     lately.filter_map(of).collect()
@@ -77,7 +77,7 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
 pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
     let expected = fleet.haste.soon.get(&need.spec).copied();
     let expected = expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0);
-    expected.min(need.due.iter().map(|(_, photos)| photos).sum())
+    expected.min(need.photos())
 }
 
 /// Speeds and costs of the photos in all pools that can run them.

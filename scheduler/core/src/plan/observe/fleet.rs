@@ -114,6 +114,13 @@ pub struct Need {
     pub due: Vec<(Option<Time>, u64)>,
 }
 
+impl Need {
+    /// Number of all photos in `due`.
+    pub fn photos(&self) -> u64 {
+        self.due.iter().map(|(_, photos)| photos).sum()
+    }
+}
+
 /// Where photos are, and where they may be processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
