@@ -28,8 +28,8 @@ impl CommandLine for Cli {
         (self.global, self.command)
     }
 
-    /// Whether the command may be asked for HTML output. True for `rebound report` and for all of `rebound sim`: the
-    /// program `rebound-sim` itself refuses HTML for those of its commands that have none.
+    /// Whether the command accepts HTML as its output format. True for `rebound report` and for all of `rebound sim`.
+    /// The program `rebound-sim` does its own check, and refuses HTML for subcommands that cannot write it.
     fn has_pages(command: &Command) -> bool {
         matches!(command, Command::Sim(_) | Command::Report(_))
     }

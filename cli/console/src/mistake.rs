@@ -60,13 +60,13 @@ fn number(error: &Error) -> Option<String> {
     ))
 }
 
-/// Finds commands of other groups that have the unknown command's name. For `rebound status` it finds `rebound operator
-/// status`.
+/// Suggests subcommands that have the same name as the unknown command. For `rebound status` it suggests `rebound
+/// operator status`.
 fn elsewhere(error: &Error, program: &Command, words: &[String]) -> Vec<StyledStr> {
     let Some(unknown) = text(error, ContextKind::InvalidSubcommand) else {
         return Vec::new();
     };
-    // The user who wrote `rebound job status` wants a command for jobs, not one of another group.
+    // Suggest nothing if the user already named a command group: `rebound job status` asks for a command about jobs.
     let before = words.iter().take_while(|word| *word != unknown);
     if before.skip(1).any(|word| program.find_subcommand(word).is_some()) {
         return Vec::new();

@@ -1,4 +1,5 @@
-//! Reads buying policies from TOML files, with the units that people write. Start with [`load`].
+//! Reads buying policies from TOML files. The files use everyday units, such as dollars and percent. Start with
+//! [`load`].
 
 use std::io::Read;
 use std::path::Path;
@@ -252,9 +253,9 @@ struct BreakerTable {
     rest: Option<String>,
 }
 
-/// A policy as read from its file. Its mode (`off`, `observe` or `act`) decides whether the cluster buys machines. A
-/// file that leaves the mode out must not change whether the cluster buys, so the caller of [`Loaded::or`] gives the
-/// mode for this case.
+/// A policy as read from its file. The policy's mode (`off`, `observe` or `act`) decides whether the cluster buys
+/// machines. A file that omits the mode must not turn buying on or off, so the caller passes a fallback mode to
+/// [`Loaded::or`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loaded {
     scaling: BuyingPolicy,
@@ -269,9 +270,9 @@ impl Loaded {
         self.mode
     }
 
-    /// The policy that this file gives in a cluster whose current policy is `now`. If the file leaves out the mode, or
-    /// a cap on machines, vCPUs or money, the current value stays: a newer build with higher built-in caps must not let
-    /// the cluster spend more.
+    /// The policy that results from applying this file to a cluster whose current policy is `now`. If the file omits
+    /// the mode, or a cap on machines, vCPUs or money, the current value stays. Otherwise a newer build with higher
+    /// default caps would let the cluster spend more.
     pub fn after(mut self, now: &BuyingPolicy) -> BuyingPolicy {
         let (own, now_caps) = (&mut self.scaling.caps, &now.caps);
         let [instances, vcpus, hour, day] = self.caps;
@@ -453,7 +454,8 @@ fn usd(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong
     }
 }
 
-/// Converts the worth of having a thousand photos one minute sooner from dollars to millionths of USD.
+/// Converts a field from dollars to millionths of USD. The field says how much it is worth to finish a thousand photos
+/// one minute sooner.
 fn minute(field: &'static str, value: Option<f64>) -> Result<Option<MicroUsd>, Wrong> {
     let given = value.map(|value| usd(field, Some(value), 0));
     Ok(given.transpose()?.map(MicroUsd))
@@ -520,7 +522,8 @@ impl File {
 }
 
 impl File {
-    /// Reads the policy file's other fields, mostly those that decide in which pools machines are bought.
+    /// Copies the fields that `scaling` does not handle itself from the policy file into `own`. Most of them decide in
+    /// which pools machines are bought.
     fn choice(&self, own: &mut BuyingPolicy) -> Result<(), Wrong> {
         own.photo_kb = self.photo_kb.unwrap_or(own.photo_kb);
         own.away_saving = percent("away_saving_percent", self.away_saving_percent, own.away_saving)?;

@@ -71,8 +71,8 @@ pub fn end(result: Result<Exit, Failure>, format: Format) -> ExitCode {
     }
 }
 
-/// Ends the program when clap returns no command line. If the user asked for help or the version, prints it and exits
-/// with 0. Anything else is a usage error, which is printed as JSON if the user chose a JSON format.
+/// Handles an error from clap's parser, and returns the exit code. If the user asked for help or the version, prints it
+/// and returns 0. Anything else is a usage error, which is printed as JSON if the user chose a JSON format.
 fn bad_command_line(error: &clap::Error) -> ExitCode {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         // Ignore errors: a user who closed stdout does not want the help.

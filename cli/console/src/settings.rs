@@ -1,6 +1,5 @@
-//! Merges options, environment variables and settings files. Options win over the environment, and the environment over
-//! the files. Among the files, the working directory's wins over the user's, and that one over the system's. Start with
-//! [`settle`].
+//! Merges options, environment variables and settings files. The order of precedence is: options, environment
+//! variables, the working directory's file, the user's file, the system's file. Start with [`settle`].
 
 use std::fs::File;
 use std::io::Read;
@@ -103,12 +102,13 @@ pub struct Setting<T> {
 pub struct Settings {
     /// `host:port` of the cluster's servers. One is enough; with more, commands still work when one server is down.
     pub servers: Setting<Vec<String>>,
-    /// Folder with the certificate or token that tells servers who the user is: by default that of `rebound login`, if
-    /// there is one.
+    /// Folder with the certificate or token that tells servers who the user is. The default is the folder that `rebound
+    /// login` wrote, if it exists.
     pub credentials: Setting<Option<PathBuf>>,
     /// How calls prove who the user is.
     pub login: Login,
-    /// The environment that calls name. `None`: that of the user's credentials, or else the cluster's default one.
+    /// The environment (tenant) to send with each call. If `None`, calls use the environment of the user's credentials,
+    /// or else `default`.
     pub environment: Setting<Option<EnvironmentName>>,
     /// The output format.
     pub output: Setting<Format>,
@@ -118,7 +118,7 @@ pub struct Settings {
     pub color: Setting<bool>,
     /// Print no notes on stderr, and only the essential on stdout.
     pub quiet: Setting<bool>,
-    /// How much to log on stderr: 1 logs what the command tries, 2 also what libraries do.
+    /// How much to log on stderr. At 1, the command logs what it tries. At 2, libraries log too.
     pub verbose: Setting<u8>,
 }
 

@@ -33,7 +33,7 @@ pub struct ReasonView {
     wanted: u32,
     have: u32,
     capped: String,
-    /// Machines like these that were not bought because of the cap.
+    /// How many more machines of the launched kind were needed, but not bought because of the cap named in `capped`.
     left_out: u32,
     left_out_usd_per_hour: f64,
     ahead: String,
@@ -69,8 +69,9 @@ pub fn reason(because: &LaunchReason) -> ReasonView {
     }
 }
 
-/// Why a launch chose its pool, if cost alone did not decide; else empty. If the best pool was not available, `escape`
-/// says how the chosen pool differs from it. `committed` is true if the pool's machines are already paid for.
+/// A clause that says why a launch chose its pool; empty if cost alone decided. If the best pool was not available,
+/// `escape` names what differs in the chosen pool, such as `zone`. `committed` is true if the chosen pool's machines
+/// are already paid for.
 fn how(escape: &str, committed: bool) -> String {
     match (escape, committed) {
         (_, true) => "; paid for already".to_string(),
@@ -123,10 +124,10 @@ pub fn reason_lines(one: &ReasonView) -> Vec<String> {
     ]
 }
 
-/// A policy in mode `observe` buys nothing. These are the totals of what it would have done in mode `act`.
+/// Totals of what a policy in mode `observe`, which buys nothing, would have done in mode `act`.
 #[derive(Debug, Serialize)]
 pub struct WouldView {
-    /// Since when the leader has counted these totals; none if it has not begun.
+    /// When the leader began to count what the observing policy would have done; none if it has not begun.
     since: Option<String>,
     looks: u64,
     machines: u64,
@@ -185,7 +186,8 @@ impl From<&leader::Tally> for Tally {
     }
 }
 
-/// Prints the totals of the policy in force beside those of another one, whose column has the heading `name`.
+/// Prints the totals of the policy in force (`live`) beside those of another policy (`trial`). `name` is the heading of
+/// the other policy's column.
 pub fn side_by_side(out: &mut Out, name: &'static str, live: &Tally, trial: &Tally) -> io::Result<()> {
     let columns = [
         ("", Align::Left),

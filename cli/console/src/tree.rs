@@ -107,8 +107,8 @@ impl Tree {
             .subcommands(commands)
     }
 
-    /// Completes `own`, the clap command of `rebound`. Some of its commands only start another program, and have no
-    /// subcommands or options of their own. They get those of the other program, whose commands are in this tree.
+    /// Adds the commands of another program, which this tree describes, to `own`, the clap command of `rebound`.
+    /// Commands of `rebound` that only start that program get their subcommands and options this way.
     pub fn complete(&self, own: Command) -> Command {
         self.commands.iter().fold(own, |own, theirs| {
             let known = own.find_subcommand(&theirs.name).map(Command::has_subcommands);

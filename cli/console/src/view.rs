@@ -1,4 +1,5 @@
-//! The JSON of answers: the wire's messages, with names instead of numbers, times in RFC 3339, and digests in hex.
+//! The JSON output of commands. It mirrors the protocol's messages, but has names instead of enum numbers, times in RFC
+//! 3339, and digests in hex.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +33,8 @@ pub struct JobView {
     pub late: u64,
     /// Failed photos that were dropped because their deadline had passed.
     pub dropped: u64,
-    /// Unfinished photos of the same environment that run before this job's photos. Not known for a job that has ended,
-    /// or in a list of jobs.
+    /// Number of unfinished photos of the job's environment that run before this job's photos. `None` if the job has
+    /// ended, or is shown in a list of jobs.
     pub ahead: Option<u64>,
     /// When the job is expected to end, in RFC 3339.
     pub expected_done_at: Option<String>,
@@ -45,13 +46,13 @@ pub struct JobView {
     pub opened_at: Option<String>,
     pub ended_at: Option<String>,
     pub deadline_at: Option<String>,
-    /// What it is worth to have a thousand photos one minute sooner, in USD, if the job says so.
+    /// How much it is worth to finish a thousand photos one minute sooner, in USD; `None` if the job sets no value.
     pub minute_usd: Option<f64>,
     pub photo_timeout_ms: Option<u64>,
     pub max_attempts: Option<u32>,
     pub resources: Option<ResourcesView>,
     pub labels: BTreeMap<String, String>,
-    /// Jobs that run this job's failed photos again. Only `rebound job show` looks for them.
+    /// Ids of the jobs that retry this job's failed photos. Only `rebound job show` fills this in.
     pub retries: Option<Vec<u64>>,
     pub trace_id: Option<String>,
     pub changed: u64,
@@ -358,8 +359,8 @@ pub struct StatusView {
     pub refused_deadline: u64,
     pub refused_full: u64,
     pub refused_proposals: u64,
-    /// Ids of servers whose state differs from this server's after the same log entry. One of the servers is then
-    /// faulty.
+    /// Ids of servers whose state differs from this server's state at the same log index. Such a difference means that
+    /// one of the two servers is faulty.
     pub differs_from: Vec<u64>,
     pub tasks_given: u64,
     pub photos_running: u64,

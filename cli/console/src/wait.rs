@@ -33,7 +33,7 @@ struct Progress {
     jobs: BTreeMap<u64, Counts>,
 }
 
-/// Maximum number of job ids that a message lists. It only counts the others.
+/// Maximum number of job ids that a message lists. For further jobs, the message gives only their number.
 const NAMED: usize = 5;
 
 #[derive(Clone, Copy, Default)]
@@ -82,7 +82,7 @@ pub async fn until_ended(
     ended
 }
 
-/// Ids of jobs for a message: the first five, and the number of the others.
+/// Formats job ids for a message: lists the first five, and says how many more there are.
 pub fn named(jobs: &[u64]) -> String {
     let (first, more) = jobs.split_at(jobs.len().min(NAMED));
     let first: Vec<String> = first.iter().map(u64::to_string).collect();
@@ -92,7 +92,7 @@ pub fn named(jobs: &[u64]) -> String {
     }
 }
 
-/// The failure of a wait that timed out after `limit`. `heard`: a leader has answered during the wait.
+/// The error for a wait that timed out after `limit`. `heard` is true if a leader answered during the wait.
 fn over(jobs: &[u64], limit: Duration, heard: bool) -> Failure {
     let limit = duration(limit.as_micros() as u64);
     if !heard {
@@ -107,7 +107,7 @@ fn over(jobs: &[u64], limit: Duration, heard: bool) -> Failure {
     })
 }
 
-/// Follows one job until it ends. Calls `told` with the job at the beginning, and whenever it has changed.
+/// Follows one job until it ends. Passes the job to the callback `told` at the start and after each change.
 pub async fn follow(
     client: &Client,
     job: u64,
@@ -156,7 +156,8 @@ impl Progress {
             Show::Nothing
         } else if std::io::stderr().is_terminal() {
             let bar = ProgressBar::new(0);
-            // The bar's template is a constant, and tested. If it fails all the same, the bar only looks plainer.
+            // The bar's template is a constant that a test checks. If parsing it fails anyway, the bar keeps its
+            // default style.
             if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
                 bar.set_style(style);
             }

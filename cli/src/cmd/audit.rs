@@ -64,7 +64,7 @@ pub struct ListArgs {
     limit: usize,
 }
 
-/// The JSON form of a record, also in an export.
+/// The JSON form of an audit record. Exported files use it too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct RecordView {
     number: u64,
@@ -143,7 +143,7 @@ pub async fn run(ctx: &mut Context, command: AuditCommand) -> Result<Exit, Failu
 struct Pages {
     client: Client,
     next: u64,
-    /// The newest reply without its records. It says where the log begins and ends.
+    /// The server's latest reply, without its records. It says where the audit log begins and ends.
     span: v1::AuditReply,
 }
 
@@ -227,7 +227,7 @@ struct VerifiedView {
     last: u64,
     /// The hash of the last record. Whoever writes it down can prove later that no record up to this one was changed.
     hash: String,
-    /// How many records of the export were compared with those of the cluster.
+    /// How many records of the exported file were compared with the cluster's records.
     compared: u64,
 }
 
@@ -296,7 +296,8 @@ async fn verify(ctx: &mut Context, file: Option<&Path>) -> Result<Exit, Failure>
     Ok(Exit::Ok)
 }
 
-/// How far the chain of records has been checked: the next number, and the hash of the last record.
+/// Progress of verifying the audit log's hash chain: the number of the next record, and the hash of the last checked
+/// one.
 struct Chain {
     next: u64,
     last: Link,
@@ -323,8 +324,8 @@ fn broken(number: u64, why: &str) -> Failure {
     Failure::failed(format!("audit record {number} {why}"))
 }
 
-/// Reads an export and checks the hashes of its records. If the export does not begin with record 1, the hash before
-/// its first record is not known, so the hash of that record cannot be checked.
+/// Reads an exported audit log and checks the hashes of its records. Each hash depends on the previous one. So the hash
+/// of the file's first record can be checked only if it is record 1.
 fn exported(path: &Path) -> Result<Vec<AuditRecord>, Failure> {
     let wrong = |why: String| Failure::usage(format!("{}: {why}", path.display()));
     let file = File::open(path).map_err(|error| wrong(error.to_string()))?;

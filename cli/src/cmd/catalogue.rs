@@ -1,5 +1,5 @@
-//! `rebound catalogue`: what the customer wants on the shelves. Files are read here, so that their mistakes are shown
-//! at once; the cluster gets the finished catalogue.
+//! `rebound catalogue`: what the customer wants on the shelves. This program parses the imported files itself, so that
+//! it can show their errors at once. The cluster gets the finished catalogue.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::select::agrees;
 
-/// Largest file that is imported, in bytes. Even a workbook with the largest catalogue is smaller.
+/// Maximum size of an imported file, in bytes. An XLSX workbook that holds the largest allowed catalogue is smaller.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The subcommands of `rebound catalogue`.
@@ -79,8 +79,8 @@ impl From<Tongue> for Language {
     }
 }
 
-/// How many entries each list of a catalogue has. A revision carries these numbers as its note, so that they can be
-/// shown without reading its content.
+/// How many entries each list of a catalogue has. These numbers are stored in the note of each catalogue revision, so
+/// that they can be shown without loading the catalogue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Sizes {

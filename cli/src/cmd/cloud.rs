@@ -21,7 +21,8 @@ use rebound_scheduler::store::Store;
 use rebound_scheduler::{intake, market};
 use serde::Serialize;
 
-/// Time limit of each call to the cluster: for the policy in force, and for what machines need to join.
+/// Timeout of each call to the cluster. The calls fetch the policy in force, and the data that new machines need to
+/// join.
 const POLICY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The subcommands of `rebound cloud`.
@@ -51,8 +52,8 @@ struct FindingView {
     says: String,
 }
 
-/// What the cluster with this configuration will need in its AWS account. The number of vCPUs is the cap of the policy
-/// in force, or that of the default policy if no server reports a cap.
+/// What a cluster with this configuration needs in its AWS account. The number of vCPUs needed is the vCPU cap of the
+/// policy in force. If no server reports a cap, the default policy's cap is used.
 async fn needs(config: &Config, limits: &Limits, login: Login) -> Needs {
     let members = config.members.iter().map(|member| member.client.clone());
     let servers: Vec<String> = members.chain([config.listen.client.clone()]).collect();
@@ -61,7 +62,8 @@ async fn needs(config: &Config, limits: &Limits, login: Login) -> Needs {
     let joining = match config.tls.mode {
         TlsMode::Off => None,
         _ => {
-            // Ask the servers what the machines' user data must contain. With `ec2`, this call creates no secret.
+            // Ask the servers what the EC2 user data of new machines must contain. With `ec2` set, `add_token` creates
+            // no secret.
             let ask = v1::AddTokenRequest {
                 ec2: true,
                 ..v1::AddTokenRequest::default()
@@ -84,7 +86,7 @@ async fn needs(config: &Config, limits: &Limits, login: Login) -> Needs {
     }
 }
 
-/// Findings about how new machines prove who they are, without a call to AWS. They are the same for each region.
+/// Checks how new machines will authenticate to the cluster. Makes no call to AWS, and finds the same for each region.
 fn identity(config: &Config, region: Option<&str>, is_asked: bool) -> Vec<Finding> {
     if config.tls.mode == TlsMode::Off {
         return Vec::new();
@@ -137,8 +139,8 @@ pub async fn run(ctx: &mut Context, command: CloudCommand) -> Result<Exit, Failu
         );
     }
     let tag = cluster.or_else(|| cloud.machines_of.clone());
-    // Prefer the cluster id in the data directory. The id derived from the members is only a guess: a cluster that
-    // began with one server, or from a backup, has another id.
+    // Prefer the cluster id stored in the data directory. The id derived from the configured members is only a guess:
+    // it is wrong for a cluster that began with one server or was restored from a backup.
     let begun = || Store::identity_in(&config.data_dir).ok()?.map(|own| own.cluster);
     let cluster = tag.or_else(begun).unwrap_or_else(|| config.cluster_id().0);
     let setup = Setup {

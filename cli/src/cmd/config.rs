@@ -104,8 +104,8 @@ struct CheckedView {
     members: usize,
     /// What CloudWatch charges for the metrics sent to it, in USD a month; none if no metrics are sent.
     cloudwatch_usd_a_month: Option<f64>,
-    /// How the configuration file's list of members differs from the one in the data directory; none if they are equal,
-    /// if the file lists no members, or if no data directory can be read.
+    /// How the configuration file's list of members differs from the list in the data directory. `None` if the lists
+    /// are equal, if the file lists no members, or if no data directory can be read.
     warning: Option<String>,
 }
 

@@ -68,9 +68,10 @@ struct Report {
     ever_usd: f64,
     photos: u64,
     usd_per_thousand: Option<f64>,
-    /// Cost in USD by AWS's bill, for those of the `hours` that the bill covers; none if it covers none.
+    /// Cost in USD according to AWS's bill, summed over the entries of `hours` that the bill covers. `None` if it
+    /// covers none of them.
     billed_usd: Option<f64>,
-    /// Cost in USD that the cluster itself counted for the same hours.
+    /// Cost in USD that the cluster itself counted for the hours that AWS's bill covers.
     billed_hours_usd: Option<f64>,
     hours: Vec<Hour>,
     pools: Vec<PoolCost>,
@@ -102,8 +103,8 @@ struct PoolCost {
 
 #[derive(Serialize)]
 struct EnvironmentCost {
-    /// The environment's name. None for the cost that belongs to no environment: that of machines bought ahead of any
-    /// work, minus machine time that the cloud did not charge.
+    /// The environment's name. `None` in the row for costs that belong to no environment. That row has the cost of
+    /// machines bought before there was work for them, minus machine time that the cloud did not charge.
     environment: Option<String>,
     usd: f64,
 }

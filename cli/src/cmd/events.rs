@@ -8,8 +8,8 @@ use rebound_console::shown::{ReasonView, reason, reason_lines};
 use rebound_proto::v1::Decision;
 use serde::Serialize;
 
-/// How far back `explain --at` looks from the time that the user names, in µs. If the last launch before that time is
-/// older, it shows all decisions since that launch.
+/// How far `explain --at` looks back from the time that the user names, in µs. If this window contains no launch, the
+/// command extends it back to the most recent launch.
 const AROUND_US: u64 = 15 * 60 * 1_000_000;
 
 #[derive(Serialize)]
@@ -37,8 +37,8 @@ pub fn instant(text: &str, option: &'static str) -> Result<u64, Failure> {
     u64::try_from(at.as_microsecond()).map_err(|_| wrong())
 }
 
-/// Runs `rebound scale events`: lists the newest decisions about machines up to the time `until`, as many as a server
-/// sends at once.
+/// Runs `rebound scale events`: lists the newest decisions about machines up to the time `until`. Shows only as many as
+/// fit into one reply of a server.
 pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Result<Exit, Failure> {
     let until = until.map(|text| instant(text, "--until")).transpose()?;
     let client = ctx.reader(stale);

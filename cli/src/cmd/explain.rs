@@ -113,8 +113,8 @@ impl Explained {
     }
 }
 
-/// The entries to show: first the actions that an observing policy would have taken, then the launches that were made;
-/// each newest first.
+/// The entries to show. The actions that a policy in mode `observe` would have taken come first, then the real
+/// launches. Each group is sorted newest first.
 fn explained(reply: &ScaleStatusReply) -> Vec<Explained> {
     let wishes = reply.would.iter().flat_map(|would| &would.last);
     wishes

@@ -7,7 +7,7 @@ use rebound_console::shown::mode;
 use rebound_core::policy::Mode;
 use rebound_proto::v1::ScaleStatusReply;
 
-/// Warns about machines that stay on when a policy in mode `then` replaces the one in force.
+/// Warns that running machines will stay on, if the policy's mode changes to `then` and that mode releases no machines.
 pub fn warn(ctx: &mut Context, now: &ScaleStatusReply, then: Mode) {
     if let Some(words) = runs_on(now, then) {
         ctx.out.note(&words);

@@ -1,5 +1,5 @@
-//! `rebound market`: prices of capacity pools, the cost of a thousand photos in each, and how often pools had no
-//! machine or took one back.
+//! `rebound market`: prices of capacity pools, the cost of a thousand photos in each, and how often a pool had no
+//! capacity or EC2 reclaimed a machine in it.
 
 use clap::Subcommand;
 use rebound_console::context::{Context, Stale};
@@ -134,12 +134,13 @@ fn prices(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
 struct RankView {
     #[serde(flatten)]
     rank: Ranked,
-    /// The pool's price in USD an hour at which it would cost as much as the best other pool in the photos' region.
+    /// The break-even price in USD an hour. At this price, photos would cost as much in this pool as in the cheapest
+    /// other pool of the region that stores them.
     break_even_usd_per_hour: Option<f64>,
 }
 
-/// The rank of each pool for each recogniser: by recogniser, then by cost, the cheapest first. Leaves out pools for
-/// which the transfer cost is unknown.
+/// Ranks the pools for each recogniser. The result is sorted by recogniser, then by cost, cheapest first. Leaves out
+/// pools for which the cost of transferring the photos is unknown.
 fn ranks(reply: &PoolsReply, recogniser: Option<&str>, photos: Option<&Photos>) -> Vec<RankView> {
     let mut all: Vec<(Ranked, bool, f64)> = Vec::new();
     for one in &reply.pools {
@@ -251,8 +252,8 @@ fn risk(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
         ];
         let mut table = Table::new(&columns);
         for one in all {
-            // Risk is the same share of the machine cost for every recogniser, so take the first rank that has a
-            // machine cost.
+            // The ratio of risk cost to machine cost is the same for every recogniser. So compute it from the first
+            // entry whose machine cost is not zero.
             let share = one.ranks.iter().find(|rank| rank.machine_usd > 0.0);
             let share = share.map(|rank| 100.0 * rank.risk_usd / rank.machine_usd);
             table.row([

@@ -72,8 +72,8 @@ struct MemberView {
     client_address: String,
     incarnation: Option<String>,
     replaces: Option<u64>,
-    /// The id of another data directory, if one tried to join under this server's id: the server lost its disk, or runs
-    /// twice.
+    /// The id of a second data directory that tried to join under this server's id, if any. This means that the server
+    /// lost its disk, or that two processes use its id.
     other_disk: Option<String>,
     other_disk_ms_ago: Option<u64>,
 }
@@ -186,7 +186,8 @@ pub async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         server,
         ..Default::default()
     };
-    // Ignore errors: a cluster without TLS has no invitations, and an older leader does not know the call.
+    // Ignore errors: a cluster without TLS has no invitations, and a leader of an older version does not support
+    // `add_token`.
     let invitation = ctx
         .client()
         .add_token(token)

@@ -79,7 +79,7 @@ pub async fn run(ctx: &mut Context, command: OperatorCommand) -> Result<Exit, Fa
 }
 
 /// `rebound operator status` warns if the leader's wall clock and the cluster's clock differ by at least this much, in
-/// ms. Up to ten minutes, the cluster's clock still follows the wall clock by itself, but slowly.
+/// ms. The cluster corrects a difference of up to ten minutes by itself, but slowly.
 const CLOCK_OFF_MS: u64 = 60_000;
 
 #[derive(Serialize)]
@@ -164,7 +164,8 @@ async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The status of every server: asks the servers from the settings, then all members that they name.
+/// Fetches the status of every server. Asks the servers in this program's settings first, then all members that their
+/// replies list.
 async fn ask_all(client: &Client) -> Vec<ServerView> {
     let mut answers = BTreeMap::new();
     let mut wanted: Vec<String> = client.servers().to_vec();
@@ -212,7 +213,7 @@ async fn ask(client: &Client, address: &str) -> ServerView {
     }
 }
 
-/// The servers of the cluster that did not answer: their ids and addresses for clients.
+/// The id and client address of each member of the cluster that did not answer.
 fn silent(servers: &[ServerView]) -> Vec<(u64, &str)> {
     let answered = || servers.iter().filter_map(|view| view.status.as_ref());
     let newest = answered().max_by_key(|status| status.committed);
@@ -302,8 +303,8 @@ fn servers_table(servers: &[ServerView]) -> Table {
     for (server, address) in &silent {
         no_answer(&server.to_string(), address);
     }
-    // List unreachable addresses without a server id only if all members answered. Such an address from the settings
-    // may be a second address of a silent member, which would then be listed twice.
+    // An unreachable address from the settings has no known server id. List such addresses only if all members
+    // answered. Otherwise one might belong to a member that is already listed above as not answering.
     if silent.is_empty() {
         for view in servers.iter().filter(|view| !view.reached) {
             no_answer("-", &view.address);

@@ -1,4 +1,4 @@
-//! Commands that other programs run in place of this one: `rebound agent` runs `rebound-agent`; `rebound sim` and
+//! Commands that `rebound` delegates to other programs: `rebound agent` runs `rebound-agent`; `rebound sim` and
 //! `rebound cost commitments` run `rebound-sim`; `rebound bench` and `rebound campaign` run `rebound-trials`.
 
 use std::ffi::OsString;
@@ -13,7 +13,7 @@ pub const AGENT: &str = "rebound-agent";
 pub const SIM: &str = "rebound-sim";
 /// The name of the program with benchmarks and fault campaigns.
 pub const TRIALS: &str = "rebound-trials";
-/// The commands that this program hands on, by their first word, and the programs that run them.
+/// The commands that `rebound` delegates: the first word of each, and the program that runs it.
 const COMMANDS: [(&str, &str); 4] = [
     ("agent", AGENT),
     ("sim", SIM),
@@ -47,9 +47,9 @@ fn first_word(args: &[OsString]) -> Option<usize> {
     Some(at)
 }
 
-/// If the command is one of [`COMMANDS`] or `cost commitments`, runs its program without parsing the command line. So
-/// the command's options reach that program even if `rebound` has options of the same names. `rebound help WORDS` runs
-/// the program with `--help`.
+/// Delegates a command in [`COMMANDS`], or `cost commitments`, to the program that implements it, before clap parses
+/// the command line. So options reach that program even if `rebound` has options of the same names. `rebound help
+/// WORDS` runs that program with `--help`.
 pub fn run_at_once(args: impl Iterator<Item = OsString>) -> Option<Result<Exit, Failure>> {
     let mut args: Vec<OsString> = args.skip(1).collect();
     let mut at = first_word(&args)?;
@@ -73,13 +73,13 @@ pub fn run_at_once(args: impl Iterator<Item = OsString>) -> Option<Result<Exit, 
     Some(become_program(program, args, lack(program)))
 }
 
-/// Runs the other program with the whole command line, for commands that [`run_at_once`] did not recognise because of
-/// an option between their words: `rebound cost -q commitments`.
+/// Runs `program` with the whole command line. Used when an option between the command's words kept [`run_at_once`]
+/// from recognising the command, as in `rebound cost -q commitments`.
 pub fn run(program: &str) -> Result<Exit, Failure> {
     become_program(program, std::env::args_os().skip(1), lack(program))
 }
 
-/// How the user gets a program that is missing, for error messages.
+/// A hint on how to install `program`, for the error message that says it is missing.
 fn lack(program: &str) -> &'static str {
     match program {
         AGENT => "the agent's program has to be beside this one",

@@ -122,7 +122,7 @@ pub async fn rollback(ctx: &mut Context, index: u64) -> Result<Exit, Failure> {
 pub async fn shadow(ctx: &mut Context, command: ShadowCommand) -> Result<Exit, Failure> {
     match command {
         ShadowCommand::Start { file } => {
-            // A trial is about what the policy would do, so a file without a mode is tried in mode `act`.
+            // A trial shows what the policy would do if it bought machines, so use mode `act` if the file sets no mode.
             let policy = policy_out(&load(&file)?.or(Mode::Act));
             ctx.client().shadow(Some(policy)).await?;
             ctx.out

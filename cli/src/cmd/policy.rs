@@ -103,8 +103,8 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
             let file = load(&file)?;
             let client = ctx.client();
             let now = client.scale_status().await?;
-            // If the file leaves out the mode or a cap, that value comes from the policy that was just read. So require
-            // that the policy has not changed since.
+            // If the file omits the mode or a cap, that value comes from the current policy, which was fetched above.
+            // In that case, apply the file only if the current policy has not changed meanwhile.
             let check = check_index.or((!file.is_whole()).then_some(now.since));
             let then = then(file, &now)?;
             let reply = client.apply_policy(policy_out(&then), check).await?;
@@ -125,7 +125,8 @@ fn then(file: Loaded, now: &ScaleStatusReply) -> Result<BuyingPolicy, Failure> {
     })
 }
 
-/// Warns if `threshold.high_for` or `threshold.low_for` is longer than the known price history.
+/// Warns if the policy's `threshold.high_for` or `threshold.low_for` is longer than the period for which past spot
+/// prices are known.
 fn warn(ctx: &mut Context, policy: &BuyingPolicy) {
     let Some(threshold) = policy.threshold else {
         return;

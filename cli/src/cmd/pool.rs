@@ -72,7 +72,7 @@ pub(super) struct Shown {
 }
 
 impl Shown {
-    /// Where the pool's price comes from, if it is not the current price; else empty.
+    /// A remark on which fallback price is used for the pool; empty if the current price is used.
     pub fn doubt(&self) -> &'static str {
         match self.price_basis {
             Some(LAST_GOOD) => "the last good one",
@@ -82,8 +82,8 @@ impl Shown {
     }
 }
 
-/// Durations in a pool, in µs: of each step from a launch to the first results, and of the restart of a stopped
-/// machine. Each value is a separate 90th percentile; 0: unknown.
+/// How long machines of a pool take to start, in µs. There is one value for each step from the launch to the first
+/// results, and one for restarting a stopped machine. Each is the 90th percentile of its own step; 0 means unknown.
 #[derive(Serialize)]
 pub(super) struct Parts {
     pub call_us: u64,

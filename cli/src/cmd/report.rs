@@ -38,10 +38,11 @@ struct ReportView {
     without_result: u64,
     labels: Vec<CountView>,
     words: Vec<CountView>,
-    /// Photos whose answer is neither labels nor a list of words. An empty list of words does not count here.
+    /// Number of photos whose output is neither labels nor a list of words. An empty list of words counts as a list of
+    /// words.
     other_answers: u64,
-    /// Total number of finds of the labels and words that have no count of their own. Only the first
-    /// [`REPORT_DISTINCT_MAX`] different labels get one, and as many different words.
+    /// Total occurrences of the labels and words that the report does not count separately. It counts only the first
+    /// [`REPORT_DISTINCT_MAX`] distinct labels separately, and equally many distinct words.
     not_counted_singly: u64,
     failures: Vec<FailureView>,
 }
@@ -197,8 +198,8 @@ impl Tally {
 }
 
 impl Counts {
-    /// Adds one photo on which `text` was found `seen` times. `confidence` is the sum of the confidences of all these
-    /// finds.
+    /// Counts one photo on which the label or word `text` occurs `seen` times. `confidence` is the sum of the
+    /// confidences of these occurrences.
     fn add(&mut self, text: &str, seen: u64, confidence: f64) {
         if !self.by_text.contains_key(text) && self.by_text.len() >= REPORT_DISTINCT_MAX {
             self.left_out += seen;
@@ -210,7 +211,8 @@ impl Counts {
         count.confidence += confidence;
     }
 
-    /// The counts as a list: labels or words on the most photos first, equally frequent ones by name.
+    /// Returns the counts as a list, sorted by the number of photos, highest first. Ties are sorted by the label or
+    /// word.
     fn finish(self, photos: u64) -> Vec<CountView> {
         let view = |(text, count): (String, Count)| CountView {
             text,

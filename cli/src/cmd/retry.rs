@@ -54,8 +54,8 @@ pub async fn run(ctx: &mut Context, job: u64) -> Result<Exit, Failure> {
     tell(ctx, &[order], &[submitted]).await
 }
 
-/// The old job's specification, with the label that links the new job to it. If the old job had a deadline, the new one
-/// gets as much time as the old one had.
+/// The specification of a retry: that of the job `old`, plus a label that links to `old`. If `old` had a deadline, the
+/// retry gets the same amount of time to finish.
 fn spec(old: &Job) -> JobSpec {
     let mut spec = old.spec.clone().unwrap_or_default();
     spec.deadline = spec

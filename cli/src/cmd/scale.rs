@@ -97,7 +97,7 @@ struct Short {
     not_before: Option<String>,
 }
 
-/// Photos that are late because of a cap, and the machines that would be needed to finish them in time.
+/// How many photos will be late because of a cap of the buying policy, and the machines needed to finish them in time.
 #[derive(Serialize)]
 struct WithoutCaps {
     cap: String,

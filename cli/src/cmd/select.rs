@@ -71,7 +71,7 @@ pub fn label(text: &str) -> Result<Label, String> {
 
 /// Jobs that were found, newest first.
 pub struct Found {
-    /// The jobs, at most as many as were wanted.
+    /// The matching jobs, up to the requested limit.
     pub jobs: Vec<Job>,
     /// Whether more jobs may match.
     pub more: bool,
@@ -106,8 +106,8 @@ impl Selection {
             let missing = u32::try_from(limit - jobs.len()).unwrap_or(u32::MAX);
             request.limit = missing.min(LIST_MAX);
             let page = client.find(&request).await?;
-            // Filter here too: a request cannot tell `waiting` from `running`, and a server of an earlier version
-            // ignores its filters.
+            // Filter on the client too: the request's filter cannot distinguish `waiting` from `running`, and older
+            // servers ignore the request's filters.
             jobs.extend(
                 page.jobs
                     .into_iter()

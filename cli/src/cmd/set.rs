@@ -77,8 +77,8 @@ pub async fn run(ctx: &mut Context, args: &SetArgs) -> Result<Exit, Failure> {
     let failed = |rejected: rebound_core::reply::Rejected| Failure::failed(rejected.to_string());
     let mut own = rebound_core::codec::policy::policy_in(now.policy.as_ref()).map_err(failed)?;
     if now.since == 0 {
-        // No policy was applied yet, so the cluster reports a built-in one. Its numbers are those of the first version,
-        // because all versions of the server must agree on it. So use this build's numbers instead.
+        // No policy was applied yet, so the cluster reports a built-in one. That policy keeps the defaults of Rebound's
+        // first version, because servers of all versions must agree on it. Start from this build's defaults instead.
         own = BuyingPolicy {
             mode: own.mode,
             ..BuyingPolicy::default()

@@ -144,7 +144,7 @@ fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> Result
 struct VisitView {
     visit: String,
     live_jobs: u64,
-    /// The newest revision of the visit's report; `None`: so far, there are only preliminary ones.
+    /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
     report: Option<u64>,
 }
 
@@ -210,7 +210,7 @@ pub async fn visit(ctx: &mut Context, command: VisitCommand) -> Result<Exit, Fai
     Ok(Exit::Ok)
 }
 
-/// Refuses an action that the newest report does not have: its id is probably mistyped.
+/// Fails if the visit's newest report has no action with the id `action`. The user has then probably mistyped the id.
 async fn check_action(ctx: &Context, visit: &str, action: &str) -> Result<(), Failure> {
     let reply = ctx.client().report(visit, 0).await?;
     let report: Report = serde_json::from_slice(&reply.report).map_err(unreadable)?;

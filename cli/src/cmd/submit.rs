@@ -117,8 +117,8 @@ pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
     all.await.map_err(|error| {
         let failure = Failure::from(error);
         let again = match (&key, orders.first()) {
-            // Name the idempotency key only if this program generated it: callers with their own key know that they can
-            // retry.
+            // Mention the idempotency key in the error only if this program generated it. Users who passed their own
+            // key already know how to retry.
             (None, Some(order)) if failure.exit != Exit::Usage => {
                 let key = String::from_utf8_lossy(&order.key);
                 let base = key.split('/').next().unwrap_or(&key).to_string();
@@ -228,8 +228,8 @@ fn warn_if_late(ctx: &mut Context, spec: &JobSpec) {
     }
 }
 
-/// Makes an order for each job to submit. The idempotency key is `key`, or a random one if that is `None`. With
-/// `--batch`, each order appends its number to it.
+/// Builds one submit request (`Order`) for each job. The idempotency key is `key`, or random if `key` is `None`. With
+/// `--batch`, each request's index is appended to its key.
 fn orders(
     spec: &JobSpec,
     photos: Vec<String>,
@@ -270,12 +270,12 @@ struct SubmittedView {
     photos: u64,
     state: &'static str,
     placeable: bool,
-    /// False if one of the submitted jobs cannot start now, and no connected worker is known to have their recogniser
-    /// in any version.
+    /// False if a submitted job cannot start now and no connected worker is known to have any version of its
+    /// recogniser.
     recogniser_offered: bool,
     /// The recogniser that the user may have meant, if the one that the job asks for seems to be misspelt.
     nearest_recogniser: Option<String>,
-    /// Photos of the same environment that run before this job's.
+    /// Number of photos of the job's environment that run before this job's photos.
     ahead: Option<u64>,
     /// When the job is expected to end, in RFC 3339.
     expected_done_at: Option<String>,
@@ -286,8 +286,8 @@ struct SubmittedView {
     trace_id: Option<String>,
 }
 
-/// Prints the submitted jobs, when they are expected to end, and why they cannot start if no worker can run them. All
-/// orders name the same recogniser.
+/// Prints the submitted jobs and when they are expected to end. If no worker can run them, also prints why. All
+/// `orders` must name the same recogniser.
 pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) -> Result<Exit, Failure> {
     let recogniser = orders.first().map_or("", |order| &order.spec.recogniser);
     let lack = lack::lack(&ctx.client(), recogniser, submitted).await;
@@ -333,7 +333,8 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
             }
         })
     })?;
-    // One command may submit thousands of jobs, but prints only a few estimates: prefer jobs that will be late.
+    // One command may submit thousands of jobs, but prints the expected end of only a few. Prefer jobs that will miss
+    // their deadline.
     let mut told: Vec<&SubmittedView> = views.iter().collect();
     told.sort_by_key(|view| !view.too_late);
     for view in told.into_iter().take(OUTLOOKS_TOLD) {

@@ -9,7 +9,7 @@ use rebound_console::view::TaskView;
 
 use super::results::summary;
 
-/// A placeholder for a fence. Servers send it instead of the real fence to callers who see only their own environment.
+/// The placeholder that servers send instead of the real fence if the caller may see only its own environment.
 const HIDDEN: u64 = 1;
 
 /// The subcommands of `rebound task`. A task is one photo of a job.

@@ -21,7 +21,7 @@ struct Explained {
 pub async fn job(ctx: &mut Context, job: u64, stale: Stale) -> Result<Exit, Failure> {
     let client = ctx.reader(stale);
     let view = JobView::from(client.get(job).await?);
-    // Machines concern the whole cluster, which only admins see.
+    // Only admins may see the status of the cluster's machines. For other users, explain the job without it.
     let scale = match client.scale_status().await {
         Err(ClientError::Denied { .. }) => None,
         answer => Some(answer?),

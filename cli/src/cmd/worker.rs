@@ -1,4 +1,4 @@
-//! `rebound worker`: lists, shows, explains and drains workers, and takes back drains.
+//! `rebound worker`: lists, shows, explains and drains workers, and cancels drains.
 
 use std::time::Duration;
 
@@ -182,7 +182,8 @@ async fn resume(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {
         if failure.exit != Exit::NotFound {
             return Err(failure);
         }
-        // No connected worker has this id or name. Look for one that has ended, as drained workers do.
+        // No connected worker has this id or name. Look among the workers that have ended: a drained worker ends once
+        // it has no tasks left.
         let view = find(ctx, worker).await?;
         let why = format!(
             "worker {worker} has ended ({}): start its agent again, and it joins as a new worker",
@@ -249,7 +250,7 @@ fn facts(view: &WorkerView) -> Table {
     if view.at_risk {
         table.row(["at risk", AT_RISK]);
     }
-    // Agents that the cluster did not buy may name no pool.
+    // A worker on a machine that the cluster did not buy might not report a pool.
     if let Some(pool) = view.pool.as_ref().filter(|pool| !pool.instance_type.is_empty()) {
         let place = format!(
             "{} {} {} {}",

@@ -48,8 +48,8 @@ pub struct Odd {
 }
 
 impl Odd {
-    /// Counts a file that is left out of a folder: it is hidden, is no photo, or is a photo that the built-in
-    /// recognisers cannot read.
+    /// Counts a file in a folder that the job leaves out. Such a file is hidden, is not a photo, or is a photo that the
+    /// built-in recognisers cannot read.
     pub fn skip(&mut self, path: &Path) {
         match path
             .file_name()

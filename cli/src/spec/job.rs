@@ -36,7 +36,7 @@ pub(super) const FIELDS: [&str; 14] = [
 ];
 /// The names of all fields of `resources` in a job specification.
 const RESOURCES: [&str; 3] = ["cpu", "memory", "gpus"];
-/// The fields with which one entry of `photos` can name many photos.
+/// The keys with which a single entry of a specification's `photos` list can name many photos.
 const SOURCES: [&str; 3] = ["dir", "glob", "list"];
 
 /// The contents of a job specification. Fields that the file leaves out are `None`, empty or false.
@@ -56,12 +56,12 @@ pub struct JobFile {
     pub deadline: Option<Deadline>,
     /// Whether photos whose deadline has passed are dropped instead of run.
     pub drop_late: bool,
-    /// What it is worth to have a thousand photos one minute sooner, in millionths of USD.
+    /// How much it is worth to finish a thousand photos one minute sooner, in millionths of USD.
     pub minute_micro_usd: Option<u64>,
     /// Longest time that the recogniser may spend on one photo, in µs.
     pub photo_timeout_us: Option<u64>,
-    /// After this many failed attempts, if not before, a task fails for good. Attempts that were lost with their worker
-    /// do not count.
+    /// Maximum number of failed attempts of a task; then it fails permanently. Attempts that were lost with their
+    /// worker do not count.
     pub max_attempts: Option<u32>,
     /// The job's labels, in the order of the file.
     pub labels: Vec<Label>,
@@ -202,8 +202,8 @@ fn text_of<T>(node: &Node, read: impl Fn(&str) -> Result<T, Mistake>) -> Result<
     read(node.value.text()?)
 }
 
-/// Like [`text_of`], but also passes a number without a unit to `read`, as text. Such a number is valid for `cpu` and
-/// `minute_usd`; for other fields, `read` returns an error that asks for a unit.
+/// Like [`text_of`], but also accepts a bare number, and passes it to the callback `read` as text. A bare number is
+/// valid for `cpu` and `minute_usd`. For other fields, the callback returns an error that asks for a unit.
 fn with_unit<T>(node: &Node, read: impl Fn(&str) -> Result<T, Mistake>) -> Result<T, Mistake> {
     match &node.value {
         Value::Whole(number) => read(&number.to_string()),
@@ -229,7 +229,7 @@ pub fn recogniser(text: &str) -> Result<String, Mistake> {
     if digest.is_some_and(|d| !(8..=64).contains(&d.len()) || !d.chars().all(|c| c.is_ascii_hexdigit())) {
         return Err("after `@` must come 8 to 64 hex digits of the manifest's sha256".into());
     }
-    // Servers compare digests with lower-case letters.
+    // Servers expect digests in lower case.
     let digest = digest.map(str::to_ascii_lowercase);
     Ok(digest.map_or(name.to_owned(), |digest| format!("{name}@{digest}")))
 }
@@ -397,7 +397,8 @@ fn add(file: &str, field: &str, node: &Node, gather: &mut Gather) -> Result<(), 
             )
         }
     };
-    // An error inside a list file already names that file and line; keep them.
+    // An error inside a list file already names that file and line, so return it unchanged. Other errors get the
+    // position of this entry in the specification.
     gather.add(&photos).map_err(|error| {
         if error.file.is_empty() {
             at.error(error.message)

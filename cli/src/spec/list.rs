@@ -1,4 +1,5 @@
-//! Finds the photos in a list: one on each line, one in each row of a table, or in JSON. Start with [`entries`].
+//! Parses lists of photos. A list has one photo on each line, is a table with one photo in each row, or is JSON. Start
+//! with [`entries`].
 
 use rebound_text::{Row, Table};
 use serde_json::{Deserializer, Value};
@@ -19,10 +20,11 @@ const NAMES: [&str; 9] = [
     "image",
 ];
 
-/// A photo of a list, as the list writes it.
+/// One photo of a list, with its path or URI as written there.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The photo's line in the list, from 1. In JSON: the line on which the outermost value around the photo begins.
+    /// The photo's line number in the list, from 1. In JSON, this is the first line of the top-level value that
+    /// contains the photo.
     pub line: u64,
     /// The photo's path or URI.
     pub photo: String,
@@ -108,7 +110,7 @@ fn first_line(text: &str) -> (u64, &str) {
     (above, rest.trim_start())
 }
 
-/// The photos of a list that has one on each line. Quotes around a photo are removed.
+/// Parses a list with one photo on each line. Removes quotes around a path or URI.
 fn lines(above: u64, text: &str) -> impl Iterator<Item = Entry> {
     let all = text
         .lines()
@@ -126,8 +128,8 @@ fn lines(above: u64, text: &str) -> impl Iterator<Item = Entry> {
     })
 }
 
-/// The photos in a text of JSON values. `None` if the text is a list of paths after all: a path may begin with a
-/// bracket, too.
+/// Parses a list of photos that consists of JSON values. Returns `None` if the text only looks like JSON and is a list
+/// of paths: a path may begin with a bracket, too.
 fn of_json(file: &str, text: &str, rest: &str) -> Option<Result<Vec<Entry>, SpecError>> {
     let before = text.len() - rest.len();
     let mut values = Deserializer::from_str(rest).into_iter::<Value>();
@@ -157,7 +159,8 @@ fn of_json(file: &str, text: &str, rest: &str) -> Option<Result<Vec<Entry>, Spec
     Some(Ok(all))
 }
 
-/// Adds all photos that a JSON value names. Returns false if the value, or one inside it, names none.
+/// Adds all photos that a JSON value names to `all`. Returns false if the value, or a value nested in it, names no
+/// photo.
 fn collect(value: &Value, line: u64, all: &mut Vec<Entry>) -> bool {
     match value {
         Value::String(photo) => {

@@ -50,8 +50,8 @@ impl Value {
         }
     }
 
-    /// The value as text. Numbers and truth values are refused: YAML does not keep how they were written, such as the
-    /// last 0 of `1.10`.
+    /// The value as a string. Numbers and booleans are refused, because parsing loses their spelling: `1.10` becomes
+    /// `1.1`.
     pub fn text(&self) -> Result<&str, Mistake> {
         match self {
             Self::Text(text) => Ok(text),
@@ -62,7 +62,7 @@ impl Value {
         }
     }
 
-    /// The value as a truth value; an error if it is of another kind.
+    /// The value as a boolean; an error if it has another type.
     pub fn truth(&self) -> Result<bool, Mistake> {
         match self {
             Self::Bool(value) => Ok(*value),

@@ -16,7 +16,8 @@ use crate::limits::{PHOTO_FOLDERS_DEEP_MAX, SUBMIT_PHOTOS_MAX};
 pub enum Photos {
     /// The path of a photo, directory or list, the URI of a photo, or a glob.
     Any(String),
-    /// All photos in a directory and its subdirectories that the built-in recognisers can read, except hidden ones.
+    /// All photos in a directory and its subdirectories, except hidden files and formats that the built-in recognisers
+    /// cannot read.
     Dir(PathBuf),
     /// All files whose paths match this pattern.
     Glob(String),
@@ -27,14 +28,14 @@ pub enum Photos {
 /// Collects photos in the order of their sources. Photos of a directory or glob are sorted by path.
 #[derive(Debug)]
 pub struct Gather {
-    /// The directory in which relative paths begin.
+    /// The directory against which relative paths are resolved.
     base: PathBuf,
     uris: Vec<String>,
     odd: Odd,
 }
 
 impl Gather {
-    /// Starts without photos. Relative paths begin in `base`, which must be absolute.
+    /// Starts without photos. Relative paths are resolved against `base`, which must be absolute.
     pub fn new(base: PathBuf) -> Self {
         Self {
             base,
@@ -43,8 +44,8 @@ impl Gather {
         }
     }
 
-    /// The URIs of all gathered photos. Also notes for people on files that the job leaves out, and on photos that the
-    /// recogniser may be unable to read.
+    /// Returns the URIs of all gathered photos, and notes for the user. The notes are about files that the job leaves
+    /// out, and about photos that the recogniser may be unable to read.
     pub fn finish(self) -> (Vec<String>, Vec<String>) {
         (self.uris, self.odd.notes())
     }
@@ -64,8 +65,8 @@ impl Gather {
                 } else if looks_like_glob(text) {
                     self.add_glob(text).map_err(blame)
                 } else {
-                    // No file has exactly this path. `add_one` also finds a path with `\` between the folders, or
-                    // returns an error for the user.
+                    // No file has exactly this path. `add_one` tries it as a Windows path, with `\` as separator, and
+                    // otherwise returns an error for the user.
                     self.add_one(text).map_err(blame)
                 }
             }
@@ -80,7 +81,7 @@ impl Gather {
         }
     }
 
-    /// Adds the photos of a list. Relative paths in it begin in `base`.
+    /// Adds the photos of a list. Relative paths in it are resolved against `base`.
     pub fn add_list(&mut self, file: &str, text: &str, base: PathBuf) -> Result<(), SpecError> {
         let entries = list::entries(file, text)?;
         let outer = std::mem::replace(&mut self.base, base);
@@ -169,8 +170,8 @@ pub fn looks_like_glob(text: &str) -> bool {
     text.contains(['*', '?', '['])
 }
 
-/// Collects the photos in `dir` and its subdirectories. Fails if these are more than `deep` levels deep. Skips hidden
-/// directories and links to directories, and counts in `odd` the other files that it leaves out.
+/// Collects the photos in `dir` and its subdirectories. Fails if the subdirectories are nested more than `deep` levels.
+/// Skips hidden directories and links to directories. Other files that it leaves out are counted in `odd`.
 fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut Odd) -> Result<(), Mistake> {
     let unreadable = |error: std::io::Error| Mistake(format!("{} cannot be read: {error}", dir.display()));
     for entry in fs::read_dir(dir).map_err(unreadable)? {
@@ -273,7 +274,7 @@ fn uri(text: &str) -> Result<String, Mistake> {
 mod tests {
     use super::*;
 
-    /// The URI of the photo that `text` names. Relative paths begin in `base`.
+    /// The URI of the photo that `text` names. Relative paths are resolved against `base`.
     fn one(base: &Path, text: &str) -> Result<String, String> {
         let mut gather = Gather::new(base.to_path_buf());
         let added = gather.add(&Photos::Any(text.into()));

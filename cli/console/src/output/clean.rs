@@ -21,8 +21,8 @@ pub fn clean(text: &str) -> String {
 
 type Chars<'a> = std::iter::Peekable<std::str::Chars<'a>>;
 
-/// Skips the rest of a terminal escape sequence after ESC: a control sequence, a string for the terminal, or a short
-/// escape.
+/// Skips the rest of a terminal escape sequence after ESC: a control sequence (CSI), a control string (such as OSC), or
+/// a short escape.
 fn skip_escape(chars: &mut Chars<'_>) {
     match chars.peek() {
         Some('[') => {
@@ -46,8 +46,8 @@ fn skip_control_sequence(chars: &mut Chars<'_>) {
     chars.next_if(|c| ('\u{40}'..='\u{7e}').contains(c));
 }
 
-/// Skips a string for the terminal, up to and including its end (BEL or ST). A string without an end swallows the rest
-/// of the text, as it would in a terminal.
+/// Skips a control string (such as OSC), up to and including its terminator (BEL or ST). Without a terminator, skips
+/// the rest of the text, as a terminal would.
 fn skip_string(chars: &mut Chars<'_>) {
     while let Some(c) = chars.next() {
         match c {

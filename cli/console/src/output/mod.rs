@@ -40,7 +40,7 @@ impl Format {
     }
 }
 
-/// Stdout in the chosen format, and notes for people on stderr.
+/// Writes answers to stdout in the format that the user chose, and notes for people to stderr.
 pub struct Out {
     /// The output format that the user chose.
     pub format: Format,
@@ -72,7 +72,8 @@ impl Out {
         writeln!(self.stdout, "{text}")
     }
 
-    /// Writes one value to stdout: as JSON in both JSON formats, else as the text that `table` writes.
+    /// Writes one value to stdout. In the formats `json` and `jsonl`, writes it as JSON. Otherwise calls the closure
+    /// `table` to write it as text.
     pub fn one<T: Serialize>(
         &mut self,
         value: &T,
@@ -84,7 +85,8 @@ impl Out {
         }
     }
 
-    /// Writes many values to stdout: as one JSON array, as one JSON value per line, or as the text that `table` writes.
+    /// Writes many values to stdout. Depending on the format, writes one JSON array, writes one JSON value per line, or
+    /// calls the closure `table` to write them as text.
     pub fn many<T: Serialize>(
         &mut self,
         values: &[T],
@@ -111,7 +113,8 @@ impl Out {
     /// Writes a hint or warning for people to stderr, after flushing stdout. Does nothing if `quiet` is set.
     pub fn note(&mut self, text: &str) {
         if !self.quiet {
-            // Ignore errors: the text stays in the buffer, and the flush at the end of the command reports them.
+            // Ignore errors: unwritten output stays in the buffer, so the flush at the end of the command reports the
+            // error.
             let _ = self.flush();
             // Ignore errors: a closed stderr must not end the command.
             let _ = writeln!(io::stderr(), "{text}");

@@ -25,7 +25,7 @@ pub struct Table {
 
 /// The space between two columns of a table.
 const GAP: &str = "  ";
-/// Narrowest width to which the last column is wrapped, in cells of the terminal.
+/// Minimum width to which the last column is wrapped, in terminal character cells.
 const WRAPPED_MIN: usize = 24;
 
 impl Table {
@@ -57,10 +57,10 @@ impl Table {
         self.rows.push(row);
     }
 
-    /// Formats the rows that were added since the last call, with the heading before the first ones. Columns never
-    /// become narrower, so that the pages of a long table mostly line up. `color` makes the heading bold. `width` is
-    /// the terminal's, in cells, if there is a terminal: a text in the last column that does not fit is wrapped at
-    /// words.
+    /// Formats the rows that were added since the last call; the first rows get the heading. Columns never become
+    /// narrower, so that the pages of a long table mostly line up. If `color` is set, the heading is bold. `width` is
+    /// the terminal's width in character cells, if there is a terminal. Text in the last column is wrapped between
+    /// words to fit that width.
     pub fn render(&mut self, color: bool, width: Option<usize>) -> String {
         let rows = std::mem::take(&mut self.rows);
         for row in &rows {
@@ -94,7 +94,8 @@ impl Table {
         text
     }
 
-    /// The width for the last column, in cells, if the table is wider than `width` and the last column is text.
+    /// The width to which the last column must be wrapped, in character cells. `None` if the table fits into `width`,
+    /// or if the last column is not text.
     fn room(&self, width: usize) -> Option<usize> {
         let (last, others) = self.widths.split_last()?;
         let room = width.saturating_sub(others.iter().map(|width| width + GAP.len()).sum());

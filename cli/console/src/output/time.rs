@@ -27,8 +27,8 @@ pub fn duration(us: u64) -> String {
     }
 }
 
-/// Cuts the fraction of a second, which people do not need, from a text that begins with a time as [`time`] writes it.
-/// Other text stays as it is.
+/// Removes the fraction of a second from a timestamp at the start of `text`, since people do not need it. Text that
+/// does not start with a timestamp in the format of [`time`] stays unchanged.
 pub fn to_the_second(text: &str) -> Cow<'_, str> {
     const SECOND: usize = "2026-11-22T00:00:00".len();
     let is_time = |(at, byte): (usize, u8)| match at {

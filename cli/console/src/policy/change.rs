@@ -1,4 +1,4 @@
-//! Changes fields of a policy by name: `default:keep_percent=50:caps.instances=20`.
+//! Overrides single fields of a policy, as in `default:keep_percent=50:caps.instances=20`.
 
 use toml::{Table, Value};
 

@@ -69,8 +69,8 @@ impl From<&Setting> for SettingView {
     }
 }
 
-/// What a setting means, for people. For some settings this program has a clearer text than the server. JSON output has
-/// both: this one, and the server's as `what`.
+/// The description of a setting, for people. For some settings, this program replaces the server's description with a
+/// clearer one. JSON output also has the server's description, in the field `what`.
 fn meaning(setting: &Setting) -> &str {
     match setting.name.as_str() {
         "max_attempts" => "failed attempts after which a photo fails for good, for jobs that set no number",

@@ -39,7 +39,8 @@ struct BuildView {
     build: Option<String>,
     oldest: u32,
     newest: u32,
-    /// True if the build comes from the log, because the server has not yet reported its build to the current leader.
+    /// True if the server's build version was read from the Raft log, because the server has not yet reported it to the
+    /// current leader.
     recorded: bool,
 }
 

@@ -95,7 +95,7 @@ fn file(report: &Report, photo: Option<u32>) -> String {
     photo.map_or("-".to_owned(), |photo| photo.file().into_owned())
 }
 
-/// Where on its photo an action is, such as `2 of 4`, counted from the top.
+/// The shelf row that an action concerns, such as `2 of 4`. Rows are counted from the top of the action's photo.
 fn shelf(report: &Report, action: &Action) -> String {
     let place = || {
         let photo = report.shelves.get(action.photo? as usize)?;
@@ -104,7 +104,7 @@ fn shelf(report: &Report, action: &Action) -> String {
     place().map_or("-".to_owned(), |(row, rows)| format!("{} of {rows}", row + 1))
 }
 
-/// What the rep has answered, in the words of `rebound visit answer`.
+/// The rep's answer to an action, spelt as `rebound visit answer` accepts it.
 fn answered(answer: Option<&Answer>) -> &'static str {
     match answer.map(|answer| answer.verdict) {
         None => "",
@@ -142,7 +142,7 @@ fn figures(report: &Report) -> Table {
     table
 }
 
-/// What the figures leave open, in whole sentences.
+/// Sentences that say what in the report is uncertain or was not checked.
 fn doubts(report: &Report) -> Vec<String> {
     let texts = Language::English.texts();
     let mut doubts = Vec::new();

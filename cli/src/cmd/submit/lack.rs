@@ -11,7 +11,7 @@ use rebound_proto::v1::Worker;
 
 /// Why a submitted job cannot start now.
 pub struct Lack {
-    /// Whether a connected worker is known to have a recogniser with the name that the job asks for, in any version.
+    /// Whether a connected worker is known to have any version of the recogniser that the job names.
     pub is_offered: bool,
     /// The recogniser that the user may have meant, if the one that the job asks for seems to be misspelt.
     pub nearest: Option<String>,
@@ -25,10 +25,10 @@ pub async fn lack(client: &Client, recogniser: &str, submitted: &[Submitted]) ->
     if submitted.iter().all(|one| one.placeable || is_ended(one.state)) {
         return None;
     }
-    // The jobs are accepted already, so an error of this call must not fail the command. It only leaves the reason
-    // unknown.
+    // The jobs are already accepted, so the command must not fail if the workers cannot be listed. It then just cannot
+    // say why the jobs do not start.
     let reply = client.workers_reply().await.unwrap_or_default();
-    // The caller may not see all workers. An unseen one may have the recogniser, so draw no conclusion from the others.
+    // If the user is allowed to see only some workers, ignore the list: a hidden worker might have the recogniser.
     let workers = if reply.partial { Vec::new() } else { reply.workers };
     Some(explain(recogniser, &workers))
 }
@@ -76,7 +76,8 @@ fn explain(recogniser: &str, workers: &[Worker]) -> Lack {
     }
 }
 
-/// The known name that differs from `name` in the fewest letters, if these are at most half of the letters in `name`.
+/// The known name with the smallest edit distance to `name`. `None` if that distance is more than half the length of
+/// `name`.
 fn nearest(name: &str, known: &BTreeSet<String>) -> Option<String> {
     let far = |other: &&String| edit_distance(name, other);
     let nearest = known.iter().min_by_key(far)?;

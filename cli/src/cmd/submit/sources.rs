@@ -1,4 +1,4 @@
-//! Reads the sources that `rebound submit` names on its command line.
+//! Reads the sources of `rebound submit`: the specification, photos, directories, globs or lists on its command line.
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +28,7 @@ struct Text {
     /// The file's name for messages.
     name: String,
     text: String,
-    /// The directory in which relative paths in the text begin.
+    /// The directory against which relative paths in this specification or list are resolved.
     base: PathBuf,
 }
 
