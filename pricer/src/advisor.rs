@@ -1,5 +1,5 @@
-//! EC2's own risk data: the spot advisor's bands, which say how often machines are interrupted, and the placement
-//! scores, which say how likely a zone has enough machines. The estimates in [`crate::risk`] begin with them.
+//! EC2's own risk data. The spot advisor's bands say how often machines are interrupted. The placement scores say how
+//! likely a zone is to have enough machines. Both are the priors for the estimates in [`crate::risk`].
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,9 @@ use crate::limits::{INTERRUPTION_PRIOR_UNKNOWN, LAUNCH_PRIOR_UNKNOWN};
 
 /// How many bands of interruption frequency the spot advisor has.
 pub const BANDS: usize = 5;
-/// Interruptions per million instance-hours for each band: -ln(1 - f) ÷ 730 h, where f is the largest share of machines
-/// that EC2 interrupts in a month (5, 10, 15 and 20 %). The last band has no upper end; 30 % is assumed.
+/// Interruptions per million instance-hours for each of the spot advisor's frequency bands: -ln(1 - f) ÷ 730 h. Here f
+/// is the band's upper limit on the share of machines interrupted in a month (5, 10, 15 and 20 %). The last band has no
+/// upper limit; 30 % is assumed.
 const BAND_PPM_AN_HOUR: [u64; BANDS] = [70, 144, 223, 306, 489];
 /// Of a million machines asked for, how many do not start, for placement scores 1 to 10. These are assumptions, since
 /// EC2 publishes no such rates: the higher the score, the more machines start.
@@ -84,13 +85,15 @@ impl Advice {
     }
 }
 
-/// Interruptions per million instance-hours for a band, or the default if the band is unknown.
+/// Interruptions per million instance-hours for one of the spot advisor's frequency bands, or a default rate if the
+/// band is unknown.
 pub fn interruptions_of(band: Option<u8>) -> u64 {
     let known = band.and_then(|band| BAND_PPM_AN_HOUR.get(usize::from(band)));
     known.copied().unwrap_or(INTERRUPTION_PRIOR_UNKNOWN)
 }
 
-/// Of a million machines asked for, how many do not start at a score of 1 to 10; the default if the score is unknown.
+/// How many of a million requested machines fail to start, given a placement score of 1 to 10. Returns a default rate
+/// if the score is unknown.
 pub fn failures_of(score: Option<u8>) -> u64 {
     let known = score.and_then(|score| SCORE_FAIL_PPM.get(usize::from(score).checked_sub(1)?));
     known.copied().unwrap_or(LAUNCH_PRIOR_UNKNOWN)

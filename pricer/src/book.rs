@@ -30,8 +30,8 @@ pub enum Refused {
     /// The price is implausibly high compared with the on-demand price or, if that is unknown, with the last accepted
     /// price.
     TooHigh,
-    /// The price is implausibly low: below [`PRICE_MIN`], or low compared with the on-demand price or, if that is
-    /// unknown, with the last accepted price.
+    /// The price is implausibly low: it is below [`PRICE_MIN`], or far below the on-demand price. If the on-demand
+    /// price is unknown, the last accepted price is used for the comparison.
     TooLow,
     /// The price book is full, and does not contain the price's pool.
     TooManyPools,
@@ -65,9 +65,9 @@ impl fmt::Display for Refused {
 pub enum NotBuyable {
     /// No on-demand price is listed for the type in the region.
     OnDemandUnknown,
-    /// The listed price is for this operating system, not for Linux.
+    /// The listed on-demand price is for the operating system named here, not for Linux.
     OtherSystem(String),
-    /// The listed price is in this currency, not in USD.
+    /// The listed on-demand price is in the currency named here, not in USD.
     OtherCurrency(String),
     /// No spot price of the pool is known at the requested time.
     NoSpotPrice,
@@ -210,8 +210,8 @@ impl PriceBook {
         self.points += series.points().len() - before;
         let mut gone = 0;
         if series.points().len() > self.bounds.points_per_pool {
-            // Drop an eighth of the history at once. If only one price were dropped for each new one, all others would
-            // move in memory each time.
+            // Drop an eighth of the history at once. Dropping one old price for each new one would shift the whole
+            // history in memory every time.
             gone = series.keep(self.bounds.points_per_pool - self.bounds.points_per_pool / 8);
         }
         self.points -= gone;
@@ -222,7 +222,7 @@ impl PriceBook {
         Ok(noted)
     }
 
-    /// Drops the older half of the longest history.
+    /// Finds the pool with the longest price history, and drops the older half of that history.
     fn shorten(&mut self) {
         let longest = self.spot.values_mut().max_by_key(|series| series.points().len());
         if let Some(series) = longest {
@@ -296,7 +296,7 @@ impl PriceBook {
         self.spot.iter()
     }
 
-    /// The newest time for which any spot price was accepted.
+    /// The latest timestamp among all accepted spot prices.
     pub fn newest(&self) -> Option<Time> {
         self.spot.values().map(Series::heard).max()
     }

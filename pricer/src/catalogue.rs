@@ -17,8 +17,8 @@ use crate::error::FileError;
 const FAMILIES: &str = include_str!("../data/families.csv");
 const TYPES: &str = include_str!("../data/types.csv");
 const BASELINES: &str = include_str!("../data/baselines.csv");
-/// Assumed speed of a burstable type that `baselines.csv` does not list, once it has used up its CPU credits. In
-/// permille of each vCPU: the lowest that EC2 has.
+/// Assumed speed, in permille of each vCPU, of a burstable type that has used up its CPU credits and is missing from
+/// `baselines.csv`. It is the lowest baseline of any EC2 type.
 const LEAST_BASELINE: u32 = 50;
 
 /// A processor architecture. Each needs its own machine image.

@@ -1,5 +1,5 @@
-//! Serves the local cloud over HTTP on loopback: calls, prices and bills for servers, and a metadata service (IMDSv2)
-//! for each machine below `/machines/ID/`.
+//! Serves the local cloud over HTTP on loopback. Servers use it to call the cloud and to read prices and the bill. Each
+//! machine has a metadata service (IMDSv2) below `/machines/ID/`.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -94,8 +94,8 @@ async fn call(cloud: &LocalCloud, request: Request<Incoming>) -> Response<Full<B
     }
 }
 
-/// Carries out a call of the cluster. A `Trap` may hold the call while the leader is killed. The caller then gets an
-/// error instead of the outcome.
+/// Carries out a call from the cluster to the cloud. A `Trap` may block a launch call while the leader is killed. The
+/// caller of a blocked call gets an error instead of the outcome.
 async fn done(cloud: &LocalCloud, call: &CloudCall) -> Result<CloudOutcome, &'static str> {
     let trap = cloud
         .trap

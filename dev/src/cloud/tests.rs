@@ -203,8 +203,8 @@ fn machines_are_billed_from_running_at_the_price_in_force() {
         sim.instances.insert(InstanceId(format!("i-{number}")), machine);
     }
     let cost = cost(&sim, &played, at(100_000));
-    // The spot machine ran for half an hour at 0.5 USD an hour, and for half an hour at 2.5, which is capped at the
-    // on-demand price of 2.394.
+    // The spot machine ran for half an hour at 0.5 USD an hour, then for half an hour at 2.5. The bill caps the second
+    // price at the on-demand price, 2.394.
     let micro: Vec<u64> = cost.lines.iter().map(|line| line.micro_usd).collect();
     let spared = 2_394_000 * 3 / 2 + 1_000;
     assert_eq!(micro, [250_000 + 1_197_000, 2_394_000, spared]);

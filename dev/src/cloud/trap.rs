@@ -1,5 +1,5 @@
-//! A trap for launch calls: it keeps a call from the cloud, or holds back the cloud's answer. Meanwhile the owner of
-//! the trap does some damage, such as killing the leader. The caller never gets the cloud's answer.
+//! Fault injection for launch calls. A trap blocks a call either before or after the cloud carries it out. Meanwhile
+//! the trap's owner injects a fault, such as killing the leader. The caller never gets the cloud's answer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,7 +9,7 @@ use rebound_core::types::LaunchId;
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 
-/// How far a launch has come when its call is held.
+/// The stage of a launch at which the trap blocks the launch's call to the cloud.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Moment {
@@ -27,8 +27,9 @@ pub struct Held {
     pub release: oneshot::Sender<()>,
 }
 
-/// Holds a launch's first call, which the cloud then never carries out. When the cluster repeats the call, the cloud
-/// carries it out, but the trap holds its answer. The trap holds only a limited number of calls and of answers.
+/// Blocks the first two calls to the cloud for a launch. The cloud never carries out the first call. It carries out the
+/// second, the cluster's retry, but the trap withholds the answer. Each kind of blocking happens only a limited number
+/// of times.
 #[derive(Clone)]
 pub struct Trap {
     inside: Arc<Mutex<Inside>>,
@@ -41,8 +42,8 @@ struct Inside {
 }
 
 impl Trap {
-    /// Creates a trap. `each` is how many first calls of launches it holds, and also how many answers to second calls.
-    /// Also returns the channel on which the trap reports what it holds.
+    /// Creates a trap that blocks the first call of up to `each` launches, and the answer to the second call (the
+    /// retry) of up to `each` launches. Also returns a channel that reports each blocked call.
     pub fn new(each: u64) -> (Trap, mpsc::UnboundedReceiver<Held>) {
         let (tell, told) = mpsc::unbounded_channel();
         let inside = Inside {
@@ -80,7 +81,8 @@ impl Trap {
             let inside = self.inside.lock().unwrap_or_else(PoisonError::into_inner);
             inside.tell.clone()
         };
-        // If nobody receives the message, it comes back in the error. Dropping the error releases the call at once.
+        // If the receiver is gone, `send` returns the `Held` in its error. Dropping that error releases the call at
+        // once.
         drop(tell.send(Held { moment, release }));
         let _ = released.await;
     }

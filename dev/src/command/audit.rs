@@ -30,16 +30,16 @@ pub struct Audit {
     pub recorded_twice: u64,
     /// How many results may be recorded, according to the audit's own model of the cluster.
     pub allowed: u64,
-    /// How many of the results that workers reported must be refused, according to the audit's own model of the
-    /// cluster.
+    /// How many results that workers reported the servers should have refused, according to the audit's own model of
+    /// the cluster.
     pub refused: u64,
-    /// Whether the digests of all servers' states equal those of the replayed log. They are compared at each server's
-    /// last applied index and at every 1 000th index.
+    /// Whether each server's state has the same digest as the state that the audit gets by replaying the log. Digests
+    /// are compared at each server's last applied index and at every 1 000th index.
     pub digests_equal: bool,
     /// How many digests of the state were compared.
     pub digests_compared: u64,
-    /// How many acknowledged jobs and results are missing or changed. A result counts once for each server that lacks
-    /// it or has another one.
+    /// How many acknowledged jobs and results are missing or changed. A result counts once for each server on which it
+    /// is missing or different.
     pub acknowledged_lost: u64,
     /// How many acknowledged results were compared with the disks, counted once per server.
     pub acknowledged_compared: u64,
@@ -119,7 +119,7 @@ pub fn audit(dirs: &[PathBuf], acked: &[Acknowledged]) -> Result<Audit, Failure>
 
 type Log = BTreeMap<Index, (Term, Bytes)>;
 
-/// The state after the log was replayed, and what was noted meanwhile.
+/// The state after the log was replayed, with the digests and deleted jobs collected during the replay.
 struct Replayed {
     state: State,
     /// Digests of the replayed state, at each server's last applied index and at every 1 000th index.
@@ -155,8 +155,8 @@ fn common_log(
     }
 }
 
-/// Replays the log with `apply`, as the servers do, and with a separate model. Reports each result that only one of
-/// them records.
+/// Replays the log twice: with `apply`, as the servers do, and with the audit's own model of the cluster. Reports each
+/// result that only one of the two replays records.
 fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Failure> {
     let (mut state, mut model) = (State::new(), Model::default());
     let mut noted = BTreeMap::new();
@@ -174,8 +174,8 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
                 Fact::Recorded {
                     first, count, given, ..
                 } => recorded.extend((first..first + count).map(|task| (job, task, given, *index))),
-                // No worker held these late photos when they were dropped. So use the index of the dropping entry as
-                // their fence.
+                // These photos were dropped for being late. No worker held them, so they have no fence: use the index
+                // of the log entry that dropped them instead.
                 Fact::Dropped { first, count } => {
                     recorded.extend((first..first + count).map(|task| (job, task, Given(*index), *index)));
                 }
@@ -316,7 +316,7 @@ fn compare_acknowledged(
     Ok(())
 }
 
-/// Checks that no server's disk has a record of a job that this server has deleted.
+/// Checks that each server's disk has no records left of the jobs that the server has deleted.
 fn compare_deleted(
     stores: &[OfflineStore],
     deleted: &BTreeSet<JobId>,

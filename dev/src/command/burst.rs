@@ -21,7 +21,7 @@ use crate::local::{House, asked};
 
 /// How many jobs are submitted at the same time.
 const SUBMITS_AT_ONCE: usize = 16;
-/// Longest time that a server holds one request to watch a job.
+/// Timeout of one long-poll request that watches a job.
 const WATCH: Duration = Duration::from_secs(5);
 
 /// One job that `rebound dev --burst` submitted.
@@ -87,7 +87,8 @@ impl Burst {
     }
 }
 
-/// Submits all photos of `--burst`, kills the processes that the arguments name, and waits until all jobs have ended.
+/// Submits all photos of `--burst`, kills servers and workers as the `--kill-*` options ask, and waits until all jobs
+/// have ended.
 pub async fn run(
     ctx: &mut Context,
     house: &mut House,

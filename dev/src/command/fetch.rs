@@ -1,5 +1,5 @@
-//! Recognisers that are fetched by name on first use. Packages already contain them, but `cargo install` installs only
-//! the programs.
+//! Downloads recognisers by name on first use. This is needed after `cargo install`, which installs only the programs.
+//! Rebound's packages already contain the recognisers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,8 +35,8 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
         "Fetching the recogniser {name} and ONNX Runtime into {} (40 MB, once)",
         cache.display()
     ));
-    // The script writes into the project tree that contains it. So run a copy of the script in a temporary folder that
-    // is laid out like the project.
+    // The setup script writes into the project tree that contains it. So run a copy of it in a temporary folder that is
+    // laid out like the project.
     let place = tempfile::tempdir_in(&cache).map_err(failed)?;
     let (script, models) = (
         place.path().join("deploy/setup.sh"),
@@ -49,8 +49,8 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
     for part in ["runtime", "models"] {
         run(&script, part)?;
     }
-    // Remove an older or damaged recogniser. Then move the new one in one step, so that no other process sees a part of
-    // it. If another process was faster, use what it fetched.
+    // Remove any outdated or damaged copy of the recogniser. Then move the new copy into place atomically, so that no
+    // other process sees it incomplete. If another process installed a complete copy first, use that.
     let _ = fs::remove_dir_all(&kept);
     match fs::rename(&models, &kept) {
         Err(error) if !is_whole(&kept) => Err(failed(error)),
@@ -78,8 +78,8 @@ pub fn is_whole(recogniser: &Path) -> bool {
 
 fn run(script: &Path, part: &str) -> Result<(), Failure> {
     let mut command = Command::new("bash");
-    // Hide what the script prints to standard output, which is for answers of `rebound`. Its messages for people go to
-    // standard error.
+    // Discard the script's stdout: `rebound` reserves stdout for its own output. The script's messages for people go to
+    // stderr.
     command.arg(script).arg(part).stdout(Stdio::null());
     let ended = command
         .status()

@@ -44,10 +44,11 @@ pub struct Figures {
     wall_s: f64,
     photos_per_s: f64,
     submit_to_done_ms: SubmitToDone,
-    /// How long the cluster answered no writes when the leader was killed, in milliseconds; none if no leader was
-    /// killed. The probe, a client that writes every 10 ms, measures it.
+    /// Failover time after the leader was killed: how long the cluster answered no writes, in milliseconds. A client
+    /// that writes every 10 ms measures it. None if no leader was killed.
     failover_ms: Option<f64>,
-    /// The share of right top labels, among the photos with a label in `labels.csv`; none if there are no such photos.
+    /// The share of photos whose top label from the recogniser matches `labels.csv`. Only photos with a label in that
+    /// file count; none if there are no such photos.
     accuracy: Option<f64>,
     kills: Vec<Killed>,
     probes_answered: u64,
@@ -64,8 +65,9 @@ struct AuditFigures {
 }
 
 impl Figures {
-    /// Whether the run went as it must: all photos succeeded, nothing was lost or recorded twice, and all servers have
-    /// the same state. A killed leader must have been replaced, and a killed worker's late results refused.
+    /// Whether the run passed: all photos succeeded, nothing was lost or recorded twice, and all servers have the same
+    /// state. If the leader was killed, another must have taken over. If a worker was killed, its late results must
+    /// have been refused.
     pub fn is_good(&self, args: &DevArgs) -> bool {
         let killed_worker = args.kill_worker.is_some();
         self.succeeded == self.photos
@@ -128,7 +130,8 @@ pub fn of(
     }
 }
 
-/// The share of results whose top label is right, among the photos that have a label; none if no photo has one.
+/// The share of results whose top label matches `labels`. Only photos that have a label there count; none if no photo
+/// has one.
 fn accuracy(labels: &Labels, results: &[Vec<TaskResult>]) -> Option<f64> {
     let (mut right, mut known) = (0u64, 0u64);
     for result in results.iter().flatten() {

@@ -13,21 +13,22 @@ use tokio::time::Instant;
 use super::DevArgs;
 use crate::local::House;
 
-/// If a worker's spool, the file of its unacknowledged results, grew by more than this many bytes, a result was added.
-/// A note that a result was removed is shorter.
+/// Threshold for detecting a new result in a worker's spool: the file grows by more than this many bytes. The spool's
+/// other records, which mark a result as removed, are shorter.
 const RESULT_BYTES: u64 = 128;
 /// Interval for polling the cluster's status and the length of a spool.
 const LOOK: Duration = Duration::from_millis(1);
-/// Longest wait for a bad moment (see [`bad_moment`]), for a leader, for the removal of log entries that a killed
-/// follower lacks, and for a restarted server to catch up.
+/// Timeout for each of these waits: for a moment to kill (see [`bad_moment`]), for a leader, for the leader to remove
+/// log entries that a killed follower lacks, and for a restarted server to catch up.
 const MOMENT_WITHIN: Duration = Duration::from_secs(60);
-/// Longest time for which a worker's messages are held back. It is shorter than the default lease, so that the worker
-/// is not lost meanwhile.
+/// Longest time for which a worker's messages are held back before it is killed. It is shorter than the default lease,
+/// so that the worker's session does not expire meanwhile.
 const HOLD_WITHIN: Duration = Duration::from_secs(5);
-/// How long the killed leader stays down. A killed follower stays down until it needs a snapshot to catch up.
+/// How long a killed leader stays down. This does not apply to a killed follower, which stays down until it needs a
+/// snapshot to catch up.
 const AWAY: Duration = Duration::from_secs(2);
-/// Longest wait until the cluster gives up a killed worker. By default this is enough for two leases with their graces,
-/// in case the leader changes once.
+/// Longest wait until the cluster declares a killed worker lost. With default settings this covers lease plus grace
+/// twice, in case the leader changes once.
 const MISSED_WITHIN: Duration = Duration::from_secs(180);
 
 /// The role of the process to kill.
@@ -59,8 +60,8 @@ pub struct Killed {
     pub at: Instant,
 }
 
-/// Kills the processes that the arguments name, one after another. Each kill waits until its percentage of the results
-/// is recorded, and until the process killed before has been restarted.
+/// Kills servers and workers as the `--kill-*` options ask, one after another. Each kill waits until the percentage of
+/// results that its option gives is recorded, and until the previously killed process has been restarted.
 pub async fn run(
     house: &mut House,
     args: &DevArgs,
@@ -157,8 +158,8 @@ async fn bad_moment(house: &mut House) -> Result<(usize, StatusReply), Failure> 
     }
 }
 
-/// Kills a worker that has a result which no server has heard of. For that, the gates (proxies between agents and
-/// servers) first hold back what the worker sends.
+/// Kills a worker while its spool has a result that no server has received. To get such a result, the proxies between
+/// agents and servers first hold back what the worker sends.
 async fn kill_worker(house: &mut House, recorded: &watch::Receiver<u64>) -> Result<Killed, Failure> {
     let until = Instant::now() + MOMENT_WITHIN;
     while Instant::now() < until {
@@ -246,8 +247,8 @@ async fn bring_back_behind(house: &mut House, name: &str) -> Result<(), Failure>
     house.caught_up(place(name), MOMENT_WITHIN).await
 }
 
-/// Restarts the worker with its spool once the cluster has given it up. So the spooled results arrive too late: the
-/// worker no longer holds their tasks.
+/// Waits until the cluster has declared the killed worker lost, then restarts it with its old spool. So the spooled
+/// results arrive too late: the worker no longer holds their tasks.
 async fn bring_back_worker(house: &mut House, name: &str) -> Result<(), Failure> {
     let client = house.client();
     let until = Instant::now() + MISSED_WITHIN;

@@ -54,7 +54,7 @@ fn parse(file: &str, text: &str) -> Result<Labels, FileError> {
     let mut all = BTreeMap::new();
     for row in table {
         let row = row?;
-        // A photo without a class has no label yet.
+        // Skip rows with an empty label column: those photos are not labelled yet.
         if !row.get(class).is_empty() {
             all.insert(plain_name(last(row.get(photo))), plain_name(row.get(class)));
         }
@@ -62,7 +62,7 @@ fn parse(file: &str, text: &str) -> Result<Labels, FileError> {
     Ok(Labels(all))
 }
 
-/// The name of a file without its folders, which Windows separates by `\`.
+/// The file name at the end of a path. Both `/` and Windows' `\` count as separators.
 fn last(path: &str) -> &str {
     path.rsplit(['/', '\\']).next().unwrap_or(path)
 }

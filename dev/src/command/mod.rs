@@ -39,9 +39,9 @@ const RENDERED_MAX: u64 = 24;
 /// Width and height of rendered photos, in pixels. At this size, the capital letters of brand names are at least 16
 /// pixels high.
 const RENDERED_SIZE: (u32, u32) = (1024, 768);
-/// The recogniser whose results reports are made of.
+/// The recogniser whose results are the input for shelf reports.
 const SHELF_TEXT: &str = "shelf-text";
-/// Longest wait until the cluster is idle, and until it has its first leader.
+/// Timeout of two waits: for the cluster to become idle, and for it to elect its first leader.
 const QUIET_WITHIN: Duration = Duration::from_secs(120);
 
 /// Options of `rebound dev`.
@@ -168,7 +168,8 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
 pub struct Seen {
     /// The submitted jobs, as the client saw them.
     pub burst: burst::Burst,
-    /// The answers to the probe, which measures how long a failover takes; empty if no leader was to be killed.
+    /// The answered writes of the probe, a client that writes every 10 ms to measure how long a failover takes. Empty
+    /// without `--kill-leader`.
     pub probe: probe::Answers,
     /// The processes that were killed, and when.
     pub kills: Vec<kills::Killed>,
@@ -227,8 +228,8 @@ async fn stay(ctx: &mut Context, house: &House) {
     let _ = tokio::signal::ctrl_c().await;
 }
 
-/// Gives each process of the cluster a host of its own, and requires TLS: without it, servers accept no connections
-/// from other hosts.
+/// Gives each process of the cluster its own network namespace, like a separate host. Requires TLS: without it, servers
+/// accept no connections from other hosts.
 fn separate(layout: &mut Layout) -> Result<Network, Failure> {
     let network = Network::make(layout.servers as u8, layout.workers as u8)?;
     (layout.places, layout.agents_at) = (network.servers_at(), network.agents_at());
@@ -317,8 +318,8 @@ fn layout(ctx: &mut Context, args: &DevArgs) -> Result<Layout, Failure> {
     })
 }
 
-/// Folders that may have the built-in recognisers: the one beside the program, as in a package, the one in the clone of
-/// the project where the program was built, and the one in the clone where the user works.
+/// Folders to search for the built-in recognisers. The first is beside the program, as in a package. The others are
+/// `agent/recognisers` in the clone where the program was built, and in the working directory.
 fn shipped(beside: PathBuf) -> Vec<PathBuf> {
     let in_clone = |clone: &Path| clone.join("agent/recognisers");
     let above = beside.ancestors().skip(1).map(in_clone);
@@ -337,7 +338,8 @@ fn recognisers(ctx: &mut Context, args: &DevArgs) -> Result<Option<PathBuf>, Fai
     };
     let found = tried.iter().find(|dir| {
         let recogniser = dir.join(&args.recogniser);
-        // In a folder that the user named, the manifest is enough. If other files are missing, the agents report which.
+        // If the user named the folder, check only for the recogniser's manifest. The agents report any other missing
+        // files.
         match args.recognisers {
             Some(_) => recogniser.join("manifest.toml").exists(),
             None => fetch::is_whole(&recogniser),

@@ -23,8 +23,8 @@ pub async fn apply(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure
     Ok(())
 }
 
-/// At the end of a run, applies the same policy without spare machines for bursts, so that the cluster releases all
-/// machines. Does nothing if the policy keeps no spares.
+/// Called at the end of a run: applies `policy` again without its spare machines (idle machines kept for bursts), so
+/// that the cluster releases all machines. Does nothing if the policy keeps no spares.
 pub async fn keep_nothing(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure> {
     if policy.spares.is_none() {
         return Ok(());

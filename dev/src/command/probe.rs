@@ -1,7 +1,7 @@
-//! The probe measures how long the cluster accepts no writes. Every 10 ms, without waiting for earlier answers, it asks
-//! all servers to increment a counter through the log. The counter is in an environment of its own. The servers have
-//! 200 ms to answer. The result is the time from the last answer before the leader's death to the first answer to a
-//! later question.
+//! The probe is a client that measures how long the cluster accepts no writes. Every 10 ms it sends a write to all
+//! servers, without waiting for earlier answers. The write increments a counter in a separate environment, and times
+//! out after 200 ms. The result is the time from the last answer before the leader is killed to the first answer to a
+//! write sent after the kill.
 
 use std::time::Duration;
 
@@ -10,33 +10,33 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// Interval at which the probe asks the servers for a commit.
+/// Interval at which the probe sends a write to the servers.
 const EVERY: Duration = Duration::from_millis(10);
-/// How long the probe waits for the answer to one commit.
+/// Timeout of one write of the probe.
 const WITHIN: Duration = Duration::from_millis(200);
 
-/// A commit of the probe that a server answered.
+/// A write of the probe that a server committed and answered.
 #[derive(Clone, Copy)]
 pub struct Answer {
-    /// When the probe asked for the commit.
+    /// When the probe sent the write.
     pub asked: Instant,
-    /// When the answer to the commit arrived.
+    /// When the server's answer arrived.
     pub at: Instant,
 }
 
-/// All commits of the probe that were answered.
+/// All writes of the probe that a server answered.
 #[derive(Default)]
 pub struct Answers {
-    /// The answered commits, in the order of their answers.
+    /// The answered writes, in the order in which their answers arrived.
     pub answered: Vec<Answer>,
-    /// How many times the probe asked for a commit. It asks all servers each time.
+    /// How many rounds of writes the probe sent. Each round goes to all servers.
     pub asked: u64,
 }
 
 impl Answers {
-    /// Time in milliseconds from the last answer before `moment` to the first answer to a commit that was asked for
-    /// after it. Commits asked for earlier do not count: a leader killed at `moment` may have answered them already,
-    /// with the answer still on its way.
+    /// Time in milliseconds from the last answer before `moment` to the first answer to a write sent after `moment`.
+    /// Writes sent earlier cannot end this gap: a leader killed at `moment` may have answered them already, with the
+    /// answer still in transit.
     pub fn gap_ms(&self, moment: Instant) -> Option<f64> {
         let before = self.answered.iter().rev().find(|one| one.at <= moment)?;
         let after = self.answered.iter().find(|one| one.asked > moment)?;

@@ -20,16 +20,16 @@ use crate::photos::render::RenderOptions;
 use crate::photos::visit::render::render;
 use crate::photos::{DEFAULT_HEIGHT, DEFAULT_QUALITY, DEFAULT_WIDTH};
 
-/// The seed of the visit: it has few photos and several kinds of planted problems, so the demo stays short and has
-/// something to show.
+/// Random seed for rendering the demo's visit. This seed gives few photos and several kinds of shelf problems, so the
+/// demo is short and its report has something to show.
 const SEED: u64 = 1;
 /// The visit's name and the number of its store, as the renderer gives them.
 const VISIT: (&str, &str) = ("visit-0001", "S0001");
-/// How many actions are printed. The report's HTML page lists all actions.
+/// How many of the report's actions for the sales rep are printed. The report's HTML page lists them all.
 const ACTIONS_SHOWN: usize = 3;
 
-/// Renders a visit, submits its photos, and prints the first actions of its report. Returns the path of the report's
-/// page.
+/// Renders a visit, submits its photos, and prints the first few actions that its report gives the sales rep. Returns
+/// the path of the report's HTML page.
 pub async fn show(
     ctx: &mut Context,
     client: &Client,
@@ -115,7 +115,8 @@ fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::failed(format!("{}: {error}", path.display()))
 }
 
-/// Writes the report's HTML page to a new temporary file, which outlives the cluster's data. Returns the file's path.
+/// Writes the report's HTML page to a new temporary file, and returns its path. The file is not deleted with the
+/// cluster's data.
 fn keep(page: &str) -> Result<PathBuf, Failure> {
     let file = tempfile::Builder::new()
         .prefix("rebound-report-")

@@ -1,5 +1,6 @@
-//! Gates between agents and servers. Agents connect to a gate instead of the server, and the gate can hold back what an
-//! agent sends. So a worker can be killed at a chosen moment, with results that no server has heard of.
+//! TCP proxies between agents and servers, called gates here. An agent connects to a gate instead of a server, and the
+//! gate can hold back what the agent sends. This allows killing a worker while it has results that no server has
+//! received.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,18 +13,18 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Size of the buffer that copies data through a gate, in bytes.
+/// Size of a proxy's copy buffer, in bytes.
 const PIECE: usize = 64 * 1024;
 
-/// The connections that the gates must hold back or cut. A connection is identified by its address on the agent's side.
-/// Holding affects only what the agent sends.
+/// The connections that the proxies must hold back or close. A connection is identified by its address on the agent's
+/// side. Holding back affects only what the agent sends.
 #[derive(Clone, Default)]
 struct Orders {
     held: BTreeSet<SocketAddr>,
     cut: BTreeSet<SocketAddr>,
 }
 
-/// All gates between the agents and the servers of a cluster.
+/// All proxies between the agents and the servers of a cluster.
 #[derive(Clone)]
 pub struct Gates {
     orders: Arc<watch::Sender<Orders>>,
@@ -39,7 +40,8 @@ impl Gates {
         }
     }
 
-    /// Opens a gate in front of a server. While the server is down, connections are closed.
+    /// Starts a proxy that forwards connections from `listener` to `server`. While the server is down, the proxy closes
+    /// incoming connections.
     pub fn open(&self, listener: TcpListener, server: String) {
         let gates = self.clone();
         tokio::spawn(async move {
@@ -51,7 +53,8 @@ impl Gates {
                         gates.carry(agent, server, from).await;
                     }
                     gates.open.lock().expect("never poisoned").remove(&from);
-                    // Forget the orders for this address: the next connection may have the same one.
+                    // The connection has ended. Remove its address from the held and cut sets: a new connection may
+                    // reuse the address.
                     gates.orders.send_modify(|orders| {
                         orders.held.remove(&from);
                         orders.cut.remove(&from);
@@ -61,8 +64,8 @@ impl Gates {
         });
     }
 
-    /// Holds back everything that the agent with this process id sends from now on through the connections that it
-    /// already has. Data from servers to the agent still passes.
+    /// From now on, holds back everything that the agent with this process id sends on its existing connections. Data
+    /// from servers to the agent still passes.
     pub fn hold(&self, process: u32) {
         let ends = self.ends_of(process);
         self.orders.send_modify(|orders| orders.held.extend(&ends));
@@ -93,7 +96,7 @@ impl Gates {
         }
     }
 
-    /// The local addresses of the connections that the process with this id has through the gates.
+    /// The local addresses of a process's connections to the proxies. `process` is a process id.
     fn ends_of(&self, process: u32) -> BTreeSet<SocketAddr> {
         let sockets = sockets_of(process);
         let open = self.open.lock().expect("never poisoned");

@@ -28,7 +28,7 @@ mod secrets;
 
 /// Shortest interval for polling a process or the cluster's status.
 const LOOK: Duration = Duration::from_millis(2);
-/// Time limit of one call by a client of the cluster, many times as long as a failover.
+/// Timeout of one client call to the cluster. It is many times longer than a failover.
 const CALL: Duration = Duration::from_secs(60);
 /// The ports of a server that has a host of its own: for clients, other servers and HTTP.
 const HOST_PORTS: Range<u16> = 7401..7404;
@@ -42,7 +42,8 @@ struct Server {
     place: Place,
     address: String,
     http: String,
-    /// The path of another build's program `rebound`, to run as this server; none for this build.
+    /// For upgrade tests: the path of the `rebound` program of another build, which this server runs. `None` means this
+    /// build.
     build: Option<PathBuf>,
     process: Option<Process>,
     /// Whether a signal has stopped the server's process. [`House::statuses`] leaves such a server out.
@@ -54,8 +55,8 @@ struct Agent {
     args: Vec<String>,
     data: PathBuf,
     place: Place,
-    /// The path of another build's program `rebound`. The agent runs the program `rebound-agent` beside it. `None`
-    /// means this build.
+    /// For upgrade tests: the path of the `rebound` program of another build. The agent runs the `rebound-agent` in the
+    /// same folder. `None` means this build.
     build: Option<PathBuf>,
     process: Option<Process>,
 }
@@ -81,7 +82,8 @@ impl House {
             let address = place(id).address.unwrap_or(Ipv4Addr::LOCALHOST);
             let mut next = HOST_PORTS;
             let mut port = || {
-                // On a host of its own, every port is free.
+                // A server with its own network namespace has all ports to itself, so use fixed ports without reserving
+                // them.
                 if !address.is_loopback() {
                     return Ok(SocketAddr::from((address, next.next().unwrap_or_default())).to_string());
                 }
@@ -202,8 +204,8 @@ impl House {
         }
     }
 
-    /// Restarts servers and agents that have ended although this program did not end them, for example because the user
-    /// killed them. Returns their number.
+    /// Restarts servers and agents that ended unexpectedly, for example because the user killed them. Returns how many
+    /// it restarted.
     pub fn revive(&mut self) -> Result<u64, Failure> {
         let mut ended = 0;
         for at in 0..self.servers.len() {
@@ -221,7 +223,7 @@ impl House {
         Ok(ended)
     }
 
-    /// Restarts all servers that [`House::kill_server`] killed or [`House::ends`] saw end.
+    /// Restarts all servers that were killed by [`House::kill_server`], or whose exit was seen by [`House::ends`].
     pub fn all_up(&mut self) -> Result<(), Failure> {
         let down = |(_, server): &(usize, &Server)| server.process.is_none();
         let down: Vec<usize> = self

@@ -32,7 +32,8 @@ pub struct Layout {
     pub workers: u64,
     /// Photos that one agent works on at the same time.
     pub slots: u32,
-    /// The recogniser that agents offer besides `noop`: the recognisers' folder, and a name in it.
+    /// The recogniser that agents offer besides `noop`: the folder that holds all recognisers, and this recogniser's
+    /// name.
     pub recogniser: Option<(PathBuf, String)>,
     /// More command-line options for each agent.
     pub agent_flags: Vec<String>,
@@ -55,12 +56,13 @@ pub struct Layout {
     pub tls: TlsMode,
     /// Whether agents reach the servers through gates: proxies in this process that can hold back what agents send.
     pub gates: bool,
-    /// Where each server's process runs, in the order of the servers. Servers beyond this list run directly on this
-    /// machine.
+    /// Where each server's process runs, such as its network namespace, in the order of the servers. Servers without an
+    /// entry get the default: directly on this machine.
     pub places: Vec<Place>,
-    /// Where each agent's process runs, in the order of the agents. Agents beyond this list run directly on this machine.
+    /// Where each agent's process runs, such as its network namespace, in the order of the agents. Agents without an
+    /// entry get the default: directly on this machine.
     pub agents_at: Vec<Place>,
-    /// The address of this process, to which agents connect if there are gates; none for loopback.
+    /// The IP address of this process, where agents reach its proxies if `gates` is set. None means loopback.
     pub own: Option<Ipv4Addr>,
 }
 

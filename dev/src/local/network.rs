@@ -1,6 +1,6 @@
-//! A network of namespaces: one for each server, one for each agent, and one for this process, joined by a bridge. Each
-//! of them has its own IP address, like a host of its own. Rules at a receiver decide which packets arrive. All of this
-//! ends with this process.
+//! A virtual network of Linux namespaces joined by a bridge. Each server, each agent and this process has its own
+//! namespace and IP address, like a separate host. Packets are dropped by iptables rules in the receiver's namespace.
+//! The network disappears when this process ends.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -19,10 +19,11 @@ pub const TOOLS_TO_CUT: [&str; 3] = ["ip", "iptables", "mount"];
 const NAMES: &str = "/run/netns";
 /// The name of the bridge, which is in the namespace of this process.
 const BRIDGE: &str = "bridge0";
-/// The number of this process on the bridge: the last byte of its address. Its address is not among [`OTHERS`], so
-/// rules for all servers and agents do not apply to it.
+/// The last byte of this process's IP address. The address is outside [`OTHERS`], so packet rules that match all
+/// servers and agents do not match this process.
 const OWN: u8 = 254;
-/// The number that stands for all agents in [`Network::cut`]. Individual agents have the numbers after it.
+/// The host number (last byte of an IP address) that stands for all agents in [`Network::cut`]. Individual agents have
+/// the numbers after it.
 pub const AGENTS: u8 = 96;
 /// Addresses of all agents.
 const AGENTS_AT: &str = "10.77.0.96/27";
@@ -33,12 +34,14 @@ const OTHERS: &str = "10.77.0.0/25";
 /// The iptables chain in which a receiver drops packets. It has this name in each namespace.
 const CHAIN: &str = "INPUT";
 
-/// What a packet rule has counted. The kernel may join several packets before the rule sees them; these count as one.
+/// The packet counters of an iptables rule. The kernel may merge several packets before the rule sees them; these count
+/// as one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Rule {
-    /// Number of the packets' sender on the bridge; [`AGENTS`]: any agent; none: any server or agent.
+    /// The sender's host number (last byte of its IP address). [`AGENTS`] means any agent, and none means any server or
+    /// agent.
     pub from: Option<u8>,
-    /// Number of the packets' receiver on the bridge; [`AGENTS`]: an agent.
+    /// The receiver's host number (last byte of its IP address). [`AGENTS`] means one of the agents.
     pub to: u8,
     /// How many packets reached the rule.
     pub came: u64,
@@ -56,7 +59,7 @@ fn on_bridge(number: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, number)
 }
 
-/// The source address of packets from `number`, as a packet rule names it.
+/// The iptables source address for the host with this number. For `AGENTS`, it is the subnet of all agents.
 fn source(number: u8) -> String {
     match number {
         AGENTS => AGENTS_AT.to_owned(),
@@ -146,8 +149,8 @@ impl Network {
             .try_for_each(|to| within(to, &format!("iptables -w -A {CHAIN} -s {from} -j DROP")))
     }
 
-    /// Drops this percentage of all packets that servers and agents receive from each other, also those from server to
-    /// server.
+    /// Randomly drops this percentage of the packets among all servers and agents, including packets between two
+    /// servers.
     pub fn lose(&self, percent: u8) -> Result<(), Failure> {
         let share = format!("0.{percent:02}");
         for number in self.numbers() {
@@ -167,8 +170,8 @@ impl Network {
         let mut seen = Vec::new();
         for number in self.numbers() {
             let list = said_within(number, &format!("iptables -w -n -v -x -L {CHAIN}"))?;
-            // It does not matter which of the agents received the packets. So give the rules of all agents the number
-            // [`AGENTS`].
+            // Report every agent's rules with the receiver [`AGENTS`]: it does not matter which agent received the
+            // packets.
             seen.extend(rules(number.min(AGENTS), &list)?);
             within(number, &format!("iptables -w -F {CHAIN}"))?;
         }
@@ -180,7 +183,7 @@ impl Network {
 fn rules(to: u8, list: &str) -> Result<Vec<Rule>, Failure> {
     let unknown = |line: &str| Failure::failed(format!("iptables lists a rule that is none of ours: {line}"));
     let (mut rules, mut came) = (Vec::new(), None);
-    // The first two lines are the chain and the headings.
+    // Skip the first two lines of the iptables output: the chain's name and the column headings.
     for line in list.lines().skip(2).filter(|line| !line.trim().is_empty()) {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let packets = fields.first().and_then(|field| field.parse().ok());

@@ -1,4 +1,4 @@
-//! Child processes. They are killed when the thread that started them ends, and write their output to a file.
+//! Child processes that write their output to a file. A child is killed when the thread that started it ends.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -47,7 +47,7 @@ pub fn bind_thread(thread: i32, core: usize) -> io::Result<()> {
 pub struct Process {
     child: Child,
     log: PathBuf,
-    /// True once the exit status was read. From then on, another process may have this one's id.
+    /// True once the child's exit status was read. From then on, the system may reuse its process id.
     is_reaped: bool,
 }
 
@@ -169,8 +169,8 @@ impl Process {
     }
 }
 
-/// The last five lines of a log, or all lines from its last error on if these are more. An error may take many lines,
-/// because it may list everything that was tried.
+/// The last five lines of a log. If the last error begins earlier, returns all lines from that error on: an error may
+/// span many lines, because it may list everything that was tried.
 fn last_words(log: &str) -> String {
     let lines: Vec<&str> = log.lines().collect();
     let error = lines.iter().rposition(|line| line.contains(" ERROR "));

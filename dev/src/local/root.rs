@@ -1,19 +1,19 @@
-//! Prepares for work that needs root: namespaces, disks and packet rules. This work happens in this process's own mount
-//! namespace and, if requested, network namespace. Both end with the process. The machine's own mounts and packet rules
-//! stay as they are.
+//! Prepares for work that needs root: namespaces, disks and packet rules. The process moves into its own mount
+//! namespace and, if requested, its own network namespace. Both disappear when the process ends, and the host's mounts
+//! and packet rules stay untouched.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use rebound_console::exit::Failure;
 
-/// The environment variable that marks the process inside the namespaces.
+/// This environment variable is set once the process has re-executed itself in its own namespaces.
 const INSIDE: &str = "REBOUND_CAMPAIGN_INSIDE";
 
-/// Makes sure that this process runs as root in its own namespaces, and that these tools exist. If the process is not
-/// in the namespaces yet, it starts its program there from the beginning (`exec`). An error says why it cannot.
+/// Checks that this process runs as root and that the programs in `tools` exist. Then re-executes the process (`exec`)
+/// in its own namespaces, unless it is in them already. An error says which step failed.
 pub fn enter(namespaces: &[&str], tools: &[&str]) -> Result<(), String> {
-    // SAFETY: it only reads the process' own id.
+    // SAFETY: `geteuid` only reads the process's user id.
     if unsafe { libc::geteuid() } != 0 {
         return Err("needs root".to_owned());
     }

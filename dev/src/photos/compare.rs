@@ -1,4 +1,4 @@
-//! `rebound photos score`: compares a job's results on rendered photos with the truth files beside the photos.
+//! `rebound photos score`: compares a job's results on rendered photos with the ground-truth files beside the photos.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -12,7 +12,7 @@ use super::truth::{TRUTH_FORMAT, Truth};
 
 /// Longest line of a file of results, in bytes. A result is far shorter.
 pub const MAX_LINE_BYTES: u64 = 1 << 20;
-/// Largest truth file that is read, in bytes. That of the largest photo is far smaller.
+/// Size limit of a photo's ground-truth file, in bytes. Even the largest photo has a far smaller file.
 pub const MAX_TRUTH_BYTES: u64 = 16 << 20;
 
 /// Compare a job's results on rendered photos with the truth files beside the photos.
@@ -26,7 +26,8 @@ pub struct ScoreArgs {
     pub truth: PathBuf,
 }
 
-/// The score over all results. Shares are from 0 to 1, and `None` if nothing of that kind is printed on the photos.
+/// The score over all results. Each share is from 0 to 1, or `None` if the photos show none of the items that it
+/// counts.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct ScoreSummary {
     /// Number of results. A photo that is listed twice counts twice.

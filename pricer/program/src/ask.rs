@@ -30,7 +30,7 @@ impl Ask {
         Access::or_local(self.address)
     }
 
-    /// Path of a file whose name has `what` and today's date, for example `scores-2026-11-23.csv`.
+    /// Path of an output file whose name is the prefix `what` plus today's date, for example `scores-2026-11-23.csv`.
     pub fn today(&self, what: &str) -> PathBuf {
         let now = time_text(crate::now());
         let day = now.split('T').next().unwrap_or_default();

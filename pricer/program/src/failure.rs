@@ -50,7 +50,7 @@ impl Failure {
         Self {
             exit,
             kind,
-            // Remove control characters: the message may quote files, and a terminal would obey them.
+            // Remove control characters: the message may quote a file's content, and a terminal would interpret them.
             message: message
                 .into()
                 .chars()
@@ -109,7 +109,7 @@ impl From<FileError> for Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// A closed pipe (as from `| head`) is no failure: the reader has enough.
+    /// A closed pipe (as from `| head`) is not a failure: the reader wants no more output.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(0, "broken_pipe", "");

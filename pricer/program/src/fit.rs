@@ -142,8 +142,8 @@ fn fit_all<'a>(args: &FitArgs, book: &'a PriceBook, era: Era, out: &mut Out) -> 
 
 fn capacity_row(args: &FitArgs, file: &str, all: &Capacity, spells: &mut Vec<Spells>) -> Option<Row> {
     let recorded = stats::capacity(all)?;
-    // The capacity model covers a single machine. Machines of a larger group come and go independently, so do not fit
-    // recordings of groups.
+    // Fit only recordings of a single machine. The capacity model describes one machine, whereas the machines of a
+    // larger group come and go independently.
     let single = all.points.iter().all(|(_, units)| *units <= 1);
     let mut rng = SmallRng::seed_from_u64(args.seed);
     let made = single.then(|| fit::compare_capacity(all, &mut rng)).flatten();

@@ -154,7 +154,7 @@ fn write_to(to: impl Write, book: &PriceBook, gzip: bool) -> io::Result<u64> {
     }
     let mut packed = GzEncoder::new(to, Compression::default());
     let lines = write_lines(&mut packed, book)?;
-    // Write the end of the gzip data here: if the encoder did so when it is dropped, an error would go unnoticed.
+    // Finish the gzip stream explicitly. The encoder would also finish it when dropped, but would ignore errors.
     packed.finish()?.flush()?;
     Ok(lines)
 }

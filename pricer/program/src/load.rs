@@ -40,7 +40,7 @@ pub struct Files {
 pub struct Loaded {
     /// All plausible spot prices, and the on-demand prices.
     pub book: PriceBook,
-    /// The spot advisor's interruption bands, and EC2's placement scores.
+    /// EC2's risk data: interruption frequency bands from the spot advisor, and placement scores.
     pub advice: Advice,
     /// Recorded capacities, each with the name of its file.
     pub capacities: Vec<(String, Capacity)>,
@@ -59,7 +59,7 @@ pub struct Read {
     pub format: Format,
     /// Number of entries read from the file, without those in `skipped`.
     pub rows: u64,
-    /// How many prices were left out, by what they are for, such as another operating system: see
+    /// How many prices were skipped, by reason, such as being for another operating system: see
     /// [`feed::Prices::skipped`].
     pub skipped: BTreeMap<String, u64>,
     /// The oldest and the newest time in the file, if it has times.
@@ -185,7 +185,7 @@ impl Files {
 }
 
 impl Loaded {
-    /// Reports how many prices of each file are left out, and what they are for.
+    /// Reports how many prices of each file were skipped and why, such as being for another operating system.
     pub fn left_out(&self, out: &mut Out) {
         for read in &self.files {
             feed::left_out(&read.file, &read.skipped)

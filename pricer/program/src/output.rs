@@ -39,8 +39,8 @@ pub fn asked(args: impl Iterator<Item = String>) -> Format {
 pub struct Out {
     format: Format,
     stdout: BufWriter<io::Stdout>,
-    /// The answer in [`Format::Json`], until [`Out::finish`] writes it. If the command fails, its error is written
-    /// instead, because there must be exactly one value.
+    /// In [`Format::Json`], buffers the command's output until [`Out::finish`] writes it. If the command fails, its
+    /// error is written instead, because stdout must hold exactly one JSON value.
     answer: Option<String>,
 }
 
@@ -108,7 +108,8 @@ impl Out {
 
     /// Writes a message for people to stderr.
     pub fn note(&mut self, text: &str) {
-        // Ignore write errors here. Those of stdout are reported when the program ends; an unread note is no failure.
+        // Ignore write errors here. Errors on stdout are reported when the program ends, and a lost message on stderr
+        // is not a failure.
         let _ = self.stdout.flush();
         let _ = writeln!(io::stderr(), "{text}");
     }

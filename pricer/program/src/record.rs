@@ -106,7 +106,7 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
     let begins = Time(now.0.saturating_sub(KEPT_FOR));
     let mut since = known.last().map_or(begins, |last| last.at);
     for told in &known {
-        // Ignore a rejection: the price was checked when it was written.
+        // Ignore it if the price book rejects this price: the price was checked when it was written to the file.
         let _ = book.note(&told.pool, told.at, told.micros, now);
     }
     let history = History::new(region, &args.ask.access()).await;
@@ -141,7 +141,7 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
     Ok(row)
 }
 
-/// Rejects the whole answer if too many of its prices are implausible.
+/// Rejects EC2's whole response if too many of its prices are implausible.
 fn believe(region: &str, all: u64, refused: &[(Told, Refused)]) -> Result<(), Failure> {
     let Some((first, why)) = refused
         .first()

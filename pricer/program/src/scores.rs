@@ -70,7 +70,7 @@ pub fn run(args: &ScoresArgs, out: &mut Out) -> Result<(), Failure> {
     show(&text, out)
 }
 
-/// Shows the scores in the text of a file that this command wrote.
+/// Prints the placement scores in `text`, the content of a file that `rebound-pricer scores` wrote.
 fn show(text: &str, out: &mut Out) -> Result<(), Failure> {
     let row = |line: &str| {
         let mut cells = line.split(',').skip(1);
@@ -80,7 +80,7 @@ fn show(text: &str, out: &mut Out) -> Result<(), Failure> {
         })
     };
     let mut rows: Vec<Row> = text.lines().filter_map(row).collect();
-    // The file has the score of a zone once for each type.
+    // The file repeats each zone's score for every instance type. Show it only once.
     rows.dedup();
     out.many(&rows, &["ZONE", "SCORE"], |row| {
         vec![row.zone.clone(), row.score.to_string()]

@@ -230,7 +230,8 @@ fn follow(args: &WatchArgs, mut thresholds: Thresholds, seconds: u64, out: &mut 
                     out.note(&format!("{whose}: not used: {why}"));
                 }
             }
-            // An unreadable file counts as silence. If it lasts, the health check below reports that the feed is gone.
+            // Treat an unreadable file as having no new prices. If it stays unreadable, the health check below reports
+            // that the price feed is gone.
             Err(error) => out.note(&error.to_string()),
         }
         let is = source.health(now);

@@ -281,7 +281,7 @@ fn bad_input_is_told_with_its_place_and_the_fix() {
         );
         let error = &json(&output)["error"];
         assert_eq!(error["code"], 2);
-        // `rank` fails, too: it cannot read the file, or it leaves out the only price.
+        // `rank` must fail on the bad file, too: either it cannot read the file, or it rejects the file's only price.
         let rank = desk.run(&["rank", "-f", name, "-f", "on-demand-2024-01-01.csv", "-o", "json"]);
         assert!(!rank.status.success(), "{name}");
     }

@@ -34,7 +34,7 @@ fn what_cannot_be_true_is_refused() {
     }
     assert_eq!(book.price_at(&pool, NOW), None);
     assert_eq!(book.note(&pool, NOW, 30_000, NOW), Ok(Noted::Changed));
-    // Real auctions in 2016 reached ten times the on-demand price, so the book accepts such a price.
+    // Real spot prices in 2016 reached ten times the on-demand price, so the price book accepts such a price.
     assert_eq!(book.note(&pool, NOW, 1_050_000, NOW), Ok(Noted::Changed));
     let bought = pool::on_demand(&pool);
     assert_eq!(book.note(&bought, NOW, 30_000, NOW), Err(Refused::NotSpot));

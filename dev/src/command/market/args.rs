@@ -146,7 +146,7 @@ pub struct Asked {
     pub length: u64,
     /// The time in the market at which the run begins; none if the user named none.
     pub from: Option<Time>,
-    /// The built-in on-demand prices, replaced or completed by those that the options name.
+    /// On-demand prices: the built-in ones, plus those from `--on-demand`, which take precedence.
     pub on_demand: OnDemand,
 }
 

@@ -16,27 +16,29 @@ use super::story::{Decision, dollars};
 use crate::cloud::{Cost, Era, Event, Moment, Played, What};
 use crate::local::Quantiles;
 
-/// If a launch call comes at most this long after a wave's last job was submitted, it counts as caused by the wave. A
-/// wave is photos that arrive shortly after each other. In µs by the market's clock.
+/// A wave is a group of photos that arrive close together. A launch call counts towards a wave until this long after
+/// the wave's last job was submitted. In µs by the market's clock.
 const CALLS_AFTER: u64 = 60 * SECOND;
-/// A machine that the cluster never learns of must be ended within this time, in seconds by the market's clock.
+/// Longest allowed lifetime of an orphan, a machine that the cluster never learns of. In seconds by the market's clock.
 const ORPHAN_MAX_S: f64 = 300.0;
 /// Maximum number of decisions and events that are printed, one on each line.
 const SHOWN: usize = 40;
 
-/// A spot price that crossed the pool's on-demand price, and when the cluster reacted by marking the pool as dear, or
-/// as no longer dear.
+/// One crossing of a pool's spot price over or under its on-demand price. Also says when the cluster reacted by marking
+/// the pool as dear, or as no longer dear.
 #[derive(Clone, Debug, Serialize)]
 pub struct Crossing {
-    /// When the price crossed, by the market's clock.
+    /// When the spot price crossed the on-demand price, by the market's clock.
     pub at: String,
     /// The pool whose price crossed.
     pub pool: String,
     /// True if the spot price rose above on-demand, false if it fell below again.
     pub over: bool,
-    /// When the cluster reacted; none if it did not do so before the next crossing.
+    /// When the cluster reacted by marking the pool as dear, or as no longer dear. None if it did not react before the
+    /// pool's spot price crossed the on-demand price again.
     pub followed: Option<String>,
-    /// Seconds from the crossing to the reaction. Negative if the price crossed the policy's threshold first.
+    /// Seconds from when the spot price crossed the on-demand price until the cluster reacted. Negative if the cluster
+    /// reacted earlier, because the spot price crossed the policy's threshold first.
     pub after_s: Option<f64>,
 }
 
@@ -101,8 +103,8 @@ pub struct Figures {
     pub machines: u64,
     pub launches: u64,
     pub launch_calls: u64,
-    /// How many leaders were killed between a launch's commit and its call of the cloud, and between the call and the
-    /// commit of its outcome.
+    /// How many leaders were killed at each of two stages of a launch: after its commit but before the call to the
+    /// cloud, and after that call but before the commit of the outcome.
     pub leaders_killed: BTreeMap<Moment, u64>,
     /// How many launches started more machines than they asked for.
     pub launched_twice: u64,
@@ -117,10 +119,11 @@ pub struct Figures {
     pub handed_back: Quantiles,
     /// How many interruption notices came too late: the agent was lost before it could leave.
     pub not_handed_back: u64,
-    /// Time from a wave's first submit to its first launch call, in seconds of real time. Leaves out waves that began
-    /// while machines existed.
+    /// Time from the first submit of a wave (burst) of photos to the first launch call for it, in seconds of real time.
+    /// Counts only waves that began while no machine existed.
     pub first_call: Quantiles,
-    /// Highest number of launch calls for one wave of photos, from its start to a minute after its end.
+    /// Highest number of launch calls for one wave (burst) of photos, counted from the wave's start to a minute after
+    /// its end.
     pub calls_of_a_wave_most: u64,
     pub orphans: u64,
     pub recorded_twice: u64,
@@ -135,8 +138,8 @@ pub struct Figures {
     pub prices: Prices,
 }
 
-/// The prices in a run. With the timeline, they are all that is needed to compute the bill. Amounts are in millionths
-/// of USD.
+/// The prices during a run, in millionths of USD. These and the run's timeline of machine events are enough to compute
+/// the bill.
 #[derive(Debug, Serialize)]
 pub struct Prices {
     /// The price changes of each pool: the time in µs since 1970, and the hourly spot price from then on.
@@ -148,7 +151,7 @@ pub struct Prices {
 }
 
 impl Prices {
-    /// The prices during the hours in which machines may have run.
+    /// Extracts the market's prices between `from` and `until`, the period in which machines may have run.
     pub fn of(played: &Played, (from, until): (Time, Time)) -> Prices {
         let spot = played.spot.iter().map(|(pool, steps)| {
             let first = steps.partition_point(|step| step.at <= from).saturating_sub(1);
@@ -177,9 +180,9 @@ impl Figures {
     }
 }
 
-/// Finds when the cluster reacted to each crossing of a spot price and the on-demand price, by marking the pool as
-/// dear, or as no longer dear. It may react before the crossing, because the policy's threshold may be below the
-/// on-demand price. So any time between the pool's previous and next crossing counts.
+/// For each time that a pool's spot price crossed its on-demand price, finds when the cluster marked the pool as dear,
+/// or as no longer dear. The cluster may react before the crossing, because the policy's threshold may be below the
+/// on-demand price. So the search covers the time from the pool's previous crossing to its next one.
 pub fn crossings(all: &[(Time, Pool, bool)], flips: &[(Time, Pool, bool)]) -> Vec<Crossing> {
     let of_pool = |pool: &Pool| all.iter().filter(|one| one.1 == *pool).collect::<Vec<_>>();
     let one = |(at, pool, over): &(Time, Pool, bool)| {
@@ -202,8 +205,9 @@ pub fn crossings(all: &[(Time, Pool, bool)], flips: &[(Time, Pool, bool)]) -> Ve
     all.iter().map(one).collect()
 }
 
-/// Returns how long a wave of photos waited for its first launch call, in seconds of real time, over the waves that
-/// began while no machine existed. Also returns the highest number of launch calls for one wave.
+/// Returns two figures about waves (bursts) of photos. The first is the time until a wave's first launch call, in
+/// seconds of real time; only waves that began while no machine existed count. The second is the highest number of
+/// launch calls for one wave.
 pub fn calls(begins: &[Time], asked_at: &[Time], timeline: &[Event], speedup: u64) -> (Quantiles, u64) {
     let (mut took, mut most) = (Vec::new(), 0);
     for (number, begin) in begins.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! Kills leaders in the middle of a launch: between its commit and its call of the cloud, and between that call and the
-//! commit of its outcome.
+//! Kills leaders at two stages of a launch: after its commit but before the call to the cloud, and after that call but
+//! before the commit of the outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

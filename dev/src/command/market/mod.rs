@@ -1,6 +1,6 @@
 //! `rebound dev --market`: runs a cluster that buys its own workers on a local cloud. That cloud replays a recorded or
 //! generated market, faster than real time if asked to. Prints what the cluster decided and why, what it cost, and how
-//! inaccurate the run itself is. Start with [`run`].
+//! much the speed-up distorted the measured times. Start with [`run`].
 
 mod args;
 mod figures;
@@ -39,20 +39,21 @@ use rebound_console::shown::mode_name;
 
 /// Real time for the cluster to start before the replayed period begins.
 const START: Duration = Duration::from_secs(4);
-/// Shortest and longest time from a machine's state `running` to its agent's start, in µs by the market's clock. A
-/// machine that was stopped before takes a third of that.
+/// Range of boot times: from when a machine enters the state `running` until its agent starts, in µs by the market's
+/// clock. A stopped machine that is restarted takes a third as long.
 pub const BOOT: (u64, u64) = (25 * SECOND, 45 * SECOND);
-/// How many commits are measured to predict how inaccurate the speed-up makes the run.
+/// How many commits are timed before a run, to predict the timing error that `--speedup` causes.
 const TRIALS: usize = 20;
-/// Without `--loose`, a run is refused if its predicted error is larger than this, in percent of the deadline.
+/// Largest allowed timing error from `--speedup`, in percent of the jobs' deadline. A run with a larger predicted error
+/// is refused unless `--loose` is set.
 const ERROR_MAX: f64 = 5.0;
 /// Once the replayed period is over, the cluster has this long to finish all jobs, in µs by the market's clock.
 /// [`DONE_WITHIN_REALLY`] limits this time as well.
 const DONE_WITHIN: u64 = 3 * 3_600 * SECOND;
 /// Longest real time that the cluster may take to finish all jobs after the replayed period is over.
 const DONE_WITHIN_REALLY: Duration = Duration::from_secs(300);
-/// Once all jobs have ended, the cluster has this long to release all machines, in µs by the market's clock, but at
-/// least [`DONE_WITHIN_REALLY`] of real time.
+/// Timeout for the cluster to release all machines after all jobs have ended, in µs by the market's clock. The wait
+/// always allows at least [`DONE_WITHIN_REALLY`] of real time.
 const EMPTY_WITHIN: u64 = 45 * 60 * SECOND;
 /// By default, the run begins where spot prices cross on-demand prices most often. A crossing counts only if the spot
 /// price then stays on the same side for this long, in µs.
@@ -69,8 +70,8 @@ pub async fn run(ctx: &mut Context, args: &DevArgs, path: &Path) -> Result<Exit,
     let asked = own.check(live.hours)?;
     let mut policy = super::policy::load(&live.policy)?;
     if live.kill_at_launches > 0 {
-        // Turn off the brake on the cost of a photo. Machines that wait for one new leader after another make photos
-        // very expensive. That would trigger the brake, and nobody is there to release it.
+        // Turn off the brake that stops launches when the cost per photo is too high. Machines sit idle after each
+        // leader kill, which raises that cost. The brake would trigger, and nobody is there to release it.
         policy.brakes.photo_cost = 0;
     }
     let source = Source::of(path, own.era.map(Into::into))?;
@@ -111,8 +112,8 @@ pub fn window(played: &Played, asked: &Asked) -> Result<Time, Failure> {
             .at("--from")),
         };
     }
-    // Use only crossings after which the spot price stays above or below the on-demand price for long enough that a
-    // policy may react.
+    // Find where spot prices cross on-demand prices. Keep only crossings that are not reversed before a policy has time
+    // to react.
     let every = crossings(played, first, last);
     let lasts = |(place, (at, pool, _)): &(usize, &(Time, Pool, bool))| {
         let next = every[place + 1..].iter().find(|next| next.1 == *pool);
@@ -124,7 +125,7 @@ pub fn window(played: &Played, asked: &Asked) -> Result<Time, Failure> {
         .filter(lasts)
         .map(|(_, one)| one)
         .collect();
-    // Candidates for the run's beginning: a quarter of an hour before each crossing.
+    // Candidate start times for the run: 15 minutes before each time that a spot price crosses the on-demand price.
     let begins = all.iter().map(|(at, ..)| {
         at.0.saturating_sub(900 * SECOND)
             .clamp(first.0, latest.max(first.0))
@@ -230,7 +231,8 @@ async fn play(
         }
         let acked = results(&house, &sent).await?;
         if args.keep {
-            // Ctrl-C ends the run at once. It does not wait until all machines are released: that could take long.
+            // With `--keep`, run until Ctrl-C. Then end at once: waiting for the cluster to release all machines could
+            // take long.
             super::stay(ctx, &house).await;
         } else {
             super::policy::keep_nothing(&house.client(), policy).await?;
@@ -333,8 +335,8 @@ fn findings(audit: &Audit) -> Vec<String> {
     audit.findings.clone()
 }
 
-/// Writes the files that tell servers about the market in advance: on-demand prices, and how fast each instance type
-/// works on these photos.
+/// Writes the files that the servers read about the market: on-demand prices, and how fast each instance type processes
+/// the run's photos.
 fn files(played: &Played, photo: u64, own: &MarketArgs, dir: &Path) -> Result<MarketConfig, Failure> {
     let (on_demand, throughput) = (dir.join("on-demand.csv"), dir.join("throughput.csv"));
     let mut prices = "instance_type,region,usd_per_hour\n".to_owned();
@@ -378,8 +380,8 @@ fn files(played: &Played, photo: u64, own: &MarketArgs, dir: &Path) -> Result<Ma
     })
 }
 
-/// Predicts how inaccurate the speed-up makes the run, from the time that an idle cluster needs for a commit and the
-/// agent's program needs to start. Refuses a speed-up that makes it too inaccurate.
+/// Predicts the timing error that `--speedup` causes, and refuses the run if the error is too large. The prediction
+/// uses two measurements: the commit latency of the idle cluster, and the start-up time of the agent's program.
 async fn foresee(
     ctx: &mut Context,
     house: &House,
@@ -401,8 +403,8 @@ async fn foresee(
         .output()
         .await;
     version.map_err(|error| Failure::failed(format!("the agent's program: {error}")))?;
-    // A launch needs three commits (the submit, the plan, the machines that were started), an agent's start, and one
-    // more commit for the agent to join.
+    // Getting a new worker takes three commits (the job, the launch, the launch's outcome), the agent's start-up, and a
+    // fourth commit when the agent joins.
     let real = 3.0 * commit + begun.elapsed().as_secs_f64() + commit;
     let market = real * live.speedup as f64;
     let deadline = asked_for.deadline as f64 / SECOND as f64;
@@ -473,7 +475,8 @@ async fn empty(house: &mut House, cloud: &LocalCloud) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the cluster knows that all its machines have ended. Until then, its count of the cost is not complete.
+/// Whether the cluster knows that all its machines have ended. Until it does, the total cost that it reports is
+/// incomplete.
 async fn books_are_closed(house: &House) -> bool {
     let status = house.client().scale_status().await;
     status.is_ok_and(|status| status.machines.is_empty())

@@ -19,7 +19,7 @@ const GENERATED: &str = "generated:";
 
 /// Maximum number of files in a folder of capacity recordings.
 const FILES_MAX: usize = 1_000;
-/// Maximum number of pools for which the notes to the user say which recording of capacity the pool uses.
+/// Maximum number of pools that are listed, each with its recording of capacity, in the notes for the user.
 const PLACED_SHOWN: usize = 32;
 
 /// A market that is ready to be replayed.
@@ -112,7 +112,8 @@ impl Source {
     }
 }
 
-/// Opens recorded prices, with recordings of capacity if `--capacity` names any, or recordings of capacity alone.
+/// Opens a recorded market. It consists of recorded prices, plus any recordings of capacity from `--capacity`, or of
+/// recordings of capacity alone.
 fn open_recorded(path: &Path, own: &MarketArgs, asked: &Asked) -> Result<Opened, Failure> {
     // If an error mentions `--pools` or `--on-demand`, blame that option instead of `--market`.
     let wrong = |error: PlayedError| {

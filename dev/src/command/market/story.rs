@@ -1,5 +1,5 @@
-//! Reads from the cluster's log why it bought and released machines: each launch with its numbers, each move between
-//! spot and on-demand, each release.
+//! Reads from the cluster's log why it bought and released machines. Covers each launch with the figures that justified
+//! it, each move between spot and on-demand, and each release.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,7 +27,7 @@ pub struct Decision {
     pub what: &'static str,
     /// The machine or pool that the decision is about; for a launch, the first of its pools.
     pub of: String,
-    /// The reason for the decision, with its numbers.
+    /// The reason for the decision, including the figures that it was based on.
     pub because: String,
 }
 
@@ -39,8 +39,8 @@ pub struct Story {
     pub flips: Vec<(Time, Pool, bool)>,
     /// All machines in the cluster's state, by id.
     pub machines: BTreeMap<InstanceId, Machine>,
-    /// For each settled launch in the cluster's state, the time from its commit until its machines were known, in µs of
-    /// the cluster's clock.
+    /// For each launch whose outcome is in the cluster's state: the time from the launch's commit until the cluster
+    /// knew its machines, in µs by the cluster's clock.
     pub settled_in: Vec<u64>,
     /// How many launches the cluster decided.
     pub launches: u64,
@@ -55,7 +55,8 @@ pub struct Notice {
     worker: Option<WorkerId>,
     /// When the cluster recorded the notice.
     pub at: Time,
-    /// When the agent left after handing everything back; none if it did not leave, or if the machine had no agent.
+    /// When the machine's agent left the cluster after handing back all its tasks; none if it did not leave, or if the
+    /// machine had no agent.
     pub left: Option<Time>,
     /// Whether the agent was lost before it could leave.
     pub lost: bool,

@@ -47,8 +47,8 @@ impl House {
     }
 }
 
-/// The path of the program `name`: beside the other build's `rebound`, whose path is `build`, or else beside this
-/// program.
+/// The path of the program `name`. If `build` is set, it is the path of another build's `rebound`, and the program is
+/// in the same folder. Otherwise the program is beside the running one.
 fn program(build: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
     match build {
         Some(build) => Ok(build.with_file_name(name)),

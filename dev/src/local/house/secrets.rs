@@ -1,5 +1,5 @@
-//! Credentials of a cluster on this machine. The first server's authority signs all of them; the other servers join
-//! with invitations, as on separate machines.
+//! Credentials of a cluster on this machine. The first server's certificate authority signs all certificates. The other
+//! servers join with invitations (join tokens), as they would on separate machines.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -38,9 +38,9 @@ impl Secrets {
         }
     }
 
-    /// If there are several servers, creates the certificate authority in the first server's folder, so that the other
-    /// servers have their invitations before they start. A single server creates its own authority, because it chooses
-    /// a random id for the cluster when it starts.
+    /// Creates the certificate authority in the first server's folder, so that the other servers have their invitations
+    /// before they start. Does not create it for a cluster of one server: that server picks a random cluster id when it
+    /// starts, and then creates the authority itself.
     pub fn found(&mut self, config: &Config) -> Result<(), Failure> {
         if config.server != 1 {
             return Ok(());
@@ -63,7 +63,8 @@ impl Secrets {
         vec!["--invitation".to_owned(), file.display().to_string()]
     }
 
-    /// The credentials with which this program calls the servers: those of the first admin, as soon as they exist.
+    /// The credentials with which this program calls the servers. They are the first admin's credentials, once those
+    /// have been created.
     pub fn admin(&self) -> Security {
         if let Some(admin) = self.admin.get() {
             return admin.clone();
@@ -111,8 +112,8 @@ impl House {
         let wire = self.client().add_token(request).await;
         let wire = wire.map_err(asked("an invitation for workers"))?;
         let invitation = Invitation {
-            // The agents do not use these addresses. Their option `--server` names the servers, or the gates in front
-            // of them.
+            // The agents ignore the server addresses in the invitation. They connect to the addresses in their option
+            // `--server`: the servers, or proxies in front of them.
             servers: wire.servers,
             fingerprint: wire.fingerprint,
             secret: wire.secret,
