@@ -1,6 +1,6 @@
-//! Tests commands that choose jobs by name, label and state, that run failed photos again, that misspell a recogniser,
-//! and that take back a drain. The fake server ignores the filters of `List` requests, as servers of an earlier version
-//! do, so `rebound` must filter the answers itself.
+//! Tests choosing jobs by name, label and state, running failed photos again, misspelt recogniser names, and cancelling
+//! a worker's drain. The fake server ignores the filters of `List` requests, as servers of an earlier version do, so
+//! `rebound` must filter the answers itself.
 
 use rebound_proto::v1::{JobState, Label, RecogniserRef, Worker};
 use serde_json::Value;
@@ -91,7 +91,7 @@ fn failed_photos_are_run_again_in_one_new_job_however_often_one_asks() {
     let uris = ["good1", "bad1", "good2", "bad2"].map(|name| format!("file:///p/{name}.jpg"));
     fake.world().done_job(5, "visit", "grocery81", &uris);
     fake.world().done_job(6, "fine", "noop", &photos(2));
-    // The first answer says that the outcome is unknown, so the client asks again.
+    // The fake server opens the job but answers that the outcome is unknown, so the client retries.
     fake.trouble("open", [Trouble::DoAndForget]);
     let first = fake.run(&["-o", "json", "job", "retry", "5"]);
     assert_eq!(first.code, 0, "{first:?}");

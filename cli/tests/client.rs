@@ -27,8 +27,7 @@ fn overloaded(retry_after: Duration) -> Trouble {
     }))
 }
 
-/// An address where no server listens. The socket is never closed, so its port stays taken for the life of this
-/// process.
+/// An address where no server listens. A socket keeps the port reserved until this process ends.
 pub fn nobody() -> String {
     let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
     let any = "127.0.0.1:0".parse().expect("an address");

@@ -436,7 +436,7 @@ fn the_cluster_is_asked_server_by_server() {
 #[test]
 fn a_dead_server_is_one_row_whatever_its_addresses() {
     let fake = Fake::start();
-    // The cluster knows server 3 by another address than the one that the user gives.
+    // Server 3 is down and has two addresses: one in the cluster's member list, and one that the user gives.
     let (known, given) = (nobody(), nobody());
     let member = |server, address: &str| Member {
         server,
@@ -458,7 +458,7 @@ fn a_dead_server_is_one_row_whatever_its_addresses() {
     assert!(row.trim_start().starts_with(&format!("3  {known}")), "{ran:?}");
     assert_eq!(ran.stdout.matches("not reachable").count(), 1, "{ran:?}");
     assert!(ran.stdout.contains(" 1 worker,"), "{ran:?}");
-    // JSON output has an entry for each address that was asked, so server 3 is in it twice.
+    // JSON output has one entry per address that was queried. Server 3 has two addresses, so it appears twice.
     let servers = run_at(&both, &["-o", "json", "operator", "status"]).json();
     assert_eq!(servers["servers"].as_array().map(Vec::len), Some(3));
 }

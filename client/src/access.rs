@@ -9,8 +9,8 @@ use crate::limits::ANSWER_BYTES_MAX;
 use crate::{Client, ClientError};
 
 impl Client {
-    /// Creates a user or changes the user's role. The answer is an invitation: the servers' addresses and a secret,
-    /// which is a login code or, if the request asks for it, a token for calls.
+    /// Creates a user or changes the user's role. Returns an invitation, which holds the servers' addresses and a
+    /// secret. The secret is a login code, or a bearer token if the request asks for one.
     pub async fn set_user(&self, request: v1::SetUserRequest) -> Result<v1::Invitation, ClientError> {
         let make = |timeout_us| v1::SetUserRequest {
             timeout_us,
@@ -48,8 +48,8 @@ impl Client {
         Ok(reply.await?.invitation.unwrap_or_default())
     }
 
-    /// Lists all users, all workers with certificates, and the secrets of both, but no invitations for servers. The
-    /// answer describes each secret but does not contain it.
+    /// Lists all users, all workers that have certificates, and the secrets of these users and workers. Invitations for
+    /// servers are not listed. The answer describes each secret but does not contain its value.
     pub async fn holders(&self) -> Result<v1::HoldersReply, ClientError> {
         let make = |timeout_us| v1::HoldersRequest { timeout_us };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {

@@ -1,5 +1,5 @@
-//! The name that a client sends with its calls: that of this process's OS user. Servers record changes under this name
-//! if the caller has no credentials and needs none; otherwise they use the name in the credentials.
+//! The OS user name of this process, which a client sends with its calls. If a caller has no credentials and needs
+//! none, servers record its changes under this name. Otherwise they use the name in the credentials.
 
 use std::ffi::CStr;
 

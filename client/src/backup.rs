@@ -1,4 +1,5 @@
-//! Downloads from one server's disk: backups, and recordings of what the policy saw and decided ("flights").
+//! Downloads backups and flights from one server's disk. A flight is a recording of what the leader's policy saw and
+//! decided.
 
 use rebound_core::limits::FRAME_BYTES_MAX;
 use rebound_proto::v1::{BackupRequest, FlightPart, FlightsRequest, SnapshotFrame};

@@ -23,21 +23,21 @@ pub(super) enum Repeat {
     No,
 }
 
-/// Time limits of a call and of each try.
+/// The time limits of a whole call, and of each try within it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub call: Duration,
-    /// The limit of one try, if the request may be repeated. Otherwise only `call` limits it.
+    /// Time limit of one try of a request that may be repeated. Other requests have only the whole call's limit.
     pub attempt: Duration,
     /// How much longer than the try's time limit the client waits for the answer.
     pub grace: Duration,
 }
 
-/// What a call's tries have led to so far.
+/// The retry state of one call: its deadline, its backoff and the errors so far.
 struct Tries {
     deadline: Instant,
     pauses: u32,
-    /// How many times a server's hint to the leader was followed since the last pause.
+    /// How many redirects to the leader the call has followed since its last backoff pause.
     hops: u32,
     /// Addresses that could not be reached when last tried, with the error.
     unreached: BTreeMap<String, String>,
@@ -184,9 +184,9 @@ impl Client {
 }
 
 impl Tries {
-    /// Waits before the next try, at most until the call's time limit: for `wanted` or the backoff, whichever is
-    /// longer. The backoff grows with each pause up to [`PAUSE_MAX`], and is jittered so that clients do not retry in
-    /// step.
+    /// Sleeps before the next try for the backoff or the duration `wanted`, whichever is longer, but not past the
+    /// call's deadline. The backoff grows with each pause up to [`PAUSE_MAX`]. It has jitter, so that clients do not
+    /// all retry at the same time.
     async fn pause(&mut self, wanted: Duration) {
         let doubled = PAUSE_MIN.saturating_mul(1 << self.pauses.min(8)).min(PAUSE_MAX);
         let jittered = doubled.mul_f64(rand::rng().random_range(0.5..1.0));

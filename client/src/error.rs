@@ -6,8 +6,8 @@ use prost::Message;
 use rebound_proto::v1::{Refusal, refusal::Kind};
 use tonic::{Code, Status};
 
-/// Why a call failed. Most calls are repeated until their time limit, as far as that is safe. Backups and calls to one
-/// named server are not repeated.
+/// Why a call failed. Most calls are retried until their time limit, if retrying is safe. Backups and calls to one
+/// specific server are not retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The request is invalid. Usually the server says so, sometimes the client itself.
@@ -40,7 +40,7 @@ pub enum ClientError {
         message: String,
         /// Name of the limited quantity.
         field: String,
-        /// When the limit may have room again, in µs since 1970; 0: unknown.
+        /// When a retry may fit into the quota, in µs since 1970; 0: unknown.
         retry_at_us: u64,
     },
     /// The caller may not make this request, or has not proved who it is.

@@ -27,9 +27,9 @@ impl Client {
         .await
     }
 
-    /// Puts a policy for buying machines in force; with `check_index`, only if the policy in force was set at that log
-    /// index. A call with `check_index` is not repeated when its outcome is unknown: if the first try succeeded, the
-    /// second would fail.
+    /// Puts a policy for buying machines in force. If `check_index` is given, the call fails unless the current policy
+    /// was set at that log index. Such a call is not retried when its outcome is unknown: if the first try succeeded,
+    /// the retry would fail.
     pub async fn apply_policy(
         &self,
         policy: Policy,
@@ -88,7 +88,8 @@ impl Client {
         .await
     }
 
-    /// The policy in force for buying machines, earlier ones, and the policy on trial.
+    /// The policies for buying machines: the current one, earlier ones, and the shadow policy, which runs as a trial
+    /// and buys nothing.
     pub async fn policies(&self) -> Result<PoliciesReply, ClientError> {
         let make = |timeout_us| PoliciesRequest { timeout_us };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {

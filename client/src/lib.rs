@@ -79,7 +79,7 @@ pub use submit::{Order, Submitted, random_key, random_trace_id, submit};
 pub use token::Token;
 pub use uri::file_uri;
 
-/// How long the client still waits for an answer after the server's time limit has passed.
+/// How much longer the client waits for an answer after the timeout that it gave the server has passed.
 const ANSWER_GRACE: Duration = Duration::from_millis(250);
 /// Like [`ANSWER_GRACE`], for calls that the server holds open until something changes.
 const WATCH_GRACE: Duration = Duration::from_secs(2);
@@ -103,7 +103,8 @@ pub struct Client {
 /// How up to date the answer to a stale read is. The server that answers such a read may lag behind the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// Log index of the last entry that the answer includes; 0 if the caller may see only one environment.
+    /// Log index of the last entry that the answer reflects. It is 0 for callers that are restricted to one
+    /// environment.
     pub index: u64,
     /// Time since a leader confirmed that the answering server was up to date; `None`: not known.
     pub age: Option<Duration>,
@@ -153,8 +154,8 @@ impl Client {
         }
     }
 
-    /// How up to date the answer to the last read was; index 0 before the first. `None` unless this is a
-    /// [`Self::stale`] client.
+    /// How up to date the answer to the last read was. Before the first read, its log index is 0. `None` unless this is
+    /// a [`Self::stale`] client.
     pub fn seen(&self) -> Option<Seen> {
         let seen = self.stale.as_ref()?;
         Some(*seen.lock().unwrap_or_else(PoisonError::into_inner))
@@ -175,7 +176,7 @@ impl Client {
         self.route.servers()
     }
 
-    /// Opens a job. If the outcome is unknown, the call is retried only with an idempotency key.
+    /// Opens a job. After an unknown outcome, the call is retried only if the request has an idempotency key.
     pub async fn open(&self, request: OpenRequest) -> Result<OpenReply, ClientError> {
         let repeat = if request.idempotency_key.is_empty() {
             Repeat::No
@@ -242,7 +243,8 @@ impl Client {
         .and_then(the_job)
     }
 
-    /// Returns the job as soon as it has changed after log index `seen`, or unchanged after about `poll`.
+    /// Returns the job as soon as it has a change newer than the log index `seen`. If nothing changes for about the
+    /// duration `poll`, returns the job unchanged.
     pub async fn watch(&self, job: u64, seen: u64, poll: Duration) -> Result<Job, ClientError> {
         let make = |limit_us: u64| WatchRequest {
             timeout_us: limit_us.min(as_us(poll)),
@@ -336,9 +338,9 @@ impl Client {
         .await
     }
 
-    /// Takes back a worker's drain, unless the worker has ended or ends for another reason. Refused if the cluster
-    /// bought the worker's machine, because a drain begins the release of such a machine. Pass the worker's id, or 0
-    /// and its name.
+    /// Cancels a worker's drain. Pass the worker's id, or 0 and its name. Refused if the worker has ended or is ending
+    /// for another reason. Also refused if the cluster bought the worker's machine, because draining such a machine
+    /// starts its release.
     pub async fn resume(&self, worker: u64, name: &str) -> Result<ResumeWorkerReply, ClientError> {
         let make = |timeout_us| ResumeWorkerRequest {
             timeout_us,
@@ -361,9 +363,9 @@ impl Client {
         .await
     }
 
-    /// Sets the cluster's clock forward to the leader's wall clock in one step; a clock that is ahead stays as it is.
-    /// Without this call, a running cluster does not follow a wall clock that is more than ten minutes off. Not retried
-    /// if the outcome is unknown.
+    /// Sets the cluster's clock forward to the leader's wall clock in one step; it never sets the clock back. Without
+    /// this call, a running cluster ignores a wall clock that differs from the cluster's clock by more than ten
+    /// minutes. Not retried if the outcome is unknown.
     pub async fn accept_clock(&self) -> Result<AcceptClockReply, ClientError> {
         let make = |timeout_us| AcceptClockRequest { timeout_us };
         self.call(Repeat::No, self.limits(), make, |c, r| async {
@@ -438,7 +440,7 @@ impl Client {
     }
 
     /// Raises the cluster's version to `version`; 0 means the newest version that any server supports. Refused unless
-    /// all servers run and support it. Safe to repeat.
+    /// all servers are up and support that version. Safe to repeat.
     pub async fn finalize(&self, version: u32) -> Result<FinalizeReply, ClientError> {
         let make = |timeout_us| FinalizeRequest { timeout_us, version };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {
@@ -456,8 +458,8 @@ impl Client {
         .await
     }
 
-    /// Like [`Self::ping`], but asks only the server at `address`: one try, at most `limit`, without following the
-    /// leader.
+    /// Like [`Self::ping`], but asks only the server at `address`. Makes one try with the timeout `limit`, and does not
+    /// follow a redirect to the leader.
     pub async fn ping_at(&self, address: &str, limit: Duration) -> Result<PingReply, ClientError> {
         let request = PingRequest {
             timeout_us: as_us(limit),

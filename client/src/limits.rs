@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Default time limit of a call to the cluster, including retries.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest `--timeout`: the longest that a server allows a call to take.
+/// Largest value of `--timeout`. Servers allow no call to take longer.
 pub const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// Time limit of one try of a call that may be repeated. `Client::watch` has its own.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -19,7 +19,7 @@ pub const FRAME_WAIT: Duration = Duration::from_secs(60);
 pub const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// Longest pause between two tries of a call, unless the server asks for a longer one.
 pub const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// How many times in a row to follow a server's hint to the leader without a pause.
+/// How many redirects to the leader a call follows in a row before it backs off.
 pub const HOPS_WITHOUT_PAUSE: u32 = 3;
 /// Longest answer accepted from a server, in bytes. Parts of backups have a limit of their own.
 pub const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -1,4 +1,4 @@
-//! Calls that add, remove and move servers.
+//! Calls that add and remove servers, and change their addresses.
 
 use rebound_proto::v1::{
     AddMemberReply, AddMemberRequest, MoveMemberRequest, RemoveMemberReply, RemoveMemberRequest,

@@ -1,5 +1,5 @@
-//! Waits for the end of a job, and reads its results page by page: those of a large job exceed the size limit of one
-//! answer.
+//! Waits for the end of a job, and reads its results. They are read page by page, because a large job's results do not
+//! fit into one answer.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use rebound_proto::v1::{Job, JobState, TaskResult};
 
 use crate::{Client, ClientError};
 
-/// How long one call of [`Client::wait_for`] watches a job.
+/// How long each long-poll request of [`Client::wait_for`] waits for the job to change.
 const WATCH: Duration = Duration::from_secs(5);
 
 /// Reads a job's results; each call of `next` returns one page. Made by [`Client::all_results`].

@@ -58,7 +58,8 @@ impl Route {
         self.lock().target = leader;
     }
 
-    /// Moves on from the server `from` to the next configured address, unless another call has already done so.
+    /// Makes the configured address after `from` the next one to ask. Does nothing if another call has already switched
+    /// away from that server.
     pub fn turn_from(&self, from: &str) {
         let mut state = self.lock();
         if state.target != from {

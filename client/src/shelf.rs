@@ -12,8 +12,8 @@ use crate::{Client, ClientError};
 
 impl Client {
     /// Writes a new revision of the environment's catalogue, and returns its number. `after` is the newest revision
-    /// that the caller knows (0: none): if there is a newer one, the call fails. `note` is JSON that describes the
-    /// revision; the list of revisions includes it.
+    /// that the caller knows (0: none); the call fails if the cluster has a newer one. `note` is JSON that describes
+    /// the new revision, and appears in the list of revisions.
     pub async fn write_catalogue(&self, after: u64, content: Bytes, note: &str) -> Result<u64, ClientError> {
         let mut reply = v1::WriteCatalogueReply::default();
         for (part, content, last) in Part::split(&content) {
@@ -26,7 +26,7 @@ impl Client {
                 last,
                 note: if last { note.to_owned() } else { String::new() },
             };
-            // Safe to repeat: the cluster recognises a part of the catalogue that it has already accepted.
+            // The catalogue is uploaded in parts. Resending a part is safe: the cluster detects duplicates.
             let sent = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
                 shelf(c).write_catalogue(r).await
             });
@@ -41,7 +41,8 @@ impl Client {
         for part in 0.. {
             let make = |timeout_us| v1::ReadCatalogueRequest {
                 timeout_us,
-                // Later parts must be of the same revision as the first one.
+                // The catalogue is read in parts. Ask for all later parts from the revision that the first part came
+                // from.
                 revision: if part == 0 { revision } else { about.revision },
                 part,
             };
@@ -81,8 +82,8 @@ impl Client {
         Ok(reply.await?.visits)
     }
 
-    /// The report of a visit as JSON. Revision 0 is an up-to-date report. It is preliminary while jobs of the visit are
-    /// unfinished.
+    /// The report of a visit as JSON. Pass revision 0 to get an up-to-date report. That report is preliminary while
+    /// jobs of the visit are unfinished.
     pub async fn report(&self, visit: &str, revision: u64) -> Result<v1::ReportReply, ClientError> {
         let make = |timeout_us| v1::ReportRequest {
             timeout_us,

@@ -1,5 +1,5 @@
-//! Submits a job with [`submit`]: a small one in one call; a large one is opened, filled and closed by several calls.
-//! Each call is safe to repeat.
+//! Submits a job with [`submit`]. A small job takes one call. A large job is opened, filled and closed by several
+//! calls. Each call is safe to repeat.
 
 use bytes::Bytes;
 use rand::Rng;
@@ -39,7 +39,8 @@ pub struct Submitted {
     pub outlook: Option<Outlook>,
     /// True if an earlier call with the same key had already opened the job.
     pub repeated: bool,
-    /// The trace id in the cluster's log lines and events about the job. If `repeated`, it is that of the earlier call.
+    /// The trace id in the cluster's log lines and events about the job. If an earlier call with the same idempotency
+    /// key opened the job, this is that call's trace id.
     pub trace_id: Bytes,
 }
 
@@ -55,7 +56,8 @@ pub fn random_trace_id() -> Bytes {
     Bytes::copy_from_slice(&bytes)
 }
 
-/// Submits a job. If it fails midway, call it again with the same order: this completes the same job.
+/// Submits a job. If the submission fails midway, call this again with the same `order`: that resumes the submission
+/// and creates no second job.
 pub async fn submit(client: &Client, order: &Order) -> Result<Submitted, ClientError> {
     let total = order.photos.len() as u64;
     let chunks = chunks(&order.photos);
@@ -80,9 +82,9 @@ pub async fn submit(client: &Client, order: &Order) -> Result<Submitted, ClientE
         trace_id: opened.trace_id.clone(),
     };
     if opened.state() != JobState::Open {
-        // The job takes no more photos: this call or an earlier one with the same key has closed it, or it was
-        // cancelled. The server has compared the request with the first one that had this key, but not the photos that
-        // were appended later. So compare at least their number here.
+        // The job takes no more photos: it was cancelled, or closed by this call or an earlier one with the same
+        // idempotency key. The server has checked that this open request matches the first one with that key. Its check
+        // does not cover photos that were appended later, so compare at least the number of photos here.
         return match opened.next_offset {
             n if n == total => Ok(submitted),
             n => Err(ClientError::Conflict {

@@ -13,7 +13,7 @@ use super::Mistake;
 const MILLI_CPU_MAX: u32 = 1_024_000;
 /// Maximum memory that one photo may ask for, in MiB.
 const MEMORY_MIB_MAX: u64 = 16 * 1024 * 1024;
-/// Maximum value of a minute, in dollars.
+/// Largest amount of dollars that is accepted, for example for a job's `minute_usd`.
 const USD_MAX: f64 = 1e6;
 
 /// Parses an amount of CPU, `0.5` (cores) or `500m`, into thousandths of a core.
@@ -77,7 +77,7 @@ pub fn deadline(text: &str) -> Result<Deadline, Mistake> {
     }
 }
 
-/// Parses an amount of dollars into millionths.
+/// Parses an amount of dollars, and returns it in millionths of a dollar.
 pub fn dollars(text: &str) -> Result<u64, Mistake> {
     match text.trim().parse::<f64>() {
         // The value is in range and not negative, so the cast is exact to a millionth.

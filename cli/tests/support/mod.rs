@@ -55,7 +55,7 @@ pub struct World {
     troubles: BTreeMap<&'static str, VecDeque<Trouble>>,
     /// Whether jobs never end.
     pub stuck: bool,
-    /// Whether new jobs find no worker that can run them.
+    /// If true, the fake server reports that no worker can run new jobs.
     pub unplaceable: bool,
     pub workers: Vec<Worker>,
     pub status: StatusReply,
@@ -177,7 +177,8 @@ impl Fake {
     }
 }
 
-/// A gRPC status with a `Refusal` message of this kind in its details, as real servers send it.
+/// A gRPC status with a `Refusal` of this kind in its details, as real servers send it. `change` may set more fields of
+/// the `Refusal`.
 pub fn refusal(code: Code, kind: Kind, change: impl FnOnce(&mut Refusal)) -> Status {
     let mut refusal = Refusal {
         kind: kind as i32,
@@ -215,7 +216,7 @@ impl From<Output> for Ran {
     }
 }
 
-/// A command that runs `rebound` without the settings in this process's environment variables.
+/// A command that runs `rebound` without inheriting `NO_COLOR` or any `REBOUND_*` environment variable.
 pub fn rebound() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rebound"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("REBOUND_") || name == "NO_COLOR") {
@@ -394,13 +395,13 @@ impl Jobs for Service {
         );
         let stuck = world.lock().expect("the world").stuck;
         if stuck && seen > 0 {
-            // The job does not change, so hold the request until the time limit that the request names.
+            // A stuck job never changes, so wait until the watch request's timeout has passed.
             let _ = tokio::time::timeout(timeout, std::future::pending::<()>()).await;
         }
         self.serve("watch", request, |world, watch| {
             let fake = find(world, watch.job)?;
-            // The first request of a watch returns the job unchanged. A later one ends the job if it is closed, so that
-            // the client sees a change.
+            // The first watch request returns the job unchanged. Later requests finish the job if it is closed (has all
+            // its photos), so that the client sees a change.
             let closed = fake.job.state() == JobState::Closed;
             if watch.seen > 0 && closed && !stuck {
                 world.end(watch.job);

@@ -79,8 +79,8 @@ pub struct Camera {
     to_scene: Homography,
     to_photo: Homography,
     light: Light,
-    /// How strong the noise is: a pixel's brightness changes by this much for each unit of the random number in
-    /// `grain`.
+    /// Strength of the sensor noise: the factor by which `grain` scales its random numbers before they are added to a
+    /// pixel's colour values.
     noise: f32,
 }
 
@@ -118,7 +118,7 @@ impl Camera {
         Camera::of_corners(dice, width, height, to)
     }
 
-    /// A camera with random lighting. `to` has the four corners of its frame in the scene.
+    /// A camera with random lighting. `to` holds the scene coordinates of the photo's four corners.
     fn of_corners(dice: &mut Dice, width: u32, height: u32, to: [[f64; 2]; 4]) -> Camera {
         let to_scene = Homography::of_frame(f64::from(width), f64::from(height), to);
         let light = Light {
@@ -209,8 +209,8 @@ impl Camera {
         photo
     }
 
-    /// The noise of one pixel: mostly in its brightness, a little in its colour. One random word has eight bytes, and
-    /// the sum of four of them is close enough to a bell curve.
+    /// The noise of one pixel: mostly in its brightness, a little in its colour. The brightness noise is the sum of
+    /// four bytes of one random `u64`, which is close enough to a normal distribution.
     fn grain(&self, dice: &mut Dice) -> [f32; 3] {
         let word = dice.word();
         // The multiplication sums every second byte into the top 16 bits.
@@ -258,7 +258,7 @@ impl View<'_> {
         let (Some(one), Some(two)) = (self.pair(upper), self.pair(lower)) else {
             return [0.0; 3];
         };
-        // Write out the three colours: a loop over them takes twice the time here.
+        // Unrolled by hand: a loop over the three colour channels takes twice as long here.
         [
             between(one[0], one[3], two[0], two[3], right, down),
             between(one[1], one[4], two[1], two[4], right, down),
@@ -266,7 +266,7 @@ impl View<'_> {
         ]
     }
 
-    /// The colours of two neighbouring pixels in a row, from the byte `at` on.
+    /// The RGB bytes of two neighbouring pixels in a row, starting at the byte offset `at`.
     #[inline(always)]
     fn pair(&self, at: usize) -> Option<&[u8; 6]> {
         self.pixels.get(at..)?.first_chunk()

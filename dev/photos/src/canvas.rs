@@ -95,7 +95,7 @@ impl Canvas {
         &self.pixels
     }
 
-    /// Mixes `colour` into one pixel: `cover` 0 leaves the pixel as it is, 1 replaces it.
+    /// Blends `colour` into one pixel. `cover` is the opacity: 0 leaves the pixel as it is, 1 replaces it.
     pub fn mix(&mut self, x: i32, y: i32, colour: Colour, cover: f32) {
         if x < 0 || y < 0 || x as usize >= self.width || y as usize >= self.height {
             return;
@@ -106,8 +106,8 @@ impl Canvas {
         }
     }
 
-    /// Paints the pixel row `y` from `x0` to `x1`. Pixels at the ends may be covered in part. `cover` is as in
-    /// [`Self::mix`], and `paint` returns the colour at the x coordinate of a pixel's centre.
+    /// Paints the pixel row `y` from `x0` to `x1`. Pixels at the ends may be covered in part. `cover` is the opacity,
+    /// as in [`Self::mix`]. `paint` returns the colour at the x coordinate of a pixel's centre.
     pub fn span(&mut self, y: i32, x0: f32, x1: f32, cover: f32, mut paint: impl FnMut(f32) -> Colour) {
         let (x0, x1) = (x0.max(0.0), x1.min(self.width as f32));
         if y < 0 || y as usize >= self.height || x0 >= x1 {
@@ -129,8 +129,8 @@ impl Canvas {
         }
     }
 
-    /// Fills a rectangle. `cover` is as in [`Self::mix`], and `paint` returns the colour at each height, from the top
-    /// (0) to the bottom (1).
+    /// Fills a rectangle. `cover` is the opacity, as in [`Self::mix`]. `paint` returns the colour at each height, from
+    /// the top (0) to the bottom (1).
     pub fn fill(&mut self, area: Rect, cover: f32, paint: impl Fn(f32) -> Colour) {
         self.rows(area, |canvas, y, part, down| {
             let colour = paint(down);
@@ -143,8 +143,8 @@ impl Canvas {
         self.fill(area, 1.0, |_| colour);
     }
 
-    /// Calls `draw` for each row of pixels in `area`, with the row's number, how much of the row is covered, and its
-    /// place from 0 (top) to 1 (bottom).
+    /// Calls `draw` for each row of pixels in `area`. It passes the row's y coordinate, the fraction of the row's
+    /// height that `area` covers, and the row's position in `area` from 0 (top) to 1 (bottom).
     pub fn rows(&mut self, area: Rect, mut draw: impl FnMut(&mut Canvas, i32, f32, f32)) {
         let first = area.y0.max(0.0).floor() as i32;
         let end = area.y1.min(self.height as f32).ceil() as i32;
@@ -168,7 +168,7 @@ impl Canvas {
         });
     }
 
-    /// Fills the ellipse that touches the sides of `area`. `cover` is as in [`Self::mix`].
+    /// Fills the ellipse that touches the sides of `area`. `cover` is the opacity, as in [`Self::mix`].
     pub fn ellipse(&mut self, area: Rect, colour: Colour, cover: f32) {
         let half = area.width() / 2.0;
         self.rows(area, |canvas, y, part, down| {

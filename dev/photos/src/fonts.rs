@@ -17,7 +17,7 @@ pub enum Face {
     Wide,
 }
 
-/// The font size, in pixels, at which the height of capitals is measured.
+/// The font size, in pixels, at which the height of each font's capital letters is measured.
 const PROBE_PX: f32 = 200.0;
 
 struct Loaded {

@@ -1,4 +1,4 @@
-//! One photo of a drawn scene: the picture and its truth. Start with [`truth`].
+//! One photo of a drawn scene: the picture and its ground truth. Start with [`truth`].
 
 use image::codecs::jpeg::JpegEncoder;
 use image::{ExtendedColorType, ImageResult};
@@ -12,7 +12,8 @@ use super::truth::{Facing, Gap, Price, TRUTH_FORMAT, Truth, Word};
 
 /// An object that the photo's edge cuts off counts as shown if at least this fraction of it is on the photo.
 const LEAST_SHOWN: f32 = 0.5;
-/// A word that the photo's edge cuts off is in the truth if at least this many of its letters are on the photo.
+/// If the photo's edge cuts off a word, the ground truth lists the word only if at least this many of its letters are
+/// visible.
 const LEAST_LETTERS: usize = 2;
 
 /// Takes a photo of `scene`, and encodes it as JPEG of this quality, 1 to 100.
@@ -34,8 +35,8 @@ pub fn shows(camera: &Camera, area: Rect) -> bool {
     camera.shown(area) >= LEAST_SHOWN
 }
 
-/// The truth of a photo: what it shows of a drawn scene. `photo` is the photo's file name, and `seed` is the seed of
-/// the whole set of photos.
+/// The ground truth of a photo: what it shows of a drawn scene. `photo` is the photo's file name, and `seed` is the
+/// seed of the whole set of photos.
 pub fn truth(photo: String, seed: u64, camera: &Camera, drawn: &Drawn) -> Truth {
     let (width, height) = camera.size();
     let facings = drawn.facings.iter().filter(|f| shows(camera, f.area));

@@ -6,22 +6,22 @@ use super::catalogue::{BRANDS, Brand, Shape, Variant, variants};
 use super::dice::Dice;
 use super::fonts::{Face, Fonts};
 
-/// The photo width for which the lengths named `…_UNITS` are given, in pixels. They scale with the photo's width, and
-/// in visits with its height.
+/// The photo width, in pixels, for which the lengths named `…_UNITS` are given. These lengths scale with the photo's
+/// width. When visits are rendered, they scale with the photo's height instead.
 pub const UNIT_WIDTH: f32 = 1600.0;
 /// Average height of a row including its board, in pixels at a photo width of 1600. It determines how many rows a shelf
 /// has.
 const ROW_UNITS: f32 = 290.0;
 /// Height of a board's front edge, in pixels at a photo width of 1600. The price tags are on it.
 pub const EDGE_UNITS: f32 = 56.0;
-/// How much of the space above a row's board even the tallest product leaves free, in pixels at a photo width of 1600.
+/// Least free space above the tallest product in a row, in pixels at a photo width of 1600.
 pub const HEADROOM_UNITS: f32 = 20.0;
 /// Least and greatest height of the capitals of a brand's name, in pixels at a photo width of 1600. The least is what a
 /// recogniser can still read at that width.
 const BRAND_CAP_UNITS: (f32, f32) = (26.0, 44.0);
 /// Least space between two neighbouring products, in pixels at a photo width of 1600.
 pub const BETWEEN_UNITS: f32 = 4.0;
-/// Percentage of single places on the shelf that are empty, and of whole groups that are sold out.
+/// Two chances in percent: that the place of a single pack is empty, and that a whole group of equal packs is sold out.
 const EMPTY_PERCENT: (u32, u32) = (5, 3);
 /// Width of an upright (a post that holds the boards), in pixels at a photo width of 1600.
 pub const POST_UNITS: f32 = 26.0;
@@ -97,8 +97,8 @@ impl Group {
     }
 }
 
-/// Least and greatest width of a product, in pixels at a photo width of 1600; and least and greatest height, as a
-/// fraction of the greatest height that fits into the row.
+/// The size ranges of a product with this shape. First the least and greatest width, in pixels at a photo width of
+/// 1600. Then the least and greatest height, as a fraction of the greatest height that fits into the row.
 fn size_of(shape: Shape) -> ((f32, f32), (f32, f32)) {
     match shape {
         Shape::Box => ((128.0, 184.0), (0.8, 1.0)),
@@ -173,8 +173,8 @@ fn height_of(pair: [Shape; 2]) -> f32 {
     }
 }
 
-/// What distinguishes the photo's shop: the shapes in its rows, its brands (least recently used first), and the look of
-/// its prices.
+/// The random choices that make one photo's shop differ from others: the pack shapes in its rows, its brands (least
+/// recently used first), and the style of its prices.
 struct Stock {
     pairs: [[Shape; 2]; 5],
     brands: Vec<&'static Brand>,
@@ -201,7 +201,7 @@ impl Stock {
         }
     }
 
-    /// The brand with products of this shape that was used least recently.
+    /// The least recently used brand among those whose products have this shape.
     fn next_brand(&mut self, shape: Shape) -> Option<&'static Brand> {
         let at = self.brands.iter().position(|b| b.shape == shape)?;
         let brand = self.brands.remove(at);

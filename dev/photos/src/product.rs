@@ -220,8 +220,8 @@ fn print_of(shape: Shape) -> Print {
     }
 }
 
-/// Half the width of a pack of this shape at the height `down` (0 is the top, 1 the bottom), as a fraction of half the
-/// product's width.
+/// The width of a pack of this shape at the height `down` (0 is the top, 1 the bottom), as a fraction of the product's
+/// full width.
 fn silhouette(shape: Shape, down: f32) -> f32 {
     match shape {
         Shape::Box => 1.0,

@@ -1,17 +1,17 @@
-//! A text recogniser for tests that must not wait for a real one: it takes the words from the truth, and makes
-//! mistakes. Start with [`Reader::read`].
+//! A fake text recogniser, for tests in which a real one would be too slow. It takes the words from a photo's ground
+//! truth and adds mistakes. Start with [`Reader::read`].
 
 use rebound_shelf::seen::{Photo, Seen, Word};
 
 use super::dice::Dice;
 use super::truth::Truth;
 
-/// How often the reader makes a mistake, in thousandths of all words.
+/// A fake text recogniser, defined by its error rates. They are in thousandths of all words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader {
     /// Words that are not found at all.
     pub missed: u32,
-    /// Words that are read with one wrong letter or digit, or without their last character.
+    /// How many of 1000 words are read with one wrong letter or digit, or without their last character.
     pub misread: u32,
 }
 
@@ -50,8 +50,8 @@ impl Reader {
         misread: 0,
     };
 
-    /// Reads the words on a photo, as the recogniser `shelf-text` records them. The same seed gives the same mistakes
-    /// on the same photo.
+    /// Returns the words on a photo in the output format of the recogniser `shelf-text`. The same seed gives the same
+    /// mistakes on the same photo.
     pub fn read(&self, truth: &Truth, seed: u64) -> Seen {
         let mut dice = Dice::of_photo(seed, 0);
         let mut words = Vec::new();

@@ -214,8 +214,8 @@ fn render_and_write(
 ) -> Result<RenderSummary, RenderError> {
     let (jpeg, truth) = render_one(options, fonts, photo)?;
     let base = options.out.join(photo_name(photo));
-    // Write the truth first. A program that waits for photos in this folder then always finds the truth beside each
-    // photo.
+    // Write the ground truth file before the photo. A program that watches this folder for photos then always finds
+    // that file beside each photo.
     write_json(base.with_extension("json"), &truth)?;
     write(base.with_extension("jpg"), Ok(&jpeg))?;
     Ok(RenderSummary::of(&truth, jpeg.len()))
@@ -226,8 +226,8 @@ pub fn write_json(path: PathBuf, value: &impl Serialize) -> Result<(), RenderErr
     write(path, serde_json::to_vec(value).map_err(io::Error::from))
 }
 
-/// Writes a file. `bytes` is the content, or the error from producing it. That error, like a write error, is returned
-/// with the file's path.
+/// Writes a file. `bytes` is the content, or the error from producing the content. Both that error and a write error
+/// are returned with the file's path.
 pub fn write(path: PathBuf, bytes: io::Result<impl AsRef<[u8]>>) -> Result<(), RenderError> {
     bytes
         .and_then(|bytes| std::fs::write(&path, bytes))

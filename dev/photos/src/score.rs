@@ -66,9 +66,10 @@ impl Found {
 pub struct Score {
     pub brands: Found,
     pub variants: Found,
-    /// The found prices. A decimal comma that was read as a point is a wrong letter.
+    /// How many of the printed prices were found. A decimal comma that was read as a point counts as one wrong letter.
     pub prices: Found,
-    /// How many read words were not paired with a printed word. A misread word in the right place is paired.
+    /// How many recognised words could not be paired with a printed word by position. A misread word in the right place
+    /// does not count here.
     pub strangers: u64,
 }
 
@@ -160,8 +161,8 @@ fn cut_at_spaces(line: &ReadWord) -> Vec<ReadWord> {
     words
 }
 
-/// The overlap of two boxes as a fraction of their union. `None` if it is less than [`LEAST_OVERLAP`] of the smaller
-/// box.
+/// The intersection of two boxes as a fraction of their union. `None` if the intersection covers less than
+/// [`LEAST_OVERLAP`] of the smaller box.
 fn overlap(one: &Corners, other: &Corners) -> Option<f64> {
     let one = polygon(one)?;
     let other = polygon(other)?;

@@ -82,7 +82,7 @@ pub enum WordKind {
 /// One printed word.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Word {
-    /// Only the letters that are on the photo.
+    /// The word's text, without any letters that the photo's edge cuts off.
     pub text: String,
     pub font: Face,
     pub kind: WordKind,

@@ -1,5 +1,5 @@
-//! Visits of a sales rep to invented stores: overlapping photos of one or two fixtures, problems that were planted
-//! there, and the exact truth. Start with [`Visit::new`].
+//! Visits of a sales rep to invented stores. Each has overlapping photos of one or two fixtures (shelving units),
+//! deliberate problems such as sold-out products, and the exact ground truth. Start with [`Visit::new`].
 
 pub mod assortment;
 mod files;
@@ -29,7 +29,7 @@ use scene::Scene;
 use truth::{Action, VISIT_FORMAT, VisitTruth};
 use walk::Walk;
 
-/// Least and greatest number of photos of a fixture. A visit is to one or two fixtures.
+/// Least and greatest number of photos of one fixture (shelving unit). A visit covers one or two fixtures.
 const PHOTOS: (u32, u32) = (2, 6);
 /// Number of must-stock products from categories that no photo of the visit shows. A report cannot say whether these
 /// products are missing.
@@ -40,12 +40,12 @@ pub struct Visit {
     pub truth: VisitTruth,
     /// What is on each photo.
     pub photos: Vec<Truth>,
-    /// What the customer's files say about this store alone.
+    /// The catalogue entries that apply only to this store: the store itself, its planograms and its must-stock list.
     pub rules: Catalogue,
     scenes: Vec<Scene>,
 }
 
-/// A fixture that is stocked, with its problems.
+/// A fixture (shelving unit) filled with products, its planogram, and the actions that fix its deliberate problems.
 struct Stocked<'a> {
     fixture: Fixture<'a>,
     planogram: Planogram,
@@ -109,7 +109,7 @@ impl Visit {
         visit
     }
 
-    /// Adds a fixture, and the photos of it.
+    /// Adds a fixture (shelving unit) and its photos to the visit.
     fn add(&mut self, stocked: Stocked, assortment: &Assortment) {
         let Stocked {
             fixture,
@@ -153,8 +153,9 @@ impl Visit {
     }
 }
 
-/// The catalogue entries for one store: the store, its planograms and its must-stock list. That list has all planned
-/// products of the customer, with all their facings, and [`ELSEWHERE`] products that no photo shows.
+/// The catalogue entries for one store: the store, its planograms and its must-stock list. That list requires each of
+/// the customer's own products in the planograms, with its planned number of facings. It also requires [`ELSEWHERE`]
+/// products that no photo shows.
 fn rules(store: &str, chain: &str, planograms: Vec<Planogram>, assortment: &Assortment) -> Catalogue {
     let places = planograms.iter().flat_map(|planogram| &planogram.places);
     let planned: Vec<(&str, u32)> = places.map(|place| (place.sku.as_str(), place.facings)).collect();

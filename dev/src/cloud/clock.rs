@@ -10,7 +10,7 @@ use rebound_scheduler::config::ClockConfig;
 pub struct MarketClock(ClockConfig);
 
 impl MarketClock {
-    /// Starts a clock at the market time `shows`. It runs `rate` times as fast as real time.
+    /// Starts a clock whose initial market time is `shows`. It runs `rate` times as fast as real time.
     pub fn start(shows: Time, rate: u64) -> MarketClock {
         MarketClock(ClockConfig {
             rate,
@@ -19,7 +19,7 @@ impl MarketClock {
         })
     }
 
-    /// The clock as the servers' configuration describes it.
+    /// The clock's settings, in the form that the servers' configuration uses.
     pub fn config(&self) -> ClockConfig {
         self.0
     }

@@ -1,5 +1,5 @@
-//! Lets the local cloud speak the part of EC2's Query API with which the cluster buys machines and reads prices. So a
-//! run with `--as-ec2` exercises the same code as on EC2.
+//! Emulates, for the local cloud, the part of EC2's Query API that the cluster uses to buy machines and read prices. A
+//! run with `--as-ec2` therefore exercises the same code as a run on EC2.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -12,12 +12,12 @@ use super::{Inside, LocalCloud, What, crossings};
 use crate::local::{Place, Process};
 
 /// Time between a rebalance recommendation and the loss of capacity that it announces, in µs by the market's clock. The
-/// local cloud announces only every other loss, because EC2 does not announce all losses either.
+/// local cloud announces only every second loss, because EC2 does not announce all losses either.
 const RISK: u64 = 300 * SECOND;
 
 /// What the local cloud knows of a machine, in addition to what [`SimCloud`](rebound_sim::cloud::SimCloud) keeps.
 pub(crate) struct Host {
-    /// Signalled when a call of the cluster has ended the machine.
+    /// Signalled when the cluster has terminated the machine.
     pub ended: Arc<Notify>,
     /// The real time at which the machine will be taken back, in µs since 1970; none without an interruption notice.
     pub notice: Option<u64>,
@@ -101,7 +101,7 @@ impl LocalCloud {
         outcome
     }
 
-    /// Ends the agent of a machine that a call of the cluster has just stopped.
+    /// Ends the agent of a machine that the cluster has just stopped.
     fn stops(&self, inside: &mut Inside, id: &InstanceId, now: Time) {
         let Some(one) = inside
             .sim
@@ -155,8 +155,9 @@ impl LocalCloud {
         });
     }
 
-    /// Runs one machine from its launch to its end: starts its agent and, in a market of the auction era, takes the
-    /// machine back two minutes after the spot price has exceeded the bid, which is the on-demand price.
+    /// Runs one machine from its launch to its end, and starts its agent. If the replayed market is from the time when
+    /// EC2 auctioned spot machines, the machine is taken back two minutes after the spot price exceeds the bid. The bid
+    /// is the on-demand price.
     async fn life(self, id: InstanceId, pool: Pool, runs: Time, boots: Time, ended: Arc<Notify>) {
         let mut stop = self.stop.clone();
         let bound = self
@@ -165,8 +166,8 @@ impl LocalCloud {
             .get(&spot(&pool))
             .copied()
             .unwrap_or(MicroUsd(u64::MAX));
-        // In the auction era, EC2 gave an interruption notice when the price exceeded the bid, and took the machine two
-        // minutes later.
+        // When EC2 still auctioned spot machines, it sent an interruption notice once the spot price exceeded the bid,
+        // and took the machine back two minutes later.
         let outbid = self.played.outbid(&pool, bound, runs);
         let mut taken_at = outbid.map(|at| Time(at.0.saturating_add(NOTICE)));
         let (mut booted, mut noticed) = (false, false);
@@ -296,8 +297,8 @@ impl LocalCloud {
         }
     }
 
-    /// After a call of the cluster has ended a machine: asks the machine's agent to end. If the machine had an
-    /// interruption notice for its price, the timeline says that it ended before it was taken back.
+    /// Asks the agent of a machine that the cluster has terminated to exit. `taken_at` is set if the machine was outbid
+    /// and already had an interruption notice. The timeline then notes that it ended before it was taken back.
     fn ends(&self, id: &InstanceId, pool: &Pool, taken_at: Option<Time>) {
         let mut inside = self.lock();
         // Use the time of the call that ended the machine: the machine is billed until then.
@@ -323,7 +324,7 @@ impl LocalCloud {
             all.push((at, Step::Crossing(pool, over)));
         }
         for (pool, rooms) in &self.played.rooms {
-            // Of the changes in a pool's capacity before the start, only the last one matters: it is still in force.
+            // Skip the capacity changes from before the replay's start, except the last one, which is still in force.
             let first = rooms.partition_point(|(at, _)| *at <= from).saturating_sub(1);
             let rooms = &rooms[first..];
             all.extend(
@@ -354,8 +355,8 @@ impl LocalCloud {
         }
     }
 
-    /// Announces that the pool will soon have only `room` machines: sends rebalance recommendations to the surplus
-    /// machines, chosen at random. When the capacity is lost, the machines to take back are chosen anew.
+    /// Announces that the pool's capacity will soon drop to `room` machines: sends rebalance recommendations to the
+    /// surplus machines, chosen at random. The machines that are later taken back are chosen independently.
     pub(super) fn may_take(&self, pool: &Pool, room: u32) {
         let now = self.clock.now();
         let mut inside = self.lock();
@@ -367,8 +368,8 @@ impl LocalCloud {
         }
     }
 
-    /// The pool has only `room` machines from now on. Sends interruption notices to the surplus machines, and takes
-    /// them back two minutes later.
+    /// Sets the pool's capacity to `room` machines. Sends interruption notices to the surplus machines, and takes them
+    /// back two minutes later.
     fn has_room(&self, pool: &Pool, room: u32) {
         let mut inside = self.lock();
         inside.sim.rooms.insert(pool.clone(), room);
@@ -413,7 +414,7 @@ impl LocalCloud {
 }
 
 impl Inside {
-    /// Updates the highest numbers of machines and vCPUs. Only calls that launch machines or start stopped ones raise
+    /// Updates the peak numbers of machines and vCPUs. Only calls that launch machines or start stopped ones can raise
     /// them.
     fn count_most(&mut self) {
         let on = self.sim.on().fold((0, 0), |(machines, vcpus), (_, one)| {
@@ -422,8 +423,8 @@ impl Inside {
         self.most = (self.most.0.max(on.0), self.most.1.max(on.1));
     }
 
-    /// Chooses at random which machines a pool must give up to have only `room` left. Machines that already have an
-    /// interruption notice do not count.
+    /// Chooses at random which machines to take back so that at most `room` machines remain in the pool. Ignores
+    /// machines that already have an interruption notice.
     fn surplus(&mut self, pool: &Pool, room: u32) -> Vec<InstanceId> {
         let stays = |id: &InstanceId| self.hosts.get(id).is_some_and(|host| host.notice.is_none());
         let live = self.sim.live().filter(|(id, one)| one.pool == *pool && stays(id));
@@ -444,7 +445,7 @@ enum Step {
     Risk(Pool, u32),
 }
 
-/// When a pool loses capacity, and for how many machines it then has room.
+/// The times at which a pool's capacity drops, each with the new capacity in machines.
 fn losses(rooms: &[(Time, u32)]) -> impl Iterator<Item = (Time, u32)> {
     let falls = rooms.windows(2).filter(|two| two[1].1 < two[0].1);
     falls.map(|two| two[1])

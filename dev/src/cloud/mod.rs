@@ -43,10 +43,10 @@ pub struct Machines {
     pub servers: String,
     /// The folder for the agents' data and logs.
     pub dir: PathBuf,
-    /// Median time for a photo in one slot, in µs by the market's clock.
+    /// Median time that one slot takes to recognise a photo, in µs by the market's clock.
     pub photo_us: u64,
-    /// Shortest and longest time from a machine's state `running` to its agent's start, in µs by the market's clock. A
-    /// stopped machine that starts again takes a third of it.
+    /// Shortest and longest time from a machine's state `running` to its agent's start, in µs by the market's clock.
+    /// Restarting a stopped machine takes a third of this time.
     pub boot: (u64, u64),
     /// Hourly price of a stopped machine: only its volume is billed.
     pub volume: MicroUsd,
@@ -63,7 +63,8 @@ pub struct Event {
     pub what: What,
     /// The id of the machine; empty if the event is not about one.
     pub machine: String,
-    /// The name of the pool; for a launch, that of its first choice. Empty if the event is not about a pool.
+    /// The name of the pool. For a launch, which may list several pools, this is the first one. Empty if the event is
+    /// not about a pool.
     pub pool: String,
     /// Details of the event for people.
     pub note: String,
@@ -73,11 +74,12 @@ pub struct Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// The cluster called the cloud for a launch.
+    /// The cluster asked the cloud to launch machines.
     Launch,
     /// A launched machine is pending: it does not run yet.
     Pending,
-    /// The machine runs, and is billed from this time on. The event is noted in advance.
+    /// The machine runs, and is billed from this time on. This event is added to the timeline in advance, with a future
+    /// time.
     Running,
     /// The machine's agent was started. If that failed, the event's note has the error.
     Booted,
@@ -138,7 +140,8 @@ pub struct LocalCloud {
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) clock: MarketClock,
     pub(crate) stop: watch::Receiver<bool>,
-    /// Holds back launch calls while leaders are killed; set only for `--kill-at-launches`.
+    /// Intercepts launch calls, so that the leader can be killed in the middle of one. Set only with
+    /// `--kill-at-launches`.
     pub(crate) trap: Option<Trap>,
     address: SocketAddr,
 }
@@ -276,8 +279,8 @@ impl LocalCloud {
         cost(&self.lock().sim, &self.played, until)
     }
 
-    /// What the cloud bills for each of the last `hours` complete hours: pairs of the hour, counted from 1970, and the
-    /// amount in millionths of USD.
+    /// What the cloud bills for each recent complete hour; `hours` says how many. Each pair holds the hour, counted
+    /// from 1970, and the amount in millionths of USD.
     pub fn bill(&self, hours: u64) -> Vec<(u64, u64)> {
         by_hour(&self.lock().sim, &self.played, self.clock.now(), hours)
     }

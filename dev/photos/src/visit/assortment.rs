@@ -11,21 +11,21 @@ use crate::plan::{HEADROOM_UNITS, Pack, new_price};
 
 /// The chains that stores belong to. Each has its own prices.
 pub const CHAINS: [&str; 2] = ["Northgate", "Southgate"];
-/// The price difference between a chain and the previous chain in the list, in cents. It is the same for all products.
+/// How much more each product costs in a store chain than in the chain before it in `CHAINS`, in cents.
 const DEARER: Price = Price(10);
-/// How far a price tag may be from the agreed price.
+/// How much the price on a tag may differ from the agreed price, in cents.
 pub const TOLERANCE: Price = Price(5);
-/// Free height of a low and of a high shelf above its floor, in units.
+/// Free height above the board of a low shelf and of a high shelf, in pixels at a photo height of 1200.
 pub const LOW_UNITS: f32 = 159.0;
 pub const HIGH_UNITS: f32 = 234.0;
 /// How long a unit is in the shop.
 const MM_PER_UNIT: f32 = 0.8;
 /// The number of manufacturers. Brands are assigned to them round-robin.
 const MANUFACTURERS: usize = 7;
-/// How many manufacturers belong to the customer. These are the first ones.
+/// The first this many manufacturers belong to the customer. The others are competitors.
 const OWN_MANUFACTURERS: usize = 3;
 
-/// The products of all stores, with sizes and prices that depend on the seed of the whole set.
+/// The products of all stores. Their sizes and prices depend on the random seed of the whole set of visits.
 pub struct Assortment {
     /// Sorted by number.
     pub products: Vec<Product>,
@@ -46,7 +46,7 @@ pub struct Product {
 
 impl Assortment {
     pub fn new(seed: u64, fonts: &Fonts) -> Assortment {
-        // Photos and visits count from 1, so 0 is free.
+        // Use the random stream of photo number 0. No photo or visit uses it, because their numbers start at 1.
         let mut dice = Dice::of_photo(seed, 0);
         let mut products = Vec::new();
         for (number, brand) in BRANDS.iter().enumerate() {
@@ -58,7 +58,8 @@ impl Assortment {
             let usual = price(&mut dice);
             let varieties = variants(brand.shape).iter().map(Some);
             for (variety, variant) in std::iter::once(None).chain(varieties).enumerate() {
-                // Most varieties of a brand cost the same.
+                // A separate price for this variety. It is used in one case of four; otherwise the brand's usual price
+                // applies.
                 let own = price(&mut dice);
                 products.push(Product {
                     sku: format!("{}", 10_000 + 10 * number + variety),
@@ -132,7 +133,7 @@ fn price(dice: &mut Dice) -> Price {
 }
 
 impl Product {
-    /// The price in a chain, given by its index in [`CHAINS`].
+    /// The product's price in a store chain. `chain` is an index into [`CHAINS`].
     pub fn price(&self, chain: usize) -> Price {
         Price(self.price.0 + DEARER.0 * chain as u32)
     }
@@ -176,7 +177,7 @@ pub fn is_low(shape: Shape) -> bool {
     matches!(shape, Shape::Can | Shape::Jar)
 }
 
-/// Where a shopper looks for packs of this shape.
+/// The product category of packs with this shape.
 fn category(shape: Shape) -> &'static str {
     match shape {
         Shape::Box => "Cereals",

@@ -1,5 +1,5 @@
-//! A fixture and what stands on it: first as its planogram wants it, and then with the problems that are planted. Start
-//! with [`Fixture`].
+//! A fixture (shelving unit) and the products on it. It is first filled to match its planogram, and then gets
+//! deliberate problems such as sold-out products. Start with [`Fixture`].
 //!
 //! Lengths are in units: a unit is a pixel if photos are [`UNIT_HEIGHT`](super::walk::UNIT_HEIGHT) pixels high.
 
@@ -13,11 +13,13 @@ use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, POST_UNITS};
 
 /// Usual width of a bay, which is 1 m.
 const BAY_UNITS: f32 = 1250.0;
-/// Number of shelves above each other in a bay. One shelf is low, the others are high.
+/// Number of shelves in a bay, which is one vertical section of a shelving unit. One shelf has room for low packs, the
+/// others for high packs.
 pub const SHELVES: u32 = 4;
 /// Height of all shelves together.
 pub const SHELVES_UNITS: f32 = LOW_UNITS + 3.0 * HIGH_UNITS + 4.0 * EDGE_UNITS;
-/// Maximum number of varieties in a block of one brand. Two such blocks may stand side by side by chance.
+/// Maximum number of varieties of one brand that are placed together as a block. By chance, two blocks of the same
+/// brand may stand side by side.
 const BLOCK_MAX: u32 = 3;
 
 /// A department is a pair of pack shapes that fill a part of a fixture: the first shape on the high shelves, the second
@@ -29,13 +31,13 @@ pub const DEPARTMENTS: [[Shape; 2]; 4] = [
     [Shape::Gable, Shape::Jar],
 ];
 
-/// A fixture of one or more bays, whose shelves are at the same heights in all bays.
+/// A shelving unit of one or more bays (vertical sections). The shelves are at the same heights in all bays.
 #[derive(Clone)]
 pub struct Fixture<'a> {
     pub planogram: String,
     /// Width of a bay without its uprights.
     pub bay_width: f32,
-    /// Which row is the low one; 0 is the top row.
+    /// The index of the row for low packs; 0 is the top row.
     pub low_row: u32,
     /// Sorted by bay and row.
     pub shelves: Vec<Shelf<'a>>,
@@ -60,13 +62,14 @@ pub struct Stand<'a> {
     pub product: &'a Product,
     /// The product's place in the planogram.
     pub planned: Place,
-    /// One for each place: false if it is empty.
+    /// One entry for each pack's place on the shelf: false if the place is empty.
     pub places: Vec<bool>,
     /// What the price tag says.
     pub price: Price,
     /// True if the product does not stand in its planned place.
     pub is_misplaced: bool,
-    /// True if a problem was planted at this stand. Later changes to the shelf leave such a stand alone.
+    /// True if these packs have a deliberate problem, such as a wrong price. Later changes to the shelf then leave them
+    /// alone.
     pub is_planted: bool,
 }
 
@@ -75,7 +78,7 @@ impl Stand<'_> {
         self.places.len() as f32 * self.step()
     }
 
-    /// Width of one place, with the space to the next one.
+    /// Width of one pack, plus the space to the next pack.
     pub fn step(&self) -> f32 {
         self.product.pack.width + BETWEEN_UNITS
     }
@@ -86,7 +89,7 @@ impl Stand<'_> {
     }
 }
 
-/// Products that no shelf of the visit has yet.
+/// The products that have not been put on any shelf of the visit yet.
 pub struct Stock<'a> {
     /// The products in the order in which shelves take them: in blocks of up to [`BLOCK_MAX`] varieties of a brand.
     products: Vec<&'a Product>,
@@ -122,8 +125,8 @@ impl<'a> Stock<'a> {
 }
 
 impl<'a> Fixture<'a> {
-    /// Fills a fixture of this width, its left part with products of the first department and its right part with those
-    /// of the second one. `chain` is the index of the store's chain.
+    /// Creates a fixture of this width and fills it. `departments` has the pack shapes for its left part and for its
+    /// right part. `chain` is the index of the store's chain, which determines the prices.
     pub fn new(
         dice: &mut Dice,
         stock: &mut Stock<'a>,
@@ -159,7 +162,8 @@ impl<'a> Fixture<'a> {
         }
     }
 
-    /// The planogram by which the fixture was filled. Call this before any problem is planted.
+    /// The planogram that matches what stands on the fixture. Call this before adding problems such as sold-out
+    /// products.
     pub fn plan(&self) -> Planogram {
         Planogram {
             name: self.planogram.clone(),
@@ -230,8 +234,9 @@ impl<'a> Shelf<'a> {
         }
     }
 
-    /// Fills the shelf's free space with more facings, first of the products nearest to the index `near`. If the shelf
-    /// is too full, products of other manufacturers lose facings first. Returns false if the shelf is still too full.
+    /// Adds or removes facings so that the products fill a shelf of this width. If the shelf is too full, competitors'
+    /// products lose facings; returns false if that is not enough. Free space then goes to the products nearest to the
+    /// index `near` first.
     pub fn settle(&mut self, width: f32, near: usize) -> bool {
         let free = |stands: &[Stand]| width - BETWEEN_UNITS - stands.iter().map(Stand::width).sum::<f32>();
         while free(&self.stands) < 0.0 {

@@ -1,4 +1,5 @@
-//! Turns a fixture into a plan that can be drawn. Start with [`plan`].
+//! Computes the pixel positions of a fixture (shelving unit) and its products, so that it can be drawn. Start with
+//! [`plan`].
 
 use super::fixture::{Fixture, SHELVES, SHELVES_UNITS, Stand};
 use super::walk::Walk;
@@ -72,7 +73,7 @@ pub fn plan(dice: &mut Dice, fixture: &Fixture, walk: &Walk, print: &Print) -> P
     }
 }
 
-/// The products of a stand, from `left` on.
+/// Lays out the packs of one product side by side, starting at the x coordinate `left`.
 fn group(dice: &mut Dice, stand: &Stand, left: f32, unit: f32, print: &Print) -> Group {
     let step = stand.step() * unit;
     let place = |(index, filled): (usize, &bool)| Place {

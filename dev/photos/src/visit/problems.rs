@@ -1,5 +1,5 @@
-//! Plants problems on a fixture, such as a sold-out product or a wrong price. A correct report tells the sales rep to
-//! fix them. Start with [`plant`].
+//! Adds deliberate problems to a fixture (shelving unit), such as a sold-out product or a wrong price. A correct report
+//! tells the sales rep to fix them. Start with [`plant`].
 
 use rebound_shelf::price::Price;
 use rebound_shelf::report::Task;
@@ -8,12 +8,13 @@ use super::fixture::{Fixture, Stand};
 use super::truth::Action;
 use crate::dice::Dice;
 
-/// Least and greatest number of problems to plant on a fixture. A problem that fits nowhere is left out.
+/// Least and greatest number of problems to add to a fixture (shelving unit). A problem is skipped if no suitable place
+/// is found for it.
 const PROBLEMS: (u32, u32) = (2, 7);
 /// How many random places are tried for a problem before it is left out.
 const TRIES: u32 = 20;
-/// Percentage of other manufacturers' products that are sold out, and percentage of their single places that are empty.
-/// These gaps cause no action in a report for the customer's reps.
+/// Two chances in percent: that a competitor's product is sold out, and that a single pack of it is missing. Such gaps
+/// cause no action in the customer's reports.
 const EMPTY_PERCENT: (u32, u32) = (3, 4);
 /// The possible differences between a wrong price and the agreed price, in cents. All exceed the price's tolerance.
 const WRONG_BY: [i32; 8] = [-50, -30, -20, -10, 10, 20, 30, 100];
@@ -26,7 +27,7 @@ enum Problem {
     Delisted,
     /// A product has fewer facings than agreed. Its other places are empty, or its neighbours stand there.
     FewFacings,
-    /// Two products of different shelves have swapped places, with or without their price tags.
+    /// Two products on different shelves have swapped places, with or without their price tags.
     Swapped,
     /// A product stands on a wrong shelf, with its price tag.
     WrongShelf,
@@ -42,16 +43,18 @@ const ALL: [Problem; 6] = [
     Problem::WrongPrice,
 ];
 
-/// The position of a stand: the index of its shelf in [`Fixture::shelves`], and its own index on that shelf.
+/// The position of a `Stand` (a group of packs of one product): the index of its shelf in [`Fixture::shelves`], and its
+/// own index on that shelf.
 type Spot = (usize, usize);
 
-/// Plants problems on a fixture that is filled as planned. Returns what a correct report tells the rep to do.
+/// Adds random problems to a fixture that still matches its planogram. Returns what a correct report tells the rep to
+/// do.
 pub fn plant(dice: &mut Dice, fixture: &mut Fixture) -> Vec<Action> {
     let mut actions = Vec::new();
     for _ in 0..dice.between(PROBLEMS.0, PROBLEMS.1) {
         let problem = dice.pick(&ALL).copied().unwrap_or(Problem::SoldOut);
         for _ in 0..TRIES {
-            // Plant the problem on a copy of the fixture: only the changed fixture shows whether the problem fits.
+            // Work on a copy of the fixture: an attempt to add the problem may fail after it has made changes.
             let mut changed = fixture.clone();
             if let Some(planted) = problem.plant(dice, &mut changed) {
                 *fixture = changed;
@@ -64,7 +67,7 @@ pub fn plant(dice: &mut Dice, fixture: &mut Fixture) -> Vec<Action> {
     actions
 }
 
-/// Sells some products of other manufacturers.
+/// Removes random packs of competitors' products, as if shoppers had bought them.
 fn sell(dice: &mut Dice, fixture: &mut Fixture) {
     let stands = fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands);
     for stand in stands.filter(|stand| !stand.product.is_own && !stand.is_planted) {
@@ -76,8 +79,8 @@ fn sell(dice: &mut Dice, fixture: &mut Fixture) {
 }
 
 impl Problem {
-    /// Tries to plant the problem at a random product. Returns the actions that the report should contain; `None` if
-    /// the product is not the customer's or has a problem already, or if the problem does not fit.
+    /// Tries to apply this problem to a random product. Returns the actions that the report should contain. Returns
+    /// `None` if the product is a competitor's or has a problem already, or if this problem is not possible there.
     fn plant(self, dice: &mut Dice, fixture: &mut Fixture) -> Option<Vec<Action>> {
         let (at, index) = random_spot(dice, fixture)?;
         let width = fixture.bay_width;
@@ -163,7 +166,7 @@ fn swap(dice: &mut Dice, fixture: &mut Fixture, one: Spot) -> Option<Vec<Action>
         return None;
     }
     let actions = stands.each_ref().map(|stand| move_back(fixture, stand));
-    // In half of the cases the price tags stay behind, so each product gets the other's price.
+    // In half of the cases the two products swap places without their price tags, so each gets the other's price.
     if dice.chance(50) {
         let [one, other] = &mut stands;
         std::mem::swap(&mut one.price, &mut other.price);

@@ -10,14 +10,15 @@ use crate::render::{self, RenderError, RenderOptions, RenderSummary};
 
 /// Maximum number of visits in one set.
 pub const VISITS_MAX: u32 = 9_999;
-/// Maximum number of pixels in a photo. Each thread holds a whole fixture in memory, which may be five photos wide.
+/// Maximum number of pixels in a photo. Each thread holds the picture of a whole shelving unit in memory, which may be
+/// five photos wide.
 pub const PIXELS_MAX: u64 = 12_000_000;
 
 /// What was rendered, summed over all visits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct VisitSummary {
     pub visits: u32,
-    /// How many actions correct reports have.
+    /// The total number of actions that correct reports of these visits contain.
     pub actions: u64,
     #[serde(flatten)]
     pub photos: RenderSummary,
@@ -55,8 +56,8 @@ pub fn render(options: &RenderOptions) -> Result<VisitSummary, RenderError> {
     })
 }
 
-/// Writes a visit into its folder. The truth is written first, so that a program that waits for photos always finds
-/// their truth.
+/// Writes a visit into its folder. The ground truth is written before the photos, so that a program that watches for
+/// photos always finds it.
 fn write(options: &RenderOptions, fonts: &Fonts, visit: &Visit) -> Result<RenderSummary, RenderError> {
     let folder = options.out.join(&visit.truth.visit);
     render::make_out(&folder)?;

@@ -1,4 +1,4 @@
-//! A fixture that is ready to be photographed. Start with [`Scene`].
+//! A fixture (shelving unit) that is laid out and ready to be photographed. Start with [`Scene`].
 
 use image::ImageResult;
 
@@ -14,7 +14,7 @@ use crate::plan::Plan;
 use crate::shelf::{Drawn, draw};
 use crate::truth::Truth;
 
-/// A fixture, and where the rep stands for each photo of it.
+/// A fixture (shelving unit), and the camera's position for each photo of it.
 pub struct Scene {
     walk: Walk,
     plan: Plan,
@@ -61,8 +61,8 @@ impl Scene {
             .collect()
     }
 
-    /// All products at the front of the fixture, with the photos that show them. The first photo of the fixture has the
-    /// index `first` in the visit.
+    /// All facings of the fixture, each with the photos that show it. `first` is the index of the fixture's first photo
+    /// among all photos of the visit.
     pub fn facings(&self, planogram: &str, assortment: &Assortment, first: usize) -> Vec<Facing> {
         let rows = self.drawn.facings.chunk_by(|one, next| one.row == next.row);
         let facings = rows.flat_map(|row| (0..).zip(row));

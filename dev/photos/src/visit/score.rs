@@ -21,15 +21,15 @@ pub struct ScoreArgs {
     pub truth: PathBuf,
 }
 
-/// A reported share counts as close if it is off by at most this many percentage points. In a category with fewer than
-/// 50 facings, a single facing is more than that.
+/// A brand's reported share of facings counts as close to the truth if it is off by at most this many percentage
+/// points. In a category with fewer than 50 facings, one miscounted facing already exceeds this.
 const POINTS_CLOSE: f64 = 2.0;
 
 /// The score over all reports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct VisitScore {
     pub visits: u64,
-    /// By kind of action, such as `refill`.
+    /// The score for each kind of action, such as `refill`.
     pub actions: BTreeMap<&'static str, Found>,
     pub all_actions: Found,
     pub shares: ShareError,
@@ -60,7 +60,7 @@ pub struct ShareError {
     pub compared: u64,
     /// How many of the compared shares are off by at most [`POINTS_CLOSE`].
     pub within_2_points: u64,
-    /// How many of the others the reports call uncertain.
+    /// How many shares are off by more than 2 percentage points, but are marked as uncertain in their report.
     pub called_uncertain: u64,
     pub mean: f64,
     pub largest: f64,
@@ -68,8 +68,8 @@ pub struct ShareError {
     sum: f64,
 }
 
-/// How many planned facings the reports judge correctly as being in or out of their planned place. Reports give only a
-/// count for each shelf, so mistakes on one shelf may cancel out.
+/// How well the reports judge which facings stand where the planogram wants them. Reports give only a count for each
+/// shelf, so mistakes on one shelf may cancel out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Positions {
     pub planned: u64,
@@ -82,7 +82,7 @@ pub struct Positions {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Mistake {
     pub visit: String,
-    /// True if the report lacks the action, false if it should not have it.
+    /// True if the report lacks an expected action, false if the report has an unexpected one.
     pub missing: bool,
     #[serde(flatten)]
     pub task: Task,

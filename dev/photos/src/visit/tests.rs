@@ -30,7 +30,7 @@ fn photos_show_the_whole_fixture_and_overlap() {
                 truth.seed
             );
         }
-        // The facings that a photo shares with the next photo are on its right side.
+        // Each photo overlaps the next one on its right side: the facings that both show must be there.
         for photo in 0..truth.photos.len() as u32 - 1 {
             let both = truth.facings.iter().filter_map(|facing| {
                 let on = |photo| facing.views.iter().find(|view| view.photo == photo);
@@ -51,8 +51,8 @@ fn photos_show_the_whole_fixture_and_overlap() {
     }
 }
 
-/// The truth lists the actions for the planted problems. This test derives the same actions, except those for prices,
-/// from the facings and the customer's files.
+/// A visit's ground truth lists the actions that fix its deliberate problems. This test derives the same actions from
+/// the facings and the customer's catalogue. It leaves out the actions about prices.
 #[test]
 fn actions_follow_from_what_stands_where() {
     let mut kinds = BTreeMap::new();

@@ -14,7 +14,7 @@ use crate::truth::Corners;
 /// The version of the format.
 pub const VISIT_FORMAT: u32 = 1;
 
-/// Everything that is true of one visit.
+/// The ground truth of one visit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct VisitTruth {
     /// The version of the file's format: [`VISIT_FORMAT`].
@@ -44,7 +44,7 @@ pub struct Facing {
     pub planogram: String,
     /// The row on the fixture; 0 is the top one.
     pub row: u32,
-    /// The place among the facings of the row, over all bays; 0 is the leftmost.
+    /// The facing's index in its row, counted across the whole shelving unit; 0 is the leftmost.
     pub order: u32,
     /// The photos that show at least half of the facing.
     pub views: Vec<View>,
@@ -79,8 +79,8 @@ pub struct Share {
     pub of: u32,
 }
 
-/// How many facings of a planned shelf stand where the planogram wants them. Bays and shelves are numbered from 1;
-/// shelf 1 is the top one.
+/// How many facings on one shelf stand where the planogram wants them. Bays (vertical sections of a shelving unit) and
+/// shelves are numbered from 1; shelf 1 is the top one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Positions {
     pub planogram: String,

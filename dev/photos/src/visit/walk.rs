@@ -1,4 +1,5 @@
-//! The sales rep's walk along a fixture: the position of the camera for each photo. Start with [`Walk`].
+//! The sales rep's walk along a fixture (shelving unit): the position of the camera for each photo. Start with
+//! [`Walk`].
 
 use crate::camera::Camera;
 use crate::canvas::Rect;
@@ -8,17 +9,20 @@ use crate::plan::POST_UNITS;
 /// The photo height for which the lengths named `…_UNITS` are given, in pixels. A photo of any height shows all
 /// shelves.
 pub const UNIT_HEIGHT: f32 = 1200.0;
-/// Height of the scene, in units. It is greater than the height that any photo shows.
+/// Height of the scene, in pixels at a photo height of 1200. No photo shows the scene's full height.
 const SCENE_UNITS: f32 = 1400.0;
-/// Least and greatest factor on the width and height that a photo shows. The rep's distance from the fixture varies.
+/// Least and greatest scale factor for the width and height of the area that a photo shows. It simulates the rep's
+/// varying distance from the shelves.
 const DISTANCE: (f32, f32) = (0.98, 1.08);
 /// Least and greatest overlap of a photo with the previous one, as a fraction of its width. The tilt changes the
 /// overlap a little.
 const OVERLAP: (f32, f32) = (0.23, 0.37);
-/// How far the tilt may move a corner of the photo, and how much higher or lower the rep may hold the camera, in units.
+/// How far the camera's tilt may move a corner of the photo, and how much higher or lower the rep may hold the camera.
+/// Both are in pixels at a photo height of 1200.
 const TILT_UNITS: f32 = 26.0;
 const LIFT_UNITS: f32 = 10.0;
-/// Least width of the wall that the first and the last photo show beside the fixture, in units.
+/// Least width of the wall that the first and the last photo show beside the shelves, in pixels at a photo height of
+/// 1200.
 const WALL_UNITS: f32 = 20.0;
 
 /// The photos of one fixture, from left to right.
@@ -26,7 +30,7 @@ pub struct Walk {
     pub cameras: Vec<Camera>,
     /// Width and height of the scene in pixels.
     pub scene: (usize, usize),
-    /// Where the fixture's bays begin and end in the scene, in pixels.
+    /// The x coordinates of the left and right ends of the shelves in the scene, in pixels.
     pub sides: (f32, f32),
     /// How many pixels a unit has.
     pub unit: f32,
@@ -63,7 +67,7 @@ impl Walk {
         }
     }
 
-    /// Width of the fixture in units, without its outer uprights.
+    /// Width of the shelving unit without its two outer posts, in pixels at a photo height of 1200.
     pub fn width(&self) -> f32 {
         (self.sides.1 - self.sides.0) / self.unit
     }

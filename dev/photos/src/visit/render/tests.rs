@@ -14,7 +14,7 @@ fn options(out: &Path) -> RenderOptions {
     }
 }
 
-/// All files below a folder, by their paths in it.
+/// The contents of all files below a folder, keyed by their relative paths.
 fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(folder).expect("the folder is there") {

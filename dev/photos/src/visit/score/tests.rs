@@ -39,8 +39,8 @@ fn truth() -> VisitTruth {
     }
 }
 
-/// A report with these actions. It says that Pulmero has 7 of 10 facings and Bruneka 3, and that 9 of the first shelf's
-/// 10 planned facings are in their place.
+/// A report with these actions. It gives the brand Pulmero 7 of 10 facings, and the brand Bruneka 3. It also says that
+/// 9 of the first shelf's 10 planned facings are in their place.
 fn report(revision: u32, actions: Value) -> Value {
     let ratio = |count| json!({"count": count, "of": 10, "share": f64::from(count) / 10.0});
     let share = |name, count| json!({"category": "Snacks", "kind": "brand", "name": name, "facings": ratio(count), "linear": null});
@@ -124,7 +124,8 @@ fn the_latest_report_is_scored_by_what_it_tells_the_rep() {
     // Two brands have facings, and each share is off by 10 points. A third brand has no facings, so it is not compared.
     assert_eq!(score.shares.compared, 2);
     assert!((score.shares.mean - 10.0).abs() < 1e-9 && (score.shares.largest - 10.0).abs() < 1e-9);
-    // One facing of the first shelf is judged wrongly, and all 10 of the second one, which the report leaves out.
+    // Of 20 planned facings, 11 count as wrong: one on the first shelf, and all 10 on the second shelf, which the
+    // report leaves out.
     assert_eq!(score.positions.share, Some(9.0 / 20.0));
 }
 
@@ -151,8 +152,8 @@ fn a_share_that_is_off_by_exactly_two_points_is_close() {
     assert_eq!((score.shares.within_2_points, score.shares.compared), (1, 2));
     assert_eq!(score.shares.called_uncertain, 0);
 
-    // A report may mark the shares of a category as uncertain. `called_uncertain` counts only those marked shares that
-    // are far off.
+    // A report may mark a category's brand shares as uncertain. `called_uncertain` counts a marked share only if it is
+    // off by more than 2 percentage points.
     for brand in 0..2 {
         report["shares"][brand]["uncertain"] = json!(true);
     }
