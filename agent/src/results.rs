@@ -9,7 +9,7 @@ use rebound_aws::s3::Buckets;
 
 use crate::machine::TaskKey;
 
-/// Pause after S3 failed to store a result for the first time. It doubles with each failure, up to [`RETRY_MAX`].
+/// Backoff after the first failed attempt to store a result in S3. It doubles with each failure, up to [`RETRY_MAX`].
 const RETRY: Duration = Duration::from_millis(250);
 /// Longest pause before a result is sent to S3 again.
 const RETRY_MAX: Duration = Duration::from_secs(30);

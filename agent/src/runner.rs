@@ -6,8 +6,8 @@
 //! reused for later photos. At most as many idle children are kept as there are slots.
 //!
 //! Children die with the thread that started them, so a killed agent leaves none behind. Therefore use the runner only
-//! from a thread that lives as long as the process; the agent's runtime has only that one thread. A child that runs a
-//! program first ends everything that the program has started.
+//! from a thread that lives as long as the process; the agent's runtime has only that one thread. Before a child of
+//! kind `command` dies, it ends all processes that its program has started.
 
 mod child;
 mod gpus;
@@ -38,16 +38,16 @@ pub const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many times to try to start a child before the photo is returned to the cluster.
 pub const LOAD_ATTEMPTS: u32 = 3;
 
-/// Pause after a child could not load its model, before another is started; it doubles each time. Also how long a child
-/// that has closed its pipe may take to end.
+/// Backoff before a new child is started after one failed to load its model; it doubles with each failure. Also used as
+/// the time that a child gets to exit after it has closed its pipe.
 pub const LOAD_RETRY_WAIT: Duration = Duration::from_secs(1);
 
-/// A child that runs a program ends the program itself at the photo's time limit. If the child has not answered this
-/// long after the limit, the agent kills it.
+/// For recognisers of kind `command`, the child process kills the program at the photo's time limit. If the child has
+/// not answered this long after the limit, the agent kills the child.
 pub const COMMAND_GRACE: Duration = Duration::from_secs(2);
 
-/// How long a child may take to end the processes of its program. After that, the agent kills the child and those
-/// processes.
+/// How long a child of kind `command` gets to end the processes that its program started. After that, the agent kills
+/// the child and those processes.
 pub const TREE_GRACE: Duration = Duration::from_secs(1);
 
 /// Upper bound of a photo's time limit.
@@ -59,7 +59,7 @@ pub const MIN_CHILD_MEMORY_MIB: u64 = 512;
 /// Default length of the answers of the built-in recogniser `noop`, in bytes.
 pub const NOOP_BYTES: usize = 64;
 
-/// Spread of the random time for which the built-in recogniser `noop` imitates work: the standard deviation of its
+/// The built-in recogniser `noop` imitates work for a random time. This is the standard deviation of that time's
 /// logarithm. Nine of ten durations differ from the median by at most a third.
 pub const NOOP_SPREAD: f64 = 0.2;
 
@@ -133,8 +133,8 @@ pub fn noop_takes(median_us: u64, rng: &mut impl rand::Rng) -> Duration {
 }
 
 impl Runner {
-    /// Loads each recogniser once, its models on a GPU if the machine has any. Returns a runner with those that loaded,
-    /// and the errors of the others.
+    /// Loads each recogniser once to test it, on a GPU if the machine has one. Returns a runner with the recognisers
+    /// that loaded, and the errors of the others.
     pub async fn probe(config: RunnerConfig, manifests: Vec<Manifest>) -> (Runner, Vec<(String, String)>) {
         let runner = Runner {
             gpus: Gpus::new(config.gpus),
@@ -270,7 +270,7 @@ impl Runner {
             max_result_bytes: MAX_RESULT_BYTES,
             label: photo.display().to_string(),
         };
-        // Nothing stops the photo, but the channel must stay open until the photo is done.
+        // This call is never cancelled. Keep the sender until the photo is done, because dropping it would cancel it.
         let (_go_on, stop) = oneshot::channel();
         let done = self.execute(execution, stop).await;
         done.map_err(|failure| format!("{}: {}", photo.display(), failure.message))
@@ -290,8 +290,8 @@ impl Runner {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a child for later photos. If more children are idle than there are slots, ends one, if possible of another
-    /// recogniser, because the recogniser that was just used is likely to be needed again.
+    /// Keeps a child for later photos. If there are then more idle children than slots, ends one of them. It prefers to
+    /// end a child of another recogniser, because the one just used is likely to be needed again.
     fn put_back(&self, name: &str, child: Child) {
         let mut idle = self.idle();
         idle.entry(name.to_string()).or_default().push(child);
@@ -304,8 +304,8 @@ impl Runner {
         }
     }
 
-    /// Returns an idle child of this recogniser that is alive, or starts one. With `fresh`, it ends the idle child and
-    /// always starts a new one.
+    /// Returns a live idle child of this recogniser, or starts one. If `fresh` is set, always starts a new child, and
+    /// first kills the idle child that it would otherwise have returned.
     async fn child(&self, manifest: &Manifest, spec: &v1::Spec, fresh: bool) -> Result<Child, Failure> {
         let wants_gpu = spec.resources.as_ref().is_some_and(|all| all.gpus > 0);
         let on_gpu = wants_gpu && self.config.gpus > 0 && manifest.has_models();
@@ -351,9 +351,9 @@ impl Runner {
         }
     }
 
-    /// Returns an idle child of this recogniser that runs on a GPU exactly if `on_gpu` is set. Prefers a child with the
-    /// digest that `wanted` names. If there is no such child, makes room for a new one: ends an idle child if as many
-    /// are idle as there are slots.
+    /// Takes an idle child of this recogniser: one on a GPU if `on_gpu` is set, else one on the CPU. Prefers the
+    /// version (digest) that `wanted` names, but accepts any. If it finds no child and there are as many idle children
+    /// as slots, it ends one to make room for a new child.
     fn take_idle(&self, name: &str, wanted: &str, on_gpu: bool) -> Option<Child> {
         let mut idle = self.idle();
         while let Some(children) = idle.get_mut(name) {
@@ -362,7 +362,7 @@ impl Runner {
                     .iter()
                     .rposition(|child| child.is_on_gpu() == on_gpu && fits(child))
             };
-            // If the recogniser was replaced meanwhile, children of both versions may be idle.
+            // If the recogniser's files were replaced while the agent ran, idle children may have either version.
             let pinned = found(&|child| is_pinned_to(wanted, &child.digest));
             let Some(at) = pinned.or_else(|| found(&|_| true)) else {
                 break;
@@ -386,8 +386,8 @@ fn plain_name(recogniser: &str) -> &str {
     recogniser.split_once('@').map_or(recogniser, |(name, _)| name)
 }
 
-/// True if the installed recogniser with this digest (in hex) fits the job's `recogniser`, which may end in `@` and the
-/// first digits of a digest.
+/// True if a job that asks for `recogniser` accepts the version with this digest (in hex). `NAME@PREFIX` accepts
+/// digests that start with the prefix; a plain name accepts all.
 fn is_pinned_to(recogniser: &str, digest: &str) -> bool {
     let pin = recogniser.split_once('@').map_or("", |(_, pin)| pin);
     digest.starts_with(&pin.to_ascii_lowercase())

@@ -1,9 +1,9 @@
 //! Stores results on disk until a leader has acknowledged them, so that they survive a crash of the process.
 //!
-//! The file `spool` is append-only. A record has results that were written together, or names results that were removed
-//! together. Its format is `kind (1 byte) · length of the body (4) · xxh3 of kind, length and body (8) · body`, with
+//! The file `spool` is append-only. A record either holds a batch of new results, or lists results that were removed.
+//! Its format is `kind (1 byte) · length of the body (4) · xxh3 of kind, length and body (8) · body`, with
 //! little-endian integers. When most of a large file is obsolete, the live results are written to a new file that
-//! replaces it. A process killed at any byte leaves at worst a torn last record, which the next start cuts off.
+//! replaces it. A process killed during a write leaves at worst a torn last record, which the next start cuts off.
 //!
 //! Nothing is synced to disk: a machine that loses power may lose results, and the cluster then repeats their photos.
 //! The cluster's log is authoritative; the spool only saves work.
@@ -36,10 +36,10 @@ const RANGE_BYTES: usize = 32;
 const KIND_RESULTS: u8 = 1;
 const KIND_REMOVED: u8 = 2;
 
-/// A record takes no more results once their size reaches this bound, in bytes.
+/// Once the results in a record reach this size in bytes, further results go into a new record.
 const RECORD_BYTES: usize = MAX_BATCH_BYTES;
 
-/// Longest body of a record, in bytes. Longer lists of removals are split.
+/// Longest body of a record, in bytes. A longer list of removed results is split into several records.
 pub const MAX_BODY_BYTES: usize =
     RECORD_BYTES + MAX_RESULT_BYTES + RESULT_OVERHEAD_BYTES + MAX_CLUSTER_BYTES + 2;
 
@@ -168,8 +168,8 @@ impl Spool {
         Ok(())
     }
 
-    /// Removes the results of these tasks. After an error they may reappear at the next start; that is harmless,
-    /// because they are reported and answered again.
+    /// Removes the results of these tasks. After an error they may reappear at the next start. That is harmless: the
+    /// agent reports them again, and the leader answers again.
     pub fn remove(&mut self, ranges: &[TaskRange]) -> Result<(), SpoolError> {
         let is_removed = |key: &TaskKey| {
             ranges
@@ -186,8 +186,8 @@ impl Spool {
         self.append(&records)
     }
 
-    /// Replaces the spool's file by one that holds only the results `live`, which take `live_bytes`. Does so only if
-    /// the file is larger than [`COMPACT_ABOVE_BYTES`] and the results take at most half of it.
+    /// Replaces the spool's file by one that holds only the results in `live`; `live_bytes` is their total size. Does
+    /// so only if the file is larger than [`COMPACT_ABOVE_BYTES`] and those results fill at most half of it.
     pub fn compact<'a>(
         &mut self,
         live_bytes: usize,
@@ -252,7 +252,7 @@ fn replay(kind: u8, body: &[u8], order: &mut u64, results: &mut BTreeMap<TaskKey
     true
 }
 
-/// Reads a file at its own offset, without using the file position that all users of the open file share.
+/// A file reader that keeps its own offset. It does not use the file position, which all users of the open file share.
 struct At {
     file: File,
     at: u64,

@@ -252,7 +252,8 @@ async fn a_killed_agent_reports_its_spool_again_and_leaves_no_process_behind() {
         .until("no process left", |_| children.iter().all(|pid| is_gone(*pid)))
         .await;
 
-    // The cluster accepts these results only in the session in which they were made, so the new process resumes it.
+    // The cluster accepts the two spooled results only in the session that produced them. So the restarted agent must
+    // resume that session.
     {
         let mut state = cluster.state();
         state.answers = true;
@@ -274,8 +275,8 @@ async fn a_killed_agent_reports_its_spool_again_and_leaves_no_process_behind() {
     assert_eq!((hello.cluster.as_str(), hello.worker), (crate::fake::CLUSTER, 1));
 }
 
-/// A background process that a program started in a Unix session of its own must end, whichever process above it ends
-/// first, and for whatever reason.
+/// A recogniser's program starts a background process in a new Unix session. That process must end, no matter which of
+/// its ancestors ends first, or why.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_that_a_recogniser_started_outlives_it() {
     let ways = [
@@ -317,7 +318,8 @@ async fn nothing_that_a_recogniser_started_outlives_it() {
             agent.signal(libc::SIGTERM);
         } else {
             let children = agent.children();
-            // Stop the agent first. Otherwise it would see its children die, and end the daemon that they left behind.
+            // Suspend the agent first. Otherwise it would see its children die, and kill the daemon that they left
+            // behind.
             agent.signal(libc::SIGSTOP);
             kill(&children);
             agent.signal(libc::SIGKILL);
@@ -477,7 +479,7 @@ async fn what_cannot_be_is_said_at_the_start() {
         "{code:?} {words}"
     );
 
-    // The broken recogniser is not requested by name: the agent logs the error and works without it.
+    // If no `--recogniser` option names the broken recogniser, the agent logs the error and works without it.
     let _agent = place.agent(&cluster, 1);
     cluster.until("it joined", |state| state.hellos.len() == 1).await;
     let offered = cluster.state().hellos[0].recognisers.len();

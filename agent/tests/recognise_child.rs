@@ -148,7 +148,8 @@ fn what_a_program_leaves_running_ends_with_its_photo() {
         let photo = dir.path().join(name);
         std::fs::write(&photo, b"12345").unwrap();
         let mut limit = if name == "slow.jpg" { 500 } else { 0 };
-        // On a busy machine the program may reach its limit before the background process runs: give it more time.
+        // On a busy machine the program may time out before its background process has started. In that case, retry
+        // with twice the time limit.
         let pid = loop {
             child.ask_within(&photo, limit);
             if let Ok(pid) = std::fs::read_to_string(photo.with_extension("jpg.pid")) {
@@ -186,7 +187,7 @@ fn the_process_ends_with_the_one_that_started_it() {
         .write(true)
         .open(&fifo)
         .unwrap();
-    // The shell prints its pid and then becomes the recogniser process.
+    // The shell prints its pid and then execs the recogniser, which keeps that pid.
     let child = r#"echo $$; exec "$0" recognise --recogniser "$1" --threads 1"#;
     let script = format!(r#"sh -c '{child}' "$0" "$1" < "$2" & wait"#);
     let mut parent = std::process::Command::new("/bin/sh")

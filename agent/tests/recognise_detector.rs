@@ -1,4 +1,4 @@
-//! Detectors in all export formats, run as the agent runs them. The models find what is red and what is blue; see
+//! Tests detectors in all export formats, run as the agent runs them. The test models find red and blue areas; see
 //! `detectors/make.py`.
 
 use std::fs;

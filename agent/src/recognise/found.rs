@@ -1,4 +1,4 @@
-//! Makes the things that were found on a photo fit into a result. See [`fit`].
+//! Trims the words and objects found on a photo to the size limit of a result. See [`fit`].
 
 use serde::Serialize;
 
@@ -84,7 +84,7 @@ mod tests {
             + objects.iter().map(size).sum::<usize>();
         assert_eq!(fit(&mut words, &mut objects, all), 0);
         assert_eq!((words.len(), objects.len()), (2, 2));
-        // Even without the least certain entry the result is one byte too large, so a second entry is dropped.
+        // Set the limit so that dropping the least certain entry leaves one byte too many. A second entry must go.
         let without_one = all - size(&objects[0]);
         assert_eq!(fit(&mut words, &mut objects, without_one - 1), 2);
         assert_eq!(

@@ -44,8 +44,8 @@ pub struct Request {
     /// Largest result that the cluster takes, in bytes of compact JSON. Recognisers that can shorten a result do so.
     #[serde(default = "default_result_bytes")]
     pub max_result_bytes: usize,
-    /// How long a recogniser of kind `command` may run, in milliseconds; 0: the manifest's limit. For other kinds the
-    /// agent itself enforces the limit, by killing the process.
+    /// How long a recogniser of kind `command` may run, in milliseconds. 0 selects the limit in its manifest. For other
+    /// kinds of recogniser, the agent enforces the time limit by killing the process.
     #[serde(default)]
     pub timeout_ms: u64,
 }

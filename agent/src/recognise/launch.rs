@@ -1,8 +1,9 @@
-//! Starts a program as cheaply as `posix_spawn`, which cannot ask the kernel to kill the program when its parent dies.
+//! Starts a program as cheaply as `posix_spawn` does. Unlike `posix_spawn`, it can also ask the kernel to kill the
+//! program when its parent dies.
 //!
-//! A fork copies the parent's page tables, only to drop them at exec. For a small program this takes a third of the
-//! time to start it. Here the new process shares the parent's memory instead, and the parent is suspended until exec
-//! has succeeded or failed (`clone(2)` with `CLONE_VM` and `CLONE_VFORK`).
+//! A fork would copy the parent's page tables, only to drop them at exec. That is a third of the start-up time of a
+//! small program. Here the new process shares the parent's memory instead, and the parent is suspended until exec has
+//! succeeded or failed (`clone(2)` with `CLONE_VM` and `CLONE_VFORK`).
 
 use std::ffi::{CString, OsStr};
 use std::fs::File;
@@ -85,7 +86,7 @@ impl Launch<'_> {
                 rlim_cur: bytes,
                 rlim_max: bytes,
             }),
-            // SAFETY: a signal set is plain data, and `clone` fills it in.
+            // SAFETY: all-zero bytes are a valid signal set. `clone` later stores this thread's signal mask in it.
             signals: unsafe { std::mem::zeroed() },
             errno: 0,
         };
@@ -122,7 +123,8 @@ fn pipe() -> io::Result<(File, OwnedFd)> {
     Ok((File::from(ours), its))
 }
 
-/// Creates the new process. Returns after its exec succeeded, or failed and set `plan.errno`.
+/// Creates the new process and waits for its exec. If the program could not be started, the new process has set
+/// `plan.errno` when this returns.
 fn clone(plan: &mut Plan) -> io::Result<(libc::pid_t, OwnedFd)> {
     let mut stack: Vec<u128> = Vec::with_capacity(STACK_BYTES / size_of::<u128>());
     let flags = libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_PIDFD | libc::SIGCHLD;
@@ -148,9 +150,9 @@ fn clone(plan: &mut Plan) -> io::Result<(libc::pid_t, OwnedFd)> {
     }
 }
 
-/// Runs in the new process, on the memory of the old one: only system calls are allowed.
+/// Runs in the new process, which shares its parent's memory until exec. It may therefore only make system calls.
 extern "C" fn become_program(plan: *mut libc::c_void) -> libc::c_int {
-    // SAFETY: this is the plan passed to `clone`, and the thread that owns it waits.
+    // SAFETY: the pointer is the `Plan` that was passed to `clone`. The thread that owns the plan is suspended.
     unsafe {
         let plan = &mut *plan.cast::<Plan>();
         if prepare(plan) {

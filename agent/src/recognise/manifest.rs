@@ -50,7 +50,8 @@ pub const MAX_PHOTO_TIMEOUT_MS: u64 = 3_600_000;
 pub struct ManifestError {
     /// Path of the file at fault.
     pub file: PathBuf,
-    /// The manifest's field or line at fault, or the role of the file at fault; empty if there is none.
+    /// What caused the error: a field or line of the manifest, or the role of a listed file, such as `model`. Empty if
+    /// none of these applies.
     pub field: String,
     /// What is wrong with the file or field.
     pub problem: String,
@@ -127,8 +128,8 @@ impl Default for Limits {
     }
 }
 
-/// Resources that one photo needs while the recogniser works on it. They only inform people: scheduling uses the
-/// resources in the job's spec.
+/// Resources that one photo needs while the recogniser works on it. These values are for information only: scheduling
+/// uses the resources in the job's spec.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DefaultResources {
@@ -171,7 +172,7 @@ pub(super) struct Document {
 pub enum Settings {
     /// Settings of a recogniser of [`Kind::Classifier`].
     Classifier(ClassifierSettings),
-    /// Settings of the detector and the reader of a recogniser of [`Kind::ShelfText`].
+    /// Settings of the two models of a [`Kind::ShelfText`] recogniser: one finds lines of text, the other reads them.
     ShelfText(DetectorSettings, ReaderSettings),
     /// Settings of a recogniser of [`Kind::Detector`]. If it also reads words, it has the settings of `shelf-text` too.
     Detector(ObjectsSettings, Option<(DetectorSettings, ReaderSettings)>),

@@ -1,8 +1,8 @@
 //! Opens untrusted photos: checks come first, decoding last. See [`open`].
 //!
-//! The order of the checks: a regular file within the byte limit; JPEG, PNG or WebP by its first bytes; a JPEG must be
-//! complete; width, height and pixel count in the header. Only then the photo is decoded, with a memory limit. The
-//! camera's orientation is applied, and what is transparent becomes white.
+//! The checks, in order: the photo must be a regular file within the byte limit. Its first bytes must show JPEG, PNG or
+//! WebP. A JPEG must be complete. The width, height and pixel count in the header must be within limits. Only then is
+//! the photo decoded, with a memory limit. The camera's orientation is applied, and transparent areas become white.
 
 use std::fs::File;
 use std::io::{Cursor, ErrorKind, Read};
@@ -96,9 +96,9 @@ fn decode(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
     }
 }
 
-/// Uses the crate `jpeg-decoder`, because its pixels are closest to those of libjpeg, which was used in the models'
-/// training. The decoder of the crate `image` upsamples the colour planes with a bias that changes close decisions of a
-/// model. So it is used only for rare kinds of JPEG: those with four colours or 16 bits.
+/// Decodes with the crate `jpeg-decoder`, whose pixels are closest to those of libjpeg. The models were trained on
+/// photos decoded by libjpeg. The crate `image` upsamples the colour planes with a bias, which can change a model's
+/// borderline decisions. So `image` decodes only rare JPEGs: CMYK and 16-bit ones.
 fn decode_jpeg(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
     if !jpeg_is_whole(bytes) {
         return Err(Failure::input("the photo is cut short: the JPEG has no end"));
@@ -134,9 +134,9 @@ fn decode_jpeg(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
 fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Result<RgbImage, Failure> {
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
     let mut allowed = Limits::default();
-    // Limit only the memory here. Photos that are too wide or high are refused later by `check_dimensions`, whose
-    // message shows their size. For PNG the memory limit does not count pixels, only profiles and texts: a few KB of
-    // these can unpack to far more, and are then skipped or refused.
+    // Limit only the memory here. `check_dimensions` later refuses photos that are too wide or high, with a message
+    // that shows their size. For PNG, the memory limit covers only colour profiles and text chunks, not pixels. A few
+    // KB of such metadata can decompress to far more; the decoder then skips the metadata or refuses the photo.
     allowed.max_alloc = Some(match format {
         ImageFormat::Png => DECODER_SPARE_BYTES,
         _ => max_memory(limits),
@@ -191,7 +191,7 @@ fn format_of(bytes: &[u8]) -> Result<ImageFormat, Failure> {
     }
 }
 
-/// The name of a photo format that cameras and scanners write but that is not decoded here.
+/// If the bytes are in a known but unsupported format of cameras or scanners, returns that format's name.
 fn other_format(bytes: &[u8]) -> Option<&'static str> {
     match bytes {
         [_, _, _, _, b'f', b't', b'y', b'p', b'a', b'v', b'i', ..] => Some("AVIF"),
@@ -263,12 +263,12 @@ fn jpeg_is_whole(bytes: &[u8]) -> bool {
         match bytes.get(at) {
             None => return false,
             Some(0xd9) => return true,
-            // Padding: this 0xff may itself start the marker.
+            // A second 0xff means that the first was padding. The second may start a marker, so do not skip it.
             Some(0xff) => {}
             // Codes without a length: escaped 0xff, restart markers, start of image, and TEM (0x01).
             Some(0x00 | 0x01 | 0xd0..=0xd8) => at += 1,
-            // A segment whose length field counts itself. After an SOS segment the image data follows, and the search
-            // continues in it.
+            // Skip the segment; its length includes the two bytes of the length field. A start-of-scan (SOS) segment is
+            // followed by image data, in which the search for markers continues.
             Some(_) => match bytes.get(at + 1..at + 3) {
                 Some(length) => at += 1 + usize::from(u16::from_be_bytes([length[0], length[1]])).max(2),
                 None => return false,

@@ -185,7 +185,7 @@ fn a_bomb_is_refused_by_its_header() {
     assert!(input_error(&png_claiming(60_000, 60_000)).contains("at most 32768 a side"));
     assert!(input_error(&png_claiming(8_000, 8_000)).contains("at most 1000000 are allowed"));
     assert!(input_error(&png_claiming(u32::MAX, u32::MAX)).contains("PNG"));
-    // A JPEG is refused by its header too: here the frame header is changed to claim 65 500 pixels per side.
+    // The size in a JPEG's header is checked too. Change the frame header to claim 65 500 pixels per side.
     let mut bytes = jpeg();
     let frame = bytes.windows(2).position(|pair| pair == [0xff, 0xc0]).unwrap();
     bytes[frame + 5..frame + 9].copy_from_slice(&[0xff, 0xdc, 0xff, 0xdc]);
@@ -263,7 +263,7 @@ fn sixteen_bits_grey_and_transparency_become_rgb() {
 
 #[test]
 fn transparent_photos_look_as_on_white_paper() {
-    // Black text on a transparent ground, whose colour is black too.
+    // Black text on a transparent background. The transparent pixels have the colour black too.
     let pixels = [
         [0, 0, 0, 255],
         [0, 0, 0, 0],

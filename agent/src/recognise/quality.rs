@@ -1,12 +1,14 @@
 //! Measures how good a photo is, so that a shelf report can ask for a better one. Start with [`Quality::of`].
 //!
 //! All figures come from a copy whose longer side has at most [`COPY_SIDE`] pixels, so that they do not depend on the
-//! camera's resolution. To save time, only every third band of the copy is made and measured.
+//! camera's resolution. The copy is divided into horizontal bands. To save time, only every third band is computed and
+//! measured.
 //!
-//! **Sharpness** is the part of an edge's contrast that lies between two neighbouring pixels: 1 if the edge is one
-//! pixel wide, 0.4 if it is blurred with a standard deviation of 1 pixel, 0.2 with 2 pixels. Each band is cut into
-//! small tiles. Each tile with enough contrast gives the steepest step in it, divided by its contrast. Sharpness is the
-//! value that a quarter of these tiles reach: a shelf in focus is sharp, even if the floor before it is not.
+//! **Sharpness** is the fraction of an edge's contrast that lies between two neighbouring pixels. It is 1 if the edge
+//! is one pixel wide, 0.4 after a blur with a standard deviation of 1 pixel, and 0.2 after one of 2 pixels. Each band
+//! is cut into small tiles. A tile with enough contrast gets a score: the largest difference between neighbouring
+//! pixels, divided by the tile's contrast. The photo's sharpness is the score that the best quarter of these tiles
+//! reach. So a shelf in focus counts as sharp, even if the floor in front of it is blurred.
 
 use image::{Rgb, RgbImage};
 use serde::Serialize;
@@ -15,11 +17,13 @@ use super::classifier::rounded;
 use super::resize::{Part, resize_part};
 use super::settings::Resize;
 
-/// Longest side of the copy that is measured, in pixels.
+/// Quality is measured on a downscaled copy of the photo. This is the copy's maximum width and height, in pixels.
 const COPY_SIDE: u32 = 1024;
-/// Side of a tile and height of a band, in pixels of the copy.
+/// The downscaled photo is measured in horizontal bands, each cut into square tiles. This is the height of a band and
+/// the side of a tile, in pixels.
 const TILE_SIDE: u32 = 32;
-/// Distance from the top of one measured band to the top of the next, in pixels of the copy.
+/// Only every third horizontal band of the downscaled photo is measured. This is the distance between the tops of two
+/// measured bands, in pixels.
 const BAND_STEP: usize = 3 * TILE_SIDE as usize;
 /// A tile is measured only if its brightest and darkest pixel differ by at least this, on a scale of 0 to 255. With
 /// less contrast, the differences between pixels are mostly noise.
@@ -34,11 +38,11 @@ pub struct Quality {
     pub width: u32,
     /// Height of the photo in pixels.
     pub height: u32,
-    /// 0 is blurred, 1 as sharp as pixels allow. 0 too if nothing on the photo has contrast.
+    /// From 0 (blurred) to 1 (edges are one pixel wide). Also 0 if no part of the photo has enough contrast.
     pub sharpness: f64,
     /// Mean brightness: 0 is black, 1 white.
     pub brightness: f64,
-    /// The fraction of pixels that are blown out, 0 to 1.
+    /// The fraction of pixels that are overexposed, 0 to 1.
     pub glare: f64,
 }
 
@@ -76,14 +80,14 @@ impl Quality {
     }
 }
 
-/// Width and height of the copy of a photo with this width and height.
+/// The size to which a photo of this width and height is scaled down before it is measured.
 fn copy_size((width, height): (u32, u32)) -> (u32, u32) {
     let longer = width.max(height).max(COPY_SIDE);
     let side = |side: u32| (u64::from(side) * u64::from(COPY_SIDE) / u64::from(longer)).max(1) as u32;
     (side(width), side(height))
 }
 
-/// Brightness as the eye weighs the colours (ITU-R BT.601).
+/// Perceived brightness of a colour (luma, by ITU-R BT.601).
 pub(super) fn luma([red, green, blue]: [u8; 3]) -> u8 {
     ((u32::from(red) * 299 + u32::from(green) * 587 + u32::from(blue) * 114 + 500) / 1000) as u8
 }
@@ -135,7 +139,8 @@ mod tests {
             glare: 0.0,
         };
         assert_eq!(measured, expected);
-        // The steepest step of an edge that is blurred by s pixels is 1 ÷ (s · √(2π)) of its contrast.
+        // Blur an edge with a standard deviation of s pixels. The largest difference between neighbouring pixels is
+        // then 1 ÷ (s · √(2π)) of the edge's contrast.
         for (sigma, expected) in [(1.0, 0.38), (2.0, 0.20), (4.0, 0.10)] {
             let blurred = Quality::of(&blur(&sharp, sigma));
             assert!(

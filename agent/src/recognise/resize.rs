@@ -9,14 +9,14 @@ use image::RgbImage;
 
 use super::settings::Resize;
 
-/// Fractional bits of a weight, which is a fixed-point number. The other 10 of the 32 bits of a weighted sum are for
-/// the colour value: it needs 8, and 2 more because bicubic sums can leave the range 0 to 255.
+/// Number of fractional bits in a fixed-point weight. A weighted sum has 32 bits, which leaves 10 for the colour value:
+/// 8 for the range 0 to 255, and 2 spare bits because bicubic sums can fall outside that range.
 const WEIGHT_BITS: u32 = 22;
 
 const CHANNELS: usize = 3;
 
-/// Values per pixel in the first pass: three colours and one value of padding, so that the CPU can process a pixel as
-/// one vector.
+/// Values per pixel in the horizontal pass of resizing: three colours and one value of padding, so that the CPU can
+/// process a pixel as one vector.
 const LANES: usize = 4;
 
 /// A part of the resized picture, in pixels of the resized picture.
@@ -72,7 +72,7 @@ fn both_passes_avx2(photo: &RgbImage, resized: &mut RgbImage, columns: &Weights,
 
 #[inline(always)]
 fn both_passes(photo: &RgbImage, resized: &mut RgbImage, columns: &Weights, rows: &Weights) {
-    // The first pass handles only the rows that the second pass needs.
+    // The horizontal pass handles only the rows that the vertical pass will read.
     let first_row = rows.taps.iter().map(|tap| tap.first).min().unwrap_or(0);
     let end_row = rows.taps.iter().map(|tap| tap.first + tap.len).max().unwrap_or(0);
     let wide = photo.width() as usize;
@@ -94,12 +94,12 @@ fn both_passes(photo: &RgbImage, resized: &mut RgbImage, columns: &Weights, rows
     }
 }
 
-/// The old pixels that contribute to one new pixel.
+/// The source pixels that contribute to one pixel of the resized picture.
 #[derive(Clone, Copy, Debug)]
 struct Tap {
     first: usize,
     len: usize,
-    /// Index of the first weight of these pixels in `Weights::all`.
+    /// Index in `Weights::all` at which the weights of this tap's source pixels start.
     weights: usize,
 }
 
@@ -172,8 +172,8 @@ fn to_u8(sum: i32) -> u8 {
 /// Start value of each weighted sum: one half in fixed point, which makes the final shift round instead of truncate.
 const HALF: i32 = 1 << (WEIGHT_BITS - 1);
 
-// This function uses plain loops: rustc does not inline all parts of `zip`, and a call for each pixel would take five
-// times as long as the pixel.
+// This function uses plain loops, because rustc does not fully inline `zip`. The resulting call for each pixel would
+// take five times as long as computing the pixel.
 #[inline(always)]
 fn squeeze_row(from: &[[u8; LANES]], to: &mut [u8], columns: &Weights) {
     for (x, tap) in columns.taps.iter().enumerate() {
@@ -181,8 +181,8 @@ fn squeeze_row(from: &[[u8; LANES]], to: &mut [u8], columns: &Weights) {
         let mut sums = [HALF; LANES];
         for at in 0..tap.len {
             for lane in 0..LANES {
-                // Cannot overflow: the weights sum to 1, and the two spare bits suffice for bicubic sums outside 0 to
-                // 255.
+                // Cannot overflow: the weights sum to 1, and each sum has two spare bits for bicubic results outside 0
+                // to 255.
                 sums[lane] = sums[lane].wrapping_add(weights[at].wrapping_mul(i32::from(old[at][lane])));
             }
         }

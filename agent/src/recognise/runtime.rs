@@ -135,7 +135,7 @@ fn probe(path: &Path) -> Result<String, String> {
             return Err("does not say its version".into());
         }
         let version = CStr::from_ptr(version).to_string_lossy().into_owned();
-        // Only ask a version that has this API: an older one prints an error on stderr.
+        // Request the API only if the library is recent enough: an older library would print an error on stderr.
         (
             version.clone(),
             recent_enough(&version) && !((*base).get_api)(API_VERSION).is_null(),

@@ -26,8 +26,8 @@ pub fn environment_on(gpu: Option<i32>) -> Result<Environment, String> {
     let builder = ort::init_from(&library.path).map_err(|error| failed(&error))?;
     let cuda = match gpu {
         Some(device) if CUDA::is_available().unwrap_or(false) => {
-            // Fail if the GPU cannot be used. Otherwise ONNX Runtime would fall back to the processor, and a GPU would
-            // be paid for in vain.
+            // Fail if the GPU cannot be used. Otherwise ONNX Runtime would fall back to the CPU, and the GPU would cost
+            // money while it is idle.
             vec![CUDA::default().with_device_id(device).build().error_on_failure()]
         }
         Some(_) => {

@@ -14,7 +14,7 @@ pub const MAX_INPUT_SIDE: u32 = 4096;
 /// Maximum number of labels in one result.
 pub const MAX_TOP: usize = 100;
 
-/// Maximum number of boxes that a detector may pass to the reader for one photo.
+/// Maximum number of lines of text per photo that the text detector may pass to the model that reads them.
 pub const MAX_BOXES: usize = 5000;
 
 /// Maximum number of tiles along a photo's shorter side.
@@ -53,8 +53,8 @@ pub enum Channels {
     Bgr,
 }
 
-/// `[classifier]`: a model that returns a probability for each label. Its files are `model` and `labels` (one label per
-/// line).
+/// The manifest's section `[classifier]`: a model that returns a probability for each label. Its files have the roles
+/// `model` and `labels` (one label per line).
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClassifierSettings {
@@ -122,7 +122,8 @@ impl ClassifierSettings {
     }
 }
 
-/// `[objects]`: a customer's own model that finds products, price tags and gaps. Its file is `model`.
+/// The manifest's section `[objects]`: a customer's own model that finds products, price tags and gaps. The model's
+/// file has the role `model`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ObjectsSettings {
@@ -132,12 +133,13 @@ pub struct ObjectsSettings {
     pub width: u32,
     /// Height of the model's input, in pixels.
     pub height: u32,
-    /// What each of the model's classes means, in the model's order: a product's number, or `product`, `price-tag`,
-    /// `gap` or `display`. Objects of a class with an empty name are left out.
+    /// The name of each of the model's classes, in the model's order. A name is a product's number, or one of
+    /// `product`, `price-tag`, `gap` and `display`. Objects of a class with an empty name are left out.
     pub classes: Vec<String>,
     /// Objects with a lower confidence are left out.
     pub min_confidence: f32,
-    /// Number of tiles along the photo's shorter side. The longer side gets as many as it needs.
+    /// Number of tiles along the photo's shorter side. The number along the longer side follows from the aspect ratios
+    /// of the photo and of the model's input.
     #[serde(default = "one_tile")]
     pub tiles: u32,
     /// The fraction of its length that a tile shares with the next one. The shared strip should be wider than the
@@ -194,8 +196,8 @@ impl ObjectsSettings {
     }
 }
 
-/// `[detector]`: a model that finds lines of text with a map of probabilities (differentiable binarisation). Its file
-/// is `detector`.
+/// The manifest's section `[detector]`: a model that finds lines of text by giving each pixel's probability of being
+/// text (differentiable binarisation). The model's file has the role `detector`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DetectorSettings {
@@ -208,8 +210,8 @@ pub struct DetectorSettings {
     pub threshold: f32,
     /// Regions of text with a lower mean probability are dropped.
     pub box_threshold: f32,
-    /// The model finds regions smaller than their text. Each region is enlarged on each side by its area × this factor
-    /// ÷ its circumference.
+    /// The model marks regions that are smaller than the actual text. So each side of a region is moved outwards by
+    /// this factor × the region's area ÷ its perimeter.
     pub unclip: f32,
     /// Maximum number of regions of text that are read in one photo. The most certain ones are read first.
     pub max_boxes: usize,
@@ -244,8 +246,8 @@ impl DetectorSettings {
     }
 }
 
-/// `[reader]`: a model that reads one line of text. Its file is `reader`; the model's metadata key `character` holds
-/// the alphabet.
+/// The manifest's section `[reader]`: a model that reads one line of text. The model's file has the role `reader`. Its
+/// metadata holds the alphabet under the key `character`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReaderSettings {
@@ -271,8 +273,8 @@ impl ReaderSettings {
     }
 }
 
-/// `[command]`: any program. It gets the photo's path as its last argument, prints one JSON value (unless `silent`) and
-/// must exit with status 0.
+/// The manifest's section `[command]`: a recogniser that runs any program. The program gets the photo's path as its
+/// last argument. It must print one JSON value, unless `silent` is set, and exit with status 0.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandSettings {

@@ -17,8 +17,8 @@ pub const MARK: &str = "REBOUND_RECOGNISER_MARK";
 /// Longest time to wait for marked processes to end. Only a process that hangs in the kernel takes longer.
 const END_WITHIN: Duration = Duration::from_secs(2);
 
-/// Makes this process the parent of all processes below it whose own parent ends. Otherwise init would become their
-/// parent.
+/// Makes this process a subreaper: when one of its descendants loses its parent, this process becomes the new parent
+/// instead of init.
 pub fn adopt_orphans() -> io::Result<()> {
     // SAFETY: the call does not touch this process's memory.
     match unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) } {
@@ -27,8 +27,8 @@ pub fn adopt_orphans() -> io::Result<()> {
     }
 }
 
-/// Kills the children of this process and the orphans that it adopts meanwhile, until none is left. Gives up on those
-/// that belong to another user. Costs one system call if there are none.
+/// Kills the children of this process, including orphans that it adopts meanwhile, until none is left. Gives up on
+/// children that belong to another user. Costs one system call if there are no children.
 pub fn end_children() {
     // SAFETY: the calls do not touch this process's memory.
     let wait = |flags| unsafe { libc::waitpid(-1, ptr::null_mut(), flags) };

@@ -30,8 +30,8 @@ pub(super) struct Child {
     gpu: Option<Gpu>,
     /// How long the recogniser took to load, in milliseconds.
     pub load_ms: u64,
-    /// Digest of the manifest that the child loaded, in hex. It differs from the agent's if the recogniser was replaced
-    /// after the agent had started.
+    /// Digest of the manifest that the child loaded, in hex. It differs from the digest that the agent read at its
+    /// start if the recogniser's files were replaced since then.
     pub digest: String,
 }
 
@@ -97,15 +97,16 @@ impl Child {
             command.arg("--gpu").arg(gpu.device.to_string());
         }
         command
-            // This variable must be set before the start: ONNX Runtime writes a file and looks up host names as soon as
-            // it is loaded, before its API can switch telemetry off.
+            // Switch ONNX Runtime's telemetry off through the environment. Its API would be too late: the library
+            // writes a file and looks up host names as soon as it is loaded.
             .env("ORT_DISABLE_TELEMETRY", "1")
             .env(tree::MARK, mark)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             // Ctrl-C in the agent's terminal must not reach the child: the agent lets running photos finish.
             .process_group(0)
-            // Do not kill a child that runs programs: it must end them first, and does so when its pipes are closed.
+            // Do not kill a child of kind `command` on drop. It must first end the programs that it started, and it
+            // does so when its pipes are closed.
             .kill_on_drop(programs.is_none());
         if let Some(mib) = config.child_memory_mib {
             let bytes = mib.max(MIN_CHILD_MEMORY_MIB).saturating_mul(1 << 20);
@@ -213,8 +214,8 @@ impl Child {
 /// Ends the processes that the child's programs left behind, if the child was killed and could not end them itself.
 async fn end_left_behind(status: ExitStatus, programs: Option<String>) {
     if let (Some(_), Some(mark)) = (status.signal(), programs) {
-        // Ignore the result: only a panic could be reported, and it would already have ended the agent. The search
-        // reads a file of each process on the machine, so it gets a thread of its own.
+        // The search for marked processes reads a file for each process on the machine, so it runs on its own thread.
+        // Ignore the result: the only possible error is a panic, which would already have ended the agent.
         let _ = tokio::task::spawn_blocking(move || end_marked(&mark)).await;
     }
 }

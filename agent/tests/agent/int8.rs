@@ -1,10 +1,10 @@
-//! The choice between the models of a recogniser and their quantised twins.
+//! Tests how the agent chooses between a recogniser and its variant with quantised (int8) models.
 
 use rebound_agent::recognise::manifest::Manifest;
 
 use super::*;
 
-/// Before the agent joins, it compares a recogniser with its quantised twin on the photos in the twin's folder.
+/// Before the agent joins, it compares a recogniser with its quantised variant on the photos in the variant's folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quantised_models_are_used_if_they_read_the_same() {
     let cases = [

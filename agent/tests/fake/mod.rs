@@ -26,7 +26,7 @@ pub type Key = (u64, u64, u64);
 /// State shared by all servers of the fake cluster, so that it survives a change of the leader.
 #[derive(Default)]
 pub struct State {
-    /// The leader's place in the list of servers; beyond its end: no server leads.
+    /// The leader's index in the list of servers. An index beyond the end means that there is no leader.
     pub leader: usize,
     pub term: u64,
     pub generation: u64,

@@ -1,4 +1,4 @@
-//! Finds and runs the other programs of Rebound that are installed with this one: `rebound` hands some commands on to
+//! Finds and runs the other Rebound programs that are installed with this one. `rebound` delegates some commands to
 //! them.
 
 use std::ffi::OsString;

@@ -66,8 +66,8 @@ impl Context {
         });
     }
 
-    /// Runs an async command, after renewing the user's certificate if that is due. The command's log goes to stderr,
-    /// as detailed as `--verbose` asks for.
+    /// Runs an async command, after renewing the user's certificate if that is due. The command logs to stderr, at the
+    /// level that `--verbose` selects.
     pub fn block_on<A>(
         &mut self,
         command: impl AsyncFnOnce(&mut Self, A) -> Result<Exit, Failure>,

@@ -32,8 +32,8 @@ pub enum Exit {
     Overloaded = 8,
     /// The jobs that the command waited for have ended, and at least one of their tasks failed.
     TasksFailed = 9,
-    /// This server must not be started again: it was removed from its cluster, lost its disk, runs twice, or has
-    /// another state than the other servers.
+    /// This server must not be started again: it was removed from its cluster, it lost its disk, a second copy of it is
+    /// running, or its state has diverged from that of the other servers.
     Dismissed = 10,
     /// This build does not support the version of the cluster or of the backup: start another build.
     OtherVersion = 11,
@@ -115,13 +115,13 @@ impl Failure {
         }
     }
 
-    /// Prints the failure: text on stderr, and with `json` or `jsonl` also one JSON value on stdout. Prints nothing if
-    /// the failure is that the reader of stdout has gone.
+    /// Prints the failure as text on stderr. With the format `json` or `jsonl`, also prints it as one JSON value on
+    /// stdout. Prints nothing if the failure is a broken pipe on stdout.
     pub fn report(&self, format: Format) {
         if self.kind == BROKEN_PIPE {
             return;
         }
-        // Further lines are indented, so that none looks like a message of its own.
+        // Indent all lines after the first, so that none looks like a separate message.
         let text = self.text();
         let lines: Vec<String> = text.lines().map(crate::output::clean).collect();
         eprintln!("rebound: {}", lines.join("\n  "));

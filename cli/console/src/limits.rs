@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const SETTINGS_BYTES_MAX: u64 = 64 * 1024;
 /// How many jobs a command submits, or waits for, at the same time.
 pub const JOBS_AT_ONCE: usize = 16;
-/// How long a server holds a request that watches a job while the job does not change (long polling).
+/// Timeout of the long poll that watches a job: how long a server holds the request if the job does not change.
 pub const WATCH_POLL: Duration = Duration::from_secs(5);
 /// Shortest time between two watch requests for the same job.
 pub const WATCH_PAUSE: Duration = Duration::from_millis(100);

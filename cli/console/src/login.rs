@@ -1,8 +1,8 @@
 //! Who the user is: credentials for the servers, from a folder that a setting names or from `rebound login`.
 //!
 //! `rebound login` stores a certificate, its key and the servers' addresses in one folder. Commands use this login if
-//! the settings name no servers. If they name some, commands use it only if each of these is a server of the login, or
-//! is on another machine: without credentials, servers take calls only from their own machine.
+//! the settings name no servers. If the settings do name servers, commands use the login only if it lists each of those
+//! that run on this machine. Otherwise they call without credentials, which a server accepts only from its own machine.
 
 use std::fs::File;
 use std::net::ToSocketAddrs as _;
@@ -67,7 +67,7 @@ impl Login {
         if let Err(error) = live.replace(enrolled.credentials) {
             tracing::debug!(%error, "the renewed certificate cannot be stored");
         }
-        // The servers may have other addresses by now.
+        // Update the stored addresses of the servers: they may have changed since the login.
         if !remembered(folder).is_empty()
             && !enrolled.servers.is_empty()
             && let Err(error) = remember(folder, &enrolled.servers)
@@ -77,7 +77,7 @@ impl Login {
     }
 }
 
-/// The folder of `rebound login`, below the user's folder for settings.
+/// The folder in which `rebound login` stores credentials, below the user's configuration folder.
 pub fn folder(env: &dyn Fn(&str) -> Option<String>) -> Option<PathBuf> {
     let set = |name: &str| env(name).filter(|text| !text.is_empty()).map(PathBuf::from);
     let home = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
@@ -89,15 +89,15 @@ pub fn remember(folder: &Path, servers: &[String]) -> std::io::Result<()> {
     std::fs::write(folder.join(SERVERS), servers.join("\n") + "\n")
 }
 
-/// The addresses that a login remembered; empty without one.
+/// The servers' addresses that `rebound login` stored in this folder; empty if there are none.
 pub fn remembered(folder: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(folder.join(SERVERS)).unwrap_or_default();
     text.lines().map(str::to_owned).collect()
 }
 
-/// Opens the credentials for calls to `servers`. `named` is the folder that a setting names, `login` that of `rebound
-/// login`. Also returns the servers to call: those of the login, if no setting names any. The login is not used for a
-/// server on this machine that it does not know.
+/// Opens the credentials for calls to `servers`. Uses the folder `named`, from the settings, if there is one. Otherwise
+/// uses the folder `login`, from `rebound login`, unless one of the servers is on this machine and is not listed in
+/// that folder. Also returns the servers to call: `servers`, or the login's servers if the settings name none.
 pub fn open(
     named: Option<&Path>,
     login: Option<&Path>,

@@ -16,28 +16,33 @@ const PADDING: u8 = 114;
 /// Mean and standard deviation of red, green and blue in ImageNet, on a scale of 0 to 1.
 const IMAGENET: [(f32, f32); 3] = [(0.485, 0.229), (0.456, 0.224), (0.406, 0.225)];
 
-/// Pixels between two cells of YOLOX's three grids.
+/// YOLOX predicts boxes on three grids. These are their strides: the distance between neighbouring cells, in pixels.
 const YOLOX_STRIDES: [u32; 3] = [8, 16, 32];
 
 /// An export format. The shapes below leave out the first dimension (the batch); `classes` is the number of classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Export {
-    /// `[boxes, 5 + classes]`: centre, size, confidence that there is something, confidence of each class.
+    /// Output of shape `[boxes, 5 + classes]`. Each box has its centre, its size, the confidence that it holds an
+    /// object, and a confidence for each class.
     Yolov5,
-    /// `[4 + classes, boxes]`: centre, size, confidence of each class. Also YOLO11.
+    /// Output of shape `[4 + classes, boxes]`. Each box has its centre, its size and a confidence for each class.
+    /// YOLO11 uses this format too.
     Yolov8,
-    /// `[boxes, 6]`: corners, confidence, class. Also YOLOv8 and YOLO11 exported with `nms=True`.
+    /// Output of shape `[boxes, 6]`. Each box has two corners, a confidence and a class. YOLOv8 and YOLO11 use this
+    /// format too if they were exported with `nms=True`.
     Yolov10,
-    /// As [`Export::Yolov5`], but centre and size are relative to cells of three grids.
+    /// Like [`Export::Yolov5`], but each box belongs to a cell in one of three grids over the picture. The box's centre
+    /// and size are relative to that cell.
     Yolox,
-    /// `labels[boxes]`, `boxes[boxes, 4]` with corners, `scores[boxes]`.
+    /// Three outputs give each box's class, corners and confidence: `labels[boxes]`, `boxes[boxes, 4]`,
+    /// `scores[boxes]`.
     RtDetr,
-    /// `dets[boxes, 4]` with centre and size as fractions, `labels[boxes, classes + 1]` before the sigmoid function.
-    /// The last class means nothing.
+    /// Two outputs. `dets[boxes, 4]` has each box's centre and size, as fractions of the input's size. `labels[boxes,
+    /// classes + 1]` has the class scores before the sigmoid function; its last column is unused.
     RfDetr,
-    /// `pred_boxes[boxes, 4]` with centre and size as fractions, `logits[boxes, classes + 1]` before softmax. The last
-    /// class is "no object".
+    /// Two outputs. `pred_boxes[boxes, 4]` has each box's centre and size, as fractions of the input's size.
+    /// `logits[boxes, classes + 1]` has the class scores before softmax; its last column means "no object".
     Detr,
 }
 
@@ -79,7 +84,7 @@ impl Export {
                         }
                     };
                     input.push(match self {
-                        // YOLOX was trained on blue, green and red from 0 to 255.
+                        // YOLOX was trained with the channel order blue, green, red, and with values from 0 to 255.
                         Self::Yolox => f32::from(value(2 - channel)),
                         Self::RfDetr | Self::Detr => (f32::from(value(channel)) / 255.0 - mean) / deviation,
                         _ => f32::from(value(channel)) / 255.0,
@@ -220,7 +225,7 @@ fn best(values: &[f32]) -> (usize, f32) {
         .fold((0, f32::NEG_INFINITY), better)
 }
 
-/// Column, row and stride of each cell, in the order of YOLOX's boxes.
+/// Column, row and stride of each cell of YOLOX's grids. YOLOX outputs one box per cell, in this order.
 fn yolox_cells(width: u32, height: u32) -> Vec<(f32, f32, f32)> {
     let grid = |stride: u32| {
         let rows = 0..height / stride;

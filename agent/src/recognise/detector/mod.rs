@@ -1,9 +1,9 @@
 //! Recognisers of kind `detector`: a customer's own model finds products, price tags and gaps.
 //!
-//! The photo is cut into overlapping [`tiles`]. Each tile is prepared as the model's makers prepare pictures, and goes
-//! through the model. The model's [`export`] format says how to read its outputs. Boxes that show the same thing twice
-//! are then [`suppress`]ed, also across tiles. If the recogniser has the two models of `shelf-text` too, the result has
-//! words as well.
+//! The photo is cut into overlapping [`tiles`]. Each tile is preprocessed in the way that the model expects, and goes
+//! through the model. The model's [`export`] format says how to read its outputs. Duplicate boxes of one object are
+//! then [`suppress`]ed, also across tiles. If the recogniser also includes the two text models of the kind
+//! `shelf-text`, the result lists the words on the photo too.
 
 pub mod export;
 pub mod suppress;
@@ -68,7 +68,8 @@ impl Detector {
             .find(|input| input.name() == MASK_INPUT)
             .map(|input| {
                 let shape = input.dtype().tensor_shape();
-                // A dynamic dimension is −1 in the model's shape. It gets the size of the input picture.
+                // The model's shape has −1 for a dynamic dimension. For such a dimension, use the size of the input
+                // picture.
                 let side = |axis: usize, open: u32| {
                     let fixed = shape.and_then(|shape| usize::try_from(*shape.get(axis)?).ok());
                     fixed.unwrap_or(open as usize)

@@ -20,9 +20,9 @@ pub struct Sighting {
     pub is_cut: bool,
 }
 
-/// Removes duplicates: each box that overlaps a better one by more than `max_overlap`. Whole boxes are better than cut
-/// ones; otherwise the higher confidence wins. Returns the rest, the most certain first. `classes` has the names of the
-/// model's classes.
+/// Removes each box that overlaps a better one by more than `max_overlap`. A box that touches no border between tiles
+/// is better than one that does; otherwise the higher confidence wins. Returns the remaining boxes, the most certain
+/// first. `classes` has the names of the model's classes.
 ///
 /// Two products in one place are duplicates (one facing), even if the model gives them different classes. A price tag
 /// on a product is not a duplicate of the product.
@@ -52,8 +52,9 @@ fn sort_of(class: &str) -> &str {
     }
 }
 
-/// How much two boxes overlap, 0 to 1. For boxes of the same tile, this is intersection over union. A box of another
-/// tile may show only a part of the object, so then the intersection is divided by the area of the smaller box.
+/// How much two boxes overlap, 0 to 1. For boxes from the same tile, this is intersection over union. For boxes from
+/// different tiles, it is the intersection divided by the area of the smaller box, because one tile may show only a
+/// part of the object.
 fn overlap(a: &Sighting, b: &Sighting) -> f32 {
     let size = |[left, top, right, bottom]: [f32; 4]| (right - left).max(0.0) * (bottom - top).max(0.0);
     let [p, q] = [a.area, b.area];

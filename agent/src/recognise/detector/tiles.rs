@@ -1,6 +1,7 @@
 //! Cuts a photo into overlapping tiles, and moves boxes from a tile back to the photo. Start with [`tiles`].
 //!
-//! Models give at most 100 or 300 boxes and see small pictures. So a wide or dense shelf needs several tiles.
+//! A model returns at most 100 or 300 boxes per picture, and its input has a low resolution. So a wide or dense shelf
+//! needs several tiles.
 
 use image::{RgbImage, imageops};
 
@@ -14,7 +15,7 @@ pub const MAX_TILES: u32 = 32;
 /// A part of a photo that goes through the model on its own, in pixels of the photo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tile {
-    /// The tile's place in the order of [`tiles`].
+    /// The tile's index in the list that [`tiles`] returns.
     pub number: usize,
     left: u32,
     top: u32,
@@ -51,7 +52,8 @@ pub fn tiles(photo: (u32, u32), settings: &ObjectsSettings) -> Vec<Tile> {
     places.enumerate().map(tile).collect()
 }
 
-/// Start and length of `count` equal parts of a side. Neighbours share the fraction `overlap` of their length.
+/// Divides a side of the photo into `count` equally long, overlapping parts, and returns the start and length of each.
+/// Neighbouring parts share the fraction `overlap` of their length.
 fn spans(side: u32, count: u32, overlap: f32) -> Vec<(u32, u32)> {
     let (count, overlap) = (f64::from(count), f64::from(overlap));
     let length = f64::from(side) / (count - (count - 1.0) * overlap);
@@ -74,7 +76,7 @@ impl Tile {
     /// Converts a box from pixels of the model's input to pixels of the photo. `filled` says how many columns and rows
     /// of the input the tile covers. `None` if the box lies wholly outside the tile.
     pub fn place(&self, found: Candidate, filled: (u32, u32)) -> Option<Sighting> {
-        /// A box ends at the tile's border if it comes this close, as a fraction of the tile.
+        /// A box counts as touching the tile's border if it is closer to it than this fraction of the tile's side.
         const NEAR: f32 = 0.005;
         let Candidate {
             class,
@@ -91,7 +93,7 @@ impl Tile {
             || (bottom > 1.0 - NEAR && tile_bottom < self.photo.1);
         let x = |part: f32| self.left as f32 + part * self.width as f32;
         let y = |part: f32| self.top as f32 + part * self.height as f32;
-        // Also false for boxes that are not numbers.
+        // False for an empty box, and also if a coordinate is NaN.
         let is_there = left < right && top < bottom;
         let area = [x(left), y(top), x(right), y(bottom)];
         is_there.then_some(Sighting {

@@ -123,8 +123,8 @@ pub(super) fn bgr_planes(picture: &RgbImage) -> Vec<f32> {
     planes
 }
 
-/// Marks the pixels that belong to text. Regions grow by one pixel to the right and down, to join those with a gap of
-/// one pixel.
+/// Marks the pixels that belong to text. Each region is extended by one pixel to the right and down, so that regions
+/// that are one pixel apart merge.
 fn mask(map: &[f32], width: u32, threshold: f32) -> GrayImage {
     let mut grown = GrayImage::new(width, map.len() as u32 / width);
     let (mask, width): (&mut [u8], usize) = (&mut grown, width as usize);
@@ -166,8 +166,8 @@ fn boxes(map: &[f32], width: u32, settings: &DetectorSettings) -> Vec<Rectangle>
     found.into_iter().map(|(_, rectangle)| rectangle).collect()
 }
 
-/// Sorts boxes from top to bottom. Boxes that are less than half a box's height above or below the first one of a row
-/// belong to that row, which is sorted from left to right.
+/// Sorts boxes into rows from top to bottom, and each row from left to right. A box belongs to a row if its vertical
+/// distance from the row's first box is less than half a box's height.
 fn in_reading_order(mut boxes: Vec<Rectangle>) -> Vec<Rectangle> {
     boxes.sort_by(|a, b| a.centre().1.total_cmp(&b.centre().1));
     let mut ordered: Vec<Rectangle> = Vec::with_capacity(boxes.len());

@@ -42,7 +42,8 @@ impl Rectangle {
     }
 
     fn round_along(points: &[(i32, i32)], mut along: (f32, f32)) -> Self {
-        // Of the four directions of the sides, take the one closest to a horizontal line of text.
+        // The rectangle's sides point in four directions. Measure the width along the one that points most to the
+        // right.
         if along.0.abs() < along.1.abs() {
             along = (along.1, -along.0);
         }
@@ -78,7 +79,7 @@ impl Rectangle {
         self.centre
     }
 
-    /// The rectangle enlarged on each side by area × `ratio` ÷ circumference.
+    /// The rectangle with each side moved outwards by area × `ratio` ÷ perimeter.
     pub fn grown(&self, ratio: f32) -> Self {
         let around = 4.0 * (self.half_width + self.half_height);
         let by = if around > 0.0 {
@@ -141,7 +142,8 @@ impl Rectangle {
                     dx * self.along.0 + dy * self.along.1,
                     dy * self.along.0 - dx * self.along.1,
                 );
-                // Allow half a pixel more: the border runs through the centres of the outermost pixels.
+                // Add a tolerance of half a pixel: the rectangle's border runs through the centres of its outermost
+                // pixels.
                 if u.abs() <= self.half_width + 0.5 && v.abs() <= self.half_height + 0.5 {
                     sum += f64::from(map[y * width + x]);
                     count += 1;
@@ -161,7 +163,7 @@ impl Rectangle {
         let side = |half: f32| (2.0 * half).round().clamp(1.0, 2.0 * MAX_SIDE as f32) as u32;
         let (width, height) = (side(self.half_width), side(self.half_height));
         let mut line = RgbImage::new(width, height);
-        // Horizontal and vertical distance between two pixels of the cut-out line, in pixels of the photo.
+        // Horizontal and vertical distance between neighbouring pixels of the cut-out line, in pixels of the photo.
         let (across, down) = (
             2.0 * self.half_width / width as f32,
             2.0 * self.half_height / height as f32,
@@ -284,7 +286,7 @@ mod tests {
     #[test]
     fn growing_and_scaling_are_exact_for_rectangles() {
         let rectangle = Rectangle::round(&[(10, 10), (30, 10), (30, 20), (10, 20)]).unwrap();
-        // Area × ratio ÷ circumference is 20 × 10 × 1.5 ÷ 60 = 5 on each side.
+        // Each side moves outwards by area × ratio ÷ perimeter: 20 × 10 × 1.5 ÷ 60 = 5.
         near(
             rectangle.grown(1.5).corners(),
             [(5.0, 5.0), (35.0, 5.0), (35.0, 25.0), (5.0, 25.0)],
@@ -327,7 +329,7 @@ mod tests {
         let standing = Rectangle::round(&[(10, 4), (18, 4), (18, 34), (10, 34)])
             .unwrap()
             .cut_out(&photo);
-        // The left end of the line was at the top on the photo.
+        // A vertical line is rotated: its top end on the photo becomes the left end of the cut-out picture.
         assert_eq!(
             (
                 standing.dimensions(),

@@ -1,9 +1,9 @@
 //! Recognisers of kind `shelf-text`: the words on a shelf and where they are.
 //!
 //! They use two models of PP-OCRv4: a detector that gives each pixel's probability of being text, and a reader for
-//! single lines. The code between them is here: regions become boxes ([`detect`], [`geometry`]), boxes become upright
-//! lines, lines with the same print are found ([`print`]), and the reader's probabilities become words ([`read`]).
-//! Before the models are loaded, [`simplify`] makes them faster.
+//! single lines. This module has the code around the models. It turns regions of text into boxes ([`detect`],
+//! [`geometry`]), cuts the boxes out as upright lines, finds lines that look the same ([`print`]), and turns the
+//! reader's probabilities into words ([`read`]). Before the models are loaded, [`simplify`] makes them faster.
 //!
 //! Why not an existing crate: `oar-ocr` does the same for many more models, but takes long to build, pins its own
 //! version of `ort` and downloads models at run time. `paddle-ocr-rs` needs a C++ library to enlarge polygons, while
@@ -36,8 +36,8 @@ use detect::Detector;
 use print::Print;
 use read::Reader;
 
-/// Lines of text are scaled down before their images (prints) are compared. The divisor is the largest whole number
-/// that leaves the photo's longer side at least this many pixels.
+/// Images of lines of text are scaled down before they are compared with each other. The divisor is the photo's longer
+/// side in pixels ÷ this number, rounded down.
 const PRINTS_SIDE: u32 = 1280;
 
 /// Least confidence at which a line's text is reused for other lines that look the same.
@@ -62,7 +62,7 @@ pub enum Stage {
     Boxes,
     /// A line was cut out.
     Cut,
-    /// A line was compared with those that were read before.
+    /// A line's image was compared with the images of the lines already read.
     Compare,
     /// A line was read.
     Read,
@@ -151,15 +151,15 @@ struct Reading {
 }
 
 impl Reading {
-    /// Whether this reading's text can be reused for the line with this print. Text with digits is never reused: a 6
-    /// and an 8 look much alike, and prices seldom repeat.
+    /// Whether this reading's text can be reused for another line, whose image is `print`. Text with digits is never
+    /// reused: a 6 and an 8 look much alike, and prices seldom repeat.
     fn counts_for(&self, print: &Print) -> bool {
         let is_word = !self.text.contains(|letter: char| letter.is_numeric());
         self.confidence >= SURE && is_word && self.print.is_same_as(print)
     }
 }
 
-/// Loads a model without its needless operations. Should ONNX Runtime refuse it, the model is loaded as it is.
+/// Simplifies a model and loads it. If ONNX Runtime refuses the simplified model, loads the original.
 fn load_model(environment: &Environment, model: &[u8], threads: usize) -> Result<Session, String> {
     let simplified = session::load(environment, &simplify::simplified(model), threads);
     simplified.or_else(|_| session::load(environment, model, threads))

@@ -40,7 +40,7 @@ pub struct Graph {
     pub nodes: Vec<Node>,
     #[prost(string, optional, tag = "2")]
     name: Option<String>,
-    /// The weights that are not operations of type `Constant`.
+    /// The graph's weights (ONNX's initializers). Operations of type `Constant` can hold further weights.
     #[prost(message, repeated, tag = "5")]
     pub weights: Vec<Tensor>,
     #[prost(string, optional, tag = "10")]
@@ -89,7 +89,7 @@ pub struct Node {
     domain: Option<String>,
 }
 
-/// A setting of an operation. `kind` says which of the other fields counts.
+/// A setting of an operation. `kind` says which of the other fields holds the value.
 #[derive(Clone, PartialEq, Message)]
 pub struct Attribute {
     /// The name.
@@ -158,7 +158,7 @@ impl Node {
         }
     }
 
-    /// Whether this is one of ONNX's own operations of that type.
+    /// Whether this operation is ONNX's built-in operator with the name `operator`.
     pub fn is(&self, operator: &str) -> bool {
         self.operator() == operator && self.domain().is_empty()
     }
@@ -172,7 +172,7 @@ impl Node {
 impl Attribute {
     /// A setting that is a number.
     pub fn of_number(name: &str, value: f32) -> Self {
-        /// ONNX's code for settings of this kind.
+        /// ONNX's type code for an attribute that is one float.
         const NUMBER: i32 = 1;
         Self {
             name: Some(name.into()),
@@ -184,7 +184,7 @@ impl Attribute {
 
     /// A setting that is an integer.
     pub fn of_integer(name: &str, value: i64) -> Self {
-        /// ONNX's code for settings of this kind.
+        /// ONNX's type code for an attribute that is one integer.
         const INTEGER: i32 = 2;
         Self {
             name: Some(name.into()),
@@ -196,7 +196,7 @@ impl Attribute {
 
     /// A setting that is a list of integers.
     pub fn of_integers(name: &str, values: &[i64]) -> Self {
-        /// ONNX's code for settings of this kind.
+        /// ONNX's type code for an attribute that is a list of integers.
         const INTEGERS: i32 = 7;
         Self {
             name: Some(name.into()),

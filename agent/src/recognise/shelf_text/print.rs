@@ -12,21 +12,21 @@ use crate::recognise::quality::luma;
 use crate::recognise::resize::resize;
 use crate::recognise::settings::Resize;
 
-/// Widths of two lines with the same print differ by at most this, in pixels of the print.
+/// Two images of lines of text can match only if their widths differ by at most this many pixels.
 const WIDTHS_DIFFER_BY: u32 = 8;
 
-/// Heights of two lines with the same print differ by at most this, in pixels of the print.
+/// Two images of lines of text can match only if their heights differ by at most this many pixels.
 const HEIGHTS_DIFFER_BY: u32 = 4;
 
-/// The text of a line is about this far from the line's edges, in pixels of the print.
+/// Approximate width of the blank margin around the text in a line's image, in pixels.
 const MARGIN: u32 = 5;
 
-/// A line is not compared if its width or height is less than this, in pixels of the print: its letters are too small.
+/// A line's image is not compared if its width or height is below this many pixels: its letters are too small.
 const LEAST_SIDE: u32 = 20;
 
-/// Two lines count as the same only if each letter-wide part has at least this correlation. On rendered shelves, 96 %
-/// of the pairs of lines with the same word reach it. Pairs with different words reach 0.6 at most, and pairs with
-/// different numbers 0.84.
+/// Two lines of text match only if each letter-wide part has at least this correlation. Measured on rendered shelves:
+/// 96 % of the pairs of lines with the same word reach this value. Pairs with different words reach at most 0.6, and
+/// pairs with different numbers at most 0.84.
 const LEAST_CORRELATION: f32 = 0.87;
 
 /// The parts of two lines are compared only if the whole lines have at least this correlation.
@@ -54,8 +54,8 @@ struct Part {
 }
 
 impl Print {
-    /// Makes the print of a line that was cut out of a photo: a greyscale copy in which each pixel covers `step` ×
-    /// `step` pixels of the photo. A `step` of 0 counts as 1.
+    /// Makes a downscaled greyscale copy (a print) of a line of text that was cut out of a photo. Each of its pixels
+    /// covers `step` × `step` pixels of the photo. A `step` of 0 counts as 1.
     pub fn of(line: &RgbImage, step: u32) -> Self {
         let line = match step {
             0 | 1 => grey(line),
@@ -162,8 +162,8 @@ fn means(line: &GrayImage) -> (GrayImage, GrayImage) {
     (columns, rows)
 }
 
-/// Where a part of picture `a` fits best into picture `b`: the correlation there, and the place's top left corner. Only
-/// corners in these columns and rows are tried.
+/// Searches picture `b` for the best match of a part of picture `a`. Returns the match's correlation and its top left
+/// corner in `b`. Tries only top left corners within the given columns and rows.
 fn best_place(
     a: &GrayImage,
     part: Part,
@@ -176,8 +176,8 @@ fn best_place(
     tried.max_by(|a, b| a.0.total_cmp(&b.0)).unwrap_or((0.0, (0, 0)))
 }
 
-/// Correlation of a part of picture `a` with the equally large part of picture `b` at `place`: 1 if they differ in
-/// brightness and contrast only. Two blank parts are equal.
+/// Correlation of `part` of picture `a` with the equally large area of picture `b` whose top left corner is (`x`, `y`).
+/// It is 1 if they differ only in brightness and contrast, or if both are blank.
 fn correlation(a: &GrayImage, part: Part, b: &GrayImage, (x, y): (u32, u32)) -> f32 {
     let (mut sum_a, mut sum_b, mut sum_aa, mut sum_bb, mut sum_ab) = (0_u64, 0_u64, 0_u64, 0_u64, 0_u64);
     for row in 0..part.height {
@@ -185,8 +185,8 @@ fn correlation(a: &GrayImage, part: Part, b: &GrayImage, (x, y): (u32, u32)) -> 
         let theirs = pixels(b, x, y + row, part.width);
         let (mut a, mut b, mut aa, mut bb, mut ab) = (0_u32, 0_u32, 0_u32, 0_u32, 0_u32);
         for x in 0..ours.len() {
-            // The sums cannot overflow, because no print is wide enough. Overflow checks would take longer than the
-            // sums.
+            // Rows are too short for these sums to overflow. Wrapping additions avoid the overflow checks, which would
+            // take longer than the additions.
             let (ours, theirs) = (u32::from(ours[x]), u32::from(theirs[x]));
             a = a.wrapping_add(ours);
             b = b.wrapping_add(theirs);
@@ -219,8 +219,8 @@ mod tests {
     use super::*;
     use image::Rgb;
 
-    /// Letters of 12 × 20 pixels on a line with this left margin, brightness and height. Each letter is a number whose
-    /// bits are drawn as blocks of 4 × 4 pixels.
+    /// Draws a line of artificial letters with this left margin, brightness and height. Each letter has 12 × 20 pixels
+    /// and is given as a bit mask, with one bit for each block of 4 × 4 pixels.
     fn line(letters: &[u32], left: u32, light: u8, height: u32) -> RgbImage {
         RgbImage::from_fn(letters.len() as u32 * 16 + 16, height, |x, y| {
             let (x, y) = (x.wrapping_sub(left), y.wrapping_sub(8));

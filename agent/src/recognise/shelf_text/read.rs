@@ -1,7 +1,8 @@
 //! Reads one line of text.
 //!
 //! For each step along the line the model returns the probabilities of all characters and of "none" (connectionist
-//! temporal classification). Equal neighbours are one character, unless there is a "none" between them.
+//! temporal classification). A character that repeats in consecutive steps counts once. A "none" between two equal
+//! characters keeps them apart.
 
 use image::RgbImage;
 use ort::environment::Environment;
@@ -133,9 +134,9 @@ fn decode(steps: &[f32], alphabet: &[String]) -> (String, f32) {
     (text, if count == 0 { 0.0 } else { sum / f32::from(count) })
 }
 
-/// The most probable class and its probability.
+/// The most probable class (character) at one position along a line of text, and its probability.
 fn surest(step: &[f32]) -> (usize, f32) {
-    // The probabilities sum to 1, so one above a half is the largest. It nearly always exists, and is found quickly.
+    // Fast path: the probabilities sum to 1, so one above 0.5 must be the largest. There nearly always is one.
     if let Some(class) = step.iter().position(|p| *p > 0.5) {
         return (class, step[class]);
     }
@@ -180,7 +181,8 @@ mod tests {
         ]);
         let (text, confidence) = decode(&said, &alphabet);
         assert_eq!(text, "aab b");
-        // Of equal neighbours only the first counts: (.8 + .6 + .7 + .5 + .9) ÷ 5.
+        // A character that repeats in consecutive steps counts only with its first probability. So the mean is (.8 + .6
+        // + .7 + .5 + .9) ÷ 5.
         assert!((confidence - 0.7).abs() < 1e-6, "{confidence}");
         assert_eq!(
             decode(&steps(&[(0, 0.9), (0, 0.9)]), &alphabet),

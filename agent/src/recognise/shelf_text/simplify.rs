@@ -1,5 +1,5 @@
-//! Rewrites a model for ONNX Runtime, so that PP-OCR's detector takes half and its reader 0.7 times as long. See
-//! [`simplified`]. Results differ by rounding only.
+//! Rewrites a model so that ONNX Runtime runs it faster: PP-OCR's detector takes 50 % of its original time, and its
+//! reader 70 %. See [`simplified`]. Results differ by rounding only.
 //!
 //! PP-OCR's models have three things that ONNX Runtime does not merge into the convolutions around them:
 //!
@@ -109,7 +109,7 @@ impl Work {
         self.rest
     }
 
-    /// Writes x + x · gate as x · (gate + 1).
+    /// Rewrites x + x · gate as x · (gate + 1), which is less work: the tensor `gate` has only one number per channel.
     fn join_gates(&mut self) {
         let one = self.add_weight("gate", "one", vec![1], &[1.0]);
         for times in 0..self.nodes.len() {
@@ -135,7 +135,7 @@ impl Work {
         }
     }
 
-    /// Writes each hard swish as a hard sigmoid of x, times x.
+    /// Rewrites each hard swish activation, x · min(max(x + 3, 0), 6) ÷ 6, as x · HardSigmoid(x).
     fn name_hard_swishes(&mut self) {
         for add in 0..self.nodes.len() {
             let Some((x, [clip, times, divide])) = self.hard_swish(add) else {
@@ -169,7 +169,7 @@ impl Work {
         fits.then_some((x, [clip, times, divide]))
     }
 
-    /// Writes each scale as a batch normalisation.
+    /// Rewrites each scale (x · factor + offset, with two constant numbers) as a batch normalisation.
     fn name_scales(&mut self) -> Vec<Scale> {
         let mut scales = Vec::new();
         // Number of channels of the tensors that come from convolutions.
@@ -211,8 +211,8 @@ impl Work {
         scales
     }
 
-    /// Matches a scale that begins with the multiplication at index `times`. Returns the name of its input, its factor,
-    /// the index of its addition, and its offset.
+    /// Matches the pattern x · factor + offset, starting with the multiplication at index `times`. Returns the name of
+    /// x, the factor, the index of the addition, and the offset.
     fn scale(&self, times: usize) -> Option<(String, f32, usize, f32)> {
         let (x, factor) = self.with_number(times, "Mul")?;
         let add = self.only_reader(times, "Add")?;
@@ -220,8 +220,8 @@ impl Work {
         Some((x, factor, add, offset))
     }
 
-    /// Folds scales into the weights of the convolutions that read them. A scale stays if such a convolution pads its
-    /// input with zeros, because the padding must not be scaled.
+    /// Folds each scale (x · factor + offset) into the weights of the convolutions that read its result. A scale stays
+    /// if such a convolution pads its input with zeros, because the padding must not be scaled.
     fn merge_scales(&mut self, scales: Vec<Scale>) {
         for scale in scales {
             let result = self.result(scale.node).to_string();

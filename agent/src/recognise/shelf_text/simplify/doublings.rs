@@ -6,7 +6,7 @@
 
 use super::{Attribute, Node, Tensor, Work};
 
-/// Two transposed convolutions that double the size of a picture, and what is between them.
+/// Two transposed convolutions that each double a picture's width and height, and the operations between them.
 struct Doublings {
     first: usize,
     first_kernel: Tensor,
@@ -22,8 +22,8 @@ struct Doublings {
 }
 
 impl Work {
-    /// Rewrites two consecutive transposed convolutions that each double the picture's size as 1 × 1 convolutions.
-    /// Between the two there must be a bias, a batch normalisation and a ReLU.
+    /// Finds two consecutive transposed convolutions that each double the picture's size, and replaces them by 1 × 1
+    /// convolutions. Between the two there must be a bias, a batch normalisation and a ReLU.
     pub(super) fn join_doublings(&mut self) {
         for first in 0..self.nodes.len() {
             if let Some(doublings) = self.doublings(first) {
@@ -64,7 +64,7 @@ impl Work {
         })
     }
 
-    /// The kernel of a transposed convolution that makes 2 × 2 pixels of each pixel.
+    /// The kernel of the operation at index `at`, if it is a transposed convolution that turns each pixel into 2 × 2.
     fn doubling(&self, at: usize) -> Option<Tensor> {
         let node = self.nodes.get(at).filter(|node| node.is("ConvTranspose"))?;
         let integers = |name: &str| {
@@ -91,7 +91,7 @@ impl Work {
             doublings.first_kernel.shape[1] as usize,
         );
         let (from, to) = (doublings.first_kernel.values(), doublings.second_kernel.values());
-        // Each of the 2 × 2 pixels has its own group of channels.
+        // The first doubling turned each pixel into 2 × 2 pixels. Each of those four becomes a group of channels.
         let mut first_kernel = vec![0.0; 4 * channels * inputs];
         let mut second_kernel = vec![0.0; 16 * 4 * channels];
         for pixel in 0..4 {

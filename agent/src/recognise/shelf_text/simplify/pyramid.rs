@@ -17,12 +17,13 @@ const EPSILON: f32 = 1e-5;
 struct Enlarged {
     /// The operation that enlarges it.
     node: usize,
-    /// How many times as wide and high it becomes.
+    /// The factor by which the picture's width and height are enlarged.
     by: f32,
 }
 
 impl Work {
-    /// Rewrites all convolutions that read a concatenation or a sum with enlarged pictures in it.
+    /// Rewrites each convolution whose input is a concatenation or sum that includes enlarged pictures, so that it
+    /// reads those pictures at a smaller size.
     pub(super) fn read_small_pictures(&mut self) {
         for at in 0..self.nodes.len() {
             self.split_join(at);
@@ -51,8 +52,8 @@ impl Work {
         let (mut for_small, mut for_full) = (Vec::new(), Vec::new());
         for (values, factor) in kernel.values().chunks_exact(9 * inputs).zip(&factors) {
             let (small, full) = values.split_at(9 * of_small);
-            // The small pictures' result is added after the batch normalisation, so their kernel must include its
-            // factor.
+            // The small pictures are convolved separately, and that result bypasses the batch normalisation. So
+            // multiply their kernel by the normalisation's factor.
             for_small.extend(small.iter().map(|value| value * factor));
             for_full.extend(full);
         }
@@ -81,9 +82,10 @@ impl Work {
     /// Splits the convolution at index `at` if it reads the sum of a doubled picture and a second picture. Each of the
     /// two is then convolved separately.
     ///
-    /// The second picture has many channels. Each was mixed from the few channels of a third picture, and then
-    /// multiplied by a number that depends on the photo, its *gate*. New operations fold the mixture and the gates into
-    /// the kernel while the model runs. So the convolution reads only the few channels.
+    /// The second picture has many channels, which a 1 × 1 convolution computes from the few channels of a third
+    /// picture. Each channel is then multiplied by its *gate*, a number that depends on the photo. New operations fold
+    /// the 1 × 1 convolution and the gates into the kernel while the model runs. So the convolution at `at` reads the
+    /// third picture's few channels directly.
     fn split_sum(&mut self, at: usize) -> Option<()> {
         let kernel = self.window(at)?;
         let sum = self.maker(&self.nodes[at].inputs[0], "Add")?;
@@ -104,7 +106,8 @@ impl Work {
         let [many, few, 1, 1] = mixture.shape[..] else {
             return None;
         };
-        // The gates depend on the mean of each channel.
+        // Besides the multiplication by the gates (one factor per channel), exactly one operation may read `mixed`: the
+        // pooling that gives each channel's mean, from which the gates are computed.
         let readers = self.readers.get(mixed)?;
         let mean = *readers.iter().find(|reader| **reader != gated)?;
         if readers.len() != 2 || !self.nodes.get(mean)?.is("GlobalAveragePool") {
@@ -162,7 +165,8 @@ impl Work {
             let mut sums = vec![0.0; values.len() / 9 * 4];
             for (values, sums) in values.chunks_exact(9).zip(sums.chunks_exact_mut(4)) {
                 for (place, value) in values.iter().enumerate() {
-                    // Find the pixel of the small 2 × 2 window that lies at this place of the enlarged 3 × 3 window.
+                    // Map this position in the 3 × 3 window of the enlarged picture to its source pixel in the 2 × 2
+                    // window of the small picture.
                     let (y, x) = ((place / 3 + 1 - row) / 2, (place % 3 + 1 - column) / 2);
                     sums[2 * y + x] += value;
                 }
@@ -254,7 +258,8 @@ impl Work {
         )
     }
 
-    /// Number of channels of a picture that comes from a convolution, gated or not.
+    /// Number of channels of the tensor with this name. It must be the result of a convolution, or such a result
+    /// multiplied by gates (one factor per channel).
     fn channels(&self, name: &str) -> Option<usize> {
         if let Some(gated) = self.maker(name, "Mul") {
             return self.channels(&self.nodes[gated].inputs[0]);

@@ -10,8 +10,8 @@ use crate::recognise::{runtime, session};
 /// A process can have only one.
 static ENVIRONMENT: OnceLock<Environment> = OnceLock::new();
 
-/// A model with two rounds of convolution, scale, hard swish and scale, as in PP-OCR, and a last convolution. Only the
-/// second convolution has no padding.
+/// A model with three convolutions. As in PP-OCR, each of the first two is followed by a scale (x · a + b), a hard
+/// swish and another scale. Only the second convolution has no padding.
 fn layers() -> Vec<u8> {
     let numbers = [
         ("zero", 0.0),
@@ -75,8 +75,8 @@ fn a_simplified_model_has_fewer_operations_and_the_same_results() {
     let graph = Model::parse(&short).and_then(|model| model.graph).unwrap();
     let operators: Vec<&str> = graph.nodes.iter().map(Node::operator).collect();
     let layer = ["Conv", "BatchNormalization", "HardSigmoid", "Mul"];
-    // The scale before the second convolution is folded into it. The scale before the last one stays, because that
-    // convolution has padding.
+    // The scale (x · a + b) before the second convolution is folded into that convolution's weights. The scale before
+    // the last convolution stays, because that convolution has padding.
     assert_eq!(
         operators,
         [&layer[..], &layer, &["BatchNormalization", "Conv"]].concat()
@@ -85,7 +85,7 @@ fn a_simplified_model_has_fewer_operations_and_the_same_results() {
     assert_same_results(&whole, &short);
 }
 
-/// Runs both models on a picture of 5 × 4 pixels with two channels.
+/// Checks that the original and the simplified model give the same result for a 5 × 4 picture with two channels.
 fn assert_same_results(whole: &[u8], short: &[u8]) {
     if runtime::find().is_err() {
         return eprintln!("half skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
@@ -169,7 +169,7 @@ fn pictures_are_read_before_they_are_enlarged() {
         weight("four to two", &[2, 4, 3, 3]),
         weight("six to three", &[3, 6, 3, 3]),
         Tensor::of("norm".into(), vec![3], &[0.5, 2.0, 1.5]),
-        // An input of `Resize` that only another mode uses, so it is empty.
+        // The input `roi` of `Resize`. It is empty, because the resizing mode in this test does not use it.
         Tensor::of("part".into(), vec![0], &[]),
         Tensor::of("twice".into(), vec![4], &[1.0, 1.0, 2.0, 2.0]),
         Tensor::of("four times".into(), vec![4], &[1.0, 1.0, 4.0, 4.0]),
@@ -191,7 +191,8 @@ fn pictures_are_read_before_they_are_enlarged() {
     let nodes = vec![
         node("Resize", &["x", "part", "twice"], "middle"),
         node("Resize", &["x", "part", "four times"], "large"),
-        // The sum of the large picture, multiplied by gates, and the doubled middle-sized picture.
+        // Multiply the large picture by one factor per channel (its gates), then add the middle-sized picture, enlarged
+        // to twice its size.
         node("Conv", &["large", "mixture"], "mixed"),
         node("GlobalAveragePool", &["mixed"], "means"),
         node("Sigmoid", &["means"], "gate"),
@@ -200,7 +201,7 @@ fn pictures_are_read_before_they_are_enlarged() {
         node("Resize", &["middle mixed", "part", "twice"], "doubled"),
         node("Add", &["gated", "doubled"], "sum"),
         node("Conv", &["sum", "four to two"], "read"),
-        // The result beside two smaller pictures.
+        // Enlarge two smaller pictures, and concatenate them with the result so far.
         node("Resize", &["x", "part", "four times"], "small enlarged"),
         node("Resize", &["middle", "part", "twice"], "middle enlarged"),
         node("Concat", &["small enlarged", "middle enlarged", "read"], "joined"),
@@ -223,7 +224,7 @@ fn pictures_are_read_before_they_are_enlarged() {
 #[test]
 fn an_unknown_file_stays_as_it_is() {
     let mut file = layers();
-    // A field that no model of this format has.
+    // Append a protobuf field that ONNX does not define.
     file.extend([0xfa, 0x3f, 1, 0]);
     assert_eq!(simplified(&file), &file[..]);
     assert_eq!(simplified(b"no model"), &b"no model"[..]);
