@@ -47,8 +47,8 @@ impl Agents for Door {
     }
 }
 
-/// What the fake leader has assigned and recorded. `runs` has the tasks that the agent holds: (job, first task) ->
-/// (last task, fence).
+/// What the fake leader has assigned and recorded. `runs` lists the runs that the agent holds: it maps (job, first
+/// task) to (last task, fence).
 #[derive(Default)]
 struct Books {
     runs: BTreeMap<(u64, u64), (u64, u64)>,

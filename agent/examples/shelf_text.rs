@@ -68,7 +68,7 @@ fn processor_ms() -> f64 {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: the clock exists on every Linux, and `time` is a valid place for its answer.
+    // SAFETY: this clock exists on every Linux, and `time` is a valid `timespec` for the call to write to.
     unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &mut time) };
     time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6
 }

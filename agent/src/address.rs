@@ -16,7 +16,7 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// The addresses that an agent with this security may connect to.
+    /// The addresses that an agent with these TLS settings may connect to.
     pub fn of(security: &Security) -> Reach {
         match security {
             Security::Tls(_) => Reach::Everywhere,

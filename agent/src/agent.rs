@@ -36,16 +36,17 @@ pub const VERSION: &str = match cfg!(feature = "next") {
     true => concat!(env!("CARGO_PKG_VERSION"), "+next"),
     false => env!("CARGO_PKG_VERSION"),
 };
-/// How long the ending agent waits for the server to take its last messages and close the stream.
+/// When the agent exits: how long it waits for the server to receive its last messages and close the stream.
 pub const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Capacity of the queue of finished fetches and attempts. When it is full, further ones wait to report their end.
+/// Capacity of the queue that reports finished fetches and attempts to the agent's loop. Senders wait while it is full.
 const DONE_WAITING: usize = 64;
 
 /// Maximum number of inputs passed to the state machine in one call.
 const INPUTS_MAX: usize = 4096;
 
-/// How many times the agent asks the metadata service for the machine's identity before it works without one.
+/// How many times the agent asks EC2's metadata service for the machine's identity document. If all tries fail, it
+/// starts without the document.
 const IDENTITY_TRIES: u32 = 5;
 /// Pause between two such requests.
 const IDENTITY_RETRY: Duration = Duration::from_secs(1);
@@ -127,7 +128,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
     Ok(())
 }
 
-/// How long the machine has been up, in µs; 0 if the system does not say.
+/// The machine's uptime in µs; 0 if the operating system does not report it.
 fn machine_up_us() -> u64 {
     let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     let up = text.split(' ').next().and_then(|up| up.parse::<f64>().ok());
@@ -135,8 +136,8 @@ fn machine_up_us() -> u64 {
         .map_or(0, |up| u64::try_from(up.as_micros()).unwrap_or(0))
 }
 
-/// Gets the machine's identity document, signed by EC2. The agent starts even without it: only the servers know whether
-/// they require it.
+/// Gets the machine's identity document, signed by EC2. The agent also starts without the document, because only the
+/// servers know whether one is required.
 async fn identity(config: &Config) -> Result<Option<v1::Identity>, StartError> {
     let Some(at) = &config.imds else {
         return Ok(None);
@@ -173,7 +174,7 @@ enum Done {
     Finished(TaskKey, Result<Bytes, Failure>),
 }
 
-/// What the last log lines said about the agent. New lines are logged only when this changes.
+/// The agent's status when it was last logged. The agent logs its status again only when it differs from this.
 #[derive(Default, PartialEq)]
 struct Noted {
     session: Option<(String, u64)>,
@@ -192,11 +193,11 @@ struct Agent {
     runner: Runner,
     link: Link,
     outgoing: Option<mpsc::Sender<v1::AgentMessage>>,
-    /// Inputs for the state machine that this loop itself produced, such as the end of an attempt with the built-in
-    /// recogniser `noop`. They are handled before the loop waits for other events.
+    /// Inputs for the state machine that the agent's loop produced itself, such as the end of an attempt with the
+    /// built-in recogniser `noop`. The loop handles them before it waits for other events.
     inputs: VecDeque<Input>,
     done: mpsc::Sender<Done>,
-    /// Two senders per running attempt. Dropping them stops the attempt and the copying of its result to S3.
+    /// Two senders per running attempt. Dropping them cancels the attempt and also the upload of its result to S3.
     stops: BTreeMap<TaskKey, [oneshot::Sender<()>; 2]>,
     fetches: BTreeMap<TaskKey, AbortHandle>,
     /// Photos fetched for tasks that have not started.
@@ -225,7 +226,8 @@ impl Agent {
                         .await,
                 );
             } else {
-                // Let the Tokio task that reads the stream run, even if the agent produces inputs without ever waiting.
+                // Yield, so that the Tokio task that reads from the server gets to run even if this loop always has
+                // inputs ready.
                 tokio::task::yield_now().await;
             }
             self.gather(&mut ended, &mut inputs);
@@ -244,9 +246,9 @@ impl Agent {
         info!(spooled = self.machine.spooled(), "the agent ends");
     }
 
-    /// Appends waiting inputs to `inputs`, up to [`INPUTS_MAX`] in all: first ended fetches and attempts, then the
-    /// stream's events. Stops after an event that opens or closes a stream: all messages in one call of the state
-    /// machine must be from the same stream.
+    /// Appends waiting inputs to `inputs`, up to [`INPUTS_MAX`] in all: first the outcomes of fetches and attempts,
+    /// then events from the stream to the server. Stops after an event that opens or closes a stream, because all
+    /// messages in one call of the state machine must come from the same stream.
     fn gather(&mut self, ended: &mut mpsc::Receiver<Done>, inputs: &mut Vec<Input>) {
         while inputs.len() < INPUTS_MAX
             && let Ok(done) = ended.try_recv()
@@ -302,7 +304,8 @@ impl Agent {
         }
     }
 
-    /// Turns EC2's notice into an input. After a rebalance recommendation the worker keeps working.
+    /// Converts a notice from EC2 into an input for the state machine. An interruption makes the worker leave; a
+    /// rebalance recommendation only marks it as at risk.
     fn noticed(&self, notice: Notice) -> Input {
         match notice {
             Notice::Ends { at_us } => Input::Noticed {
@@ -397,8 +400,7 @@ impl Agent {
             self.drop_stream();
             self.inputs.push_back(Input::Disconnected);
         }
-        // If the message cannot be sent because the stream is closed, do nothing here: the link reports the closed
-        // stream.
+        // Ignore a send that fails because the stream is closed: the `link` module reports that as an event of its own.
     }
 
     fn fetch(&mut self, task: TaskKey, uri: &Uri) {
@@ -484,8 +486,8 @@ impl Agent {
         });
     }
 
-    /// Logs when writes to the spool start to fail and when they succeed again. The agent works on meanwhile. Results
-    /// that are not on disk are lost if the process ends before the cluster has answered them.
+    /// Logs when writes to the spool start to fail, and when they succeed again. The agent keeps working meanwhile, but
+    /// a result that is not on disk is lost if the process ends before the cluster has acknowledged it.
     fn note_spool(&mut self, kept: Result<(), SpoolError>) {
         match kept {
             Ok(()) if self.spool_fails => {
@@ -500,8 +502,8 @@ impl Agent {
         }
     }
 
-    /// Logs changes of the session and rare events. Saves the session on disk when it has changed, or when the worker
-    /// must leave.
+    /// Logs session changes and rare events. Saves the session to disk when the session has changed, or when the worker
+    /// has to leave because of a signal or a spot interruption.
     fn note(&mut self) {
         let seen = Noted {
             session: self
@@ -566,12 +568,12 @@ impl Agent {
     }
 }
 
-/// Reports the end of an attempt to the agent's loop. If copies of results are configured, a successful result is
-/// copied to S3 first, unless the attempt is stopped.
+/// Reports the end of an attempt to the agent's loop. With `--results`, it first copies a successful result to S3,
+/// unless the attempt is stopped.
 struct Report {
     task: TaskKey,
     results: Option<(Results, String)>,
-    /// Largest result that the cluster takes, in bytes. A larger one is not copied.
+    /// Largest result that the cluster accepts, in bytes. A larger one is not copied to S3.
     max_result_bytes: usize,
     unwanted: oneshot::Receiver<()>,
     done: mpsc::Sender<Done>,
@@ -583,7 +585,7 @@ impl Report {
             (Some((results, cluster)), Ok(output)) if output.len() <= self.max_result_bytes => {
                 tokio::select! {
                     kept = results.keep(cluster, self.task, &output) => Ok(kept),
-                    // The task was stopped: its result is ignored anyway, so the copy is abandoned.
+                    // The task was stopped, so its result will be ignored. Cancel the upload to S3.
                     _ = self.unwanted => Ok(output),
                 }
             }

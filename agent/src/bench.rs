@@ -106,7 +106,7 @@ pub struct Measured {
     pub rows: Vec<Row>,
 }
 
-/// The speed of the machine with a number of slots.
+/// Measurements of the machine for one particular number of slots.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Row {
     /// How many photos were recognised at a time.
@@ -115,10 +115,11 @@ pub struct Row {
     pub photos_per_second: f64,
     /// Processor time for a photo, in seconds.
     pub cpu_seconds: f64,
-    /// Peak memory of all recogniser processes together, in MiB. Shared file-backed pages count once. None for
-    /// recognisers of kind `command`, because their programs have already ended.
+    /// Peak memory of all recogniser processes together, in MiB. Shared file-backed pages count once. `None` for
+    /// recognisers of kind `command`, because their programs exit before their memory is read.
     pub memory_mib: Option<u64>,
-    /// Time from the start of the first recogniser process to the first result, in seconds, while all slots start.
+    /// Time from the start of the first recogniser process to the first result, in seconds. All slots start their
+    /// processes at the same time.
     pub first_result_seconds: f64,
     /// Number of photos in the measurement.
     pub recognised: u64,
@@ -191,8 +192,8 @@ async fn measure(args: &BenchArgs) -> Result<Measured, String> {
     })
 }
 
-/// The numbers of slots to measure, in ascending order: those that are asked for, or else powers of two and one slot
-/// for each processor.
+/// The slot counts to measure, in ascending order. If `asked` is empty, they are the powers of two below `vcpus`, and
+/// `vcpus` itself.
 fn numbers_of_slots(asked: &[usize], vcpus: usize) -> Result<BTreeSet<usize>, String> {
     let most = MAX_SLOTS as usize;
     if asked.iter().any(|slots| !(1..=most).contains(slots)) {

@@ -35,10 +35,12 @@ pub const DEFAULT_PHOTO_MIB: u64 = 64;
 /// Default limit for the disk space of downloaded photos, in MiB.
 pub const DEFAULT_LOADED_MIB: u64 = 1024;
 
-/// Upper bound of `clock_rate`: the speed of a simulated spot market, as a multiple of real time.
+/// Upper bound of the setting `clock_rate`, which says how many times faster than real time a simulated spot market
+/// runs.
 pub const MAX_CLOCK_RATE: u64 = 3_600;
 
-/// Upper bound of `noop_us`: the median time, in µs, for which the built-in recogniser `noop` imitates work on a photo.
+/// Upper bound of the setting `noop_us`. That setting is the median time, in µs, that the built-in recogniser `noop`
+/// waits for each photo to imitate work.
 pub const MAX_NOOP_US: u64 = 3_600_000_000;
 
 /// Largest configuration file accepted, in bytes.
@@ -236,7 +238,8 @@ pub struct Config {
     pub servers: Vec<Address>,
     /// Folder with the machine's certificate, or where its first one will be stored.
     pub credentials: PathBuf,
-    /// What the machine needs for its first certificate; `None`: it has one, or connects without TLS.
+    /// The invitation with which the machine gets its first certificate. `None` if it already has a certificate, or
+    /// connects without TLS.
     pub invitation: Option<Invitation>,
     /// The machine's own name, 1 to [`MAX_NAME_BYTES`] bytes.
     pub name: String,
@@ -246,7 +249,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Folder that contains the recognisers' folders.
     pub recognisers: Option<PathBuf>,
-    /// Recognisers that must load; empty: offer all that load.
+    /// Names of the recognisers to offer; each of them must load. If empty, the agent offers every recogniser that
+    /// loads.
     pub wanted: Vec<String>,
     /// When to use quantised models.
     pub int8: Int8,
@@ -279,7 +283,8 @@ pub struct Config {
     /// Median time that the built-in recogniser `noop` waits for each photo, in µs, to imitate work; 0: it does not
     /// wait.
     pub noop_us: u64,
-    /// Metadata service that gives the machine's identity, and notices that it will be taken back; `None`: not used.
+    /// URL of EC2's metadata service, which provides the machine's identity document and interruption notices. `None`:
+    /// the agent does not use the service.
     pub imds: Option<Url>,
     /// Speed of the simulated market as a multiple of real time, 1 to [`MAX_CLOCK_RATE`]; 1 in real operation.
     pub clock_rate: u64,

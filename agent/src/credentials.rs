@@ -13,7 +13,7 @@ use crate::config::Config;
 
 /// Time limit for one request for a certificate, which may go to several servers in turn.
 const ATTEMPT: Duration = Duration::from_secs(30);
-/// Shortest wait before the certificate is renewed, also after a failure.
+/// Shortest wait before a try to renew the certificate. It is also the delay before a failed renewal is retried.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// Why the agent has no credentials.
@@ -27,9 +27,9 @@ pub enum OpenError {
     Refused(EnrolError),
 }
 
-/// Opens the machine's credentials, and renews them for as long as the agent runs. If the machine has none, gets them
-/// with the invitation, and waits until a server can be reached. Without credentials and invitation, the agent connects
-/// without TLS. `identity` is the document that EC2 signed for the machine, if it runs on EC2.
+/// Loads the machine's credentials, and keeps renewing them while the agent runs. If the machine has none, requests
+/// them with the configured invitation, and waits until a server can be reached. If it has no invitation either, the
+/// agent connects without TLS. `identity` is the document that EC2 signed for the machine, if it runs on EC2.
 pub async fn open(config: &Config, identity: Option<v1::Identity>) -> Result<Security, OpenError> {
     let asks = Asks {
         machine: config.name.clone(),
@@ -66,8 +66,8 @@ async fn invited(config: &Config, asks: &Asks) -> Result<Enrolled, EnrolError> {
     }
 }
 
-/// Renews the certificate after half of its lifetime. The machine's clock may be wrong, so it is used only for the
-/// first wait, which depends on when the stored certificate expires.
+/// Renews the certificate whenever half of its lifetime has passed. Only the first wait is computed from the wall clock
+/// and the stored certificate's expiry time. Later waits are fixed durations, because that clock may be wrong.
 async fn keep(live: Arc<Live>, config: Config, asks: Asks) {
     let servers: Vec<String> = config.servers.iter().map(ToString::to_string).collect();
     let Some(own) = live.own() else { return };
@@ -76,8 +76,8 @@ async fn keep(live: Arc<Live>, config: Config, asks: Asks) {
     loop {
         tokio::time::sleep(wait.clamp(PAUSE, own.lasts())).await;
         let mut renewed = renew(&servers, live.clone(), asks.clone(), ATTEMPT).await;
-        // The certificate may have expired while the agent was cut off, or belong to an earlier cluster. Then only the
-        // invitation gives the agent a new one.
+        // Renewal fails if the certificate expired while the agent was disconnected, or belongs to an earlier cluster.
+        // The agent can then get a new one only with its invitation.
         if renewed.is_err() && config.invitation.is_some() {
             renewed = invited(&config, &asks).await;
         }

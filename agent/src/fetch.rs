@@ -37,8 +37,8 @@ impl Photo {
         }
     }
 
-    /// For a task that starts although its photo was not fetched: uses a local file in place, and fails for any other
-    /// photo.
+    /// Returns the photo of a task that starts although its photo was not fetched. A local file is used in place; a
+    /// photo that needs a download is an error.
     pub fn unfetched(uri: &str) -> Result<Photo, Failure> {
         match web::is_web(uri) {
             true => Err(Failure::new(
@@ -80,8 +80,8 @@ impl Fetcher {
         Ok(Fetcher { max_photo_bytes, web })
     }
 
-    /// Puts a photo that must be downloaded into the queue for disk space. None for local files, or if no URL is
-    /// allowed.
+    /// Requests disk space for a photo that must be downloaded, and returns its place in the queue for that space.
+    /// `None` for a local file, or if `--allow-url` is not set.
     pub fn ask(&self, uri: &str) -> Option<Room> {
         self.web
             .as_ref()

@@ -205,7 +205,8 @@ fn odd(path: &str, why: String) -> ImdsError {
     }
 }
 
-/// Parses an instance action. Stopping and hibernating count like terminating: all of them take the machine away.
+/// Parses the body of EC2's interruption notice (`instance-action`). Stop, hibernate and terminate are treated alike:
+/// after each of them the machine can no longer work.
 fn parse_action(body: &str) -> Result<Notice, String> {
     let action: Action = serde_json::from_str(body).map_err(|error| error.to_string())?;
     let at_us = parse_time(&action.time).ok_or_else(|| format!("{:?} is no time", action.time))?;

@@ -24,10 +24,11 @@ use tracing::{debug, info, warn};
 
 use crate::address::{Address, AddressError, Reach};
 
-/// Longest wait for a connection without TLS. It is short, because such servers are on the same machine.
+/// Timeout for connecting without TLS. It is short, because the agent connects without TLS only to servers on its own
+/// machine.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Longest wait for a connection with TLS: two round trips, perhaps to another region.
+/// Timeout for connecting with TLS. It allows for two round trips, perhaps to another region.
 pub const SECURE_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Longest wait for a server to accept the stream. Grows up to [`MAX_GREETING_TIMEOUT`] while no server accepts it.
@@ -39,8 +40,8 @@ pub const MAX_GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 /// Shortest time between two tries to reach a server: about 20 tries per second. Jitter changes it by up to a quarter.
 pub const ATTEMPT_SPACING: Duration = Duration::from_millis(50);
 
-/// Upper bound of the time between two tries, before jitter. The time doubles each time that all servers were tried in
-/// vain.
+/// Upper bound of the backoff between two tries to reach a server, before jitter. The backoff doubles after each round
+/// in which all servers failed.
 pub const MAX_ATTEMPT_SPACING: Duration = Duration::from_millis(250);
 
 /// The connection to a server counts as dead if it does not answer a ping for this long.
@@ -49,8 +50,8 @@ pub const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between two pings on the connection to a server.
 pub const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Capacity of the queue of messages to the server. The state machine keeps fewer in flight, so a full queue means a
-/// stuck stream.
+/// Capacity of the queue of messages to the server. The state machine has fewer messages than this in flight, so a full
+/// queue means that the stream is stuck.
 pub const OUTGOING_MESSAGES: usize = 64;
 
 /// Capacity of the queue of events for the agent's loop. While it is full, no messages are read from the stream.
@@ -59,21 +60,21 @@ pub const INCOMING_MESSAGES: usize = 64;
 /// Largest message accepted from a server, in bytes.
 pub const MAX_SERVER_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
 
-/// A server that does not lead names the leader, if it knows it. The agent follows at most this many such hints in a
-/// row, and then tries the next server of its list.
+/// Maximum number of redirects that the agent follows in a row, before it tries the next server of its own list. A
+/// server that is not the leader redirects the agent to the leader, if it knows the leader.
 pub const MAX_HINTS_IN_A_ROW: u32 = 2;
 
 /// Key in the gRPC metadata with which the agent asks a server to relay the stream to the leader. The value is the
-/// leader's address, as another server named it. A server that relays the stream confirms it with the same key in its
-/// answer. A server that follows another leader refuses and names that leader. The leader itself simply takes the
-/// stream.
+/// leader's address, as another server reported it. A server that agrees to relay sets the same key in its response. A
+/// server that follows a different leader refuses, and returns that leader's address. If the server is itself the
+/// leader, it simply accepts the stream.
 pub const RELAY_KEY: &str = "rebound-relay";
 
-/// While another server relays the stream: shortest pause before a try to reach the leader directly.
+/// Initial interval between tries to connect directly to the leader, while another server relays the stream to it.
 pub const DIRECT_AFTER: Duration = Duration::from_secs(10);
 
-/// Upper bound of the pause before a try to reach the leader directly. The pause doubles each time that the leader
-/// accepted a connection but no stream.
+/// Upper bound of the interval between tries to connect directly to the leader, while another server relays the stream.
+/// The interval doubles each time that the leader accepts a connection but the stream to it then fails.
 pub const MAX_DIRECT_AFTER: Duration = Duration::from_secs(300);
 
 /// Maximum number of servers that `--server` may name.
@@ -91,12 +92,12 @@ pub enum Event {
     Down,
 }
 
-/// Gives the stream's events to the agent's loop, which can also close the stream here.
+/// The agent loop's handle on the stream to the leader. It delivers the stream's events, and can close the stream.
 pub struct Link {
     /// Events in the order in which they happened.
     pub events: mpsc::Receiver<Event>,
-    /// Number of the newest stream that the agent's loop has given up. The background task `run` then closes the
-    /// stream. Streams are numbered from 1, in the order of [`Event::Up`].
+    /// Number of the newest stream that the agent's loop wants closed. The background task `run` watches this value and
+    /// closes that stream. Streams are numbered from 1, in the order of [`Event::Up`].
     give_up: watch::Sender<u64>,
     streams: u64,
 }
@@ -157,20 +158,20 @@ type Client = AgentsClient<tonic::transport::Channel>;
 struct Search {
     servers: Vec<Address>,
     security: Security,
-    /// Connections to servers that have answered, but do not lead. The agent asks there again without a new TLS
-    /// handshake: after the loss of a leader, thousands of agents may ask several times a second, and servers that are
-    /// busy with handshakes elect no leader. Empty while a leader answers.
+    /// Cached connections to servers that answered but are not the leader; empty while a leader answers. Reusing them
+    /// saves TLS handshakes. After a leader fails, thousands of agents may retry several times a second, and that many
+    /// handshakes would keep the servers too busy to elect a new leader.
     open: Vec<(Address, Client)>,
     at: usize,
     hint: Option<Address>,
-    /// How many times in a row the agent has tried the leader that a server named. This is limited: two servers that
-    /// name each other as the leader must not keep the agent from the third.
+    /// How many redirects to a supposed leader the agent has followed in a row. There is a limit, so that the agent
+    /// still tries the other servers if two servers keep redirecting to each other.
     hints: u32,
     failures: u32,
-    /// The leader's address exactly as a server named it last. The agent sends this text to a server that it asks to
-    /// relay the stream.
+    /// The leader's address from the last redirect, exactly as the server wrote it. The agent sends this text when it
+    /// asks a server to relay the stream to the leader.
     named: String,
-    /// The leader that a server named last, as long as this leader has not answered.
+    /// The leader to which a server last redirected the agent. Cleared when that leader answers.
     unreached: Option<Address>,
     /// How long to wait before trying the unreachable leader again, while another server relays the stream.
     direct_after: Duration,
@@ -192,7 +193,8 @@ impl Search {
         server
     }
 
-    /// Time between two tries, with jitter; grows with each failed round, up to a limit.
+    /// Backoff between two tries to reach a server, with jitter. It doubles, up to a limit, after each round in which
+    /// all servers failed.
     fn spacing(&self) -> Duration {
         let rounds = self.rounds();
         let spacing = ATTEMPT_SPACING
@@ -201,7 +203,7 @@ impl Search {
         spacing.mul_f64(rand::rng().random_range(0.75..1.25))
     }
 
-    /// Failed tries since the last success, in rounds. A round is as many tries as there are servers.
+    /// Number of failed tries since the last success, divided by the number of servers.
     fn rounds(&self) -> u32 {
         self.failures / u32::try_from(self.servers.len()).unwrap_or(u32::MAX).max(1)
     }
@@ -217,7 +219,7 @@ impl Search {
         self.unreached.clone().filter(|leader| leader != server)
     }
 
-    /// Notes that a server answered. If it is the leader that seemed unreachable, it counts as reachable again.
+    /// Records that `server` answered. If it is the leader that was marked as unreachable, clears that mark.
     fn reached(&mut self, server: &Address) {
         if self.unreached.as_ref() == Some(server) {
             self.unreached = None;
@@ -225,13 +227,14 @@ impl Search {
         }
     }
 
-    /// Makes the leader the next server to try: it accepted a connection while another server relays the stream.
+    /// Makes `leader` the next server to try. Called when the stream is relayed through another server, and a test
+    /// connection to the leader has succeeded.
     fn try_direct(&mut self, leader: Address) {
         self.hint = Some(leader);
         self.direct_after = (self.direct_after * 2).min(MAX_DIRECT_AFTER);
     }
 
-    /// Takes the open connection to a server, or makes one.
+    /// Takes the cached connection to `server`, or connects if there is none.
     async fn connection(&mut self, server: &Address) -> Result<Client, tonic::transport::Error> {
         match self.open.iter().position(|(known, _)| known == server) {
             Some(at) => Ok(self.open.swap_remove(at).1),
@@ -312,8 +315,8 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         let is_answered = |status| refusal(status).kind() != v1::refusal::Kind::Unspecified;
         if heard.heard {
             search.reached(&server);
-            // Forget the unreachable leader: the stream may have ended because another leader was elected, which may be
-            // reachable.
+            // Clear the record of which leader is unreachable. The stream may have ended because a new leader was
+            // elected, and the agent may be able to reach that one.
             search.unreached = None;
         }
         if heard.status.as_ref().is_some_and(is_answered) {
@@ -328,8 +331,8 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
     }
 }
 
-/// While another server relays the stream: waits until the leader accepts connections, and returns its address. Never
-/// returns if the stream is not relayed.
+/// If another server relays the stream, tries to connect to the leader (`past`) at intervals, and returns its address
+/// once that succeeds. Never returns if the stream is not relayed.
 async fn direct(
     past: Option<Address>,
     security: &Security,
@@ -351,8 +354,8 @@ async fn direct(
 
 /// How a stream ended.
 struct Ended {
-    /// True if the server sent at least one message, or if the stream ended because the leader itself can be reached.
-    /// False if the agent's loop gave up the stream.
+    /// True if the server sent at least one message, or if a relayed stream was closed in order to connect directly to
+    /// the leader. False if the agent's loop closed the stream.
     heard: bool,
     status: Option<tonic::Status>,
 }
@@ -373,9 +376,9 @@ async fn connect(server: &Address, security: &Security) -> Result<Client, tonic:
     Ok(AgentsClient::new(channel).max_decoding_message_size(MAX_SERVER_MESSAGE_BYTES))
 }
 
-/// Opens the stream and passes on the server's messages until the stream ends. `relay` is the leader to which the
-/// server should relay the stream; `tell_relayed` reports whether it does. Closes the connections to `others` when the
-/// leader answers.
+/// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
+/// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
+/// so. When the leader answers, closes the cached connections in `others`.
 async fn converse(
     client: &mut Client,
     others: &mut Vec<(Address, Client)>,

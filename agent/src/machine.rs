@@ -64,8 +64,8 @@ pub struct Now {
     pub wall_us: u64,
 }
 
-/// One attempt at a task: the task and the log index of the entry that assigned it (its fence). The order of keys puts
-/// consecutive tasks with the same fence next to each other.
+/// Identifies one attempt at a task: the task and its fence (the log index of the entry that assigned it). Keys sort so
+/// that consecutive tasks with the same fence are adjacent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TaskKey {
     /// The job's id.
@@ -164,15 +164,15 @@ pub struct Attempt {
     pub cause: v1::Cause,
     /// The recogniser's answer, or the error message.
     pub output: Bytes,
-    /// When the attempt started, in µs since 1970, by the machine's wall clock; without an attempt, the same as
+    /// When the attempt started, in µs since 1970, by the machine's wall clock. If the task never started, this equals
     /// `ended_us`.
     pub started_us: u64,
-    /// When the attempt ended, by the same clock; never before `started_us`.
+    /// When the attempt ended, in µs since 1970, by the machine's wall clock; never before `started_us`.
     pub ended_us: u64,
 }
 
-/// A result that the leader has not acknowledged, and the cluster that assigned its task. The task's fence is an index
-/// in that cluster's log, and means nothing in another cluster.
+/// A result that the leader has not acknowledged, with the id of the cluster that assigned its task. The id is needed
+/// because the task's fence is an index in that cluster's log, and means nothing in another cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Spooled {
     /// Id of the cluster that assigned the work.
@@ -187,8 +187,8 @@ pub struct Spooled {
 pub struct Config {
     /// The machine's own name, at most 64 bytes.
     pub name: String,
-    /// Random number that the process draws at its start. It distinguishes the process from earlier ones with the same
-    /// name. A resumed session keeps the number with which it began.
+    /// Random number that distinguishes this process from earlier ones with the same worker name. It is chosen at
+    /// startup. A process that resumes a session uses the number of the process that began the session.
     pub boot_nonce: u64,
     /// How many photos recognisers may work on at a time: 1..=[`limits::MAX_SLOTS`]; other values are clamped.
     pub slots: u32,
@@ -205,8 +205,9 @@ pub struct Config {
     /// Maximum size of all results in the spool, in bytes. Each task in progress reserves room for a result of the
     /// largest size.
     pub spool_max_bytes: usize,
-    /// How long before the cloud takes the machine back the agent stops all attempts and returns their tasks, in µs:
-    /// [`NOTICE_MARGIN_US`](limits::NOTICE_MARGIN_US), or less when a simulated market runs faster than real time.
+    /// The agent stops all attempts and returns their tasks this long before the cloud takes the machine back, in µs.
+    /// It is [`NOTICE_MARGIN_US`](limits::NOTICE_MARGIN_US), or less when a simulated market runs faster than real
+    /// time.
     pub notice_margin_us: u64,
     /// How long the machine had been up when this process started, in µs; 0: unknown.
     pub up_us: u64,
@@ -217,7 +218,7 @@ pub struct Config {
 /// Events that the agent's loop or the simulator reports to the state machine.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// A stream to a server was opened. The machine now sends Hello.
+    /// A stream to a server was opened. The state machine responds by sending its first message, Hello.
     Connected,
     /// The stream to the server is closed.
     Disconnected,
@@ -241,11 +242,11 @@ pub enum Input {
     Tick,
     /// The process was asked to end (SIGTERM or SIGINT). A second request ends it at once.
     Leave {
-        /// Why the worker leaves; part of the message with each task that it hands back.
+        /// Why the worker leaves. The text goes into the error message of each task that the worker hands back.
         why: String,
     },
-    /// The cloud announced that it will take the machine back. A repeated notice can bring the end forward, but not put
-    /// it off.
+    /// The cloud announced that it will take the machine back. A later notice can make the deadline earlier, but never
+    /// later.
     Noticed {
         /// Time left until the machine is taken back, in µs.
         within_us: u64,
@@ -294,7 +295,8 @@ pub enum Action {
     },
     /// Write the result to the spool on disk.
     Spool(Spooled),
-    /// Remove these results from disk: they were acknowledged, or belong to a cluster that the agent has left.
+    /// Remove these results from the spool on disk: they were acknowledged, or belong to a cluster that the agent has
+    /// left.
     Unspool(Vec<TaskRange>),
     /// Close the stream and search for the leader again.
     Disconnect {
@@ -324,7 +326,7 @@ pub struct Machine {
     now_us: u64,
     link: Link,
     session: Option<Session>,
-    /// True if an earlier process began the session; see [`Kept`].
+    /// True if this process resumed a session that an earlier process began; see [`Kept`].
     resumed: bool,
     /// Highest Raft term in a message from the session's cluster. A leader with a lower term is outdated.
     term: u64,
@@ -352,8 +354,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The state of an agent that has just started. `spooled` holds the results found on disk; the first ones
-    /// are sent first.
+    /// The state of an agent that has just started. `spooled` holds the results found on disk, which are sent in the
+    /// order given.
     pub fn new(mut config: Config, spooled: Vec<Spooled>) -> Machine {
         config.slots = config.slots.clamp(1, limits::MAX_SLOTS);
         let work = Work::new(config.slots);
@@ -423,7 +425,8 @@ impl Machine {
             Input::Noticed { within_us } => self.noticed(now, within_us, out),
             Input::AtRisk => {
                 self.at_risk = true;
-                // Report the risk at once, so that new work goes to other workers first.
+                // Send a heartbeat now to report that the machine may be taken back, so that the leader prefers other
+                // workers.
                 self.next_heartbeat_us = now.mono_us;
             }
         }
@@ -467,8 +470,8 @@ impl Machine {
         self.exited
     }
 
-    /// True if no leader was heard for the time `orphan_for` that the last Welcome set. Nothing new starts until a
-    /// leader sends the next Welcome, its first message on a stream.
+    /// True if the agent has heard from no leader for longer than `orphan_for`, a timeout that the leader sets in
+    /// Welcome (its first message on a stream). The agent then starts no new work until the next Welcome arrives.
     pub fn is_orphaned(&self) -> bool {
         self.orphaned
     }
@@ -501,8 +504,8 @@ impl Machine {
         self.counts
     }
 
-    /// Called once all inputs of a call are handled: starts photos that can start, sends messages that are due, and
-    /// goes on with leaving if the worker leaves.
+    /// Runs after each batch of inputs. Starts the photos that can start, and sends the messages that are due. If the
+    /// worker is leaving, also takes the next steps of its shutdown.
     fn advance(&mut self, now: Now, out: &mut Vec<Action>) {
         if self.exited {
             return;

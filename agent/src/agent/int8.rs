@@ -17,11 +17,13 @@ use crate::runner::{Runner, RunnerConfig};
 
 /// Ending of a twin's name.
 const ENDING: &str = "-int8";
-/// Sub-folder of the twin's folder with the photos on which the twin is compared with the original recogniser.
+/// Name of the sub-folder with test photos in a quantised recogniser's folder. The agent uses them to compare that
+/// recogniser with the original one.
 const PHOTOS: &str = "photos";
-/// The twin may take at most this percentage of the original recogniser's time.
+/// To be chosen, a quantised recogniser may take at most this percentage of the original recogniser's time.
 const TIME_PERCENT: u32 = 90;
-/// The twin and the original recogniser must agree on at least this percentage of the words.
+/// To be chosen, a quantised recogniser must agree with the original on at least this percentage of the words in the
+/// test photos.
 const EQUAL_PERCENT: usize = 98;
 /// Linux's names for the 8-bit integer instructions that ONNX Runtime uses: VNNI and AMX on x86, dot products and
 /// matrix products on Arm.
@@ -44,9 +46,9 @@ pub enum Int8 {
     Equal,
 }
 
-/// Replaces each recogniser by its quantised twin, if the twin is chosen. Considers only the recognisers in `wanted`,
-/// or all if that list is empty. The twin keeps its own digest, so a job that asks for a certain version never gets the
-/// other version.
+/// Replaces each recogniser by its quantised variant (its twin), if `is_chosen` approves. Considers only the
+/// recognisers in `wanted`, or all if that list is empty. The twin takes the original's name but keeps its own digest,
+/// so a job that pins the digest of one variant never runs on the other.
 pub(super) async fn choose(
     when: Int8,
     runner: &RunnerConfig,
@@ -71,7 +73,7 @@ pub(super) async fn choose(
     }
 }
 
-/// Decides about one twin, and logs why.
+/// Decides whether to use the quantised recogniser `twin` instead of the original, `float`. Logs the reason.
 async fn is_chosen(when: Int8, runner: &RunnerConfig, float: &Manifest, twin: &Manifest) -> bool {
     let recogniser = &float.name;
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -124,16 +126,18 @@ fn has_instructions(cpuinfo: &str) -> bool {
         .any(|name| INSTRUCTIONS.contains(&name))
 }
 
-/// Compares a recogniser with its twin on the same photos: the time that each took, and the words that each found.
+/// Comparison of a recogniser with its quantised variant (its twin) on the same photos: how long each took, and how
+/// many words they agree on.
 #[derive(Debug, Clone, Default)]
 struct Check {
-    /// Time that the recogniser took for all photos.
+    /// Time that the original, floating-point recogniser took for all photos.
     float: Duration,
     /// Time that its twin took.
     int8: Duration,
-    /// Number of words on all photos. For each photo, the higher of the two recognisers' counts is added.
+    /// Number of words on all photos. Where the original and the quantised recogniser find different numbers of words
+    /// on a photo, the higher number counts.
     words: usize,
-    /// Number of words that both found on the same photo.
+    /// Number of words that the original and the quantised recogniser both found on the same photo.
     equal: usize,
 }
 
@@ -144,7 +148,8 @@ impl Check {
         is_equal && (is_faster || when == Int8::Equal)
     }
 
-    /// Percentage of the words that both recognisers found. Rounded down, so that a failed check never looks passed.
+    /// Percentage of the words that the original and the quantised recogniser both found. Rounded down, so that a value
+    /// just below the threshold is not logged as reaching it.
     fn equal_percent(&self) -> usize {
         self.equal * 100 / self.words.max(1)
     }
@@ -160,8 +165,8 @@ impl Check {
     }
 }
 
-/// Runs the recogniser and its twin on the photos in the twin's folder. The two take turns on each photo, so that other
-/// load on the machine slows down both alike.
+/// Runs the original recogniser (`float`) and the quantised one (`twin`) on the test photos in `twin`'s folder. They
+/// take turns on each photo, so that other load on the machine slows down both alike.
 async fn compare(runner: &RunnerConfig, float: &Manifest, twin: &Manifest) -> Result<Check, String> {
     let photos = Photos::open(Some(&twin.dir().join(PHOTOS)))?;
     let config = RunnerConfig {
@@ -189,7 +194,8 @@ async fn compare(runner: &RunnerConfig, float: &Manifest, twin: &Manifest) -> Re
     }
 }
 
-/// The words in a result, the classes of its objects, and its most likely label.
+/// Extracts the strings by which two results are compared: the recognised words, the classes of the detected objects,
+/// and the most likely label.
 fn words(result: &[u8]) -> Vec<String> {
     let result: Value = serde_json::from_slice(result).unwrap_or_default();
     let all = |list: &str, member: &'static str| {

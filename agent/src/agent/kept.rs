@@ -22,12 +22,13 @@ pub(super) fn read(dir: &Path) -> Option<Kept> {
         }
         Ok(text) => text,
     };
-    // Do not log an error: another version of the agent may have written the file. The worker joins again.
+    // Do not log a parse error: another version of the agent may have written the file. The worker just starts a new
+    // session.
     serde_json::from_slice(&text).ok()
 }
 
-/// Saves the session. Errors are only logged: they matter only after a crash, when the cluster refuses the spooled
-/// results and their photos are processed again.
+/// Saves the session to disk. A write error is only logged, because it matters only if the agent then crashes: the next
+/// process cannot resume the session, so the cluster refuses the spooled results and runs their photos again.
 pub(super) fn write(dir: &Path, kept: &Kept) {
     let written = serde_json::to_string(kept)
         .map_err(io::Error::from)

@@ -114,10 +114,10 @@ pub(super) fn buckets(config: &Config) -> Arc<Buckets> {
     Arc::new(Buckets::new(region, access))
 }
 
-/// Ends processes that the recognisers of an earlier agent with this data directory left running: that agent and its
-/// recogniser processes may have been killed together. Finds them by a mark in their environment, and returns the same
-/// mark for this agent's recognisers. The mark consists of the lock file's device and inode: a path could name
-/// different directories in different containers.
+/// Ends leftover processes that the recognisers of an earlier agent with this data directory started. They survive if
+/// that agent and its recognisers were killed together. A marker in their environment variables identifies them.
+/// Returns the marker, so that this agent's recognisers can carry it too. It consists of the lock file's device and
+/// inode numbers, because the same path could name different directories in different containers.
 pub(super) fn end_earlier(lock: &File) -> Result<String, StartError> {
     let file = lock.metadata().map_err(|error| StartError::System {
         what: "the data directory's lock file cannot be examined",
@@ -163,7 +163,7 @@ pub(super) async fn start_recognisers(config: &Config, mark: String) -> Result<R
     let mut problems = Vec::new();
     for one in found {
         match one {
-            // `noop` is built in, so a recogniser's folder of that name or kind is ignored.
+            // `noop` is built in, so ignore an installed recogniser whose name or kind is `noop`.
             Ok(manifest) if manifest.kind == Kind::Noop || manifest.name == NOOP => {}
             Ok(manifest) => {
                 manifests.insert(manifest.name.clone(), manifest);
@@ -175,7 +175,7 @@ pub(super) async fn start_recognisers(config: &Config, mark: String) -> Result<R
         }
     }
     let runner = RunnerConfig {
-        // Recogniser processes run this process's own program, even if an upgrade has replaced the file at its path.
+        // Start recogniser processes from the running executable, even if an upgrade has replaced the file on disk.
         program: PathBuf::from("/proc/self/exe"),
         slots: config.slots as usize,
         threads: config.threads,

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-/// Endings of the names of photos that recognisers can open.
+/// File extensions of the photos that recognisers can open.
 const ENDINGS: [&str; 4] = ["jpg", "jpeg", "png", "webp"];
-/// Rendered shelves of 1 600 × 1 200 pixels with about sixty lines of text each, for machines that have no photos.
+/// Built-in synthetic photos of shelves, used if the user gives no photos. Each has 1 600 × 1 200 pixels and about
+/// sixty lines of text.
 const SHELVES: [&[u8]; 4] = [
     include_bytes!("../../assets/shelves/shelf-0001.jpg"),
     include_bytes!("../../assets/shelves/shelf-0002.jpg"),
@@ -14,7 +15,7 @@ const SHELVES: [&[u8]; 4] = [
     include_bytes!("../../assets/shelves/shelf-0004.jpg"),
 ];
 
-/// The photos of a measurement. They are ordered so that any series of successive photos samples the whole folder.
+/// The photos for a benchmark. They are handed out in an order that spreads consecutive photos over the whole folder.
 pub struct Photos {
     paths: Vec<PathBuf>,
     /// Distance in `paths` from one photo to the next. It is coprime to the number of photos, so that every photo is
@@ -44,7 +45,8 @@ impl Photos {
     }
 
     fn new(paths: Vec<PathBuf>, shelves: Option<TempDir>) -> Self {
-        // A stride at the golden ratio of the list's length spreads successive photos most evenly over the list.
+        // A stride of 0.618 times the list's length (the golden ratio) spreads successive photos most evenly over the
+        // list.
         let golden = (paths.len() as f64 * 0.618) as usize;
         let stride = (golden.max(1)..).find(|stride| divisor(*stride, paths.len()) == 1);
         Self {
@@ -54,7 +56,7 @@ impl Photos {
         }
     }
 
-    /// The photo with this number. After the last photo, the first one follows.
+    /// The photo at this position in the benchmark's order. Positions past the last photo wrap around to the first.
     pub fn get(&self, number: usize) -> &Path {
         &self.paths[number.wrapping_mul(self.stride) % self.paths.len()]
     }

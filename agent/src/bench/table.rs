@@ -1,5 +1,5 @@
-//! The table of measured speeds that the pricer, the servers and the simulator read (docs/PRICES.md), and the table for
-//! people.
+//! The benchmark's two outputs: a CSV table of measured speeds, and a text table for people. The pricer, the servers
+//! and the simulator read the CSV table (docs/PRICES.md).
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,8 +11,8 @@ use super::Measured;
 /// Instance type of the fallback row, which applies to all types that have no row of their own.
 pub const OTHER: &str = "other";
 
-/// Columns of the table. Programs that read it need the first three, and `vcpus` in the row [`OTHER`]. The column
-/// `processor` only informs people.
+/// Header line of the CSV table of speeds. Programs that read the table need the first three columns; in the row
+/// [`OTHER`] they also need `vcpus`. The column `processor` is only for people.
 const HEADER: &str = "instance_type,recogniser,photos_per_hour,vcpus,processor";
 
 /// Longest name of an instance type, in bytes.

@@ -1,4 +1,4 @@
-//! What processes use, from Linux's `/proc`.
+//! Reads the processor time and memory use of processes from Linux's `/proc`.
 
 use std::fs;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl Usage {
 
 /// Processor time in `/proc/PID/stat`: that of the process, and that of the children that it has waited for.
 fn cpu_of(stat: &str) -> Option<Duration> {
-    // The program's name stands in parentheses, and may have any characters. The field after it is number 3.
+    // Skip the program's name, which is in parentheses and may contain any character. The rest starts with field 3.
     let (_, rest) = stat.rsplit_once(") ")?;
     let times = rest.split(' ').skip(14 - 3).take(4);
     Some(ticks(times.filter_map(|time| time.parse::<u64>().ok()).sum()))

@@ -38,7 +38,7 @@ pub const MAX_ALLOWED: usize = 64;
 /// Longest URL shown in an error message, in bytes; longer ones are truncated.
 const SHOWN_BYTES: usize = 200;
 
-/// What is wrong with a URL that no `--allow-url` covers.
+/// Error text for a photo's URL that no `--allow-url` covers.
 const ELSEWHERE: &str = "is not below a URL of this worker's --allow-url";
 
 /// A semaphore limits the disk space of all downloads. One of its permits stands for this many bytes.
@@ -110,8 +110,8 @@ impl Loaded {
     }
 }
 
-/// A photo's place in the queue for disk space, or the space itself. Until the photo's size is known, the space is
-/// enough for the largest photo allowed.
+/// A pending or granted request for disk space for one photo. The photo's size is not known yet, so the request is for
+/// the largest size allowed.
 pub struct Room(Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>);
 
 /// Downloads photos into the agent's own folder.
@@ -166,8 +166,8 @@ impl Web {
     pub fn ask_for_room(&self) -> Room {
         let most = units(self.max_photo_bytes);
         let mut asked = Box::pin(self.room.clone().acquire_many_owned(most));
-        // The first poll takes the place in the queue. The no-op waker is fine: whoever awaits the future polls it
-        // again.
+        // Poll once now, because only that puts the request into the semaphore's queue. A no-op waker is enough:
+        // whoever awaits the future polls it again.
         let found = match asked.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(found) => Some(found),
             Poll::Pending => None,
@@ -178,13 +178,14 @@ impl Web {
         })
     }
 
-    /// Waits for the requested disk space without a time limit: earlier photos must be processed first.
+    /// Waits for the requested disk space. There is no timeout, because space becomes free only when recognisers finish
+    /// earlier photos.
     pub async fn room(&self, asked: Room) -> Result<OwnedSemaphorePermit, Failure> {
         let room = asked.0.await;
         room.map_err(|_| Failure::new(Cause::Fetch, "the agent takes no more photos"))
     }
 
-    /// Downloads one photo into the disk space reserved for it. The caller must limit the time.
+    /// Downloads one photo into the disk space reserved for it. The caller must apply a timeout.
     pub async fn load(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Loaded, Failure> {
         let failed = |error: reqwest::Error| {
             let why = chain(&error.without_url());
@@ -195,8 +196,8 @@ impl Web {
         if self.is_elsewhere(uri, &response) {
             response = ask().await?;
         }
-        // If the agent may not list the bucket, S3 answers "forbidden" for a missing object too. The object may arrive
-        // later, so the failure must be one that is retried.
+        // If the agent may not list the bucket, S3 answers "forbidden" for a missing object too. The object may be
+        // uploaded later, so report a retryable failure.
         let denied = matches!(response.status(), StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN);
         if denied && s3::parse(uri).is_some() {
             let why = format!(
@@ -223,7 +224,8 @@ impl Web {
             if let Some(sum) = &mut sum {
                 sum.add(&piece);
             }
-            // Blocking is fine: a piece is small and goes to the page cache, so a separate thread would cost more.
+            // A blocking write is fine here: the chunk is small and goes to the page cache, so using another thread
+            // would cost more.
             file.write_all(&piece).map_err(disk)?;
         }
         if bytes == 0 {
@@ -240,8 +242,8 @@ impl Web {
         })
     }
 
-    /// True if S3's answer names another region for the bucket than the one assumed. The region is stored, and the next
-    /// request goes there.
+    /// True if S3's response says that the bucket is in another region than the agent assumed. Also stores that region,
+    /// so that the next request goes there.
     fn is_elsewhere(&self, uri: &str, response: &Response) -> bool {
         let region = response.headers().get(s3::REGION_HEADER);
         let region = region.and_then(|region| region.to_str().ok());
@@ -254,7 +256,7 @@ impl Web {
     /// A signed request for an S3 object, if its key starts with an allowed prefix. Keys are compared literally,
     /// because S3 has no folders.
     async fn signed(&self, uri: &str, bucket: &str, key: &str) -> Result<RequestBuilder, Failure> {
-        // HTTP clients remove the path segments `.` and `..`, so the URL would name another object.
+        // Refuse keys with the segments `.` or `..`: HTTP clients remove them, so the URL would name another object.
         if key.split('/').any(|part| matches!(part, "." | "..")) {
             let why = "has a path segment . or .., which a URL cannot contain";
             return Err(Failure::new(Cause::Input, format!("{} {why}", shown(uri))));
@@ -324,8 +326,8 @@ fn units(bytes: u64) -> u32 {
         .max(1)
 }
 
-/// Turns an HTTP status other than 200 into a failure. Errors that may be temporary count as fetch errors and are
-/// retried. All others count as faults of the photo.
+/// Turns an HTTP status other than 200 into a failure. A status that may be temporary counts as a fetch error, which is
+/// retried. Any other status counts as bad input.
 fn check_status(uri: &str, status: StatusCode) -> Result<(), Failure> {
     if status == StatusCode::OK {
         return Ok(());

@@ -222,8 +222,8 @@ fn web_uris_are_told_from_others() {
 #[tokio::test]
 async fn objects_are_asked_for_with_a_signature_and_where_their_bucket_is() {
     let dir = tempfile::tempdir().unwrap();
-    // Paths start with the bucket's name, because this server has no host name for each bucket. It refuses a request
-    // that is signed for another region than the bucket's, and names the right region.
+    // A fake S3 server with path-style URLs: each path starts with the bucket's name. The server refuses a request that
+    // is signed for the wrong region, and names the bucket's region in its response.
     let place = serve(|path| match path.split_once('?') {
         Some(("/shelf/visits/a%20b.jpg", query)) if query.contains("us-east-1") => ok("photo"),
         Some(("/shelf/visits/damaged.jpg", query)) if query.contains("us-east-1") => {

@@ -11,10 +11,11 @@ use super::{Action, Failure, Machine, Now, TaskKey};
 
 pub(super) struct Leave {
     why: String,
-    /// Deadline for running attempts, in µs on the monotonic clock: a service manager kills the process soon after
-    /// SIGTERM, and the cloud may take the machine back. After a drain it is `u64::MAX`: there is no deadline.
+    /// Deadline for running attempts, in µs on the monotonic clock. It is set on SIGTERM, because a service manager
+    /// soon kills the process, and on a notice that the cloud takes the machine back. It is `u64::MAX` (no deadline) if
+    /// the worker is only being drained.
     work_until_us: u64,
-    /// Since when no recogniser has been working, in µs on the monotonic clock; `None`: one still is.
+    /// Since when all recognisers have been idle, in µs on the monotonic clock; `None` while any of them is working.
     idle_us: Option<u64>,
     /// When the cloud will take the machine back, in µs on the monotonic clock; `None`: there was no notice.
     taken_us: Option<u64>,
@@ -36,9 +37,9 @@ impl Machine {
         self.leave.as_ref().is_some_and(|leave| !leave.is_drain())
     }
 
-    /// Called when a session begins. The cluster drained this worker under its old id, and knows of no drain for the
-    /// new id. So the worker now leaves as if its process had been told to end: it has a time limit, and the cluster
-    /// cannot cancel it.
+    /// Called when a new session begins. If the cluster was draining this worker, that drain applied only to the old
+    /// worker id. So the worker now leaves as it does after SIGTERM: it has a deadline, and the cluster cannot make it
+    /// stay.
     pub(super) fn leave_again(&mut self, now: Now) {
         if let Some(leave) = self.leave.as_mut().filter(|leave| leave.is_drain()) {
             leave.work_until_us = now.mono_us.saturating_add(LEAVE_WORK_US);
@@ -63,14 +64,14 @@ impl Machine {
             if leave.told {
                 return self.exit(out);
             }
-            // The worker is already leaving, after a drain or a notice from the cloud. The earlier of the two deadlines
-            // applies.
+            // The worker is already leaving, after a drain or a notice from the cloud. Keep the existing deadline if it
+            // is earlier than the new one.
             let was_drain = leave.is_drain();
             leave.work_until_us = leave.work_until_us.min(work_until_us);
             leave.told = hurried;
             if was_drain && hurried {
-                // So far the drained worker could wait for the answers to its last results without a time limit. From
-                // now on there is one, which does not count the time already waited.
+                // A drained worker waits for its last results to be acknowledged without a timeout, but after a signal
+                // there is one. Restart the timer, so that the time already waited does not count.
                 leave.idle_us = None;
                 // Tell the leader that this agent leaves for good, so that the leader does not try to cancel the drain.
                 self.say_leaving(now, out);
@@ -124,8 +125,8 @@ impl Machine {
         }
     }
 
-    /// If the cloud will take the machine back: stops all attempts that still run when their time is over
-    /// (`work_until_us`). Their tasks are returned like tasks that never started.
+    /// If the cloud will take the machine back, stops all attempts that are still running at the deadline
+    /// `work_until_us`. Their tasks are handed back to the cluster like tasks that never started.
     pub(super) fn stop_late(&mut self, now: Now, out: &mut Vec<Action>) {
         let Some(leave) = &mut self.leave else { return };
         let Some(taken_us) = leave.taken_us else { return };
@@ -136,9 +137,9 @@ impl Machine {
         }
     }
 
-    /// If the worker is leaving, hands unstarted tasks back to the cluster: as results with the cause `Released`, as
-    /// far as the spool has room. A suspect that was stopped is returned only after its recogniser has ended: no other
-    /// worker may start it earlier.
+    /// If the worker is leaving, hands unstarted tasks back to the cluster. Each becomes a result with the cause
+    /// `Released`, as long as the spool has room. A stopped suspect is handed back only after its recogniser has ended,
+    /// so that it never runs on two workers at once.
     pub(super) fn release_waiting(&mut self, now: Now, out: &mut Vec<Action>) {
         let Some(leave) = &self.leave else { return };
         let message = format!("the worker leaves: {}", leave.why);
@@ -166,9 +167,10 @@ impl Machine {
         }
     }
 
-    /// The next deadline of a leaving worker, in µs on the monotonic clock: the process then exits, or
-    /// [`Self::stop_late`] stops its attempts and sets a later deadline. `None` if the worker is not leaving, or was
-    /// only drained: a drained worker waits for the answers to its last results without a time limit.
+    /// The next deadline of a leaving worker, in µs on the monotonic clock. At that time either the process exits, or
+    /// [`Self::stop_late`] stops the running attempts and sets a later deadline. `None` if the worker is not leaving.
+    /// Also `None` if it is only being drained: it then waits without a timeout until its last results are
+    /// acknowledged.
     pub(super) fn leave_until(&self) -> Option<u64> {
         let leave = self.leave.as_ref().filter(|leave| !leave.is_drain())?;
         let answers = leave

@@ -14,13 +14,13 @@ use super::{Attempt, Spooled, TaskKey, TaskRange};
 
 struct Entry {
     spooled: Spooled,
-    /// The result's place in the order in which results were added.
+    /// Sequence number of the result: results are numbered in the order in which they are added.
     order: u64,
     /// Number of the message that carries the result on this stream; `None`: not sent yet.
     batch: Option<u64>,
 }
 
-/// A message of results that was sent on this stream and is not fully answered.
+/// A batch of results that was sent in one message on the current stream, and is not fully acknowledged yet.
 struct Batch {
     unanswered: usize,
     sent_us: u64,
@@ -29,29 +29,32 @@ struct Batch {
 pub(super) struct Outbox {
     max_results: usize,
     max_bytes: usize,
-    /// Number of results found on disk at the start; it may exceed a limit that was lowered since.
+    /// Number of results found on disk at startup. It can exceed `max_results` if that limit was lowered before the
+    /// restart.
     loaded: usize,
     entries: BTreeMap<TaskKey, Entry>,
     bytes: usize,
     next_order: u64,
-    /// Results not sent on this stream yet, each as `order` and task, the lowest `order` first. An item is skipped if
-    /// its result was answered meanwhile. `order` distinguishes that result from a later one with the same key.
+    /// Results not yet sent on this stream, oldest first, each as its sequence number (`order`) and task key. An item
+    /// is skipped if its result was acknowledged meanwhile. The sequence number keeps such an item from matching a
+    /// later result with the same key.
     unsent: VecDeque<(u64, TaskKey)>,
     /// Bytes of results in flight on this stream, as counted by [`size_of`].
     sent_bytes: usize,
     /// Messages of results in flight on this stream, by number.
     batches: BTreeMap<u64, Batch>,
     next_batch: u64,
-    /// Moving average of the time from sending a message of results to the answer for its last result.
+    /// Moving average of the time from sending a batch of results until the whole batch is acknowledged.
     answer: Ewma,
-    /// Since when the agent has been waiting for an answer, in µs on the monotonic clock: since the last answer, or
-    /// since a message was sent while no other was in flight.
+    /// Start of the resend timer, in µs on the monotonic clock. The timer restarts when a result is acknowledged, and
+    /// when a batch is sent while no other is in flight.
     progress_us: u64,
 }
 
 /// Outcome of removing a result.
 struct Removed {
-    /// When the result's message was sent, in µs, if all results in that message are answered now; else `None`.
+    /// If the removed result was the last unacknowledged one of its batch: when that batch was sent, in µs. Else
+    /// `None`.
     done: Option<u64>,
 }
 
@@ -98,8 +101,8 @@ impl Outbox {
         self.entries.values().map(|entry| &entry.spooled)
     }
 
-    /// Whether the spool has room for `results` more results with up to `result_bytes` of output. An empty spool always
-    /// accepts one.
+    /// Whether the spool has room for `results` more results, each with up to `result_bytes` bytes of output. An empty
+    /// spool always has room for one result.
     pub fn has_room_for(&self, results: usize, result_bytes: usize) -> bool {
         if self.entries.is_empty() && results <= 1 {
             return true;
@@ -124,7 +127,7 @@ impl Outbox {
         assert!(before.is_none(), "a second result of one attempt");
     }
 
-    /// Removes the answered results of consecutive tasks, and returns how many there were.
+    /// Removes the results of the tasks in `range`, which the leader has acknowledged. Returns how many were removed.
     pub fn answered(&mut self, range: &TaskRange, now_us: u64) -> usize {
         let here = self.entries.range(range.first_key()..=range.last_key());
         let here: Vec<TaskKey> = here.map(|(task, _)| *task).collect();
@@ -161,7 +164,7 @@ impl Outbox {
         Some(Removed { done })
     }
 
-    /// Removes results whose work another cluster assigned, and returns their tasks.
+    /// Removes the results of tasks that a cluster other than `cluster` assigned, and returns those tasks.
     pub fn keep_only(&mut self, cluster: &str) -> Vec<TaskRange> {
         let foreign = |entry: &&Entry| *entry.spooled.cluster != *cluster;
         let keys = self.entries.values().filter(foreign);
@@ -195,9 +198,9 @@ impl Outbox {
         }
     }
 
-    /// Whether a message may be sent. A partly filled message waits until earlier ones are answered: each message
-    /// becomes a log entry, which costs a busy cluster as much for a small message as for a large one. An idle cluster
-    /// answers at once, so the wait is short.
+    /// Whether a batch of results may be sent now. A batch that is not full waits until earlier ones are acknowledged,
+    /// because each batch becomes a log entry, and a small entry costs a busy cluster as much as a large one. An idle
+    /// cluster acknowledges at once, so there the wait is short.
     fn may_send(&self) -> bool {
         let sent: usize = self.batches.values().map(|batch| batch.unanswered).sum();
         let fills =

@@ -1,5 +1,5 @@
-//! Moving averages (in µs) of how long answers, fetches and photos take. The leader uses them to decide how many photos
-//! to assign to this worker.
+//! Moving averages of three durations, in µs: getting a result acknowledged, fetching a photo, and recognising a photo.
+//! The leader uses them to decide how many photos to assign to this worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,10 +46,10 @@ impl Paces {
         self.fetching.insert(task, now_us);
     }
 
-    /// Ends the measurement of a fetch. A failed fetch is included only if it took longer than the average and longer
-    /// than [`FAILS_FAST_US`]: quick failures say nothing about the speed of a photo's source. While one source hangs,
-    /// the average rises and the leader assigns more photos in advance, so that photos from other sources can fill the
-    /// slots.
+    /// Adds the duration of a finished fetch to the moving average. A failed fetch counts only if it took longer than
+    /// both the average and [`FAILS_FAST_US`], because quick failures say nothing about download speed. Slow failures
+    /// count on purpose: while one photo server hangs, the average rises and the leader assigns more photos in advance,
+    /// so that photos from other servers can fill the slots.
     pub fn fetched(&mut self, task: TaskKey, now_us: u64, good: bool) {
         let Some(began) = self.fetching.remove(&task) else {
             return;
@@ -82,8 +82,9 @@ impl Paces {
         self.service.get(&spec).map_or(0, |ewma| ewma.us())
     }
 
-    /// The durations that a heartbeat reports. `now` says for each spec how long its oldest photo has been in a slot so
-    /// far, in µs. It shows the leader a photo that hangs, which no average contains yet.
+    /// The durations per spec that a heartbeat reports. `now` maps each spec to how long its oldest running attempt has
+    /// run so far, in µs. From that the leader can see a hanging attempt, which the averages do not include until it
+    /// ends.
     pub fn said(&self, now: &BTreeMap<u64, u64>) -> Vec<v1::Pace> {
         let specs: BTreeSet<u64> = now.keys().chain(self.service.keys()).copied().collect();
         let pace = |spec| v1::Pace {

@@ -1,4 +1,5 @@
-//! URIs of photos. The leader sends the URIs of a run once on each stream, as one text that all tasks of the run share.
+//! URIs of photos. The leader sends a run's URIs only once per stream, concatenated into one string. All tasks of the
+//! run share that string.
 
 use std::fmt;
 use std::ops::Deref;

@@ -18,8 +18,8 @@ enum Step {
     Pass(u64),
     Connect,
     Lose,
-    /// A Welcome from the agent's cluster or, if `green` is set, from another one; for the current session or a new
-    /// one. `term` 0, 1 or 2 means an older, the same or a newer term.
+    /// The leader's Welcome message. `green`: it comes from another cluster than the agent's. `new`: it starts a new
+    /// session. `term`: 0, 1 or 2 for an older, the same or a newer Raft term.
     Welcome {
         green: bool,
         new: bool,
@@ -72,7 +72,7 @@ struct World {
     fetching: BTreeSet<TaskKey>,
     slots: BTreeMap<u32, TaskKey>,
     disk: BTreeMap<TaskKey, Spooled>,
-    /// Results that were answered, so that the machine may delete them.
+    /// Results that the leader has acknowledged, and that the state machine may therefore delete.
     answered: BTreeSet<TaskKey>,
     sent_on_stream: BTreeSet<TaskKey>,
     exited: bool,
@@ -312,7 +312,7 @@ impl World {
         }
     }
 
-    /// From here on nothing fails: all desired work must get done, and the spool must become empty.
+    /// Runs on without any further failures, and checks that all assigned work gets done and the spool becomes empty.
     fn settle(&mut self) {
         self.restart();
         self.give(Input::Connected);

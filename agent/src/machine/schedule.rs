@@ -14,7 +14,7 @@ impl Machine {
             .has_room_for(self.work.claims() + 1, self.result_bytes_max)
     }
 
-    /// True if the worker takes up no further task until an answer makes room in the spool.
+    /// True if the spool is full: the worker begins no further task until the leader acknowledges a result.
     pub(super) fn is_full(&self) -> bool {
         self.outbox.len() > 0 && !self.has_room()
     }
@@ -44,8 +44,8 @@ impl Machine {
                 match self.start_next_of(run, now, out) {
                     Next::Started => {}
                     Next::Blocked => break,
-                    // No other photo may overtake one that waits for resources: small photos could keep it waiting for
-                    // ever.
+                    // Start nothing else while a photo waits for resources. Otherwise photos that need fewer resources
+                    // could starve it.
                     Next::NoResources => return,
                 }
             }
@@ -63,7 +63,7 @@ impl Machine {
             Some(State::Waiting) => known.is_noop && self.has_room(),
             _ => false,
         };
-        // Suspects start only while a leader is heard. Without a leader, the cluster may already have given them to
+        // Start a suspect only if a leader was heard recently. Otherwise the cluster may already have given it to
         // another worker.
         let cut_off = run.alone && self.now_us >= self.suspects_until();
         // A task that was stopped but is wanted again must wait until its old slot is free.

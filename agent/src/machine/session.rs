@@ -37,10 +37,10 @@ pub struct Kept {
     /// What the worker offered when it joined, such as slots and recognisers, as text. If it has changed, the worker
     /// must join again.
     pub offer: String,
-    /// True if the next process must join again, for one of two reasons. (1) The session was already resumed once. The
-    /// cluster counts lost attempts only when a session ends, so a photo that crashes the agent would otherwise be
-    /// retried forever. (2) The process was told to end or its machine will be taken back, so the cluster drains this
-    /// worker.
+    /// True if the next process must start a new session instead of resuming this one. There are two reasons. (1) This
+    /// session was already resumed once. The cluster counts lost attempts only when a session ends, so with unlimited
+    /// resuming a photo that crashes the agent would be retried forever. (2) The process was told to end or its machine
+    /// will be taken back, so the cluster is draining this worker.
     pub ends: bool,
 }
 
@@ -63,8 +63,8 @@ impl Machine {
         if kept.ends || self.outbox.len() == 0 || kept.offer != self.offer() {
             return self;
         }
-        // This drops other clusters' results only from memory, because no actions can be returned here. They stay on
-        // disk until a later process begins a new session or the spool is compacted.
+        // Drop the results of other clusters, but only from memory: this function cannot return the action that deletes
+        // them from disk. They stay there until a later process begins a new session or the spool is compacted.
         let _ = self.outbox.keep_only(&kept.cluster);
         self.config.boot_nonce = kept.boot_nonce;
         self.session = Some(Session {
@@ -176,7 +176,7 @@ impl Machine {
         self.orphan_for_us = welcome.orphan_for_us.clamp(shortest, longest);
         self.result_bytes_max =
             (welcome.result_bytes_max as usize).clamp(DEFAULT_RESULT_BYTES, MAX_RESULT_BYTES);
-        // Send a heartbeat at once: the leader needs to know how far the runs are.
+        // Send a heartbeat at once: the leader needs to know the progress of each run.
         self.next_heartbeat_us = now.mono_us;
         self.say_leaving(now, out);
     }
@@ -255,7 +255,8 @@ impl Machine {
                 first: run.first,
                 last,
             };
-            // Every verdict is an answer, even one that this version does not know; a missing verdict is not.
+            // Any verdict acknowledges the results, even one that this version does not know. Only a missing verdict
+            // does not.
             let answers = run.verdict != i32::from(v1::Verdict::Unspecified);
             if answers && self.outbox.answered(&range, now.mono_us) > 0 {
                 gone.push(range);
@@ -296,8 +297,8 @@ impl Machine {
         self.heard_us.saturating_add(self.orphan_for_us)
     }
 
-    /// Until when suspects may run, in µs on the monotonic clock. Later the cluster may assign a lost worker's suspects
-    /// to another worker.
+    /// The time at which suspects must stop unless a leader is heard first, in µs on the monotonic clock. After that
+    /// time the cluster may declare this worker lost and assign its suspects to another worker.
     pub(super) fn suspects_until(&self) -> u64 {
         self.heard_us.saturating_add(SUSPECT_SILENCE_US)
     }

@@ -83,7 +83,7 @@ impl Machine {
     }
 }
 
-/// Makes sure that a failure without a cause does not look like a success.
+/// Replaces the cause `Unspecified` of a failure by a real cause, because in a result `Unspecified` means success.
 fn failed(cause: v1::Cause) -> v1::Cause {
     if cause == v1::Cause::Unspecified {
         v1::Cause::Recogniser

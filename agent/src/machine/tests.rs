@@ -76,7 +76,7 @@ pub(super) fn run(job: u64, first: u64, count: u64, given: u64, spec: u64) -> v1
     }
 }
 
-/// A run without its photos' URIs, because the stream has already carried them.
+/// A run without its photos' URIs, as the leader sends it when it has already sent the URIs on this stream.
 pub(super) fn again(job: u64, first: u64, count: u64, given: u64, spec: u64) -> v1::Run {
     v1::Run {
         job,
@@ -134,7 +134,7 @@ pub(super) fn answer(verdict: v1::Verdict, keys: &[TaskKey]) -> Input {
     message(Heard::Answers(v1::Answers { runs: runs.collect() }))
 }
 
-/// The results of a message as single attempts.
+/// Unpacks a message of results into its individual attempts.
 pub(super) fn attempts(results: &v1::Results) -> Vec<Attempt> {
     let runs = results.runs.iter().cloned();
     runs.flat_map(|run| columns::apart(run).unwrap()).collect()
@@ -217,7 +217,7 @@ impl Agent {
         }
     }
 
-    /// A machine that has joined cluster blue as worker 3, in term 5.
+    /// An agent that has joined the cluster named `blue` as worker 3, in Raft term 5.
     fn joined(slots: u32) -> Agent {
         let mut agent = Agent::new(slots);
         agent.does(Input::Connected, &["hello /0"]);

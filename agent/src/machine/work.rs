@@ -24,7 +24,7 @@ pub(super) enum State {
 
 const STATES: usize = 5;
 
-/// A spec (recogniser and limits of a job), with a flag that is checked often.
+/// A spec that the leader has sent, with a cached flag that says whether its recogniser is `noop`.
 pub(super) struct Known {
     pub spec: Arc<v1::Spec>,
     /// True if the spec names the built-in recogniser `noop`, which needs no photo.
@@ -37,14 +37,16 @@ pub(super) struct Run {
     pub given: u64,
     pub first: u64,
     pub spec: u64,
-    /// True if the run consists of suspects. They run only while a leader is heard.
+    /// True if the run consists of suspects. They run only while the agent is in contact with a leader.
     pub alone: bool,
     /// State of each task of the run, in order.
     pub states: Vec<State>,
     pub photos: Arc<Photos>,
-    /// How many tasks from the start of the run are running or over; the next task to start comes after them.
+    /// Number of tasks at the start of the run that are running or finished. It is also the offset of the next task to
+    /// start.
     pub begun: usize,
-    /// How many tasks from the start of the run have left `Waiting`; the next photo to fetch comes after them.
+    /// Number of tasks at the start of the run that are past the state `Waiting`. It is also the offset of the next
+    /// photo to fetch.
     pub fetched: usize,
 }
 
@@ -72,8 +74,8 @@ impl Run {
         Uri::of(&self.photos, self.first + at as u64)
     }
 
-    /// The run's first task that is neither running nor over, as an index in the job. If there is none, the end of the
-    /// run.
+    /// Index in the job of the run's first task that is neither running nor finished. If there is none, the index after
+    /// the run's last task.
     pub fn cursor(&self) -> u64 {
         self.first + self.begun as u64
     }
@@ -180,12 +182,12 @@ impl Work {
         }
     }
 
-    /// Stops running suspects. They wait again, as long as the desired set has them.
+    /// Stops running suspects, and puts their tasks back into the state `Waiting`.
     pub fn stop_suspects(&mut self, out: &mut Vec<Action>) {
         self.stop_running(|run| run.alone, out);
     }
 
-    /// Stops all running attempts. Their tasks wait again.
+    /// Stops all running attempts, and puts their tasks back into the state `Waiting`.
     pub fn stop_all(&mut self, out: &mut Vec<Action>) {
         self.stop_running(|_| true, out);
     }
@@ -369,8 +371,8 @@ fn overlap(runs: &[v1::Run]) -> Option<String> {
     Some(format!("two runs of job {} overlap", found[0].0.0))
 }
 
-/// Builds a run of the new desired set. `before` has the runs of the previous set. Tasks that are in both sets keep
-/// their state, and are removed from `before`: what is left there in the end is no longer wanted.
+/// Builds one run of the new desired set. `before` holds the runs of the previous set. Tasks that are in both sets keep
+/// their state and are removed from `before`. So after all runs are built, `before` holds only the tasks to drop.
 fn assemble(
     wanted: &v1::Run,
     said: Option<Arc<Photos>>,
@@ -415,7 +417,8 @@ fn assemble(
     run
 }
 
-/// Restores the rule that photos are fetched in order: a fetched photo behind a waiting one must wait again.
+/// Ensures that a run's photos are fetched in order. After the first task in the state `Waiting`, cancels all fetches
+/// and drops all fetched photos; those tasks go back to `Waiting`.
 fn keep_in_order(run: &mut Run, out: &mut Vec<Action>) {
     let waits = |state: &State| *state == State::Waiting;
     let from = run.states.iter().position(waits).unwrap_or(run.states.len());

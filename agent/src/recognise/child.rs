@@ -197,10 +197,10 @@ impl Worker {
     }
 }
 
-/// Runs the recogniser on a black photo. A model that does not work then fails at the start, and the first real photo
-/// does not have to wait for one-time setup.
+/// Warms up the recogniser on a black photo. That way a broken model fails at startup, and the first real photo does
+/// not have to wait for one-time setup.
 fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Box<dyn Recogniser>, String> {
-    /// Both sides of the black photo, in pixels.
+    /// Width and height of the black photo used for warm-up, in pixels.
     const SIDE: u32 = 256;
     let tried = recogniser.recognise(&RgbImage::new(SIDE, SIDE), MAX_RESULT_BYTES);
     tried.map_err(|failure| failure.message)?;
@@ -210,8 +210,8 @@ fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Box<dyn Recogniser
 /// Lowers the priority of this process. A recogniser uses all the CPU that it can get, and must not delay the agent or
 /// a server on the same machine.
 fn give_way() {
-    /// Niceness of a recogniser process; 19 would be the lowest priority. At 10, the kernel interrupts the process for
-    /// others even when another CPU is idle, which costs 8 % of the throughput of one slot on two CPUs.
+    /// Niceness of a recogniser process; 19 would be the lowest priority. It is kept small: at 10, the kernel preempts
+    /// the process even when another CPU is idle, which costs 8 % of throughput with one slot on two CPUs.
     const NICENESS: libc::c_int = 2;
     // SAFETY: only changes this process's priority; lowering it is always allowed.
     unsafe { libc::nice(NICENESS) };
@@ -235,7 +235,7 @@ fn end_with_parent() -> Result<(), String> {
                 io::Error::last_os_error()
             ));
         }
-        // The parent may have died before the kernel was asked.
+        // The parent may have died before the `prctl` call above, and then the kernel sends no signal.
         if libc::getppid() != parent {
             return Err("its parent is gone".into());
         }
@@ -249,7 +249,8 @@ fn outlive_parent() {
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, 0) };
 }
 
-/// Reserves stdout for frames, and redirects anything that libraries print there to stderr.
+/// Returns a duplicate of stdout for messages to the agent. Redirects stdout itself to stderr, so that what libraries
+/// print cannot corrupt those messages.
 fn keep_stdout_for_frames() -> io::Result<File> {
     let stdout = io::stdout().as_raw_fd();
     // SAFETY: the descriptors are open, and the file takes ownership of the new one.

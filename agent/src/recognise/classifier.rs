@@ -89,8 +89,8 @@ impl Recogniser for Classifier {
     }
 }
 
-/// Resizes the photo until its shorter side has the configured length, and crops the centre. The longer side and the
-/// margin before the centre are truncated to whole pixels.
+/// Resizes the photo so that its shorter side has the configured length, then crops the centre. The length of the
+/// longer side and the offset of the crop are rounded down to whole pixels.
 fn centre_cut(photo: &RgbImage, settings: &ClassifierSettings) -> RgbImage {
     let (old_width, old_height) = photo.dimensions();
     let side = settings.shorter_side;

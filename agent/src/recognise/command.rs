@@ -24,8 +24,8 @@ use super::manifest::CommandSettings;
 /// How many bytes from the end of a failed program's stderr appear in the error message.
 pub const STDERR_TAIL_BYTES: usize = 1024;
 
-/// Runs the recogniser's program on one photo. `agent` is a pipe whose other end the agent holds; −1: no pipe. When the
-/// agent closes it, nobody waits for the answer any more, and the program is killed.
+/// Runs the recogniser's program on one photo. `agent` is the descriptor of a pipe from the agent, or −1 for none. If
+/// the agent closes that pipe, it no longer waits for the result, so the program is killed.
 pub fn run(
     settings: &CommandSettings,
     dir: &Path,
@@ -108,8 +108,8 @@ impl From<io::Error> for Stop {
     }
 }
 
-/// Reads stdout and stderr until the program ends, at the latest at `until` or when the pipe `agent` is closed.
-/// Afterwards the program and its process group are gone.
+/// Reads the program's stdout and stderr until it exits, the deadline `until` passes, or the pipe `agent` is closed. In
+/// every case the program and its process group have ended on return.
 fn gather(
     mut program: Program,
     until: Instant,
@@ -192,8 +192,8 @@ fn wait_readable(
     if left.is_zero() {
         return Err(Stop::Late);
     }
-    // Do not wait for data from the agent: its next request does not matter yet. `poll` reports a closed pipe even if
-    // no events are asked for.
+    // Watch the agent's pipe only for being closed, not for data: the agent's next request is read later. `poll`
+    // reports a closed pipe even if the event mask is 0.
     let polled = [
         (stdout, libc::POLLIN),
         (stderr, libc::POLLIN),

@@ -96,7 +96,7 @@ fn leaving_hands_back_what_is_not_started_and_ends_when_all_is_answered() {
         answer(v1::Verdict::Recorded, &[key(1, 1, 9), key(1, 2, 9)]),
         &["unspool 1/1@9 1/2@9"],
     );
-    // A leaving worker returns new work at once.
+    // A leaving worker hands newly assigned tasks back at once.
     agent.does(
         desired(5, 11, vec![again(1, 0, 1, 9, 2), run(7, 0, 1, 10, 2)], vec![]),
         &["spool 7/0@10 released", "report 7/0@10"],
@@ -148,7 +148,7 @@ fn leaving_ends_by_its_deadlines_or_when_asked_twice_and_keeps_the_spool() {
     assert_eq!(agent.machine.spooled(), 1);
 }
 
-/// A desired set that still has the worker's only photo. `drain` says whether the worker is drained.
+/// A desired set with one task, which the worker already holds. `drain` says whether the cluster drains the worker.
 fn drained(generation: u64, drain: bool) -> Input {
     let Input::Server(mut message) = desired(5, generation, vec![again(1, 0, 1, 9, 1)], vec![]) else {
         unreachable!("it is a server's message");
@@ -208,7 +208,7 @@ fn one_whose_machine_will_be_taken_back_finishes_what_fits_and_hands_back_the_re
         },
         &["noticed 120 s", "leaving", "spool 1/2@9 released", "report 1/2@9"],
     );
-    // A second notice that leaves the same time changes nothing.
+    // A second interruption notice with the same deadline changes nothing.
     agent.does(
         Input::Noticed {
             within_us: 120_000_000,
@@ -218,7 +218,7 @@ fn one_whose_machine_will_be_taken_back_finishes_what_fits_and_hands_back_the_re
     agent.does(answer(v1::Verdict::Recorded, &[key(1, 2, 9)]), &["unspool 1/2@9"]);
     assert_eq!(agent.finished(key(1, 0, 9)), ["spool 1/0@9 ok", "report 1/0@9"]);
     agent.does(answer(v1::Verdict::Recorded, &[key(1, 0, 9)]), &["unspool 1/0@9"]);
-    // The photo of task 1 takes longer than the time left, so its attempt is stopped.
+    // Task 1 does not finish in time before the machine is taken back, so its attempt is stopped.
     let seen = agent.calm(120_000_000 - NOTICE_MARGIN_US);
     let seen: Vec<&str> = seen.iter().map(String::as_str).collect();
     let at = seen.iter().position(|word| *word == "stop 1/1@9 in 1");
@@ -288,7 +288,7 @@ fn one_whose_machine_is_at_risk_says_so_and_works_on() {
         agent.finished(key(1, 0, 9)),
         ["spool 1/0@9 ok", "start 1/1@9 in 0", "report 1/0@9"]
     );
-    // The next leader is told about the risk as well.
+    // The agent also tells the next leader that the machine may be taken back.
     agent.input(Input::Connected);
     agent.does(
         welcome("blue", 3, 6),
@@ -324,9 +324,9 @@ fn a_process_after_a_crash_goes_on_with_the_session_while_results_wait() {
     );
     let again = after.machine.kept().unwrap();
     assert_eq!((again.boot_nonce, again.ends), (7, true));
-    // A session is resumed only once. Otherwise a photo that crashes the agent would do so forever.
+    // A session is resumed only once. Otherwise a photo that crashes the agent would be retried forever.
     start(&again, &spooled).does(Input::Connected, &["hello /0"]);
-    // Without results to deliver, the worker joins again.
+    // If the spool has no results to deliver, the worker starts a new session instead of resuming the saved one.
     start(&kept, &[]).does(Input::Connected, &["hello /0"]);
     let other = Kept {
         offer: "another version".to_owned(),

@@ -1,4 +1,4 @@
-//! Scripted tests of photos at work: resources, outcomes and reports.
+//! Scripted tests of running tasks: their resources, their outcomes, and what the agent reports about them.
 
 use super::*;
 
@@ -75,7 +75,7 @@ fn photos_share_the_machine_as_far_as_its_resources_go() {
         run(3, 0, 1, 9, 3),
         run(4, 0, 1, 9, 2),
     ];
-    // The third photo needs more than the machine has: it runs alone, and no other photo overtakes it.
+    // The third photo needs more resources than the machine has. It runs alone, and no later photo starts before it.
     agent.does(
         desired(5, 10, runs, specs),
         &["start 1/0@9 in 0", "start 2/0@9 in 1"],
@@ -121,8 +121,8 @@ fn photos_are_said_once_on_a_stream_and_kept_while_they_are_wanted() {
     };
     let uris: Vec<String> = actions.iter().filter_map(uri).collect();
     assert_eq!(uris, ["file:///1/1", "file:///1/4"]);
-    // The agent has forgotten the URIs of tasks 2 and 3. A run that has these tasks but does not bring their URIs is
-    // invalid.
+    // The agent dropped the URIs of tasks 2 and 3 when they left the desired set. So a run that assigns them again
+    // without their URIs is invalid.
     agent.does(
         desired(5, 12, vec![again(1, 0, 6, 9, 2)], vec![]),
         &["disconnect"],
