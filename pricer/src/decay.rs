@@ -4,7 +4,7 @@
 use rebound_core::types::Time;
 use serde::Serialize;
 
-/// Number of steps in a half-life. A count decays in whole steps.
+/// A count decays in discrete steps, not continuously. This is the number of steps in one half-life.
 const STEPS: u64 = 64;
 /// Decay factor of one step: 2^(-1/64), in units of 2^-32.
 const STEP_Q32: u64 = 4_248_701_965;
@@ -29,7 +29,8 @@ impl Fading {
     pub fn add(&mut self, millionths: u64, now: Time, half_life: u64) {
         let steps = steps(self.at, now, half_life);
         self.millionths = fade(self.millionths, steps).saturating_add(millionths);
-        // Advance by whole steps only. Otherwise frequent updates would round the elapsed time away.
+        // Advance `at` only by the whole decay steps that were applied. If it jumped to `now`, updates less than one
+        // step apart would keep the count from ever decaying.
         self.at = if self.at == Time(0) {
             now
         } else {
@@ -49,8 +50,8 @@ fn steps(from: Time, to: Time, half_life: u64) -> u64 {
     to.0.saturating_sub(from.0) / step(half_life)
 }
 
-/// `count` × 2^(-steps/64), rounded down only once. Rounding at each step would take a count of 4 to 0 within four
-/// steps, although it takes 64 steps to halve it.
+/// Returns `count` × 2^(-steps/64), rounded down once at the end. Rounding down at each step would decay small counts
+/// too fast: 4 would reach 0 after four steps, instead of 2 after 64 steps.
 fn fade(count: u64, steps: u64) -> u64 {
     let halvings = u32::try_from(steps / STEPS).unwrap_or(u32::MAX);
     let part = (0..steps % STEPS).fold(1u64 << 32, |part, _| (part * STEP_Q32) >> 32);

@@ -24,9 +24,9 @@ pub struct Limits {
     pub types: Vec<String>,
     /// Excluded instance types, as patterns like `*.large`. They override `types`.
     pub not_types: Vec<String>,
-    /// Whether burstable types, such as T3, may be used. They are ranked by their baseline speed. `None` allows only
-    /// T2: EC2 starts newer types in credit mode `unlimited`, in which CPU time above the baseline costs extra, unless
-    /// the account's default mode is `standard`.
+    /// Whether burstable types, such as T3, may be used. They are ranked by their baseline speed. `None` allows T2 but
+    /// no newer burstable type, because those charge extra for CPU time above the baseline (credit mode `unlimited`),
+    /// unless the account's default mode is `standard`.
     pub burstable: Option<bool>,
     /// Minimum number of vCPUs that a machine may have.
     pub vcpu_min: u32,
@@ -62,7 +62,7 @@ pub enum Barred {
     Region(String),
     /// The instance type is excluded, or is not among the allowed ones.
     TypeNotWanted,
-    /// The catalogue does not know the instance type.
+    /// The instance type is not in the catalogue of EC2's instance types.
     TypeUnknown,
     /// There is no machine image for the type's architecture.
     Arch(String),

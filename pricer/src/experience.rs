@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use rebound_core::state::{Launch, Outcome, State};
 use rebound_core::types::{LaunchId, Pool, Resources, SECOND, Time};
 
-/// A launch that got too few machines stays in the experience for this long after its commit, in µs.
+/// For how many µs after its commit a launch that got too few machines is still reported to the pricer.
 const SHORT_FOR: u64 = 3_600 * SECOND;
 
-/// Totals of one pool, since the cluster began to remember it.
+/// What happened in one pool, summed up since the cluster created its record of the pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Number of the pool's machines that started.
@@ -31,21 +31,23 @@ pub struct Experience {
     pub speeds: Vec<(String, String, u64)>,
     /// Totals of each pool that was used.
     pub pools: BTreeMap<Pool, Totals>,
-    /// Launches of the last hour to which the cloud gave too few machines. Refused launches do not count.
+    /// Launches of the last hour that got fewer machines than they asked for. Launches that the cloud refused are not
+    /// included.
     pub short: BTreeMap<LaunchId, Short>,
 }
 
 /// A launch that got too few machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Short {
-    /// The pools in which the machines could have started.
+    /// The pools that the launch allowed for its machines.
     pub pools: Vec<Pool>,
     /// How many machines did not start.
     pub missing: u64,
 }
 
 impl Experience {
-    /// Extracts the experience from `state`. The caller supplies `wants`.
+    /// Extracts measured speeds, pool totals and recent launches from `state`. `wants` lists the recognisers that have
+    /// work, each with the resources of one slot.
     pub fn of(state: &State, wants: Vec<(String, Resources)>) -> Experience {
         let speeds = state.measures.iter();
         let speeds = speeds.map(|((name, kind), one)| (name.clone(), kind.clone(), one.us_per_photo));
@@ -59,7 +61,8 @@ impl Experience {
             };
             pools.insert(pool.clone(), totals);
         }
-        // The pool records cover a running machine only until its cost was last booked, so add the time since then.
+        // A pool's record includes a machine's running time only up to `paid_to`, when the machine's cost was last
+        // recorded. Add the time since then.
         for (_, machine) in state.machines.live().filter(|(_, one)| one.running.is_some()) {
             let totals = pools.entry(machine.pool.clone()).or_default();
             totals.ran += state.now().0.saturating_sub(machine.paid_to.0);
@@ -73,7 +76,8 @@ impl Experience {
     }
 }
 
-/// Finds the launches for [`Experience::short`]. `launches` has the newest first.
+/// Finds the recent launches that got too few machines, for [`Experience::short`]. `launches` must be sorted newest
+/// first.
 fn short<'a>(launches: impl Iterator<Item = (LaunchId, &'a Launch)>, now: Time) -> BTreeMap<LaunchId, Short> {
     let recent = launches.take_while(|(_, one)| one.at.0.saturating_add(SHORT_FOR) > now.0);
     let answered = recent.filter(|(_, one)| matches!(one.settled, Some((_, Outcome::Answered { .. }))));

@@ -59,12 +59,12 @@ pub enum Format {
     Bamboo,
 }
 
-/// Spot prices of a file, and other data from the same file.
+/// The spot prices read from a file, and any other market data in that file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Prices {
     /// Reported prices, oldest first. They are not checked for plausibility yet.
     pub told: Vec<Told>,
-    /// How many prices were left out, by what they are for: another operating system, local zones or an unknown region.
+    /// Number of skipped prices for each reason: another operating system, a local zone or an unknown region.
     pub skipped: BTreeMap<String, u64>,
     /// On-demand prices from the file that has the spot prices.
     pub on_demand: Option<OnDemand>,
@@ -77,7 +77,8 @@ pub struct Prices {
 pub struct Capacity {
     /// Number of counts (SkyPilot) or lines (Bamboo) read.
     pub rows: u64,
-    /// Changes: the time in µs since the start of the recording, and the number of running machines from then on.
+    /// Each change in the number of running machines: its time in µs since the start of the recording, and the new
+    /// number.
     pub points: Vec<(u64, u32)>,
     /// End of the recording, in µs since its start.
     pub end: u64,
@@ -113,7 +114,7 @@ pub fn text(file: &str, bytes: Vec<u8>) -> Result<String, FileError> {
     rebound_text::text(file, unpack(file, bytes)?)
 }
 
-/// Notes for people on the rows of a file that were left out.
+/// Builds messages that tell the user how many rows of a file were skipped, and why.
 pub fn left_out(file: &str, skipped: &BTreeMap<String, u64>) -> Vec<String> {
     let note = |(what, count)| format!("{file}: {count} prices for {what} left out");
     skipped.iter().map(note).collect()
@@ -235,16 +236,16 @@ pub fn parse_time(text: &str) -> Result<Time, String> {
             .as_microsecond(),
     };
     match u64::try_from(micros) {
-        // Plausible range, 2006 to 2199: EC2 sold nothing earlier, and larger values are milliseconds instead of
-        // seconds.
+        // Accept only the years 2006 to 2199. EC2 did not exist earlier, and a larger value is probably in milliseconds
+        // instead of seconds.
         Ok(micros) if (1_136_073_600_000_000..7_258_118_400_000_000).contains(&micros) => Ok(Time(micros)),
         _ => Err(bad()),
     }
 }
 
 impl Capacity {
-    /// Builds a capacity from changes, each with its time and the number of machines added (positive) or removed
-    /// (negative). Assumes that the oldest machine is lost first.
+    /// Builds the history of a pool's machine count. Each change is a time and the number of machines added (positive)
+    /// or removed (negative). To compute lifetimes, it assumes that the oldest machine is lost first.
     pub(crate) fn from_changes(changes: &[(u64, i64)], end: u64) -> Self {
         let mut all = Self {
             end,

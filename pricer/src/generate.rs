@@ -44,7 +44,7 @@ pub enum Era {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum Prices {
-    /// The price jumps between price bands.
+    /// The price jumps at random from one price range (band) to another.
     Jumps(auction::Jumps),
     /// The price moves in small steps around a mean.
     Steps(modern::Steps),

@@ -1,8 +1,9 @@
 //! Decides whether a price feed can be trusted, and which price to use if not.
 //!
-//! A feed may be silent, frozen or absurd, or a pool's newest price may have been rejected. Then the last good price is
-//! used for [`LAST_GOOD_FOR`], and after that the on-demand price, since no one needs to pay more for the machine. Each
-//! [`Quote`] says which price it is and why. Start with [`Feed`].
+//! A feed is not trusted if it stops reporting, if its prices stop changing, or if too many of them are implausible. A
+//! single pool's price is not trusted if the newest one was rejected. In all these cases, the last good price is used
+//! for [`LAST_GOOD_FOR`]. After that, the on-demand price is used, since no one needs to pay more for the machine. Each
+//! [`Quote`] says which price was chosen and why. Start with [`Feed`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -53,7 +54,7 @@ pub enum Health {
     },
     /// Too many of the feed's prices are implausible.
     Absurd {
-        /// When the batches of prices began to have too many implausible ones.
+        /// Since when every batch from the feed has had too many implausible prices.
         since: Time,
         /// Share of rejected prices in the last batch, in permille.
         refused_permille: u64,
@@ -78,14 +79,15 @@ impl fmt::Display for Health {
 pub enum Basis {
     /// The live price of a trusted feed.
     Live,
-    /// The last good price, because the feed or this pool's newest price is not trusted.
+    /// The pool's last accepted price. It is used when the feed is not trusted, or the pool's newest price was
+    /// rejected.
     LastGood {
         /// Condition of the feed.
         health: Health,
         /// Why this pool's newest price was rejected, if it was.
         refused: Option<Refused>,
     },
-    /// The on-demand price, because the trust in the spot price ended longer than [`LAST_GOOD_FOR`] ago.
+    /// The on-demand price. It is used when the pool's spot price has been untrusted for longer than [`LAST_GOOD_FOR`].
     OnDemand {
         /// Condition of the feed.
         health: Health,
@@ -151,7 +153,8 @@ impl Feed {
             })
             .collect();
         let share = permille(refused.len() as u64, batch.len() as u64);
-        // A batch of one price says nothing about the rest of the feed, so it is never discarded as a whole.
+        // One bad price is no evidence that the whole feed is broken. So the limit on the share of rejected prices
+        // applies only to batches of two or more.
         let believed = batch.len() < 2 || share <= ABSURD_BATCH_PERMILLE;
         let mut intake = Intake {
             refused,
@@ -200,7 +203,8 @@ impl Feed {
             Err(why) => {
                 intake.refused.push((index, why));
                 let since = self.doubtful.get(&told.pool).map_or(now, |(since, _)| *since);
-                // A pool without a price in the book is not offered anyway, so there is nothing to distrust.
+                // Mark the pool's price as untrusted only if it has an earlier, accepted price. Without one, the pool
+                // cannot be bought anyway.
                 if self.pools.contains(&told.pool) {
                     self.doubtful.insert(told.pool.clone(), (since, why));
                 }
@@ -228,8 +232,8 @@ impl Feed {
         Health::Live
     }
 
-    /// How long all prices of this feed may stay unchanged, in µs: the time in which [`FROZEN_CHANGES`] changes are
-    /// expected, but at least [`FROZEN_AFTER_LEAST`].
+    /// The feed counts as frozen if none of its prices changes for this many µs. It is the time in which
+    /// [`FROZEN_CHANGES`] changes are expected, but at least [`FROZEN_AFTER_LEAST`].
     pub fn frozen_after(&self) -> u64 {
         let changes_a_day = CHANGES_A_DAY_EXPECTED * (self.pools.len() as u64).max(1);
         (FROZEN_CHANGES * DAY / changes_a_day).max(FROZEN_AFTER_LEAST)

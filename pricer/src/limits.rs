@@ -20,7 +20,7 @@ pub const RISKS_MAX: usize = 50_000;
 
 /// Largest input file, in bytes, before and after decompression.
 pub const FILE_BYTES_MAX: u64 = 512 << 20;
-/// Maximum number of rejected prices that are listed individually.
+/// Maximum number of rejected prices that a message to the user lists individually.
 pub const FAULTS_TOLD_MAX: usize = 10;
 
 /// A spot price above this many times on-demand is an error in the feed. The highest recorded was 10.5 times (2016).
@@ -38,32 +38,34 @@ pub const ABSURD_BATCH_PERMILLE: u64 = 100;
 
 /// A feed that reported nothing for this time, in µs, counts as gone. By default a server asks for prices every minute.
 pub const GONE_AFTER: u64 = 15 * MINUTE;
-/// Expected price changes of a pool per day: the calmest pool recorded had 1.9 (t3.medium, 2024). Used to detect a
-/// frozen feed.
+/// Assumed number of price changes per pool and day, used to detect a frozen price feed. The least volatile pool
+/// recorded had 1.9 (t3.medium, 2024).
 pub const CHANGES_A_DAY_EXPECTED: u64 = 2;
-/// A feed is frozen if no price changed in the time in which this many changes were expected, but never before
-/// [`FROZEN_AFTER_LEAST`].
+/// A price feed counts as frozen if no price changes during a period in which this many changes are expected. The
+/// period is at least [`FROZEN_AFTER_LEAST`].
 pub const FROZEN_CHANGES: u64 = 20;
-/// Minimum time before a feed counts as frozen, in µs: EC2 changes many prices at once, and then none for a while.
+/// Minimum time without a price change before a feed counts as frozen, in µs. It is needed because EC2 changes many
+/// prices at once, and then none for a while.
 pub const FROZEN_AFTER_LEAST: u64 = HOUR;
-/// For how many µs a pool's last good price is still used once its newest price, or the whole price feed, is
-/// distrusted. After that, the on-demand price is used. The time starts when the trust ends, however old the price is.
+/// When a pool's newest price is rejected or the price feed becomes untrusted, the pool's last good price is used for
+/// this many µs from that moment, however old that price is. After that, the on-demand price is used.
 pub const LAST_GOOD_FOR: u64 = HOUR;
-/// If the date of on-demand prices is longer ago than this, in µs, `rebound-pricer` warns. The prices are still used,
-/// since on-demand prices hardly change.
+/// `rebound-pricer` warns if a list of on-demand prices is older than this, in µs. It still uses the list, since
+/// on-demand prices hardly change.
 pub const ON_DEMAND_OLD_AFTER: u64 = 400 * DAY;
 
 /// Half-life of the cluster's own interruption counts, in µs.
 pub const INTERRUPTION_HALF_LIFE: u64 = DAY;
 /// Half-life of the cluster's own launch counts, in µs. It is short because capacity comes and goes within minutes.
 pub const LAUNCH_HALF_LIFE: u64 = 15 * MINUTE;
-/// Weight of the spot advisor's interruption band as a prior, in instance-minutes: the band counts as much as the
-/// cluster's own experience with one machine over about four days.
+/// The estimate of a pool's interruption rate uses the spot advisor's rate as a prior. This is the prior's weight, in
+/// instance-minutes: as much as observing one machine for about four days.
 pub const INTERRUPTION_PRIOR_MINUTES: u64 = 100 * 60;
-/// Weight of the placement score as a prior: it counts as much as the cluster's own experience with this many requested
-/// machines.
+/// The estimate of a pool's launch failures uses EC2's placement score as a prior. This is the prior's weight: as much
+/// as observing the outcome for this many requested machines.
 pub const LAUNCH_PRIOR_LAUNCHES: u64 = 2;
-/// Interruptions per million instance-hours if the spot advisor's band is unknown: those of the middle band.
+/// Assumed interruptions per million instance-hours if the spot advisor has no data for a pool. It is the rate of the
+/// advisor's middle band.
 pub const INTERRUPTION_PRIOR_UNKNOWN: u64 = 223;
 /// Of a million machines asked for, how many are assumed not to start, if the placement score is unknown.
 pub const LAUNCH_PRIOR_UNKNOWN: u64 = 100_000;
@@ -72,24 +74,24 @@ pub const LAUNCH_PRIOR_ON_DEMAND: u64 = 10_000;
 
 /// Assumed time for one photo on one vCPU, in µs, where nothing was measured.
 pub const PRIOR_VCPU_US_PER_PHOTO: u64 = 2 * SECOND;
-/// Maximum number of machines of an instance type that may run at the same time, as long as the type's speed was never
-/// measured with the recogniser.
+/// Until a recogniser's speed on an instance type has been measured, at most this many machines of that type may run at
+/// once.
 pub const PROBE_MAX: u32 = 1;
-/// Assumed machine time that is paid for and lost in an interruption, in µs: the boot of the new machine, and the photo
-/// that starts again. Only the ranking uses it.
+/// Assumed machine time that one interruption wastes, in µs: a replacement must boot, and the interrupted photo must
+/// start again. Used only to rank pools.
 pub const LOST_PER_INTERRUPTION: u64 = 2 * MINUTE;
 /// Assumed time lost to one failed launch, in µs. The ranking adds the cost of this time to the pool's cost; nothing
 /// really waits this long.
 pub const LAUNCH_RETRY: u64 = 30 * SECOND;
-/// Assumed lifetime of a machine, in µs, over which the time lost to failed launches is spread.
+/// Assumed lifetime of a machine, in µs. The ranking of pools spreads the cost of failed launches over this time.
 pub const MACHINE_LIFE: u64 = HOUR;
-/// `rebound-pricer rank` recommends another region only if it is cheaper by this much, in permille, to make up for its
-/// latency. Purchases follow the policy's `away_saving` instead.
+/// `rebound-pricer rank` recommends machines outside the photos' region only if they are cheaper by this many permille,
+/// to make up for the added latency. Real purchases use the policy's `away_saving` instead.
 pub const AWAY_SAVING_PERMILLE: u64 = 100;
 
 /// Longest generated series, in minutes: ten years.
 pub const GENERATED_MINUTES_MAX: u64 = 10 * 366 * 24 * 60;
 /// Maximum number of price changes in a generated series. Ten years of the most volatile pool have a million.
 pub const GENERATED_POINTS_MAX: usize = 5_000_000;
-/// Maximum number of machines in one count of a SkyPilot trace.
+/// Maximum number of machines in one sample of a SkyPilot trace.
 pub const MACHINES_MAX: u32 = 100_000;

@@ -55,7 +55,7 @@ impl OnDemand {
         }
     }
 
-    /// Prices of us-east-1 in February 2016, for the types whose spot prices were recorded then.
+    /// Built-in on-demand prices of us-east-1 in February 2016, for the types whose spot prices were recorded then.
     ///
     /// # Errors
     ///
@@ -125,7 +125,7 @@ impl OnDemand {
         self.listed.get(region)?.get(instance_type)
     }
 
-    /// Types with a usable price in a region, and the price.
+    /// The instance types that have a Linux price in USD in `region`, each with that price.
     pub fn of_region(&self, region: &str) -> impl Iterator<Item = (&str, MicroUsd)> {
         let types = self.listed.get(region).into_iter().flatten();
         types.filter_map(|(name, listed)| match listed {
@@ -149,7 +149,8 @@ impl OnDemand {
         self.as_of
     }
 
-    /// Age of the prices at `now` in µs, and whether that deserves a warning. `None` if the date is unknown.
+    /// Age of the prices at `now` in µs, and whether they are old enough to warn the user. `None` if their date is
+    /// unknown.
     pub fn age(&self, now: Time) -> Option<(u64, bool)> {
         let age = now.0.saturating_sub(self.as_of?.0);
         Some((age, age > ON_DEMAND_OLD_AFTER))

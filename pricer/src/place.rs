@@ -18,19 +18,21 @@ pub struct Place {
     pub archs: BTreeSet<Arch>,
 }
 
-/// The configured zones. If no spot prices arrive for a region, its on-demand machines are offered from the time `from`
-/// on.
+/// The zones in which machines may be launched. If a region still has no spot prices at the time in the field `from`,
+/// the buying policy may use its on-demand pools without them.
 #[derive(Clone, Debug, Default)]
 pub struct Places {
     /// All configured zones.
     pub all: Vec<Place>,
-    /// When to stop waiting for spot prices. From then on, on-demand machines are offered in regions without any.
+    /// When to stop waiting for spot prices. From then on, on-demand machines may be bought in regions that have no
+    /// spot prices.
     pub from: Time,
 }
 
 impl Places {
-    /// On-demand pools in configured regions without any spot prices: all types with a listed price and a machine
-    /// image. Returns none while `now` is before `from`. Only a launch shows whether a zone really has a type.
+    /// Returns the on-demand pools of the configured zones whose region has no spot prices: one for each instance type
+    /// with an on-demand price and a machine image. Returns none before `self.from`. A zone may not really offer such a
+    /// type; only a launch can tell.
     pub fn unheard<'a>(
         &'a self,
         heard: &'a BTreeSet<&str>,

@@ -95,7 +95,8 @@ fn is_plain(name: &str) -> bool {
     (1..=NAME_MAX).contains(&name.len()) && name.bytes().all(is_plain)
 }
 
-/// The columns with a zone's name and its id. In a table of two columns, the name may be any text.
+/// Finds the columns of `row` that hold a zone's name and its id. If no cell looks like a zone name and the row has two
+/// columns, the one without the id counts as the name.
 fn zone_columns(row: &Row<'_>) -> Option<(usize, usize)> {
     let id = row.cells().position(is_zone_id)?;
     let is_name = |cell: &str| !cell.contains("-az") && region_of(cell).is_some();
@@ -129,9 +130,9 @@ pub fn spot(instance_type: &str, zone: &str, names: &ZoneNames) -> Result<Pool, 
     })
 }
 
-/// Why the prices of an EC2 zone are left out, in words for people. Local zones need subnets of their own, and regions
-/// that are not in the list, such as China's, need an account of their own. `None` if the prices are used, or if `zone`
-/// is not the name of a zone. `names` maps zone names to ids, as for [`spot`].
+/// If `zone` is an EC2 zone that is not supported, returns the reason as text for the user. Local zones would need
+/// their own subnets, and unknown regions, such as China's, their own account. `None` if the zone is supported, or if
+/// `zone` is not a zone at all. `names` maps zone names to ids, as for [`spot`].
 pub fn foreign(zone: &str, names: &ZoneNames) -> Option<String> {
     let zone = names.get(zone).map_or(zone, String::as_str);
     if region_of(zone).is_some() {

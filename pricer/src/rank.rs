@@ -22,13 +22,13 @@ use crate::transfer::{Cost, Nat, Transfers};
 
 const MILLION: u64 = 1_000_000;
 const HOUR_US: u64 = 3_600 * MILLION;
-/// Upper limit for the failure rate of launches in the estimate, per million.
+/// The cost estimate caps a pool's rate of failed launches at this value, in parts per million.
 const FAILURES_MAX: u64 = 990_000;
 
 /// Location and size of the photos.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Photos {
-    /// Region of the photos' bucket; `None` if they are elsewhere and cost nothing to fetch.
+    /// Region of the photos' bucket; `None` if the photos are not in a bucket and cost nothing to fetch.
     pub region: Option<String>,
     /// Size of a photo in bytes.
     pub bytes: u64,
@@ -63,7 +63,7 @@ pub struct Row {
     pub on_demand: MicroUsd,
     /// Speed of a machine, and whether it was measured.
     pub speed: Speed,
-    /// Estimates of how often the pool's machines are interrupted and launches into it fail, and their evidence.
+    /// Estimated rates of interruptions and failed launches in this pool, with the data that they are based on.
     pub risk: Risk,
     /// Machine cost of a thousand photos, in millionths of USD.
     pub machine_k: MicroUsd,
@@ -75,9 +75,9 @@ pub struct Row {
     pub risk_k: MicroUsd,
     /// Total cost of a thousand photos, in millionths of USD.
     pub total_k: MicroUsd,
-    /// Break-even: the hourly price at which this pool would cost as much as the best pool in the photos' region, or,
-    /// if this is that best pool, as the best of all other pools. 0 if the photos' transfer alone costs more than the
-    /// other pool's total; `None` if no pool in the photos' region is usable, or no other pool.
+    /// The hourly price at which this pool's total cost would equal that of a reference pool. The reference is the best
+    /// pool in the photos' region; for that pool itself, it is the best of all other pools. 0 if transferring the
+    /// photos to this pool already costs more than the reference's total. `None` if there is no reference pool.
     pub break_even: Option<MicroUsd>,
     /// Maximum number of machines of this instance type that may run, in all pools together; `None` for no limit.
     pub cap: Option<u32>,
@@ -193,11 +193,12 @@ fn machine(price: MicroUsd, speed: &Speed) -> MicroUsd {
     MicroUsd(ratio(price.0, speed.us_per_photo.saturating_mul(1_000), HOUR_US))
 }
 
-/// Machine time that is paid for but lost to interruptions and failed launches, per million of the time used.
+/// Machine time that is paid for but lost to interruptions and failed launches, in parts per million of the useful
+/// time.
 fn wasted_ppm(risk: &Risk) -> u64 {
     let interrupted = ratio(risk.interruptions_ppm_hour, LOST_PER_INTERRUPTION, HOUR_US);
     let failures = risk.launch_failures_ppm.min(FAILURES_MAX);
-    // Expected failed launches before one succeeds: p ÷ (1 - p).
+    // Expected number of failed launches before one succeeds: p ÷ (1 - p), where p is the probability of a failure.
     let before_one = ratio(failures, MILLION, MILLION - failures);
     interrupted.saturating_add(ratio(before_one, LAUNCH_RETRY, MACHINE_LIFE))
 }
@@ -230,7 +231,7 @@ fn break_even(rows: &mut [Row], photos: &Photos) {
     }
 }
 
-/// The hourly price at which `row` would cost `total` for a thousand photos.
+/// The hourly machine price at which a thousand photos would cost `total` in the pool of `row`.
 fn price_for(row: &Row, total: MicroUsd) -> MicroUsd {
     let left = total
         .0
@@ -244,7 +245,8 @@ fn price_for(row: &Row, total: MicroUsd) -> MicroUsd {
     ))
 }
 
-/// Chooses where to process photos of `region`. Another region must save at least [`AWAY_SAVING_PERMILLE`].
+/// Chooses where to process photos that are stored in `region`. Another region is preferred only if it saves at least
+/// [`AWAY_SAVING_PERMILLE`].
 pub fn place(rows: &[Row], region: &str) -> Place {
     let best = |home: bool| {
         rows.iter()
@@ -261,8 +263,8 @@ pub fn place(rows: &[Row], region: &str) -> Place {
     }
 }
 
-/// Takes prices directly from a book, without checking whether their feed is healthy. For recorded prices, which have
-/// no live feed.
+/// Returns a function that looks up a pool's price in `book` without checking the health of the price feed. Use it for
+/// recorded prices, which have no live feed.
 pub fn from_book(book: &PriceBook, at: Time) -> impl Fn(&Pool) -> Result<Offer, NotBuyable> {
     move |pool| match pool.market {
         Market::None => Err(NotBuyable::NoMarket),

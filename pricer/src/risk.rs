@@ -122,8 +122,8 @@ impl Risks {
         self.counts.is_empty()
     }
 
-    /// The cluster's own counts of a pool. If there are too many pools, the least recently updated pool is dropped,
-    /// because its counts have decayed most.
+    /// Returns the counts of interruptions and launches for `pool`, and creates them if needed. If the table is full,
+    /// it evicts the least recently updated pool, whose counts have decayed most.
     fn of(&mut self, pool: &Pool, now: Time) -> &mut Counts {
         if self.counts.len() >= RISKS_MAX && !self.counts.contains_key(pool) {
             let oldest = self.counts.iter().min_by_key(|(_, counts)| counts.touched);
@@ -137,9 +137,9 @@ impl Risks {
     }
 }
 
-/// The mean of a Beta distribution, in parts per 10^12, at most 10^12. It combines the observed counts of events
-/// (`happened`) and of trials, both in millionths, with the rate `prior`, in parts per 10^12. `weight` is the number of
-/// trials that the prior counts as.
+/// Estimates a rate as the mean of a Beta distribution. `happened` and `trials` are the observed counts, in millionths.
+/// `prior` is the rate assumed beforehand, and counts as `weight` trials. `prior` and the result are in parts per
+/// 10^12; the result is at most 10^12.
 fn beta((happened, trials): (u64, u64), prior: u64, weight: u64) -> u64 {
     let whole = u128::from(MILLION * UNIT);
     let weight = u128::from(weight * UNIT);
@@ -195,8 +195,8 @@ mod tests {
         }
         let now = after(100 * HOUR);
         let hot = risks.of_pool(&pool(), &advice, now).interruptions_ppm_hour;
-        // One interruption in five instance-hours alone would be 200 000 per million. The spot advisor's band lowers
-        // the estimate a little.
+        // Without a prior, one interruption in five instance-hours would give 200 000 per million hours. The prior from
+        // the spot advisor lowers the estimate a little.
         assert!((160_000..200_000).contains(&hot), "{hot}");
         let cool = risks.of_pool(&pool(), &advice, after(130 * 24 * HOUR));
         assert!(cool.interruptions_ppm_hour <= 80, "{cool:?}");
@@ -224,8 +224,8 @@ mod tests {
                 zone_id: format!("z{number}"),
                 ..pool()
             };
-            // Only a full table is scanned for its oldest entry. That happens once in this loop, so the test stays
-            // fast.
+            // Adding a pool to a full table scans the table for an entry to evict. Only the last iteration does that,
+            // so the test stays fast.
             risks.note_interruption(&one, after(number));
         }
         assert_eq!(risks.len(), RISKS_MAX);

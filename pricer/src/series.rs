@@ -106,7 +106,8 @@ mod tests {
     }
 
     proptest! {
-        /// A series gives the same answers as a plain list of the prices that it did not ignore, searched from the end.
+        /// A series returns the same prices as a reference model: a plain list of all accepted prices, searched from
+        /// the end.
         #[test]
         fn like_a_list(words in prop::collection::vec((0u64..50, 1u64..4), 1..60), asked in 0u64..60) {
             let mut series = Series::default();

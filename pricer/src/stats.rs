@@ -1,5 +1,5 @@
-//! Statistics of a price or capacity series. This package can also generate a series that resembles a recorded one. To
-//! see how well it does so, compare the statistics of both.
+//! Statistics of a price or capacity series. They show how closely a generated series resembles the recording that it
+//! was modelled on.
 
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::Serialize;
@@ -10,7 +10,7 @@ use crate::series::Point;
 
 const HOUR: u64 = 3_600 * SECOND;
 const DAY: u64 = 24 * HOUR;
-/// Marks, in percent of the on-demand price. Statistics say how often a price rises above each mark.
+/// Price thresholds, in percent of the on-demand price. The statistics count how often a price rises above each.
 pub const MARKS: [u64; 3] = [50, 80, 100];
 
 /// Statistics of a price series relative to the on-demand price.

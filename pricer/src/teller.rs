@@ -24,11 +24,11 @@ use crate::series::Point;
 use crate::throughput::{Need, Throughputs};
 use crate::transfer::{Nat, Transfers};
 
-/// Maximum number of recognisers for which pools are ranked. Registering one more clears the list. The recognisers that
-/// still have work are then registered again.
+/// Maximum number of recognisers for which pools are ranked. When one more is registered, all others are removed. Those
+/// that still have work are registered again later.
 pub const RECOGNISERS_MAX: usize = 64;
-/// How far back the market view includes prices, in µs. The policy looks back [`PRICES_KNOWN`] µs by the cluster's
-/// clock, which may be ten minutes behind the clock of the server that makes the view.
+/// Length of the price history in the market view, in µs. The buying policy needs [`PRICES_KNOWN`] µs. Ten minutes are
+/// added, because the policy uses the cluster's clock, which may be that far behind this server's clock.
 pub const LATELY: u64 = PRICES_KNOWN + 600 * SECOND;
 /// Maximum number of prices of one pool in the market view.
 pub const LATELY_MAX: usize = 256;
@@ -54,7 +54,8 @@ pub struct Beforehand {
     pub pools: Vec<String>,
     /// Which photos pass through a NAT gateway.
     pub nat: Nat,
-    /// The configured zones. Where no spot prices have arrived by [`Places::from`], on-demand machines are offered.
+    /// The zones in which machines may be launched. If a region has no spot prices by the time [`Places::from`], its
+    /// on-demand pools become available without them.
     pub places: Places,
 }
 
@@ -67,9 +68,10 @@ pub struct Teller {
     transfers: Transfers,
     needs: BTreeMap<String, Need>,
     risks: Risks,
-    /// For each pool: the totals of launches, interruptions and machine time that `risks` already includes.
+    /// Each pool's totals of launches, interruptions and machine time, as last added to `risks`. They keep an event
+    /// from being counted twice.
     counted: BTreeMap<Pool, Totals>,
-    /// Launches with too few machines that `risks` already includes.
+    /// Launches that got too few machines and were already added to `risks`, so that they are not counted twice.
     short: BTreeSet<LaunchId>,
 }
 
@@ -117,8 +119,9 @@ impl Teller {
         self.needs.insert(recogniser.to_owned(), need);
     }
 
-    /// Adds a cluster's experience: the recognisers that have work, measured speeds, and what happened in each pool.
-    /// Its speeds override those from files. Each event in a pool counts once, as if it happened at `now`.
+    /// Takes in what a cluster has observed: the recognisers that have work, measured speeds, and each pool's launches
+    /// and interruptions. These speeds override those from files. A launch or interruption is counted only the first
+    /// time that it is seen, as if it happened at `now`.
     pub fn learn(&mut self, experience: &Experience, now: Time) {
         for (name, slot) in &experience.wants {
             self.wants(name, slot);
@@ -132,7 +135,9 @@ impl Teller {
             let before = self.counted.insert(pool.clone(), *totals).unwrap_or_default();
             let started = totals.started.saturating_sub(before.started);
             let lacked = totals.lacked.saturating_sub(before.lacked);
-            // If the cluster no longer remembers a launch that got too few machines, count one missing machine for it.
+            // `lacked` counts the launches that got too few machines. `missing` counts their missing machines, but only
+            // for launches that the cluster still stores. Each such launch missed at least one, so take the larger
+            // count.
             let failed = lacked.max(missing.get(pool).copied().unwrap_or(0));
             let of = |count: u64| u32::try_from(count).unwrap_or(u32::MAX);
             if started + failed > 0 {
@@ -150,8 +155,9 @@ impl Teller {
         self.counted.retain(|pool, _| experience.pools.contains_key(pool));
     }
 
-    /// How many requested machines each pool failed to start since the last call. EC2 does not say from which pool a
-    /// missing machine should have come, so each of the launch's pools that lacked machines gets an equal share.
+    /// How many requested machines each pool failed to start since the last call. A launch may name several pools, and
+    /// EC2 does not say how many machines each failed to supply. So the launch's missing machines are split equally
+    /// among those of its pools that ran out of capacity.
     fn missing(&mut self, experience: &Experience) -> BTreeMap<Pool, u64> {
         let lacked = |pool: &&Pool| {
             let now = experience.pools.get(*pool).map_or(0, |totals| totals.lacked);
@@ -239,8 +245,8 @@ impl Teller {
         self.feed.health(now)
     }
 
-    /// Cost of sending one GB of photos, by (region of the photos, region of the machines), for all regions where a
-    /// pool may be bought. Within a region, only costs above zero are listed.
+    /// Cost of sending one GB of photos, keyed by (region of the photos, region of the machines). It covers every
+    /// region where machines may be bought. A transfer within one region is listed only if it is not free.
     fn ways(&self, market: &MarketView) -> BTreeMap<(String, String), MicroUsd> {
         let into: BTreeSet<&str> = market.pools.keys().map(|pool| pool.region.as_str()).collect();
         let mut ways = BTreeMap::new();

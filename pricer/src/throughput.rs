@@ -15,7 +15,8 @@ const HOUR_US: u64 = 3_600_000_000;
 
 /// Optional column of a table of speeds: the vCPUs of the machine that was measured.
 const VCPUS: &str = "vcpus";
-/// In a table of speeds, stands for all types without GPUs that have no row of their own.
+/// In a table of speeds, a row with this instance type is the default for all types that have no GPU and no row of
+/// their own.
 pub const OTHER: &str = "other";
 
 /// What a recogniser needs from a machine.
@@ -77,14 +78,15 @@ impl Speed {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Throughputs {
     measured: BTreeMap<(String, String), u64>,
-    /// For each recogniser, the time that one vCPU takes for a photo on other types, in µs: an estimate from the
-    /// machine that was measured.
+    /// For each recogniser, the estimated µs that one vCPU needs for a photo. It comes from the row `other` in the
+    /// table of speeds, and applies to instance types that were not measured.
     others: BTreeMap<String, u64>,
 }
 
 impl Throughputs {
     /// Reads lines of `instance_type,recogniser,photos_per_hour`, with or without a header. With a header there may be
-    /// more columns. The type [`OTHER`] needs the column `vcpus`, because its speed is converted to other machines.
+    /// more columns. A row of the type [`OTHER`] needs the column `vcpus`, because its speed is scaled to other
+    /// instance types by their number of vCPUs.
     ///
     /// # Errors
     ///
@@ -158,7 +160,8 @@ impl Throughputs {
         Ok(())
     }
 
-    /// The speed that a machine can sustain; burstable types count with their baseline. `None` if no slot fits.
+    /// The speed that a machine can sustain; for a burstable type, the speed at its CPU baseline. `None` if the machine
+    /// is too small for one slot.
     pub fn speed(&self, need: &Need, instance_type: &str, facts: &Facts) -> Option<Speed> {
         let slots = need.slots(facts);
         if slots == 0 || slots == u32::MAX {

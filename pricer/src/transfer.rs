@@ -32,7 +32,7 @@ const NEIGHBOURS: [&str; 2] = ["us-east-1", "us-east-2"];
 pub enum Nat {
     /// Never: the agents have public addresses.
     None,
-    /// Only photos from another region: private subnets with S3's gateway endpoint.
+    /// Only photos from another region pass through NAT: the agents are in private subnets with S3's gateway endpoint.
     #[default]
     Away,
     /// Always: private subnets without S3's gateway endpoint.
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(cost("us-east-1", "us-east-1", Nat::Away), Ok(Cost::default()));
         let nat_only = cost("us-east-1", "us-east-1", Nat::Always).unwrap();
         assert_eq!((nat_only.transfer.0, nat_only.nat.0), (0, 135_000));
-        // 3 GB at 0.02 USD, through a gateway at 0.048 USD.
+        // A thousand photos are 3 GB. Each GB costs 0.02 USD between the regions and 0.048 USD in the NAT gateway.
         let away = cost("us-east-1", "eu-west-1", Nat::Away).unwrap();
         assert_eq!((away.transfer.0, away.nat.0), (60_000, 144_000));
         assert_eq!(

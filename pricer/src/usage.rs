@@ -13,9 +13,9 @@ use crate::error::FileError;
 use crate::feed::{parse_time, text};
 use crate::money::shown;
 
-/// The column with the start of the hour that a billed item is for: its name in older reports, and in AWS Data Exports.
+/// Names of the column that holds the start of a billed hour: first in older reports, then in AWS Data Exports.
 const BEGINS: [&str; 2] = ["lineItem/UsageStartDate", "line_item_usage_start_date"];
-/// The column with a billed item's cost: its name in older reports, and in AWS Data Exports.
+/// Names of the column that holds a billed item's cost: first in older reports, then in AWS Data Exports.
 const COST: [&str; 2] = ["lineItem/UnblendedCost", "line_item_unblended_cost"];
 /// The column with tags. Older reports have a column for the cluster's tag alone. AWS Data Exports have one column with
 /// all tags, as a JSON object.

@@ -53,7 +53,8 @@ fn capacity(path: PathBuf) -> Capacity {
     }
 }
 
-/// The price history of the first pool that matches `pattern`, checked against the on-demand prices in `listed`.
+/// The price history of the first pool that matches `pattern`. Panics if any recorded price is implausible, given the
+/// on-demand prices in `listed`.
 fn history(prices: &Prices, pattern: &str, listed: OnDemand) -> Series {
     let mut book = PriceBook::new(Bounds {
         points_per_pool: usize::MAX,
@@ -125,8 +126,8 @@ fn every_capacity_is_read_whole() {
     assert_eq!(priced.prices, [(0, MicroUsd(918_000))], "the price never moved");
 }
 
-/// The advisor's file lists vCPUs and memory for each type. The catalogue's tables come from another source, so this
-/// test checks them against the advisor's file.
+/// The built-in catalogue of instance types has the same vCPUs and memory as the file of EC2's spot advisor, which is
+/// an independent source.
 #[test]
 fn the_catalogue_agrees_with_the_advisor() {
     let Some(data) = recordings("spot-price") else {

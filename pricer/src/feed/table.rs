@@ -13,8 +13,8 @@ use crate::pool::{ZoneNames, foreign, spot};
 
 /// Longest name of a type, zone or region, in bytes.
 const NAME_MAX: usize = 64;
-/// Highest placement score in price files. Their columns are those of the SpotLake archive, which has scores from 1 to
-/// 3.
+/// Highest placement score in a CSV file of spot prices. These files follow the SpotLake archive, whose scores range
+/// from 1 to 3.
 const SCORES: u64 = 3;
 
 /// Detects a CSV file's format by its header; `None` if it has no known header.
@@ -43,7 +43,7 @@ fn open<'a>(file: &'a str, text: &'a str) -> Result<Table<'a>, FileError> {
         .ok_or_else(|| FileError::at(file, 1, "", "is in an unknown format", super::KNOWN))
 }
 
-/// Reads a plain name, such as a type or a zone.
+/// Reads the name of an instance type, zone or region from a cell. Only letters, digits, `.` and `-` are allowed.
 fn name_in<'r>(row: &'r Row<'_>, column: usize, field: &str, like: &str) -> Result<&'r str, FileError> {
     let text = row.get(column);
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-';

@@ -1,4 +1,5 @@
-//! SkyPilot's spot traces: regular counts of running machines, and in some files prices.
+//! Reads SkyPilot's spot traces: the number of running machines, sampled at regular intervals. Some traces also have
+//! prices.
 
 use serde::Deserialize;
 
@@ -7,7 +8,7 @@ use crate::error::FileError;
 use crate::limits::MACHINES_MAX;
 use crate::money::parse_usd;
 
-/// Longest interval between two counts of the machines, in seconds.
+/// Longest accepted interval between two samples of a trace, in seconds.
 const GAP_MAX: u64 = 86_400;
 
 #[derive(Deserialize)]
@@ -23,7 +24,7 @@ struct Metadata {
     gap_seconds: serde_json::Number,
 }
 
-/// The number of running machines in one count of a trace.
+/// The number of running machines in one sample of a trace.
 #[derive(Deserialize)]
 #[serde(try_from = "serde_json::Number")]
 struct Machines(u32);
@@ -38,7 +39,7 @@ impl TryFrom<serde_json::Number> for Machines {
     }
 }
 
-/// Whether JSON text looks like a SkyPilot trace, judged by the names of its first members.
+/// Whether JSON text looks like a SkyPilot trace, judged by its first keys.
 pub fn is_one(text: &str) -> bool {
     let head = &text[..text.floor_char_boundary(4_096)];
     let any = ["\"metadata\"", "\"data\""]
@@ -130,14 +131,14 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
     Ok(all)
 }
 
-/// Converts the interval between two counts into µs; `None` if it is no whole number of seconds from 1 to [`GAP_MAX`].
+/// Converts a trace's sampling interval from seconds to µs; `None` unless it is a whole number from 1 to [`GAP_MAX`].
 fn seconds(number: &serde_json::Number) -> Option<u64> {
     whole(number)
         .filter(|seconds| (1..=GAP_MAX).contains(seconds))
         .map(|seconds| seconds * 1_000_000)
 }
 
-/// The value of a whole number, which some traces write as 600.0.
+/// Reads a JSON number as an integer. Also accepts forms like 600.0, which some traces use.
 fn whole(number: &serde_json::Number) -> Option<u64> {
     let text = number.to_string();
     text.strip_suffix(".0").unwrap_or(&text).parse().ok()

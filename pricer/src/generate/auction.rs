@@ -15,9 +15,9 @@ use crate::limits::GENERATED_POINTS_MAX;
 use crate::money::ratio;
 use crate::series::Point;
 
-/// Lower edges of the bands, in ten-thousandths of the on-demand price. The edges at 50, 80 and 100 % lie just above
-/// these shares, so that a price of exactly 100 % is in the band below. Many users bid exactly the on-demand price, and
-/// a price equal to their bid did not interrupt them.
+/// Lower edges of the price bands, in ten-thousandths of the on-demand price. Three edges lie just above 50, 80 and 100
+/// %, so that a price of exactly 100 %, for example, falls into the lower band. This matters because many users bid
+/// exactly the on-demand price, and a price equal to the bid did not interrupt their machines.
 const EDGES: [u64; 30] = [
     0, 500, 750, 1_000, 1_250, 1_500, 1_750, 2_000, 2_250, 2_500, 2_750, 3_000, 3_500, 4_000, 4_500, 5_001,
     5_500, 6_000, 7_000, 8_001, 9_000, 10_001, 11_000, 12_500, 15_000, 20_000, 30_000, 40_000, 60_000,
@@ -27,20 +27,22 @@ const MYRIAD: u64 = 10_000;
 /// Shortest time that a generated price holds, in seconds.
 const HOLD_LEAST: u64 = 1;
 
-/// A price band. Its recorded prices are sorted and split into parts with nearly equal numbers of prices.
+/// One price range of the Markov chain. The recorded prices in this range are sorted and split into parts of nearly
+/// equal size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Band {
     /// Number of recorded prices in the band.
     of: u32,
-    /// For each part of the band's prices: the time-weighted mean price, in ten-thousandths of on-demand. Sorted.
+    /// The band's recorded prices are split into quantile bins. This is each bin's time-weighted mean price, in
+    /// ten-thousandths of the on-demand price, lowest first.
     price: Vec<u64>,
-    /// For each part of the band's prices: how many seconds a price holds on average.
+    /// For each quantile bin of the band's prices: the mean time until the price changes, in seconds.
     hold_s: Vec<u64>,
-    /// Distribution of how long recorded prices held. Each duration is in permille of its part's mean duration in
-    /// `hold_s`.
+    /// Distribution of how long recorded prices stayed unchanged. Each duration is in permille of the `hold_s` entry
+    /// for that price.
     shape: Draws,
-    /// Transitions: index of the next band, and how often it followed.
+    /// Transitions out of this band: the index of the target band, and how often the recorded price moved there.
     next: Vec<(u32, u32)>,
 }
 
@@ -57,8 +59,8 @@ fn band_of(share: u64) -> usize {
 }
 
 impl Band {
-    /// Fits a band to pairs of price and holding time. High and low prices hold for different times, so the band is
-    /// split into parts, each with its own mean.
+    /// Fits a band to recorded prices, each with how long it lasted. High and low prices last for different times, so
+    /// the prices are split into quantile bins, each with its own mean price and duration.
     fn fit(mut seen: Vec<(u64, u64)>, next: Vec<(u32, u32)>) -> Self {
         seen.sort_unstable();
         let mut band = Self {
@@ -106,7 +108,8 @@ impl Band {
 }
 
 impl Jumps {
-    /// Fits one or more series, each with its end and its on-demand price. `None` if they have too few price changes.
+    /// Fits the Markov chain to one or more recorded price series, each with its end time and on-demand price. `None`
+    /// if they have too few price changes.
     pub fn fit(series: &[(&[Point], Time, MicroUsd)]) -> Option<Self> {
         let mut seen = vec![Vec::new(); EDGES.len()];
         let mut next = vec![vec![0u32; EDGES.len()]; EDGES.len()];
@@ -122,8 +125,8 @@ impl Jumps {
                 }
             }
         }
-        // Keep only bands whose prices were followed by another price in the recording: in any other band, the chain
-        // would end.
+        // Keep only the price bands that have an outgoing transition. The Markov chain could not continue from any
+        // other band.
         let used: Vec<usize> = (0..EDGES.len())
             .filter(|band| next[*band].iter().any(|count| *count > 0))
             .collect();
@@ -164,7 +167,7 @@ impl Jumps {
     pub fn series(&self, on_demand: MicroUsd, from: Time, until: Time, rng: &mut dyn RngCore) -> Vec<Point> {
         let mut points: Vec<Point> = Vec::new();
         let mut at = from;
-        // Start in the band from which the recorded price changed most often.
+        // Start in the price band with the most recorded outgoing transitions.
         let most = |band: &Band| band.next.iter().map(|(_, count)| u64::from(*count)).sum::<u64>();
         let mut band = self.bands.iter().max_by_key(|band| most(band));
         while let Some(here) = band.filter(|_| at < until && points.len() < GENERATED_POINTS_MAX) {
@@ -173,8 +176,8 @@ impl Jumps {
                 .max(1)
                 .saturating_mul(GRAIN);
             if points.last().is_some_and(|last| last.price.0 == price) {
-                // The recorded price changed here, perhaps by less than the smallest step of generated prices. Add one
-                // step, so that the change stays visible.
+                // The drawn price equals the previous one after rounding, but each draw must be a price change. So add
+                // the smallest price step.
                 price = price.saturating_add(GRAIN);
             }
             let price = MicroUsd(price);

@@ -14,7 +14,8 @@ use crate::feed::Capacity;
 use crate::money::ratio;
 use crate::stats::uptime;
 
-/// The exponential distribution, for periods that end purely by chance: 16 equally likely values with a mean of 1000.
+/// Approximates the exponential distribution by 16 equally likely values with a mean of 1000. Used for the lengths of
+/// periods with and without capacity.
 const BY_CHANCE: [u64; 16] = [
     32, 99, 170, 247, 331, 422, 522, 633, 758, 902, 1_069, 1_271, 1_523, 1_863, 2_386, 3_773,
 ];
@@ -32,8 +33,8 @@ pub struct Spells {
 }
 
 impl Spells {
-    /// Fits the capacity of one machine, or of several treated as one. `None` if no machine was ever lost, or capacity
-    /// never returned.
+    /// Fits the lengths of the periods with and without a machine to a recording. If it has several machines, their
+    /// lifetimes are pooled. `None` if no machine was ever lost, or capacity never returned.
     pub fn fit(all: &Capacity) -> Option<Self> {
         let began = all.points.first()?.0;
         let (up, some) = uptime(all);
@@ -44,8 +45,8 @@ impl Spells {
             return None;
         }
         let seconds = |spells: &[u64]| Draws::fit(spells.iter().map(|spell| spell / SECOND).collect());
-        // The recording cuts off its first and last period. So take the mean from the total time, and the shape from
-        // whole periods.
+        // The recording's first and last periods are incomplete. So compute the mean length from the total time, and
+        // take only the distribution's shape from the complete periods.
         Some(Self {
             up_s: seconds(&all.lives).with_mean(up / all.lost / SECOND),
             down_s: seconds(&all.downs).with_mean(down / returns / SECOND),
@@ -64,8 +65,8 @@ impl Spells {
         Ok(())
     }
 
-    /// Capacity according to the spot advisor: interruptions at the rate of `band`, each followed by `down_s` seconds
-    /// without capacity on average.
+    /// Builds a capacity model from the spot advisor's interruption band, which sets the rate of interruptions. After
+    /// each interruption, there is no capacity for `down_s` seconds on average.
     pub fn of_band(band: Option<u8>, down_s: u64) -> Self {
         let life_s = ratio(3_600, 1_000_000, interruptions_of(band));
         let chance = Draws::fit(BY_CHANCE.to_vec());

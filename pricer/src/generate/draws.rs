@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 /// would overfit: they would describe one recording rather than the market.
 pub const VALUES_MAX: usize = 24;
 
-/// A sample that is sorted and split into nearly equal parts, of which only the means are kept. A draw picks a part at
-/// random; the larger the part, the more likely it is. This preserves the sample's mean and, except for the most
-/// extreme values, its tails.
+/// A compact form of a sample's distribution. The sample is sorted and split into nearly equal parts, and only each
+/// part's mean is kept. A draw returns one of these means, with a probability proportional to the part's size. This
+/// preserves the sample's mean and its tails, except for the most extreme values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Draws {
@@ -63,7 +63,7 @@ impl Draws {
         u64::try_from((sum + of / 2) / of).unwrap_or(u64::MAX)
     }
 
-    /// Whether the sample was empty, or the number of means does not fit the sample's size.
+    /// True if nothing can be drawn: the sample was empty, or the length of `means` is wrong for the sample's size.
     pub fn is_empty(&self) -> bool {
         self.of == 0 || self.means.len() != parts(self.of as usize).count()
     }
@@ -94,8 +94,8 @@ pub(super) fn mean_of(values: &[u64]) -> u64 {
     u64::try_from((sum + count / 2) / count).unwrap_or(u64::MAX)
 }
 
-/// A random number below `bound`, or 0 if `bound` is 0. A library's function could give other numbers for the same seed
-/// after an update, so the calculation is done here.
+/// A random number below `bound`, or 0 if `bound` is 0. It uses no library function, because a library update could
+/// change the numbers that a seed produces.
 pub fn below(bound: u64, rng: &mut dyn RngCore) -> u64 {
     ((u128::from(rng.next_u64()) * u128::from(bound)) >> 64) as u64
 }
@@ -130,7 +130,7 @@ mod tests {
                 fn fill_bytes(&mut self, _: &mut [u8]) {}
             }
             for at in 0..len {
-                // The smallest random word that `below` maps to this position.
+                // The smallest 64-bit random number that `below` maps to the position `at`.
                 let word = ((at as u128) << 64).div_ceil(len as u128) as u64;
                 let part = draw_part(len as u32, &mut Step(word));
                 prop_assert!(parts(len).nth(part).unwrap().contains(&at));

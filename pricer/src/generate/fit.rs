@@ -1,4 +1,4 @@
-//! Fits profiles to recordings, and compares the series generated from a profile with its recording.
+//! Fits models of prices and capacity to recorded data, and compares the series that a model generates with that data.
 
 use rand::RngCore;
 use rebound_core::types::{MicroUsd, Time};
@@ -12,11 +12,11 @@ use crate::feed::Capacity;
 use crate::series::Point;
 use crate::stats::{self, CapacityStats, PriceStats};
 
-/// A generated series is this many times as long as its recording, so that random variation hardly affects the
-/// comparison.
+/// To compare a fitted model with its recording, a series this many times as long as the recording is generated. Random
+/// variation then hardly affects the result.
 pub const TIMES: u64 = 8;
 
-/// The same figures for a recording and for the series generated from its fit.
+/// The statistics of a recording, and those of a series generated from the model that was fitted to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Compared<S> {
     /// Figures of the recording.

@@ -45,8 +45,8 @@ impl Steps {
                 .windows(2)
                 .filter_map(|pair| Some((pair.first()?, pair.last()?)))
         };
-        // The last price holds at least until the recording ends. Count this time like the time between two changes, so
-        // that a constant price also stays constant for long.
+        // Count the time from the last price change to the end of the recording as one more gap between changes. Then a
+        // recording with a constant price also generates prices that rarely change.
         let last = points
             .last()
             .map(|point| end.0.saturating_sub(point.at.0) / SECOND);

@@ -35,8 +35,8 @@ fn one_seed_one_series() {
     assert!(series(1) != series(2));
 }
 
-/// The recorded differences between the eras: auction prices cross on-demand about once a day; modern prices move a
-/// little, a few times a day, and stay below half of on-demand.
+/// Generated prices differ between the eras as recorded ones do. Auction prices rise above the on-demand price about
+/// once a day. Modern prices move a little, a few times a day, and stay below half of the on-demand price.
 #[test]
 fn the_eras_are_what_they_were() {
     let until = after(500 * DAY);
@@ -128,9 +128,9 @@ fn spiky(seed: u64, days: u64) -> Vec<Point> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// For any auction, the statistics of generated prices are close to those of the recording: the mean, the changes
-    /// per day and, for each price level in [`stats::MARKS`], the crossings and the time above it. A profile can be
-    /// serialised and read back.
+    /// Prices generated from a fit to any auction series have about the statistics of that series: the mean, the
+    /// changes per day, and how often and how long the price exceeds each level in [`stats::MARKS`]. The fitted profile
+    /// can also be serialised and read back.
     #[test]
     fn a_fit_keeps_what_it_says(seed: u64) {
         let points = spiky(seed, 60);

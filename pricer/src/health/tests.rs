@@ -31,7 +31,7 @@ fn told(number: u64, at: u64, micros: i64) -> Told {
     }
 }
 
-/// A feed of three pools that reported once, at `T0`.
+/// A price book and a feed. The feed has reported one price for each of three pools, at `T0`.
 fn begun() -> (PriceBook, Feed) {
     let (mut book, mut feed) = (book(), Feed::new());
     let batch: Vec<Told> = (1..=3).map(|number| told(number, T0, 38_000)).collect();
@@ -113,7 +113,8 @@ fn an_absurd_batch_is_not_believed_at_all() {
             refused: None
         }
     );
-    // If the feed stays absurd for longer than `LAST_GOOD_FOR`, the on-demand price replaces the last good price.
+    // If the feed reports implausible prices for longer than `LAST_GOOD_FOR`, the on-demand price replaces the last
+    // good price.
     let later = Time(now.0 + LAST_GOOD_FOR + 1);
     feed.judge(&mut book, &batch, later);
     let quote = feed.quote(&book, &pool(3), later).unwrap();

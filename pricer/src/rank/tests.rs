@@ -93,8 +93,9 @@ fn each_part_is_its_own_column() {
     let far = stage.price("c5.large", "use1-az1", 18_000);
     let rows = stage.rank().rows;
     let find = |pool: &Pool| rows.iter().find(|row| row.pool == *pool).unwrap();
-    // One photo a second at 0.036 USD an hour is 0.01 USD for a thousand. Risk: 222 interruptions per million hours
-    // lose two minutes each (7 ppm), and one launch in ten fails (1/9 of 30 s in an hour: 926 ppm).
+    // At one photo a second and 0.036 USD an hour, a thousand photos cost 0.01 USD. Interruptions add 7 ppm: 222 per
+    // million hours, of two minutes each. Failed launches add 926 ppm: one in ten fails, so a machine that runs an hour
+    // needs 1/9 of a retry of 30 s.
     let home = find(&near);
     assert_eq!(
         (home.machine_k.0, home.risk_k.0, home.total_k.0),
@@ -191,8 +192,9 @@ fn a_dry_home_or_a_large_saving_moves_photos() {
 }
 
 proptest! {
-    /// Each total is the sum of its parts, and pools are sorted by their total. At its break-even price, each pool
-    /// costs as much as the pool it is compared with.
+    /// Each pool's total cost is the sum of its parts, and pools are sorted by that total. At its break-even price, a
+    /// pool costs as much as the best pool in the photos' region; that pool in turn costs as much as the best other
+    /// pool.
     #[test]
     fn totals_and_break_even(prices in prop::collection::vec((0usize..3, 0usize..4, 1_000i64..200_000), 1..12)) {
         let mut stage = stage();
@@ -222,7 +224,8 @@ proptest! {
             }
             let machine_k = machine(even, &row.speed).0;
             let total = machine_k + ratio(machine_k, wasted_ppm(&row.risk), MILLION) + way;
-            // Prices are whole millionths, so allow for the rounding error on a thousand photos.
+            // The hourly price is rounded to millionths of USD. Tolerate the error that this causes in the cost of a
+            // thousand photos.
             let grain = row.speed.us_per_photo * 1_000 / HOUR_US + 2;
             prop_assert!(total.abs_diff(measure.total_k.0) <= grain, "{} {}", total, measure.total_k.0);
         }
