@@ -2,8 +2,8 @@
 //!
 //! This crate holds no domain types: `rebound_core::codec` converts messages to them and checks the values.
 
-/// Metadata key: the caller's name, as the caller states it. A server that checks credentials replaces it with the name
-/// in them. Otherwise nothing verifies the name, so it grants no rights and is only shown to people.
+/// Metadata key: the name that the caller claims. A server that checks credentials replaces it with the name from the
+/// credentials. Otherwise nothing verifies the name, so it grants no rights and is only shown to people.
 pub const ACTOR_KEY: &str = "rebound-actor";
 /// Metadata key: the environment in which the caller wants to act. A server that checks credentials lets only admins
 /// name an environment other than their own.

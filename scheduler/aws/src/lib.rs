@@ -18,11 +18,11 @@ pub use aws_config::SdkConfig;
 pub const CREDENTIALS: &str = "credentials: ";
 const NONE: &str = "none were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give this machine \
                     an instance profile";
-/// The SDK searches several places for credentials. Only the errors of these places are worth showing: the others
-/// merely report that nothing is configured there.
+/// The credential providers whose errors are worth showing. The other providers that the SDK tries merely report that
+/// they are not configured.
 const TELLING: [&str; 2] = ["Profile", "Ec2InstanceMetadata"];
 
-/// Formats an error and its causes in one line. The SDK's own format includes its data and takes several lines.
+/// Formats an error and its causes in one line. The SDK's own format dumps the error's fields over several lines.
 pub fn chain(error: &dyn Error) -> String {
     let mut behind = successors(error.source(), |&error| error.source());
     match behind.find_map(|error| error.downcast_ref::<CredentialsError>()) {
@@ -32,8 +32,8 @@ pub fn chain(error: &dyn Error) -> String {
     }
 }
 
-/// Explains a failed search for credentials: how to configure them, and what went wrong in the places of [`TELLING`].
-/// `None` if the error has another cause.
+/// Explains a failed search for credentials: how to configure them, and the errors of the credential providers in
+/// [`TELLING`]. `None` if the error has another cause.
 fn none(error: &CredentialsError) -> Option<String> {
     let all: &ProviderChainError<CredentialsError> = error.source()?.downcast_ref()?;
     let telling = all.attempts().iter().filter(|one| TELLING.contains(&one.name()));

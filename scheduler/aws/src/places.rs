@@ -10,9 +10,9 @@ use url::Url;
 /// Why a URL may not be called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// It contains a user name or password.
+    /// The URL contains a user name or password.
     UserName,
-    /// It contains an encoded `.` or `..` segment.
+    /// The URL's path contains an encoded `.` or `..` segment.
     Dots,
     /// It is not below an allowed place.
     Elsewhere,

@@ -84,12 +84,12 @@ impl Sum {
         })
     }
 
-    /// Adds received bytes to their checksum.
+    /// Adds these bytes to the running checksum of the received data.
     pub fn add(&mut self, bytes: &[u8]) {
         self.came.update(bytes);
     }
 
-    /// True if both checksums are equal, so the received object is intact.
+    /// True if the checksum of the received bytes equals S3's checksum, so the object is intact.
     pub fn is_right(self) -> bool {
         self.came.header_value() == self.expected.as_str()
     }
@@ -186,7 +186,7 @@ impl Buckets {
             return known.clone();
         }
         let config = aws_sdk_s3::config::Builder::from(&self.access.load(region).await);
-        // A local stand-in has no host name for each bucket, so put the bucket into the path.
+        // A local stand-in for S3 has no host name per bucket, so put the bucket's name into the URL's path.
         let config = config.force_path_style(self.access.endpoint.is_some());
         let client = Client::from_conf(config.build());
         lock(&self.clients).insert(region.to_owned(), client.clone());

@@ -1,5 +1,5 @@
-//! Calls to a cloud, as data: what the leader orders ([`CloudCall`]) and what comes back ([`CloudOutcome`]). Drivers
-//! make the calls. A simulated cloud answers them as EC2 does.
+//! Calls to a cloud, as data: the leader's requests ([`CloudCall`]) and their results ([`CloudOutcome`]). Cloud drivers
+//! make the real calls. A simulated cloud answers the same requests as EC2 would.
 
 use serde::{Deserialize, Serialize};
 
@@ -42,10 +42,11 @@ pub enum CloudCall {
 /// when their launch was committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Labels {
-    /// The environment whose photos need the machines; empty if the machines are bought for no single environment, such
-    /// as for a schedule or to replace other machines.
+    /// The environment whose photos need the machines. Empty if they are not bought for one environment, for example if
+    /// they are bought for a schedule or to replace other machines.
     pub environment: String,
-    /// Index of the log entry that set the policy; 0: the policy is built in, or the state no longer has it.
+    /// Index of the log entry that set the buying policy of the launch. 0: it was the built-in policy, or it is no
+    /// longer in the state's history of policies.
     pub policy: Index,
 }
 
@@ -65,8 +66,8 @@ pub fn token(cluster: &ClusterId, launch: LaunchId) -> String {
 /// The outcome of a [`CloudCall`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CloudOutcome {
-    /// The answer to [`CloudCall::Launch`]: the machines that started, and what the cloud lacked. Both lists may be
-    /// empty.
+    /// The answer to [`CloudCall::Launch`]: the machines that started, and the kinds of machines that the cloud could
+    /// not provide. Both lists may be empty.
     Launched {
         started: Vec<Started>,
         /// The kinds of machines that the cloud could not give: zone id, instance type, and why.
@@ -81,8 +82,8 @@ pub enum CloudOutcome {
     Lacked,
     /// The answer to [`CloudCall::List`]: all machines of the region that have this cluster's tag.
     Listed(Vec<Found>),
-    /// The call had no effect. The leader may repeat it after `after` µs; 0: the leader chooses the wait itself. If the
-    /// call was to start machines, an `after` above 0 means that the cloud throttled it.
+    /// The call had no effect. The leader may retry after `after` µs; if that is 0, the leader chooses the backoff. For
+    /// a call to start machines, a value above 0 means that the cloud throttled the call.
     Retry { after: u64 },
     /// The cloud refused the call, for this reason.
     Refused { why: String },
@@ -119,7 +120,7 @@ pub enum Met {
     Throttled,
     /// The cloud could not carry out the call at that time.
     PutOff,
-    /// There was no answer, or none that says whether the call had an effect.
+    /// The cloud did not answer, or its answer does not say whether the call had an effect.
     Silence,
 }
 

@@ -27,8 +27,8 @@ pub const ENTRY_VERSION: u16 = crate::version::FIRST;
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The cluster's version in the leader's applied state when this entry was proposed. It is the first field so that
-    /// a build that does not know the version stops reading here.
+    /// The cluster version that the leader's applied state had when this entry was proposed. It is the first field, so
+    /// that a build that does not know this version can stop before it decodes the rest.
     pub version: u16,
     /// The time stamp that the leader gave this entry.
     pub at: Time,
@@ -40,7 +40,7 @@ pub struct Entry {
     pub command: Command,
 }
 
-/// Every command. Add new ones at the end only: the encoding is by position.
+/// Every command. Add new variants only at the end, because a variant is encoded by its position.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// Begins a new cluster.
@@ -61,14 +61,14 @@ pub enum Command {
     CloseExpired { job: JobId },
     /// Cancels a job. It keeps the results that it has.
     Cancel { job: JobId },
-    /// A worker joins, and its session begins. An earlier session under the same name ends. But if the same agent
-    /// process asks again, its session goes on.
+    /// A worker joins, and its session begins. An earlier session under the same name ends, unless it belongs to the
+    /// same agent process: then that session continues instead.
     WorkerJoined(Box<Join>),
     /// A worker was silent for its whole lease: its session ends.
     WorkerLost { worker: WorkerId },
     /// Drains a worker: it gets no new work.
     WorkerDrain { worker: WorkerId },
-    /// A worker has said good-bye: its session ends.
+    /// A worker has announced that it leaves: its session ends.
     WorkerLeft { worker: WorkerId },
     /// A plan: which worker gets which tasks.
     Adopt(Plan),
@@ -78,21 +78,22 @@ pub enum Command {
     Count,
     /// Changes settings of the cluster.
     Settings(Vec<(Setting, u64)>),
-    /// Sets the cluster's clock forward to the wall clock at once. In an idle cluster, the leader also writes it to
-    /// record the time.
+    /// Sets the cluster's clock forward to the wall clock at once. In an idle cluster, the leader also writes this
+    /// command so that the state's clock keeps advancing.
     AcceptClock { wall: Time },
     /// Deletes expired idempotency keys (`keys`: the jobs that were opened with them) and expired jobs (`jobs`). Also
     /// deletes expired secrets, documents and records of workers' certificates.
     Expire { keys: Vec<JobId>, jobs: Vec<JobId> },
     /// Changes an environment's weight and limits. Creates the environment if it is new.
     Environment(Box<Allot>),
-    /// Adds a server as a learner. When it becomes a voter, the voter that it replaces, if any, leaves.
+    /// Adds a server as a learner. If it is to replace a voter, that voter leaves when the learner is promoted.
     MemberAdd {
         new: Founder,
         replaces: Option<ReplicaId>,
     },
-    /// A server has connected for the first time, with the data directory that `incarnation` identifies. If the server
-    /// later comes with another directory, the other servers ignore it, because it may have lost votes and entries.
+    /// A server has connected for the first time, with the data directory that `incarnation` identifies. If it later
+    /// connects with another directory, the other servers ignore the server, because it may have lost votes and
+    /// entries.
     MemberMet { server: ReplicaId, incarnation: u64 },
     /// Makes a learner a voter: a joint configuration begins.
     MemberPromote { server: ReplicaId },
@@ -100,7 +101,8 @@ pub enum Command {
     MemberRemove { server: ReplicaId },
     /// Ends the joint configuration: from then on, only the new voters count.
     MembersSettle,
-    /// The deadlines of these appends have passed. Each append is named by its job and the index of its first photo.
+    /// The deadlines of these batches of photos have passed. A batch is what one call added to a job; it is identified
+    /// by the job and the index of its first photo.
     Overdue { appends: Vec<(JobId, u64)> },
     /// Turns the state of a backup into a new cluster. It is the first entry after those that were backed up, and only
     /// a restore writes it.
@@ -119,9 +121,9 @@ pub enum Command {
     LaunchSettled(Box<Settled>),
     /// Observations of machines, such as that one runs or has ended.
     Seen(Vec<Sighting>),
-    /// New spot prices, each with the time from which it applies. There are only prices of pools with machines that
-    /// run, or ended at most [`REPRICED_WITHIN`](crate::limits::REPRICED_WITHIN) ago. The prices of one pool are sorted
-    /// by time.
+    /// New spot prices, each with the time from which it applies. A pool is included only if one of the cluster's
+    /// machines runs there, or ended there at most [`REPRICED_WITHIN`](crate::limits::REPRICED_WITHIN) ago. The prices
+    /// of one pool are sorted by time.
     Prices(Vec<(Pool, MicroUsd, Time)>),
     /// Terminates these machines, because their agents did not join in time.
     NeverJoined(Vec<InstanceId>),
@@ -142,15 +144,15 @@ pub enum Command {
         until: Option<Time>,
         why: String,
     },
-    /// A quarter hour is over. `begun`: when it began. `quarter`: its number in the week. `took`: for each recogniser,
-    /// the rate that was needed to do all photos in time, in photos per 10^12 µs.
+    /// Records the load of a quarter hour that has ended. `begun`: when it began. `quarter`: its number in the week.
+    /// `took`: for each recogniser, the rate that was needed to do all photos in time, in photos per 10^12 µs.
     QuarterOver {
         begun: Time,
         quarter: u16,
         took: Vec<(String, u64)>,
     },
-    /// Measured speeds: recogniser, instance type, and the mean time between two photos that such a machine completes
-    /// while all its slots work, in µs.
+    /// Measured speeds: recogniser, instance type, and the mean time in µs between two completed photos on one machine
+    /// of that type with all slots busy.
     Measured(Vec<(String, String, u64)>),
     /// What single hours cost according to the cloud's bill: the hour's number since 1970, and its cost in millionths
     /// of USD.
@@ -166,7 +168,7 @@ pub enum Command {
         name: String,
         role: Role,
     },
-    /// Revokes a user: none of the user's certificates counts any more, and the user's secrets are deleted.
+    /// Revokes a user: the user's certificates are no longer accepted, and the user's secrets are deleted.
     UserRevoke { environment: String, name: String },
     /// Adds a secret that is valid for `lasts` µs. `uses`: how often it can be redeemed; bearer tokens have no such
     /// limit. The log has only the secret's sha256.
@@ -176,16 +178,17 @@ pub enum Command {
         lasts: u64,
         uses: u32,
     },
-    /// Orders a certificate, whose serial number is this entry's id. If there is a `hash`, the secret with this hash
-    /// is redeemed. If not, the server that received the request has checked who asks: somebody who renews a
-    /// certificate, or a machine that the cloud has vouched for.
+    /// Authorises a certificate, whose serial number is this entry's id. If `hash` is set, the secret with this hash is
+    /// redeemed. Otherwise the server that received the request has already authenticated the caller: either the holder
+    /// of a certificate who renews it, or a machine whose identity the cloud has confirmed.
     Enrol {
         hash: Option<[u8; 32]>,
         subject: Option<Subject>,
     },
     /// Records that a bearer token was used. Servers write this about once an hour while a token is in use.
     SecretUsed { hash: [u8; 32] },
-    /// Adds calls to the audit log that no other command records: refused ones, and those that a server answers itself.
+    /// Adds API calls to the audit log that no other command records: refused calls, and calls that a server answers
+    /// without writing a log entry.
     AuditCalls(Vec<AuditedCall>),
     /// Sets how many days audit records are kept.
     AuditFor { days: u32 },
@@ -206,7 +209,7 @@ pub enum Command {
     },
 }
 
-/// A part of a new revision of a document. A small document has one part, which is the first and the last.
+/// A part of a new revision of a document. A small document has a single part, which is both first and last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The document's name, such as `catalogue`.
@@ -214,7 +217,8 @@ pub struct Part {
     /// The newest revision that the writer knows; 0: none. The command is rejected if the document's newest revision is
     /// a different one, unless the command is a retry of the part that completed that revision.
     pub after: u64,
-    /// Identifies the new revision while it is incomplete: the entry with its first part. 0 in the first part itself.
+    /// Identifies the upload to which this part belongs: the id of the log entry with its first part. 0 in the first
+    /// part itself.
     pub upload: EntryId,
     /// The number of this part, from 0.
     pub number: u32,
@@ -225,8 +229,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Splits a document's content into at least one part, which may be empty. Yields each part's number, its bytes,
-    /// and whether it is the last part.
+    /// Splits a document's content into parts; empty content gives one empty part. Yields each part's number, its
+    /// bytes, and whether it is the last part.
     pub fn split(content: &Bytes) -> impl Iterator<Item = (u32, Bytes, bool)> + '_ {
         let last = content.len().saturating_sub(1) / DOCUMENT_PART_BYTES_MAX;
         (0..=last).map(move |number| {
@@ -237,15 +241,16 @@ impl Part {
     }
 }
 
-/// What the last part says about the whole revision.
+/// Metadata of a whole revision of a document, sent with the revision's last part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finish {
-    /// The content covers all changes of the state up to this entry. 0: the content does not depend on the state.
+    /// The revision's content reflects all changes of the replicated state up to this log entry. 0: the content does
+    /// not depend on the state.
     pub basis: EntryId,
     /// What lists show of the revision.
     pub note: String,
-    /// After how many µs the revision expires; 0: never. It is then deleted, unless its visit still needs it. In any
-    /// case, a document keeps only its newest revisions.
+    /// After how many µs the revision expires; 0: never. An expired revision is deleted, unless the visit that it
+    /// belongs to still needs it. Regardless of expiry, a document keeps only its newest revisions.
     pub lasts: u64,
     /// True if the revision must be sent to a receiver outside the cluster.
     pub send: bool,
@@ -258,16 +263,16 @@ pub enum Sent {
     NotYet,
     /// The receiver has confirmed the revision.
     Delivered,
-    /// The receiver did not take the revision in time.
+    /// Sending was abandoned, because the receiver did not accept the revision in time.
     GivenUp,
 }
 
-/// A call for the audit log that a server refused or answered itself.
+/// An API call to record in the audit log. A server refused it, or answered it without writing a log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AuditedCall {
-    /// The caller's environment; empty if the caller has not proved one.
+    /// The caller's environment; empty if the caller was not authenticated.
     pub environment: String,
-    /// The caller's name; empty if the caller has not proved one.
+    /// The caller's name; empty if the caller was not authenticated.
     pub actor: String,
     /// The IP address from which the call came; empty if it is not known.
     pub from: String,
@@ -280,7 +285,8 @@ pub struct AuditedCall {
 }
 
 impl Command {
-    /// The version that introduced this command. It must not be proposed while the cluster runs at a lower one.
+    /// The cluster version that introduced this command. Do not propose the command while the cluster runs at a lower
+    /// version.
     pub fn since(&self) -> u16 {
         match self {
             Command::MemberBuild { .. } => version::BUILDS,
@@ -340,20 +346,20 @@ pub struct Open {
     pub close: bool,
 }
 
-/// A deadline as the client gave it. The state holds the resulting instant.
+/// A deadline as the client gave it. The replicated state stores it as an absolute time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deadline {
     /// The job has no deadline.
     None,
-    /// The deadline is this many µs after the stamp of the entry. If the job stays open for more photos, each photo's
-    /// deadline is counted from the entry that brought the photo.
+    /// The deadline is this many µs after the log entry's time stamp. If photos are added to the job later, their
+    /// deadline counts from the entry that added them.
     In(u64),
     /// The deadline is this instant.
     At(Time),
 }
 
 impl Deadline {
-    /// The deadline as an instant, if the entry is stamped `at`; `None` if there is no deadline.
+    /// The deadline as an absolute time, for a log entry with the time stamp `at`; `None` if there is no deadline.
     pub fn instant(self, at: Time) -> Option<Time> {
         match self {
             Deadline::None => None,
@@ -379,7 +385,7 @@ pub struct Spec {
     pub drop_late: bool,
     /// The region of the photos' bucket; empty: unknown. Transfer to a machine in another region costs money.
     pub region: String,
-    /// What it is worth to have a thousand photos one minute sooner; `None`: as much as the buying policy says.
+    /// How much to pay for finishing a thousand photos one minute sooner; `None`: the buying policy's value applies.
     pub minute: Option<MicroUsd>,
 }
 
@@ -394,9 +400,9 @@ struct StoredSpec {
     region: String,
 }
 
-/// Whether late photos are dropped, and the value of finishing a minute sooner. The first two variants are encoded like
-/// the `bool` that versions before [`JOB_MINUTES`](version::JOB_MINUTES) store here. The log may contain the other two
-/// variants from that version on.
+/// Encodes two fields of a spec together: `drop_late` and `minute`. The first two variants are encoded like the `bool`
+/// that versions before [`JOB_MINUTES`](version::JOB_MINUTES) store for `drop_late`. The other two variants may appear
+/// in the log only from that version on.
 #[derive(Serialize, Deserialize)]
 enum Late {
     Done,
@@ -488,7 +494,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The index after the last task. If that would overflow, it is the greatest index, which no task has.
+    /// The index after the last reported task. On overflow it saturates at `u64::MAX`, which is no task's index.
     pub fn end(&self) -> u64 {
         self.first.saturating_add(self.rows.len())
     }

@@ -1,5 +1,5 @@
-//! Facts that follow from applying an entry. The state keeps the facts that are decisions about machines. Servers turn
-//! facts into metrics and log lines, and simulators check them.
+//! Events (facts) that result from applying a log entry. The state stores only those that are decisions about machines.
+//! Servers turn facts into metrics and log lines, and simulators check them.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::types::{
 };
 use crate::version::Build;
 
-/// A fact, with the log entry from which the fact follows, and the entry's time.
+/// Something that happened when a log entry was applied, with that entry's index and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// Index of the log entry from which the fact follows.
@@ -25,7 +25,7 @@ pub struct Event {
     pub env: EnvId,
     /// The job that the fact concerns, if any.
     pub job: Option<JobId>,
-    /// The job's trace id if the fact concerns a job that is still known. Otherwise that of the log entry.
+    /// The job's trace id, if the event concerns a job that is still in the state. Otherwise the log entry's trace id.
     pub trace: TraceId,
     /// What happened.
     pub fact: Fact,
@@ -50,12 +50,12 @@ pub enum Cause {
     Released,
     /// The worker's session ended while it held the photo. Not the photo's fault.
     WorkerLost,
-    /// Too many recogniser processes ended while they held the photo. Never tried again.
+    /// Too many recogniser processes crashed or hung while they worked on the photo. Never tried again.
     Quarantined,
     /// The leader moved the photo to another worker, which would finish it sooner.
     TakenBack,
-    /// The photo is late and its job drops late photos: it was not given to a worker, or not again after an attempt
-    /// without a result. Never tried again.
+    /// The photo missed its deadline while it waited for a first attempt or a retry, and its job drops late photos.
+    /// Never tried again.
     Dropped,
 }
 
@@ -73,7 +73,7 @@ impl Cause {
         )
     }
 
-    /// True if a worker may report this cause. The cluster itself determines the others.
+    /// True if a worker may report this cause. Only the cluster itself determines the other causes.
     pub fn is_workers(self) -> bool {
         !matches!(
             self,
@@ -92,9 +92,9 @@ impl Cause {
 pub enum Verdict {
     /// The reported result or failure is valid, and this entry recorded it.
     Recorded,
-    /// This attempt has already ended the task: an earlier entry recorded the outcome.
+    /// The report is a duplicate: an earlier log entry already recorded this attempt's outcome, which ended the task.
     AlreadyRecorded,
-    /// The report does not count: the attempt was already over without ending the task, or the job was deleted.
+    /// The report is ignored: its job was deleted, or its attempt is no longer current and did not end the task.
     Stale,
 }
 
@@ -178,7 +178,7 @@ pub enum Fact {
         tasks: u64,
         why: String,
     },
-    /// A worker said good-bye with no work left, and its session ended.
+    /// A worker that had no more work announced that it leaves, and its session ended.
     WorkerLeft { worker: WorkerId },
     /// A worker drains: it gets no new work.
     WorkerDraining { worker: WorkerId },
@@ -203,12 +203,14 @@ pub enum Fact {
     MemberMoved { server: ReplicaId },
     /// A server has connected for the first time, with the data directory that `incarnation` identifies.
     MemberMet { server: ReplicaId, incarnation: u64 },
-    /// A learner becomes a voter. Until the change is settled, the old and the new voters must both agree.
+    /// A learner becomes a voter. Until the joint configuration ends, decisions need a majority of both the old and the
+    /// new voters.
     MemberPromoted {
         server: ReplicaId,
         replaces: Option<ReplicaId>,
     },
-    /// A voter is being removed. Until the change is settled, the old and the new voters must both agree.
+    /// A voter is being removed. Until the joint configuration ends, decisions need a majority of both the old and the
+    /// new voters.
     MemberLeaving { server: ReplicaId },
     /// A server was removed from the cluster.
     MemberRemoved { server: ReplicaId },
@@ -248,7 +250,7 @@ pub enum Fact {
     MachineNoticed { machine: InstanceId, ends: Time },
     /// A stopped machine will be started again; `because` says why.
     SpareStarting { machine: InstanceId, because: Sizing },
-    /// A machine that was idle for this many µs will be stopped, and kept for a burst.
+    /// A machine that was idle for `idle` µs will be stopped, and kept as a spare for a burst of photos.
     SpareStopping { machine: InstanceId, idle: u64 },
     /// A machine has stopped.
     MachineStopped { machine: InstanceId },
@@ -284,7 +286,7 @@ pub enum Fact {
     /// A person began a freeze, for this reason: no machine is launched, and none is released only to save money.
     /// `None`: a person ended the freeze.
     Frozen { why: Option<String> },
-    /// A trial of a policy beside the one in force began or ended.
+    /// A trial of a buying policy began or ended. A policy on trial runs beside the one in force, but buys nothing.
     Shadowed { on: bool },
     /// A brake stopped launches, until a person releases it.
     Braked { brake: Brake },
@@ -296,7 +298,7 @@ pub enum Fact {
     UserSet { user: Subject, role: Role },
     /// A user was revoked, and the user's secrets were deleted.
     UserRevoked { user: Subject },
-    /// A secret was added. The fact has neither the secret nor its hash.
+    /// A secret was added. This event contains neither the secret nor its hash.
     SecretAdded { purpose: Purpose },
     /// A certificate was ordered. Its serial number is the id of the entry.
     Enrolled { subject: Subject },

@@ -52,8 +52,8 @@ pub use trial::{Difference, Tally, TrialBook};
 /// µs of silence after which a worker gets no new work, long before the worker's lease ends.
 const QUIET: u64 = 3 * WORKER_HEARTBEAT;
 
-/// Stamps log entries with the cluster's time: the last stamp plus the time that has passed since. If the wall clock
-/// differs by no more than [`CLOCK_OFF_MAX`], the stamps slowly approach it.
+/// Stamps log entries with the cluster's time: the last stamp plus the time that has passed since. The stamps slowly
+/// converge to the wall clock, but only if it is within [`CLOCK_OFF_MAX`] of the cluster's time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     last: Time,
@@ -62,9 +62,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Continues from the replicated state's clock; a new cluster starts with the wall clock. `rate`: how many µs the
-    /// clock advances for each µs that passes. It is 1, except when a recorded market is replayed faster: then the wall
-    /// clock is faster too.
+    /// Continues from the replicated state's clock; a new cluster starts with the wall clock. `rate`: cluster µs per
+    /// real µs. It is 1, except in a sped-up replay of a recorded spot market, where the wall clock is sped up too.
     pub fn new(state_now: Time, now: Now, rate: u64) -> Clock {
         let last = if state_now == Time(0) { now.wall } else { state_now };
         Clock {
@@ -96,8 +95,8 @@ impl Clock {
         self.last
     }
 
-    /// The time stamp for a log entry that is proposed now, in a cluster at this version. From version [`IDS`] on, it
-    /// is later than every stamp before. So the entry's id is known before the entry is applied.
+    /// The time stamp for a log entry that is proposed now. From cluster version [`IDS`] on, stamps increase strictly.
+    /// An entry's id is its time, so the id is then known before the entry is applied.
     pub fn stamp_entry(&mut self, now: Now, version: u16) -> Time {
         let earliest = self.last.0.saturating_add(u64::from(version >= IDS));
         self.last = self.stamp(now).max(Time(earliest));
@@ -116,7 +115,7 @@ impl Clock {
         i64::try_from(off).unwrap_or(if off < 0 { i64::MIN } else { i64::MAX })
     }
 
-    /// Catches up after a log entry has set the cluster's clock forward.
+    /// Advances this clock to the replicated state's time, after a log entry has set that time forward.
     pub fn follow(&mut self, state_now: Time) {
         self.last = self.last.max(state_now);
     }
@@ -143,7 +142,7 @@ pub struct Leader {
     pub brakes: FailingWorkers,
     /// Photos that failed, and on which workers. Such a photo goes to another worker if one can run it.
     pub failed: FailedPhotos,
-    /// Decides which new jobs are accepted, and estimates when jobs will be done.
+    /// Admission control: decides which new jobs are accepted, and estimates when jobs will be done.
     pub(crate) admission: Admission,
     /// When the leader last began to look for tasks that another worker would finish sooner, in µs since this server
     /// started.
@@ -152,8 +151,8 @@ pub struct Leader {
     pub look_back: bool,
     /// Workers whose `WorkerLost` is proposed and not applied yet.
     pub losing: BTreeSet<WorkerId>,
-    /// The worker that this leader drains because photos keep failing on it, until the worker's session ends; see
-    /// [`Leader::to_replace`].
+    /// The worker that this leader drains because photos keep failing on it. Stays set until the worker's session ends;
+    /// see [`Leader::to_replace`].
     pub replacing: Option<WorkerId>,
     /// Jobs whose `CloseExpired` is proposed and not applied yet.
     pub closing: BTreeSet<JobId>,
@@ -169,8 +168,8 @@ pub struct Leader {
     pub planning: bool,
     /// True if something changed that may require a new plan.
     pub plan_wanted: bool,
-    /// Jobs that are proposed but not applied yet. The next plan may already assign their photos. A local limit bounds
-    /// their number.
+    /// Jobs that are proposed but not applied yet. The next plan may already assign their photos. The list's length is
+    /// bounded by a limit that is local to this server.
     pub coming: Vec<Demand>,
     /// When each other server last spoke to this leader, in µs since the leader's server started.
     pub peers: BTreeMap<ReplicaId, u64>,
@@ -180,25 +179,24 @@ pub struct Leader {
     pub noted: BTreeMap<ReplicaId, Build>,
     /// When this leader learnt that its server is no longer a member, in µs since the server started.
     pub removed_at: Option<u64>,
-    /// Visits whose report this leader has ordered and still waits for, and when it ordered it, in µs since this server
-    /// started.
+    /// Visits for which this leader has requested a report that is not written yet. The value is the time of the
+    /// request, in µs since this server started.
     pub(crate) reporting: BTreeMap<(EnvId, String), u64>,
-    /// True once this leader has ordered that all revisions be sent that were unsent when it took over.
+    /// True once this leader has requested the sending of all document revisions that were unsent when it took over.
     pub(crate) is_sending: bool,
     /// This leader's calls to the cloud.
     pub(crate) calls: Calls,
-    /// Prices of machines on the market, and how fast the machines are.
+    /// Market prices and speeds of machines.
     pub market: Arc<MarketView>,
     /// True if something changed that may require a decision about machines.
     pub fleet_wanted: bool,
     /// When the leader last decided which machines to buy or release, in µs since this server started. If the cluster's
     /// clock runs faster than real time, so does this time.
     pub fleet_looked: Option<u64>,
-    /// When the leader last asked for a decision about machines merely because time had passed; counted as in
-    /// `fleet_looked`.
+    /// When the periodic timer last triggered a decision about machines, on the same time scale as `fleet_looked`.
     pub fleet_ticked: u64,
-    /// When the leader last compared the measured speeds of machines with the recorded ones; counted as in
-    /// `fleet_looked`.
+    /// When the leader last compared the measured speeds of machines with those in the replicated state, on the same
+    /// time scale as `fleet_looked`.
     pub measured: u64,
     /// What the policy on trial would have done.
     pub trial: TrialBook,
@@ -275,8 +273,8 @@ impl Leader {
         }
     }
 
-    /// True if a worker may get work: it has spoken to this leader within three heartbeats, its spool is not full, and
-    /// it is not about to end.
+    /// True if a worker may get work: it has spoken to this leader within the last three heartbeat intervals, its spool
+    /// is not full, and it is not shutting down.
     pub fn may_take(&self, worker: WorkerId, elapsed: u64) -> bool {
         may_take(&self.heard, worker, elapsed)
     }
@@ -295,16 +293,16 @@ impl Leader {
         })
     }
 
-    /// True while this leader is new: from its election until it has been ready for the time of a lease plus the grace.
-    /// Workers and clients may still search for the leader in this time. So it ends no machine because the agent is
-    /// silent or never joined, and closes no job that was open for too long. `elapsed`: µs since this server started.
+    /// True from this leader's election until it has been ready for one lease plus the grace. In this time, workers and
+    /// clients may still be searching for the leader. So the leader terminates no machine for a silent or missing
+    /// agent, and closes no job for being open too long. `elapsed`: µs since this server started.
     pub fn is_new(&self, state: &State, elapsed: u64) -> bool {
         let settings = &state.meta().settings;
         !self.ready || elapsed.saturating_sub(self.ready_at) <= settings.lease + settings.grace
     }
 
-    /// What the buying policy may see of machines and money. `None` if the policy is off, if no decision about machines
-    /// is due, or if the last one is not applied yet. `running`: µs since this server started.
+    /// The buying policy's input: a view of machines and spending. `None` if the policy is off, if no decision about
+    /// machines is due, or if the last decision is not applied yet. `running`: µs since this server started.
     pub fn look_at_fleet(&mut self, state: &State, now: Now, running: u64, clock_rate: u64) -> Option<Fleet> {
         let elapsed = running.saturating_mul(clock_rate);
         let control = state.control.known()?;
@@ -315,7 +313,8 @@ impl Leader {
             return None;
         }
         (self.fleet_wanted, self.fleet_looked) = (false, Some(elapsed));
-        // The state's clock stands still while nothing is written, but schedules go on: use the leader's clock.
+        // Use the leader's clock: the state's clock stops while nothing is written, but buying schedules must still
+        // start and end on time.
         let now = self.clock.peek(now).max(state.now());
         let done = self.lately.over(now);
         let mut fleet = fleet(state, now, &self.market, clock_rate, done, |worker| {
@@ -354,8 +353,8 @@ impl Leader {
         }
     }
 
-    /// Counts the photos whose arrival this event reports: for the current minute and, unless foresight is off, for the
-    /// current quarter hour.
+    /// If this event reports new photos, counts them for the current minute. Unless load forecasts are off, also counts
+    /// them for the current quarter hour.
     pub fn note_arrival(&mut self, event: &Event, state: &State) {
         let Fact::TasksQueued { count, .. } = &event.fact else {
             return;
@@ -396,10 +395,10 @@ impl Leader {
         live.filter(|id| !self.losing.contains(id) && over(id)).collect()
     }
 
-    /// A worker to drain because photos keep failing on it although they succeed elsewhere. Only workers on machines
-    /// that the cluster bought are drained, and only while it may buy others: such a machine ends once it is empty, and
-    /// the buying policy replaces it if another one is needed. Only one is drained at a time, so that an outage that
-    /// many workers see does not end them all.
+    /// Picks a worker to drain because photos keep failing on it although they succeed elsewhere. Its machine must be
+    /// one that the cluster bought, and the cluster must be allowed to buy more. The machine ends once it is drained,
+    /// and the buying policy replaces it if needed. Only one worker is drained at a time, so that an outage that
+    /// affects many workers does not end them all.
     pub fn to_replace(&self, state: &State) -> Option<WorkerId> {
         if self.replacing.is_some() || !state.control.buys() {
             return None;
@@ -448,7 +447,7 @@ mod tests {
     #[test]
     fn stamps_lean_to_the_wall_clock_by_a_twentieth() {
         let mut clock = Clock::new(Time(1_000 * SECOND), now(0, 1_001 * SECOND), 1);
-        // The clock is one second behind. In ten seconds it makes up for half of that.
+        // The cluster's clock is one second behind the wall clock. In ten seconds it catches up by half a second.
         assert_eq!(
             clock.stamp(now(10 * SECOND, 1_011 * SECOND)),
             Time(1_010 * SECOND + SECOND / 2)

@@ -20,7 +20,8 @@ use crate::types::{ClusterId, Given, JobId, Recogniser, SpecId, Term, Time, Work
 /// The version of the agents' protocol that this build speaks.
 pub const AGENT_PROTOCOL: u32 = 1;
 
-/// Once the results in a report are longer than this, in bytes, the next result begins a new report.
+/// Size limit, in bytes, for the results that are grouped into one `Report`. Once they exceed it, the next result
+/// begins a new report.
 const REPORT_ROWS_BYTES: usize = 64 * 1024;
 
 /// Converts an agent's first message: who it is, and its current session, if it has one. Refuses an agent that does not
@@ -116,7 +117,7 @@ pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> 
     })
 }
 
-/// A worker's speed, as the worker measured it. Limits each time to [`PACE_US_MAX`].
+/// Converts the timings that a worker measured of its own speed. Caps each duration at [`PACE_US_MAX`].
 fn pace(answer: u64, fetch: u64, paces: &[v1::Pace]) -> Pace {
     let of = |us: fn(&v1::Pace) -> u64| {
         let said = paces.iter().take(PACES_MAX);
@@ -186,8 +187,8 @@ fn check_columns(run: &v1::ResultRun) -> Result<(), Rejected> {
     Ok(())
 }
 
-/// Adds the results of one run to `reports`. Consecutive tasks that succeeded, or that failed for the same cause, form
-/// one report, until it is longer than [`REPORT_ROWS_BYTES`].
+/// Adds the results of one run to `reports`. Consecutive tasks that succeeded, or that failed for the same cause, share
+/// one report. A new report begins once the current one exceeds [`REPORT_ROWS_BYTES`].
 fn add_reports(run: &v1::ResultRun, reports: &mut Vec<Report>) {
     let mut packing = Packing::default();
     let (mut outputs, mut started, count) = (&run.outputs[..], 0u64, run.count as usize);
@@ -234,8 +235,8 @@ pub fn welcome(cluster: &ClusterId, worker: WorkerId, term: Term, now: Time, orp
 #[derive(Default)]
 pub struct Said {
     specs: BTreeSet<SpecId>,
-    /// The runs of the last desired set that was sent. While a run keeps its fence it can only lose tasks, so the
-    /// worker already has the URIs of its photos.
+    /// The runs of the last desired set that was sent. Their photos' URIs need not be sent again: a run with the same
+    /// fence can lose tasks, but never gains any.
     runs: BTreeSet<(JobId, Given)>,
 }
 

@@ -1,4 +1,4 @@
-//! Converts audit records between the state's form and messages.
+//! Converts audit records to and from their protobuf messages.
 
 use rebound_proto::v1;
 

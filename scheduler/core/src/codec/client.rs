@@ -245,7 +245,7 @@ pub fn task(
         message: String::from_utf8_lossy(&attempt.message).into_owned(),
         ended_us: attempt.at.0,
     });
-    // `view` does not count the attempt that ended the task: if that one failed, add it.
+    // The counts of attempts in `view` leave out the attempt that ended the task. If it did not succeed, count it here.
     let last = record.as_ref().and_then(|record| record.cause);
     let (lost, failed) = last.map_or((0, 0), |cause| match cause.is_loss() {
         true => (1, 0),
@@ -365,7 +365,7 @@ pub fn refusal(refused: &Refused, leader: String) -> v1::Refusal {
             rejection(rejected, &mut wire)
         }
     };
-    // The message begins with the refused field's name, which is sent separately: remove the name.
+    // The error text begins with the name of the refused field. Remove the name, because it is sent separately.
     let message = refused.to_string();
     let message = message
         .strip_prefix(field)

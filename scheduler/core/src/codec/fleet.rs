@@ -126,8 +126,8 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
     }
 }
 
-/// The reason for a launch, and the number of machines that a cap prevented. This number is too high if `launches`
-/// lacks other launches of the same purchase.
+/// The reason for a launch, and how many more machines would have been bought without a cap. That number is correct
+/// only if `launches` has all launches of the same purchase; otherwise it is too high.
 fn launched_because(own: &Launch, launches: &[(LaunchId, Launch)]) -> v1::LaunchReason {
     let of_purchase = |one: &&Launch| one.at == own.at && one.because.spec == own.because.spec;
     let launches = launches.iter().map(|(_, one)| one).filter(of_purchase);
@@ -144,7 +144,7 @@ fn launched_because(own: &Launch, launches: &[(LaunchId, Launch)]) -> v1::Launch
     }
 }
 
-/// What prevents a launch of machines, in words.
+/// Describes in words what prevents a launch of machines.
 pub fn lacking_words(why: Lacking) -> String {
     match why {
         Lacking::Frozen => "a person froze launches".to_owned(),
@@ -164,7 +164,7 @@ pub fn usd(micros: u64) -> String {
     short.trim_end_matches('.').to_owned()
 }
 
-/// The brake that stops all launches, in words.
+/// Describes in words why a brake has stopped all launches.
 pub fn brake_words(brake: &Brake) -> String {
     match brake {
         Brake::NeverJoined { template, machines } => {

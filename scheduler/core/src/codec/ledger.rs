@@ -64,7 +64,7 @@ pub fn decisions(view: &DecisionsView) -> v1::DecisionsReply {
     }
 }
 
-/// The protobuf message of the last buying policies, the one in force included, and of the one on trial.
+/// The protobuf message of the buying policies: recent ones, the one in force, and the one on trial.
 pub fn policies(view: &PoliciesView) -> v1::PoliciesReply {
     let all = view.policies.iter().map(|(index, record)| v1::PastPolicy {
         index: *index,
@@ -73,8 +73,8 @@ pub fn policies(view: &PoliciesView) -> v1::PoliciesReply {
         policy: Some(policy_out(&record.scaling)),
     });
     let trial = view.trial.as_ref().map(|trial| {
-        // Only the leader's memory has the counts of a trial. After a change of leader, show zeros until the new leader
-        // has begun to count.
+        // The statistics of a policy on trial are not replicated: only the leader has them. After a change of leader,
+        // show zeros until the new leader has begun to count.
         let book = match view.book.of == trial.since {
             true => view.book.clone(),
             false => TrialBook::default(),

@@ -24,7 +24,8 @@ use crate::state::State;
 use crate::state::work::jobs::{bytes_of, bytes_of_job};
 use crate::types::*;
 
-/// The photos of a submit, and the bytes that the cluster must keep for it. The cluster limits the total of each.
+/// A submit's number of photos, and the number of bytes that the cluster must store for it. The cluster limits the
+/// total of each.
 #[derive(Clone, Copy, Debug, Default)]
 struct Asked {
     photos: u64,
@@ -38,9 +39,9 @@ pub(crate) struct LetIn {
     asked: Asked,
     /// `u8::MAX` minus the submit's priority. Work of a lower class goes first.
     class: u8,
-    /// The submit's work: how many µs its photos take in a slot, all together; 0 if not measured.
+    /// The total slot time that the submit's photos need, in µs; 0 if not measured.
     work: u128,
-    /// How long the environment's share of the workers needs for this work, in µs; 0 if not measured.
+    /// How long the submit's photos take on the environment's share of the workers, in µs; 0 if not measured.
     takes: u64,
     trace: TraceId,
 }
@@ -54,7 +55,8 @@ struct TurnedAway {
 }
 
 impl TurnedAway {
-    /// Subtracts the time that has passed, because the cluster could have done that much of the work meanwhile.
+    /// Reduces `takes` by the time that has passed, because the cluster could have done that much of the work
+    /// meanwhile.
     fn pass(&mut self, now: Mono) {
         self.takes = self.takes.saturating_sub(now.0.saturating_sub(self.at.0));
         self.at = now;
@@ -81,13 +83,14 @@ pub(crate) struct Moment<'a> {
     pub mono: Mono,
     /// The cluster's clock.
     pub at: Time,
-    /// True if requests wait too long to be proposed, or too many bytes of commands wait.
+    /// True if the leader is overloaded: requests wait too long to be proposed, or the waiting commands have too many
+    /// bytes.
     pub busy: bool,
 }
 
 impl Admission {
-    /// Creates the admission of a new leader, which has measured nothing yet. `clock_rate`: how many µs the cluster's
-    /// clock advances for each µs that passes.
+    /// Creates the admission control of a new leader, with no measurements yet. `clock_rate`: how many µs the cluster's
+    /// clock advances per real µs.
     pub fn new(clock_rate: u64) -> Admission {
         Admission {
             outlooks: Outlooks::new(clock_rate),
@@ -95,8 +98,8 @@ impl Admission {
         }
     }
 
-    /// Measures the cluster's speed. Call it once in each raft tick. `takes` returns true for workers that may get
-    /// work.
+    /// Measures the cluster's speed; call this once in each raft tick. The callback `takes` must return true for
+    /// workers that may get work.
     pub fn sample(
         &mut self,
         now: Mono,
@@ -119,8 +122,7 @@ impl Admission {
         }
     }
 
-    /// Brings the data for [`Self::outlook`] up to date: the environment's queue, and the workers that can run the
-    /// spec.
+    /// Refreshes the data that [`Self::outlook`] uses: the environment's queue, and the workers that can run the spec.
     pub fn look(&mut self, now: &Moment, env: EnvId, spec: SpecId) {
         self.outlooks.look(now.mono, now.state, now.paces, env, spec);
     }
@@ -190,8 +192,8 @@ impl Admission {
         self.let_in.insert(ask, one);
     }
 
-    /// Forgets an accepted submit that was applied or never will be. If `apply` refused it because of the cluster's
-    /// limits, the answer also says when to retry.
+    /// Forgets an accepted submit once it is applied or never will be, and returns the caller's answer. If `apply`
+    /// refused the submit because of the cluster's limits, adds to the answer when to retry.
     pub fn ended(&mut self, now: Mono, ask: AskId, reply: Result<Reply, Refused>) -> Result<Reply, Refused> {
         let one = self.let_in.remove(&ask);
         if let Some(one) = one {

@@ -18,7 +18,8 @@ pub struct Arrivals {
     /// When the current quarter hour began, in µs; 0: not known yet.
     begun: u64,
     of: BTreeMap<String, BTreeMap<(u64, u64), u64>>,
-    /// The beginning and the rates of the previous quarter hour, kept until [`over`](Self::over) returns them.
+    /// The previous quarter hour's start time and the photo rate that each recogniser needed in it, kept until
+    /// [`over`](Self::over) returns them.
     before: Option<(Time, Vec<(String, u64)>)>,
 }
 
@@ -36,8 +37,7 @@ impl Arrivals {
         let (at, due) = (at.0 / GRAIN, due.0.div_ceil(GRAIN));
         let key = match all.len() < ARRIVALS_MAX {
             true => (at, due),
-            // If the quarter hour has too many distinct pairs of arrival and deadline, count further photos with the
-            // latest pair.
+            // The map of (arrival, deadline) pairs is full. To bound memory, add these photos to its latest pair.
             false => all.last_key_value().map_or((at, due), |(last, _)| *last),
         };
         *all.entry(key).or_default() += photos;
@@ -71,8 +71,8 @@ impl Arrivals {
 }
 
 /// The lowest rate at which all photos would have been done in time. Photos that arrive and are due within an interval
-/// must be done within it. So the rate is the greatest ratio of photos to length among all intervals (Yao, Demers and
-/// Shenker, "A scheduling model for reduced CPU energy", 1995).
+/// must be done within it. So the rate is the maximum, over all intervals, of the number of such photos divided by the
+/// interval's length (Yao, Demers and Shenker, "A scheduling model for reduced CPU energy", 1995).
 fn intensity(arrivals: &BTreeMap<(u64, u64), u64>) -> u64 {
     let mut by_due: Vec<(u64, u64, u64)> = arrivals
         .iter()

@@ -22,18 +22,20 @@ use crate::types::{JobId, SpecId, WorkerId};
 /// Failures in a row of photos of one spec on one worker.
 #[derive(Clone, Copy, Debug)]
 struct Streak {
-    /// The later of two times: the first of these failures, and the last time at which a failure that counts against
-    /// the worker began a pause. In µs since the leader's server started.
+    /// Time of the streak's first failure, in µs since the leader's server started. It is reset whenever a failure that
+    /// is blamed on the worker begins a pause, in which the worker gets no photos of the spec.
     since: u64,
     /// Number of failures.
     count: u32,
-    /// Number of these failures that count against the worker; see the module.
+    /// Number of the streak's failures that are blamed on the worker, because photos succeeded elsewhere; see the
+    /// module.
     proved: u32,
     /// End of the last pause in which the worker gets no photos of the spec, in µs since the leader's server started.
     until: u64,
     /// Length of the last pause in which the worker got no photos of the spec, in µs; 0 if there was none.
     pause: u64,
-    /// True if a photo failed after the last pause. Once that failure counts against the worker, a longer pause begins.
+    /// True if a photo failed after the worker's last pause for this spec had ended. If that failure is then blamed on
+    /// the worker, a longer pause begins.
     fails_again: bool,
 }
 
@@ -47,7 +49,8 @@ impl Trouble {
         self.0.get(&spec).is_some_and(|streak| elapsed < streak.until)
     }
 
-    /// True if the worker was paused for this spec and no photo of the spec has succeeded on it since.
+    /// True if the worker was paused for this spec because of failures, and no photo of the spec has succeeded on it
+    /// since.
     pub fn is_on_probation(&self, spec: SpecId) -> bool {
         self.0.get(&spec).is_some_and(|streak| streak.pause > 0)
     }
@@ -59,12 +62,14 @@ impl Trouble {
             .is_some_and(|streak| streak.count >= BRAKE_AFTER)
     }
 
-    /// True if the pause for some spec has reached [`BRAKE_MAX`]: the worker will hardly recover by itself.
+    /// True if the worker's backoff for some failing spec has reached [`BRAKE_MAX`]: the worker is unlikely to recover
+    /// by itself.
     pub fn is_hopeless(&self) -> bool {
         self.0.values().any(|streak| streak.pause >= BRAKE_MAX)
     }
 
-    /// Of the specs for which the worker was paused, the one with the most failures in a row, and how many they are.
+    /// Among the specs for which the worker was paused, returns the one with the most failures in a row, and the number
+    /// of these failures.
     pub fn worst(&self) -> Option<(SpecId, u32)> {
         let paused = self.0.iter().filter(|(_, streak)| streak.pause > 0);
         paused
@@ -73,8 +78,8 @@ impl Trouble {
     }
 }
 
-/// Photos that failed and have not ended, with the workers on which they failed. A new leader starts without them: at
-/// worst a photo goes once more to a worker on which it failed.
+/// Photos that failed and have not ended, with the workers on which they failed. A new leader starts with an empty map:
+/// at worst a photo goes once more to a worker on which it failed.
 #[derive(Clone, Debug, Default)]
 pub struct FailedPhotos(BTreeMap<(JobId, u64), Vec<WorkerId>>);
 
@@ -212,22 +217,23 @@ impl FailingWorkers {
         // Photos that the worker already held when its pause began may fail during the pause. They do not lengthen the
         // pause.
         if streak.pause > 0 && elapsed >= streak.until {
-            // The test photo failed. Repeat the pause: it is not known yet whether the photo or the worker is at fault.
+            // The single photo that tested the worker after its pause has failed. Pause again for the same length: it
+            // is not known yet whether the photo or the worker is at fault.
             streak.fails_again = true;
             streak.until = elapsed.saturating_add(streak.pause);
         }
     }
 
-    /// True if a photo of the spec has succeeded on another worker since this worker's streak of failures began, or
-    /// since it last led to a longer pause (`Streak::since`).
+    /// True if a photo of the spec has succeeded on another worker after `Streak::since`: the start of this worker's
+    /// streak of failures, or the last time that its pause was lengthened.
     fn others_do(&self, worker: WorkerId, spec: SpecId) -> bool {
         let since = self.workers.get(&worker).and_then(|trouble| trouble.0.get(&spec));
         let since = since.map_or(0, |streak| streak.since);
         self.done.get(&spec).is_some_and(|at| *at > since)
     }
 
-    /// Counts a failure against a worker. Pauses the worker after [`BRAKE_AFTER`] such failures, and again after each
-    /// test photo that fails only there.
+    /// Blames a failure on a worker. After [`BRAKE_AFTER`] such failures, the worker gets no photos of the spec for a
+    /// while. This pause doubles, up to a limit, each time a later test photo fails on this worker but not elsewhere.
     fn proved(&mut self, worker: WorkerId, spec: SpecId, elapsed: u64) {
         let trouble = self.workers.get_mut(&worker);
         let Some(streak) = trouble.and_then(|trouble| trouble.0.get_mut(&spec)) else {
@@ -246,7 +252,7 @@ impl FailingWorkers {
         self.workers.get(&worker)
     }
 
-    /// Workers that have reached the longest pause.
+    /// Workers whose backoff for some failing spec has reached its maximum.
     pub fn hopeless(&self) -> impl Iterator<Item = WorkerId> + '_ {
         let hopeless = self.workers.iter().filter(|(_, trouble)| trouble.is_hopeless());
         hopeless.map(|(worker, _)| *worker)
@@ -266,8 +272,8 @@ impl FailingWorkers {
     }
 }
 
-/// True for failures that a worker can cause. Others do not count against the worker: a damaged photo fails everywhere,
-/// and some failures come from the cluster's own decisions.
+/// True for causes of failure that may be the worker's fault. Other causes are never blamed on the worker: a damaged
+/// photo fails everywhere, and some failures come from the cluster's own decisions.
 fn may_be_the_workers(cause: Cause) -> bool {
     match cause {
         Cause::Fetch | Cause::Crashed | Cause::Timeout | Cause::Recogniser | Cause::Released => true,

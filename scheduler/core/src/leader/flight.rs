@@ -20,13 +20,13 @@ pub const FORMAT: u16 = 1;
 /// One item of a flight.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Noted {
-    /// The queue of items to write was full, or the disk failed: this many items are missing here.
+    /// This many items are missing from the recording here, because the write queue was full or the disk failed.
     Missed(u64),
     /// One decision about machines: what the leader saw, and what it decided.
     Look(Box<Look>),
     /// Photos that arrived together.
     Came(Came),
-    /// A machine ended; what it cost in total.
+    /// A machine ended. Records its total cost.
     Paid {
         /// When the cluster learnt of the machine's end.
         at: Time,
@@ -67,12 +67,12 @@ pub struct Look {
     pub at: Index,
     /// When the leader decided, by the cluster's clock.
     pub now: Time,
-    /// The machines and the money that the leader saw.
+    /// The state of machines and spending that the leader saw.
     pub fleet: Fleet,
     /// What the leader decided about the machines.
     pub scale: Scale,
-    /// The market's prices and speeds. Set only in the file, and only if they differ from those of the previous
-    /// decision.
+    /// Machine prices and speeds. This field is used only in the stored form, and is `None` if they are the same as in
+    /// the previous decision.
     market: Option<MarketView>,
 }
 
@@ -88,8 +88,8 @@ impl Look {
         }
     }
 
-    /// Prepares the record for writing: the market is written only if it differs from `before`, the market of the
-    /// previous decision in the same file.
+    /// Prepares the record for writing. To save space, prices and speeds are written only if they differ from `before`:
+    /// those of the previous decision in the same file.
     pub fn pack(&mut self, before: &mut Option<Arc<MarketView>>) {
         let own = &self.fleet.market;
         let same = |one: &Arc<MarketView>| Arc::ptr_eq(one, own) || one == own;
@@ -97,7 +97,8 @@ impl Look {
         *before = Some(own.clone());
     }
 
-    /// Restores the market after reading; `before` is the market of the previous decision in the same file.
+    /// Restores the record's prices and speeds after reading. If it has none, uses `before`: those of the previous
+    /// decision in the same file.
     pub fn restore(&mut self, before: &mut Option<Arc<MarketView>>) {
         if let Some(market) = self.market.take() {
             *before = Some(Arc::new(market));
@@ -111,8 +112,8 @@ impl Look {
     }
 }
 
-/// The item that a replay needs from an event: arrived photos or an ended machine's cost. `None` for other events, and
-/// while the policy is off.
+/// Extracts what a replay needs from an event: photos that arrived, or the cost of a machine that ended. `None` for
+/// other events, and while the buying policy is off.
 pub fn of_event(event: &Event, state: &State) -> Option<Noted> {
     state
         .control

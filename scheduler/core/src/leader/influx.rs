@@ -1,21 +1,22 @@
-//! Notices that a burst of photos is still arriving, and how many more are likely to come within seconds. A burst takes
-//! up to a minute to be submitted. Machines that are bought for what has come so far are too few and too small. Not
-//! replicated. Start with [`Influx`].
+//! Detects that a burst of photos is still arriving, and estimates how many more will come in the next seconds.
+//! Submitting a burst takes up to a minute. Without this estimate, the policy would buy only for the photos that have
+//! come so far, and so buy too few and too small machines. This data is not replicated. Start with [`Influx`].
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::limits::PROFILED_MAX;
 use crate::types::{SECOND, SpecId, Time};
 
-/// How far the forecast looks ahead, in µs. A longer look buys too much whenever the burst ends.
+/// How far the forecast looks ahead, in µs. With a longer horizon, too many machines are bought when a burst ends.
 const SOON: u64 = 12 * SECOND;
-/// The speed of a burst is measured over its last seconds, at most this many.
+/// Maximum length, in seconds, of the sliding window over which a burst's arrival rate is measured.
 const MEASURED: u64 = 12;
-/// Photos that come after a pause of this many µs are another burst.
+/// A gap of this many µs without photos ends a burst: later photos begin a new one.
 const BETWEEN: u64 = 4 * SECOND;
-/// Photos are a burst only once they have come in this many different seconds: two large jobs are none.
+/// Photos count as a burst only once they have arrived in this many different seconds. So two large jobs alone are not
+/// a burst.
 const SECONDS_MIN: usize = 3;
-/// Nothing more is expected once no photo has come for this many µs.
+/// After this many µs without a new photo, a burst is expected to bring no more photos.
 const PAUSE: u64 = SECOND;
 
 /// The bursts that arrive now, by the photos' spec.
@@ -26,7 +27,8 @@ pub struct Influx(BTreeMap<SpecId, Burst>);
 struct Burst {
     began: Time,
     last: Time,
-    /// Photos that came in each of the last seconds, the newest last. Seconds are counted from 1970.
+    /// Pairs of a second (counted from 1970) and the number of photos that arrived in it, for the last seconds, newest
+    /// last.
     seconds: VecDeque<(u64, u64)>,
 }
 
@@ -36,7 +38,8 @@ impl Influx {
         self.0.retain(|_, burst| burst.paused(at) < BETWEEN);
         if !self.0.contains_key(&spec) {
             if self.0.len() >= PROFILED_MAX {
-                // Forget the smallest burst, so that a few photos of many specs do not hide a large burst.
+                // The map is full. Evict the smallest burst, so that many specs with a few photos each cannot keep a
+                // large burst out.
                 let smallest = self.0.iter().map(|(spec, burst)| (burst.photos(), *spec)).min();
                 self.0
                     .retain(|spec, _| smallest.is_none_or(|(_, of)| of != *spec));
@@ -69,7 +72,7 @@ impl Burst {
         now.0.saturating_sub(self.last.0)
     }
 
-    /// Photos that came in the measured seconds.
+    /// Number of photos that arrived in the sliding window of the last `MEASURED` seconds.
     fn photos(&self) -> u128 {
         self.seconds.iter().map(|(_, photos)| u128::from(*photos)).sum()
     }
@@ -90,8 +93,9 @@ impl Burst {
         }
     }
 
-    /// The number of photos expected within [`SOON`]; `None` if the photos are no burst that goes on. The
-    /// second with the most photos is left out, because a single large job says nothing about the next seconds.
+    /// The number of photos expected within [`SOON`]; `None` if the arrivals do not form an ongoing burst. The estimate
+    /// ignores the second in which the most photos arrived, because a single large job says nothing about later
+    /// arrivals.
     fn soon(&self) -> Option<u64> {
         if self.seconds.len() < SECONDS_MIN {
             return None;
@@ -111,7 +115,8 @@ mod tests {
 
     const SPEC: SpecId = SpecId(7);
 
-    /// Photos expected within [`SOON`], `later` µs after the last of `came`: seconds and photos.
+    /// Feeds in the arrivals in `came`, each a time in seconds and a number of photos. Returns the photos expected
+    /// within [`SOON`], as estimated `later` µs after the last arrival.
     fn expected(came: &[(f64, u64)], later: u64) -> Option<u64> {
         let mut influx = Influx::default();
         let at = |second: f64| Time(1_000 * SECOND + (second * 1e6) as u64);
