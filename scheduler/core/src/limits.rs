@@ -24,9 +24,9 @@ pub const WORKER_LEASE: u64 = 10 * SECOND;
 pub const FAILOVER_GRACE: u64 = 60 * SECOND;
 /// Shortest worker lease that can be set, in µs: two heartbeats of a worker.
 pub const WORKER_LEASE_MIN: u64 = 2 * WORKER_HEARTBEAT;
-/// Default and shortest time, in µs, before a suspect photo (its recogniser crashed or timed out earlier) is given to
-/// another worker after its worker was lost. An agent that hears no leader ends such a photo after 10 s. The other 20 s
-/// allow for messages in flight, clock differences, and the time that the process takes to end.
+/// How long a suspect photo waits after its worker was lost, before another worker gets it, in µs. This is both the
+/// default and the minimum. An agent that hears no leader stops such a photo after 10 s. The other 20 s allow for
+/// messages in flight, clock differences, and the time that the recogniser's process takes to exit.
 pub const SUSPECT_WAIT: u64 = 30 * SECOND;
 /// How long a job may stay open by default before the cluster closes it, in µs.
 pub const OPEN_FOR: u64 = 15 * 60 * SECOND;
@@ -40,7 +40,7 @@ pub const WAITING_PER_ENVIRONMENT_MAX: u64 = 20_000_000;
 pub const GIVEN_PER_ENVIRONMENT_MAX: u64 = 10_000_000;
 /// Maximum number of photos that may wait in the whole cluster by default.
 pub const PHOTOS_WAITING_MAX: u64 = 20_000_000;
-/// Maximum number of bytes that are kept, by default, for jobs that have not ended, in the whole cluster.
+/// Default limit on the bytes that the whole cluster stores for jobs that have not ended.
 pub const OPEN_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 /// How many bytes each job counts towards [`OPEN_BYTES_MAX`], besides its own text.
 pub const JOB_BYTES: u64 = 512;
@@ -50,17 +50,17 @@ pub const PHOTO_BYTES: u64 = 16;
 pub const SHED_AFTER: u64 = 2 * SECOND;
 /// Largest fair-share weight of an environment.
 pub const WEIGHT_MAX: u32 = 1_000;
-/// Maximum number of expired idempotency keys that one entry forgets.
+/// Maximum number of expired idempotency keys that one log entry deletes.
 pub const EXPIRE_KEYS_MAX: usize = 1_024;
 /// Maximum number of jobs that one entry deletes.
 pub const EXPIRE_JOBS_MAX: usize = 512;
 /// Maximum number of appends that one entry marks as past their deadline.
 pub const OVERDUE_APPENDS_MAX: usize = 1_024;
-/// An append adds photos to a job. One entry marks appends as past their deadline until they have this many photos
-/// together. Later entries mark the rest.
+/// Limits a log entry that marks appends (batches of photos added to a job) as past their deadline. The entry takes no
+/// further append once its appends total this many photos. Later entries mark the rest.
 pub const OVERDUE_TASKS_MAX: u64 = 16_384;
-/// Default and greatest value of the setting `expire_rows`: about how many records of deleted jobs, and of expired
-/// secrets, workers and documents, one entry removes at most.
+/// Default and maximum of the setting `expire_rows`, the approximate limit on records that one log entry removes. It
+/// covers the records of deleted jobs and of expired secrets, workers and documents.
 pub const EXPIRE_ROWS_MAX: usize = 2_048;
 /// Maximum number of idempotency keys that are remembered for one environment at once, by default.
 pub const KEYS_PER_ENVIRONMENT_MAX: u64 = 1_000_000;
@@ -106,12 +106,12 @@ pub const COMING_MAX: usize = 64;
 pub const CREDIT_PER_SLOT: u32 = 2;
 /// Maximum number of photos that a worker holds for each slot, however fast it is.
 pub const CREDIT_MAX: u32 = 64;
-/// Maximum number of photos that a worker holds, whatever its speed and number of slots: half of what an agent accepts.
+/// Maximum number of photos that a worker holds, whatever its speed and slots. An agent accepts twice as many.
 pub const CREDIT_TASKS_MAX: u32 = 4_096;
 /// Number of log entries that are written between a worker's result and its new work: one with the result, and one with
 /// the plan. Each is assumed to take as long as the worker waits for the answer to a result.
 pub const TURN_ANSWERS: u64 = 2;
-/// Maximum number of times that a task is moved to a worker that would finish it sooner, by all leaders together.
+/// Maximum number of times that a task is moved to a faster worker. The count survives a change of leader.
 pub const REGIVES_MAX: u32 = 3;
 /// Maximum number of pieces (parts of runs) that one plan takes back. A plan that stops at this limit says so in
 /// `more`.
@@ -130,7 +130,7 @@ pub const TAILS_MAX: usize = 4_096;
 pub const TAILS_PER_WORKER_MAX: usize = 4;
 /// Maximum number of runs whose progress a worker may report in one heartbeat. The leader ignores the rest.
 pub const STARTED_MAX: usize = 8_192;
-/// Cap on the times by which a worker reports its speed, in µs: the longest time limit of a photo.
+/// Cap on the durations in a worker's report of its speed, in µs. It equals the longest time limit of a photo.
 pub const PACE_US_MAX: u64 = PHOTO_TIMEOUT_MAX;
 /// Maximum number of specs for which a worker may report in one heartbeat how long photos take. The leader ignores the
 /// rest.
@@ -138,10 +138,10 @@ pub const PACES_MAX: usize = 64;
 /// Once this many photos of one spec have failed in a row at a worker, while other workers complete such photos, the
 /// worker gets no photos of that spec for a while.
 pub const BRAKE_AFTER: u32 = 2;
-/// Length of the first pause in which a worker gets no photos of a spec that fail there ([`BRAKE_AFTER`]), in µs. It
-/// doubles when a test photo fails there and such photos succeed elsewhere, up to [`BRAKE_MAX`].
+/// A worker on which a spec's photos keep failing ([`BRAKE_AFTER`]) gets none of them for this long at first, in µs.
+/// The pause doubles, up to [`BRAKE_MAX`], when a test photo fails there while such photos succeed on other workers.
 pub const BRAKE_MIN: u64 = SECOND;
-/// Length of the longest pause in which a worker gets no photos of a spec that fail there, in µs.
+/// Longest time for which a worker gets no photos of a spec after such photos kept failing on it, in µs.
 pub const BRAKE_MAX: u64 = 30 * SECOND;
 /// Maximum number of photos for which a leader remembers the workers on which they failed.
 pub const FAILED_PHOTOS_MAX: usize = 100_000;
@@ -155,7 +155,7 @@ pub const WORKERS_MAX: usize = 10_000;
 pub const WORKERS_GONE_KEPT: usize = 1_000;
 /// Maximum number of environments in a cluster.
 pub const ENVIRONMENTS_MAX: usize = 1_000;
-/// Maximum number of users, and of workers that got a certificate, that the state remembers, counted together.
+/// Maximum number of users plus workers with a certificate that the state remembers.
 pub const HOLDERS_MAX: usize = 100_000;
 /// Longest time for which the state remembers a worker after its last certificate was ordered, in µs. A worker that
 /// renews its certificate later than this must enrol again.
@@ -166,7 +166,7 @@ pub const SECRETS_MAX: usize = 10_000;
 pub const SECRET_LASTS_MAX: u64 = 365 * 24 * 3600 * SECOND;
 /// Longest name of a document, in bytes: enough for `report/` and the longest name of a visit.
 pub const DOCUMENT_NAME_BYTES_MAX: usize = 128;
-/// Longest text that lists show of a document's revision, in bytes.
+/// Longest note on a document's revision, in bytes. Lists show this note.
 pub const DOCUMENT_NOTE_BYTES_MAX: usize = 2_048;
 /// Longest part of a document, in bytes. Larger documents are split over several entries, so that no large entry delays
 /// other entries.
@@ -199,22 +199,22 @@ pub const AUDIT_DAYS_MAX: u32 = 3_660;
 pub const AUDIT_WORDS_BYTES_MAX: usize = 512;
 /// Maximum number of records in one answer from the audit log.
 pub const AUDIT_PAGE_MAX: u32 = 1_000;
-/// Maximum number of calls that one entry adds to the audit log. They are calls that a server refused or answered
-/// itself. Equal calls count as one. The last record summarises the calls that do not fit.
+/// Maximum number of audit records in one log entry, for calls that a server refused or answered itself. Identical
+/// calls share a record. The last record summarises the calls that do not fit.
 pub const AUDITED_CALLS_MAX: usize = 16;
 /// Maximum number of jobs in a cluster, ended ones included.
 pub const JOBS_MAX: usize = 4_000_000;
 /// Maximum number of job specs in a cluster. Equal specs of one environment count once.
 pub const SPECS_MAX: usize = 10_000;
-/// Number of consecutive tasks for which one record of the state says how each has ended.
+/// The state stores the outcomes of tasks in pages. One page is one record and covers this many consecutive tasks.
 pub const PAGE_TASKS: u64 = 4_096;
 /// Maximum number of results in one message of a worker.
 pub const RESULTS_PER_REPORT_MAX: usize = 1_024;
 
 /// Maximum number of runs that one plan assigns. A plan that stops at this limit says so in `more`.
 pub const RUNS_PER_PLAN_MAX: usize = 1_024;
-/// Maximum number of pieces of waiting jobs that one observation shows the planner: twice the number of runs that one
-/// plan can assign.
+/// Maximum number of ranges of waiting tasks that the planner sees in one observation: twice the number of runs that
+/// one plan can assign.
 pub const DEMAND_MAX: usize = 2 * RUNS_PER_PLAN_MAX;
 
 /// To estimate when a job will end, a leader scans waiting jobs one by one: at most this many for all environments
@@ -247,9 +247,9 @@ pub const SPEED_PHOTOS: u64 = 32;
 pub const SPEED_WINDOW_MAX: u64 = 60 * SECOND;
 /// A measurement of the yield is discarded if the leader did not look at the workers for longer than this, in µs.
 pub const SPEED_GAP_MAX: u64 = SECOND;
-/// Estimates of when photos will be done may be too early. So the leader refuses a submit to an overloaded environment
-/// if `SHED_CAUTION`/4 times the estimated time is longer than the time to the deadline, but never while the cluster
-/// buys machines.
+/// Safety factor, in quarters, for the estimated time until a submit's photos are done. In an overloaded environment,
+/// the leader refuses a submit if the estimate times `SHED_CAUTION`/4 exceeds the time to the deadline. It does not
+/// refuse for this reason while the cluster buys machines.
 pub const SHED_CAUTION: u64 = 6;
 /// Callers refused under overload are asked to retry after a wait. This is the longest mean wait, in µs. Each caller
 /// gets a wait from half to one and a half of the mean, so that they do not return together.
@@ -276,7 +276,7 @@ pub const OVERLOAD_AGE: u64 = 2 * SECOND;
 pub const OVERLOAD_RETRY: u64 = 200 * MILLISECOND;
 /// Shortest time over which a replica measures how fast it applies raft's entries, in µs.
 pub const PENDING_MEASURED: u64 = 250 * MILLISECOND;
-/// When the log has more bytes of entries than this, all applied entries are cut, in memory and on disk, except those
+/// When the log's entries exceed this many bytes, all applied entries are deleted, in memory and on disk, except those
 /// that a snapshot in progress needs.
 pub const LOG_CACHE_BYTES: usize = 2 * RAFT_UNCOMMITTED_BYTES as usize;
 /// If more bytes of commands than this wait to be proposed, callers are told to retry later.
@@ -303,10 +303,10 @@ pub const RAFT_INFLIGHT_MESSAGES: usize = 64;
 pub const RAFT_UNCOMMITTED_BYTES: u64 = 64 * 1024 * 1024;
 /// raft: maximum number of bytes of committed entries that raft hands over at once to be applied.
 pub const RAFT_COMMITTED_BYTES_PER_READY: u64 = 1024 * 1024;
-/// Maximum number of write orders that a replica gives to the store before the first of them is done. The limit is low
-/// so that inputs gather into larger batches while the store syncs.
+/// Maximum number of unfinished writes that a replica has at its store. The limit is low so that inputs gather into
+/// larger batches while the store syncs.
 pub const PERSISTS_IN_FLIGHT: usize = 2;
-/// Maximum number of write orders that the store may have at once while it is stalled: each raft heartbeat may add one.
+/// Maximum number of unfinished writes at a stalled store. Each raft heartbeat may add one write.
 pub const PERSISTS_IN_FLIGHT_MAX: usize = 64;
 /// How long a store may stall before its server stops sending raft messages, in µs.
 pub const STALL_MAX: u64 = 3 * SECOND;
@@ -342,8 +342,8 @@ pub const MACHINES_MAX: usize = 10_000;
 /// Maximum number of ended machines that are kept for queries. The same limit applies to settled launches. The oldest
 /// are forgotten first.
 pub const MACHINES_GONE_KEPT: usize = 4_096;
-/// If a machine cannot run the photos that it was bought for, its image version counts as unfit for them. For this long
-/// after the machine's end, in µs, no machine with this version is bought for such photos.
+/// If a machine cannot run the photos that it was bought for, the cluster buys no more machines with the same image
+/// version for such photos. The ban lasts until this many µs after that machine has ended.
 pub const UNFIT_FOR: u64 = 3_600 * SECOND;
 /// Maximum number of spot pools that one plan marks as dear, or as no longer dear. The next plan marks the rest.
 pub const FLIPS_PER_PLAN_MAX: usize = 1_024;
@@ -355,7 +355,7 @@ pub const SIGHTINGS_PER_ENTRY_MAX: usize = 1_024;
 /// Maximum number of pools that the state remembers. Pools that are neither banned nor closed nor dear are forgotten
 /// first.
 pub const POOLS_KEPT: usize = 4_096;
-/// For each pool, the time to readiness is kept for this many of its latest machines.
+/// For each pool, the state keeps the time that a machine took to become ready, for this many of the newest machines.
 pub const READY_KEPT: usize = 16;
 /// For how many hours spending is kept: eight days.
 pub const SPEND_HOURS_KEPT: usize = 8 * 24;
@@ -363,16 +363,16 @@ pub const SPEND_HOURS_KEPT: usize = 8 * 24;
 pub const LAUNCH_VALID: u64 = 120 * SECOND;
 /// A stopped machine may be started only within this time after the decision to start it, in µs.
 pub const START_VALID: u64 = 120 * SECOND;
-/// A machine that was just launched may be missing in lists of machines for this long, in µs. EC2 says: "up to a few
-/// minutes". So if the answer to a launch is lost, a list shows its machines by then.
+/// A newly launched machine may be missing from the cloud's lists for this long, in µs (EC2 says: "up to a few
+/// minutes"). So even if the answer to a launch is lost, the lists show the launched machines after this time.
 pub const SIGHT_DELAY_MAX: u64 = 300 * SECOND;
 /// How far the cloud's timestamps may be ahead of the cluster's clock, in µs. The cluster's clock stands still while
 /// there is no leader, and so falls behind.
 pub const CLOUD_AHEAD_MAX: u64 = 3_600 * SECOND;
 /// A price that is learnt late no longer changes the cost of a machine that ended longer ago than this, in µs.
 pub const REPRICED_WITHIN: u64 = 3_600 * SECOND;
-/// Some spot machines cost nothing if EC2 takes them back. So after EC2's notice the cluster does not end such a
-/// machine itself, until this many µs after the announced time.
+/// Some spot machines cost nothing if EC2 reclaims them. So after an interruption notice, the cluster leaves such a
+/// machine to EC2. It terminates the machine itself only this many µs after the time that the notice announced.
 pub const RECLAIM_LATE: u64 = 300 * SECOND;
 /// Shortest time that EC2 bills at each start, in µs.
 pub const BILLED_MIN: u64 = 60 * SECOND;
@@ -381,12 +381,12 @@ pub const BILLED_MIN: u64 = 60 * SECOND;
 pub const CALL_BACKOFF: u64 = SECOND;
 /// Longest wait before a failed call to the cloud is repeated, in µs.
 pub const CALL_BACKOFF_MAX: u64 = 60 * SECOND;
-/// Launch calls in one region: how many may begin at once after a quiet time, and the initial rate per 1 000 s. This is
-/// a quarter of what EC2 allows an account for `CreateFleet`, because others use the account too (EC2 developer guide,
+/// Rate limit of launch calls in one region: the burst size, and the initial rate in calls per 1 000 s. This is a
+/// quarter of what EC2 allows an account for `CreateFleet`, because others use the account too (EC2 developer guide,
 /// "Request throttling").
 pub const LAUNCH_CALLS: (u64, u64) = (12, 1_250);
-/// Calls that start stopped machines in one region: how many may begin at once after a quiet time, and the initial rate
-/// per 1 000 s. This is all that EC2 allows an account: these calls serve a burst that is already there, and other
+/// Rate limit of calls that start stopped machines in one region: the burst size, and the initial rate in calls per 1
+/// 000 s. This is all that EC2 allows an account, because photos are already waiting for these machines, and other
 /// users of the account rarely make such calls.
 pub const START_CALLS: (u64, u64) = (5, 2_000);
 /// Highest rate of launch or start calls, in calls per 1 000 s.
@@ -395,13 +395,13 @@ pub const CALLS_RATE_MAX: u64 = 2_000;
 pub const CALLS_RATE_MIN: u64 = 200;
 /// How much each call that the cloud does not throttle raises the rate of launch or start calls, in calls per 1 000 s.
 pub const CALLS_RATE_STEP: u64 = 100;
-/// Shortest wait before a call that terminates, stops or starts a machine is repeated if no list shows its effect yet,
-/// in µs.
+/// Shortest wait before a call that terminates, stops or starts a machine is retried, in µs. The call is retried if the
+/// cloud's list of machines does not show its effect yet.
 pub const TERMINATE_AGAIN: u64 = 30 * SECOND;
 /// How often the machines of a region are listed, in µs.
 pub const LIST_EVERY: u64 = 60 * SECOND;
-/// How often the machines of a region are listed while some there are requested, starting, stopping, ending or about to
-/// be taken back, in µs.
+/// How often a region's machines are listed while any of them is requested, starting, stopping, ending or about to be
+/// reclaimed by EC2, in µs.
 pub const LIST_SOON: u64 = 5 * SECOND;
 /// How often the leader decides which machines to buy and release when nothing changes, in µs.
 pub const FLEET_TICK: u64 = SECOND;
@@ -424,8 +424,8 @@ pub const REGION_TEXT_MAX: usize = 32;
 pub const COMMITMENTS_MAX: usize = 256;
 /// Largest size of a photo that a policy may assume, in thousands of bytes.
 pub const PHOTO_KB_MAX: u32 = 1_000_000;
-/// Maximum number of recognisers whose photos are counted, for each quarter hour of the week and for each minute of the
-/// last hour.
+/// Maximum number of recognisers in the load statistics, which count photos for each quarter hour of the week and for
+/// each minute of the last hour.
 pub const PROFILED_MAX: usize = 16;
 /// For how many minutes a leader remembers how many photos arrived and how many ended.
 pub const LATELY_MINUTES: usize = 60;
@@ -433,11 +433,11 @@ pub const LATELY_MINUTES: usize = 60;
 pub const STEADY_MINUTES: usize = 9;
 /// For how many weeks the load of each quarter hour of the week is remembered.
 pub const PROFILE_WEEKS: usize = 10;
-/// Maximum number of different pairs of arrival time and deadline that a leader counts separately for one recogniser
-/// within a quarter hour. Further photos are counted with the last of these pairs.
+/// A leader counts arriving photos by the pair (arrival time, deadline). This is the maximum number of pairs for one
+/// recogniser within a quarter hour. Beyond it, photos are added to the latest pair.
 pub const ARRIVALS_MAX: usize = 4_096;
-/// Safety margin in µs. Machines for forecast work are bought ahead by the slowest pool's time to readiness plus this
-/// margin.
+/// Safety margin in µs. Machines for forecast work are bought early, by the time that the slowest pool's machines take
+/// to become ready plus this margin.
 pub const PROFILE_MARGIN: u64 = 10 * SECOND;
 
 /// Maximum number of measured speeds that are remembered, one for each pair of recogniser and instance type.
@@ -466,19 +466,19 @@ pub const WISHES_KEPT: usize = 64;
 pub const BILLED_PER_ENTRY_MAX: usize = 48;
 /// Hours over which the cloud's bill is compared with the cluster's own books.
 pub const BILL_HOURS: u64 = 24;
-/// How many of the last full hours the comparison of the cloud's bill with the cluster's books leaves out. What was
-/// bought at the end of these hours may still be missing in one of the two.
+/// The comparison of the cloud's bill with the cluster's own cost records skips this many of the latest full hours.
+/// Purchases at the end of these hours may still be missing from the bill or from the records.
 pub const BILL_OPEN_HOURS: u64 = 1;
 /// Maximum number of price changes in one entry.
 pub const PRICES_PER_ENTRY_MAX: usize = 256;
 /// A difference between the cloud's bill and the cluster's books never stops launches if it is at most this, in
 /// millionths of USD.
 pub const BILL_LEAST: u64 = 50_000;
-/// The brake for the cost of photos compares recent photos with those of up to eight days before. It needs at least
-/// this many earlier photos.
+/// The cluster stops all launches (a brake) if recent photos cost far more than those of up to eight days before. This
+/// check applies only if the earlier period had at least this many photos.
 pub const WEEK_PHOTOS_LEAST: u64 = 10_000;
-/// Maximum number of interruption times that the state keeps for each pool: the latest times at which the cluster
-/// learnt that EC2 takes a machine back.
+/// Maximum number of spot interruptions that the state keeps for each pool. It keeps the newest ones, each as the time
+/// at which the cluster learnt of it.
 pub const TAKEN_KEPT: usize = 32;
 
 /// Maximum number of servers of a cluster, not counting one that is about to replace another.
@@ -499,11 +499,12 @@ pub const BUILD_BYTES_MAX: usize = 64;
 
 /// The cluster's clock corrects itself towards the wall clock by at most 1/20 of the time passed.
 pub const CLOCK_SLEW_DIVISOR: u64 = 20;
-/// A wall clock that is further than this from the cluster's clock is reported, not followed, in µs.
+/// If the wall clock and the cluster's clock differ by more than this many µs, the difference is reported and the
+/// cluster's clock is not corrected.
 pub const CLOCK_OFF_MAX: u64 = 600 * SECOND;
-/// When nothing has been written for this long, in µs of the cluster's clock, the leader writes an entry with the time.
-/// A server that restarts knows the time only from the log. So if it soon leads, the cluster's clock falls behind by
-/// little more than this.
+/// When the log has had no new entry for this long, in µs of the cluster's clock, the leader writes one with the time.
+/// A restarted server knows the time only from the log. So if that server soon becomes leader, the cluster's clock
+/// falls behind by little more than this.
 pub const TIME_TOLD_EVERY: u64 = 300 * SECOND;
 /// After a stop of all servers, the cluster's clock may jump forward to the wall clock, but by at most this, in µs. So
 /// a wrong wall clock deletes results at most three days early.
@@ -512,17 +513,17 @@ pub const CLOCK_LEAP_MAX: u64 = 3 * 24 * 3_600 * SECOND;
 /// The local limits of a replica. Servers use the defaults; simulations also draw extreme values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// After how many proposed bytes the rest waits for the next call of `Replica::handle`; see
+    /// Once this many bytes are proposed in one call of `Replica::handle`, further commands wait for the next call; see
     /// [`PROPOSE_BYTES_PER_HANDLE`].
     pub propose_bytes_per_handle: usize,
     /// How many bytes of commands may wait before callers are told to retry later; see [`PROPOSE_BYTES_WAITING`].
     pub propose_bytes_waiting: usize,
     /// Maximum number of unanswered requests; see [`ASKS_MAX`].
     pub asks: usize,
-    /// Maximum number of write orders that the store may have at once; see [`PERSISTS_IN_FLIGHT`].
+    /// Maximum number of unfinished writes at the store; see [`PERSISTS_IN_FLIGHT`].
     pub persists_in_flight: usize,
-    /// Maximum number of write orders that the store may have at once while it is stalled; see
-    /// [`PERSISTS_IN_FLIGHT_MAX`]. At least `persists_in_flight`.
+    /// Maximum number of unfinished writes at a stalled store; see [`PERSISTS_IN_FLIGHT_MAX`]. At least
+    /// `persists_in_flight`.
     pub persists_in_flight_max: usize,
     /// After how many entries the state's digest is recorded; see [`DIGEST_EVERY`]. At least 1.
     pub digest_every: u64,
@@ -538,9 +539,9 @@ pub struct Limits {
     pub snapshot_holds: u64,
     /// Maximum number of bytes of the log that a snapshot in progress keeps; see [`SNAPSHOT_LOG_BYTES`].
     pub snapshot_log_bytes: usize,
-    /// Once the log has more bytes than this, its applied entries are cut, on disk too; see [`LOG_CACHE_BYTES`].
+    /// Once the log has more bytes than this, its applied entries are deleted, on disk too; see [`LOG_CACHE_BYTES`].
     pub log_cache_bytes: usize,
-    /// Once an entry has this many results, no further report goes into it; see [`RESULTS_PER_REPORT_MAX`].
+    /// Once a log entry has this many results, it takes no further worker's message; see [`RESULTS_PER_REPORT_MAX`].
     pub entry_results: usize,
     /// Maximum number of jobs that a leader plans for while they are proposed but not yet applied; see [`COMING_MAX`].
     pub coming: usize,

@@ -31,7 +31,7 @@ pub struct Plan {
     pub regive: Vec<Regive>,
     /// True if the next plan may find more to do, for example because this one stopped at a limit.
     pub more: bool,
-    /// What should happen to the machines. The log entry that assigns the tasks does not contain it.
+    /// Which machines to buy, start, stop or release. This field is not part of the log entry that assigns the tasks.
     #[serde(skip)]
     pub scale: Scale,
     /// What the buying policy on trial would have done.
@@ -97,8 +97,8 @@ pub struct PlacementLimits {
     pub runs_max: usize,
     /// Maximum number of photos that one assignment gives to a worker, at least 1.
     pub run_tasks_max: u64,
-    /// Once an observation shows this many pieces of waiting jobs, it shows no further jobs. The specs share this
-    /// number equally, and each gets at least one.
+    /// Maximum number of ranges of waiting tasks in one observation: once it is reached, no further job is added. The
+    /// limit is split equally among the specs, and each spec gets at least one range.
     pub demand_max: usize,
     /// Maximum number of tails (last tasks of a run) that one observation shows.
     pub tails_max: usize,
@@ -128,8 +128,8 @@ impl Default for PlacementLimits {
 }
 
 /// Decides from an observation which worker gets which tasks, and which machines to buy or release. The number of steps
-/// is bounded by the observation's size. Once a plan without `more` is carried out, the next one is empty unless
-/// something has changed meanwhile.
+/// is bounded by the observation's size. After a plan whose `more` is false has been carried out, the next plan is
+/// empty unless something has changed meanwhile.
 pub fn plan(policy: &PlacementLimits, seen: &Observation) -> Plan {
     let mut plan = Plan {
         at: seen.at,

@@ -40,7 +40,8 @@ impl Lately {
         }
     }
 
-    /// Photos counted in each complete minute, newest first, back to the first minute that this leader saw whole.
+    /// Photos counted in each past minute, newest first. Only minutes that this leader counted from start to end are
+    /// included.
     pub fn over(&mut self, now: Time) -> Vec<Done> {
         self.turn(now);
         self.over.iter().cloned().collect()
@@ -78,7 +79,7 @@ impl Lately {
         if !std::mem::take(&mut self.partial) {
             self.over.push_front(ended);
         }
-        // No photo was counted in the minutes between the last one and this one: add an empty record for each.
+        // Add an empty record for each minute that was skipped: no photo was counted in it.
         for _ in 1..passed.min(LATELY_MINUTES as u64 + 1) {
             self.over.push_front(Done::new());
         }

@@ -25,9 +25,10 @@ pub struct Outlook {
     /// When the photos that the job has so far will have ended; `None` until a worker that could run the job has
     /// measured how long such photos take.
     pub expected_done: Option<Time>,
-    /// `ahead` and `expected_done` by [`Basis::Own`]; `None` if only machines for other environments could run the job.
+    /// `ahead` and `expected_done`, estimated with [`Basis::Own`]; `None` if only machines that were bought for other
+    /// environments could run the job.
     pub by_own: Option<(u64, Option<Time>)>,
-    /// The job's deadline, or the end of time.
+    /// The job's deadline; the greatest possible time if the job has none.
     pub deadline: Time,
 }
 
@@ -48,21 +49,21 @@ impl Outlook {
     }
 }
 
-/// From what an estimate takes the speed at which an environment's photos are done.
+/// How an estimate determines the speed at which an environment's photos are processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
-    /// The environment's fair share of all workers. This is the better estimate, but it shows the weights of the other
-    /// environments that have work.
+    /// Assume that the environment gets its fair share of all workers. This is the better estimate, but it reveals the
+    /// fair-share weights of the other environments that have work.
     Share,
-    /// The measured progress of the environment's own photos. Until that is known, all workers count that were not bought
-    /// for other environments.
+    /// Use the measured throughput of the environment's own photos. Until it is measured, assume that the environment
+    /// gets all workers except those bought for other environments.
     Own,
 }
 
-/// One slot, where parts of slots are counted in billionths.
+/// One whole slot. Fractions of a slot are counted in billionths.
 const SLOT: u128 = 1_000_000_000;
 
-/// A place in the queue, with the sum of photos and work up to and including it.
+/// A position in the queue, with running totals up to and including it: of photos, and of work (µs in a slot).
 #[derive(Clone, Copy, Debug)]
 struct Place {
     key: QueueKey,
@@ -78,7 +79,7 @@ struct Line {
     places: Vec<Place>,
     /// Number of waiting photos that the scan did not reach; 0 if it reached all.
     photos_behind: u64,
-    /// Estimated work of the photos in `photos_behind`.
+    /// Estimated time that the photos in `photos_behind` take in a slot, in µs.
     work_behind: u128,
     /// The environment's photos that workers hold, in the queue's order. Workers do them in that order too.
     held: Vec<Place>,
@@ -89,25 +90,28 @@ struct Line {
     busy: usize,
     /// How many slots this environment's photos keep busy, in billionths of a slot; `None` if not measured.
     kept_busy: Option<u64>,
-    /// Work of accepted submits that were applied after the scan, by class (`u8::MAX` minus the priority).
+    /// Work (µs in a slot) of accepted submits that were applied after the last queue scan. The key is `u8::MAX` minus
+    /// the priority.
     since: BTreeMap<u8, u128>,
-    /// Work that was accepted and is not applied yet, by class (`u8::MAX` minus the priority).
+    /// Work (µs in a slot) of submits that were accepted but are not applied yet. The key is `u8::MAX` minus the
+    /// priority.
     coming: BTreeMap<u8, u128>,
 }
 
-/// About how many jobs of one environment a scan visits at most, when `busy` environments have work.
+/// Approximate limit on the jobs that a scan of one environment's queue visits. `busy` is the number of environments
+/// that have work.
 fn jobs_of(busy: usize) -> usize {
     (LINE_JOBS_MAX / busy.max(1)).max(LINE_JOBS_MIN)
 }
 
 impl Line {
-    /// For how many µs the scan's result is reused although further log entries are applied.
+    /// How long this scan of the queue stays cached even if further log entries are applied, in µs.
     fn stays(&self) -> u64 {
         let jobs = (self.places.len() + self.held.len()).saturating_sub(LINE_FRESH);
         LINE_STAYS * (jobs * self.busy) as u64
     }
 
-    /// Photos and work in front of a place in the queue.
+    /// The number of photos that wait ahead of position `key` in the queue, and their work (µs in a slot).
     fn before(&self, key: &QueueKey) -> (u64, u128) {
         let (at, (photos, work)) = up_to(&self.places, key);
         match at == self.places.len() {
@@ -116,9 +120,10 @@ impl Line {
         }
     }
 
-    /// Number and work of the photos that workers hold and that end before a job at this place in the queue. The first
-    /// two photos for each of the `slots` always count, whatever their place, because they start before other photos
-    /// can arrive. `own`: how many of the held photos are the job's own; the number leaves them out, the work does not.
+    /// Counts the photos that workers hold and will finish before a job at queue position `key`. Returns their number
+    /// and their work (µs in a slot). Two held photos per slot always count, whatever their position, because they
+    /// start before new photos can arrive. `own` is the number of held photos that belong to the job itself. They are
+    /// left out of the returned number, but not out of the work.
     fn held_before(&self, key: &QueueKey, slots: u64, own: u64) -> (u64, u128) {
         let (_, (photos, work)) = up_to(&self.held, key);
         let Some(all) = self.held.last() else {
@@ -136,8 +141,8 @@ impl Line {
         self.before(&(u8::MAX, true, Time(u64::MAX), JobId(u64::MAX))).1
     }
 
-    /// Of the accepted work that the scan did not see: the part that goes before work of this class (`u8::MAX` minus a
-    /// priority), or together with it.
+    /// The work (µs in a slot) that was accepted since the last queue scan and has the given priority or a higher one.
+    /// `class` is `u8::MAX` minus the priority.
     fn let_in(&self, class: u8) -> u128 {
         let sum = |of: &BTreeMap<u8, u128>| of.range(..=class).map(|(_, work)| work).sum::<u128>();
         sum(&self.since) + sum(&self.coming)
@@ -164,7 +169,7 @@ fn in_line(mut places: Vec<Place>) -> Vec<Place> {
     places
 }
 
-/// How long some photos take. Only the workers that can run their spec count.
+/// How long a given number of photos of one spec will take. Only workers that can run the spec are considered.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
     /// µs until the photos of this estimate are done, including the work ahead of them.
@@ -173,7 +178,7 @@ pub(super) struct Estimate {
     pub all_in: u64,
     /// µs for the photos of this estimate alone, without the work ahead of them.
     pub own: u64,
-    /// The work of the photos of this estimate: how many µs they take in a slot, all together.
+    /// Total time that the photos of this estimate take in slots, in µs.
     pub work: u128,
     /// True if a worker that can run the photos has a free slot. In this case the environment's waiting photos can only
     /// run on other workers, and so do not delay these photos.
@@ -313,7 +318,8 @@ impl Outlooks {
                 (measured.slots, slots, u128::from(line.part.1))
             }
             Basis::Own => {
-                // What other specs keep busy says nothing about this spec: it may run on other workers.
+                // Use the environment's measured slot usage only if this spec's own usage was measured too. The usage
+                // of other specs says nothing about this one, which may run on other workers.
                 let kept_busy = self.speed.kept_busy(spec).and(line.kept_busy);
                 let all = u128::from(measured.own_slots) * SLOT;
                 let part = Some(kept_busy.map_or(all, u128::from)).filter(|part| *part > 0)?;
@@ -370,7 +376,8 @@ impl Outlooks {
         }
     }
 
-    /// Notes that an accepted submit was applied (`is_there`) or never will be.
+    /// Notes that an accepted submit is no longer pending. `is_there` is true if it was applied, and false if it never
+    /// will be.
     pub(super) fn came(&mut self, env: EnvId, class: u8, work: u128, is_there: bool) {
         let Some(line) = self.lines.get_mut(&env) else {
             return;

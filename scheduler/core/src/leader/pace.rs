@@ -34,17 +34,17 @@ impl Pace {
         self.service(spec).max(running.map(|us| us.min(PACE_US_MAX)))
     }
 
-    /// µs from sending a result until the worker has fetched the photo that it gets next. Two log entries are written
-    /// meanwhile, one with the result and one with the plan. Each takes about as long as `answer`.
+    /// µs from sending a result until the worker has fetched its next photo. Two log entries are written meanwhile: one
+    /// records the result, and one assigns the next photo. Each takes about as long as the field `answer` says.
     pub fn turn(&self) -> u64 {
         let answer = self.answer.min(PACE_US_MAX);
         TURN_ANSWERS * answer + self.fetch.min(PACE_US_MAX)
     }
 }
 
-/// How many photos of a spec a worker may hold: one for each slot, and those that it completes until new ones arrive
-/// ([`Pace::turn`]). Until the worker has measured these times, it may hold `credit_per_slot` photos for each slot. It
-/// never holds more than `credit_max` for each slot, nor more than [`CREDIT_TASKS_MAX`] in all.
+/// How many photos of a spec a worker may hold: one per slot, plus as many as it completes while it waits for new ones
+/// ([`Pace::turn`]). Until the worker has measured its speed, it may hold `credit_per_slot` photos per slot. It never
+/// holds more than `credit_max` per slot, nor more than [`CREDIT_TASKS_MAX`] in all.
 pub fn credit(policy: &PlacementLimits, slots: u32, pace: Option<&Pace>, spec: SpecId) -> u32 {
     let measured = pace.and_then(|pace| {
         let service = pace.service(spec)?;

@@ -19,21 +19,21 @@ const RATE: u64 = 1_000_000_000_000;
 const PHOTOS_A_SLOT: u64 = 4;
 /// A yield of 100 %: all time of busy slots produces photos.
 const WHOLE: u64 = 1_000_000_000;
-/// The measured speed of a spec's workers is reused for this many µs for each worker beyond [`FEW`]. Measuring it again
-/// takes far less time than that, so this needs little of the processor's time.
+/// The measured speed of a spec's workers is cached for this many µs per worker beyond the first [`FEW`]. A measurement
+/// takes far less time than that, so measuring uses little CPU time.
 const EACH: u64 = 50;
 /// If the cluster has at most this many workers, their speed is measured anew for each estimate.
 const FEW: usize = 16;
-/// Each new measurement has a weight of 1/SMOOTHING in the running average. For the time of a photo in its slot, the
-/// average is updated at most once in half a [`SPEED_WINDOW`].
+/// Each new measurement has a weight of 1/`SMOOTHING` in a running average. The average time of a photo in its slot is
+/// updated at most twice per [`SPEED_WINDOW`].
 const SMOOTHING: u64 = 4;
 
 /// The slots and the speed of all workers that can run one spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measured {
-    /// Slots of all workers that can run the spec, without those that drain.
+    /// Number of slots of all workers that can run the spec, except workers that are draining.
     pub slots: u64,
-    /// The same, without machines that were bought for other environments than the spec's.
+    /// Like `slots`, but without machines that were bought for another environment than the one that owns the spec.
     pub own_slots: u64,
     /// µs that one photo of the spec takes in its slot on average; `None` if no worker has measured it.
     pub service: Option<u64>,
@@ -50,24 +50,24 @@ pub struct Speed {
     yields: BTreeMap<SpecId, Yield>,
     /// Workers that could get new photos when the leader last looked at all workers ([`Self::sample`]).
     takes: BTreeSet<WorkerId>,
-    /// Workers that had enough work when the leader last looked at all workers ([`Self::sample`]).
+    /// Workers that, at the last [`Self::sample`], held a photo for each slot or could run a queued photo.
     busy: BTreeSet<WorkerId>,
-    /// Specs of which photos waited when the leader last looked at all workers: the first
-    /// [`SPEED_SPECS_LOOKED`], and all that are measured.
+    /// Specs that had queued photos at the last [`Self::sample`]. Only the first [`SPEED_SPECS_LOOKED`] of them are
+    /// included, plus all that have an entry in `yields`.
     queued: BTreeSet<SpecId>,
     /// How many slots of the workers in `busy` work on each spec, in thousandths of a slot.
     slots: BTreeMap<SpecId, u64>,
     sampled: Mono,
 }
 
-/// The part of busy slots' time that produces photos of one spec, and its current measurement.
+/// The yield of one spec (the fraction of busy slots' time that produces photos), and the measurement in progress.
 #[derive(Default)]
 struct Yield {
     /// The part of busy slots' time that produced photos: the average of all measurements, where [`WHOLE`] is 100 %.
     /// `None` until measured.
     comes_out: Option<u64>,
-    /// How many slots produced photos of this spec in the last measurement, on average, in billionths of a slot. `None`
-    /// until measured, and if the spec had too few photos for the slots that it could get.
+    /// Average number of slots that produced photos of this spec during the last measurement, in billionths of a slot.
+    /// `None` until measured. Also `None` if the spec's queue ran empty, because it could then have used more slots.
     produced: Option<u64>,
     /// True if at some time in the current measurement no photo of the spec waited.
     hungry: bool,
@@ -84,7 +84,7 @@ struct Yield {
     blind: bool,
 }
 
-/// True if workers already hold as many photos of the spec's environment as they may.
+/// True if the spec's environment has reached its quota of photos that workers may hold at once.
 fn is_limited(state: &State, spec: SpecId) -> bool {
     state.specs.home(spec).is_none_or(|env| {
         let given = state.environments.get(env).map_or(0, |one| one.counts.given);
@@ -106,8 +106,8 @@ impl Speed {
         Some(u64::try_from(us).unwrap_or(u64::MAX))
     }
 
-    /// How many slots the photos of a spec keep busy, in billionths of a slot, as far as their own progress shows. `None`
-    /// if not measured.
+    /// How many slots the photos of a spec keep busy, in billionths of a slot, derived from the spec's throughput.
+    /// `None` if not measured, or if no photo of the spec is queued.
     pub fn kept_busy(&self, spec: SpecId) -> Option<u64> {
         let one = self.yields.get(&spec)?;
         one.produced.filter(|_| self.queued.contains(&spec))?;
@@ -221,7 +221,8 @@ impl Speed {
         let first = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED);
         let queued: BTreeSet<SpecId> = first.chain(measured).collect();
         for spec in queued.difference(&self.queued) {
-            // What the spec's last photos kept busy says nothing about the new ones.
+            // This spec has queued photos again. Forget how many slots its earlier photos used: that says nothing about
+            // the new ones.
             if let Some(measured) = self.yields.get_mut(spec) {
                 measured.produced = None;
             }
@@ -232,7 +233,8 @@ impl Speed {
         }
     }
 
-    /// Finds the workers that have enough work, and how many of their slots work on each spec.
+    /// Finds the busy workers, and how many of their slots work on each spec. A worker is busy if it holds a photo for
+    /// each slot or could run a queued photo.
     fn sample_busy(
         &mut self,
         state: &State,
@@ -381,7 +383,7 @@ mod tests {
         assert_eq!(speed.kept_busy(SpecId(8)), None);
         speed.sample(Mono(SECOND), &State::new(), &BTreeMap::new(), |_| true);
         assert_eq!(speed.kept_busy(SpecId(7)), None, "nothing is left to do");
-        // Photos that never wait could have had more slots.
+        // If a spec's queue is empty, the spec could have used more slots than it did. So its slot usage stays unknown.
         let mut trickle = self::speed(&[7], Some(10_000));
         trickle.queued.clear();
         run(&mut trickle, 7, 60, 200);

@@ -23,7 +23,7 @@ pub struct Tally {
     pub let_go: u64,
 }
 
-/// A time at which the policy in force and the one on trial requested different machines.
+/// A plan in which the policy in force and the policy on trial requested different machines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// When both policies planned, by the cluster's clock.
@@ -61,7 +61,8 @@ impl Wants {
         wants
     }
 
-    /// Adds to `tally` what the policy wants in addition to its previous plan (`before`).
+    /// Adds to `tally` whatever this plan requests beyond the policy's previous plan, `before`. Then stores this plan
+    /// in `before`.
     pub fn count(self, before: &mut Wants, tally: &mut Tally) {
         tally.machines += self.machines.saturating_sub(before.machines);
         tally.on_demand += self.on_demand.saturating_sub(before.on_demand);
@@ -80,8 +81,8 @@ pub struct TrialBook {
     pub begun: Time,
     /// How many times both policies have planned from the same observation.
     pub looks: u64,
-    /// How many times the two policies requested different machines (in number or by pool) while at least one of them
-    /// requested more than in its previous plan.
+    /// Number of plans in which the two policies requested different numbers of machines or different pools. A plan
+    /// counts only if at least one policy requested more machines than in its previous plan.
     pub differed: u64,
     /// What the policy in force did: how many machines it requested and released.
     pub live: Tally,
@@ -89,7 +90,8 @@ pub struct TrialBook {
     pub trial: Tally,
     /// The last times at which the two policies differed, newest last.
     pub last: VecDeque<Difference>,
-    /// Pools that the policy on trial has marked as too expensive: whether they still are, and since when.
+    /// Pools that the policy on trial has ever marked as too expensive: whether each is marked now, and when its mark
+    /// last changed.
     dear: BTreeMap<Pool, (bool, Time)>,
     before: (Wants, Wants),
 }
@@ -112,7 +114,8 @@ impl TrialBook {
         Some(other)
     }
 
-    /// Notes what the two policies plan from the same observation; `of` identifies the policy on trial.
+    /// Records what the policy in force (`live`) and the policy on trial planned from the same observation. `of` is the
+    /// index of the log entry that set the policy on trial.
     pub fn note(&mut self, of: Index, at: Time, live: &Scale, trial: &Scale) {
         if self.of != of {
             *self = TrialBook {

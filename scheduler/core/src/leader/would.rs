@@ -44,8 +44,8 @@ pub struct WouldBook {
 }
 
 impl WouldBook {
-    /// Notes what a plan wants. Returns the part of the plan that is carried out in `observe` mode too: the marks of
-    /// pools that are too expensive, and the report that photos will be late because machines are missing.
+    /// Records a plan's actions. Returns the parts of the plan that take effect even in `observe` mode: which pools to
+    /// mark as too expensive, and the report that photos will be late for lack of machines.
     pub fn keep(&mut self, control: &Control, at: Time, scale: Scale) -> Scale {
         if self.of != control.since {
             *self = WouldBook {
@@ -82,8 +82,8 @@ impl WouldBook {
         }
     }
 
-    /// What people are shown: `None` unless the policy in force is in `observe` mode, and empty if this book still has
-    /// the wishes of an earlier policy.
+    /// The recorded actions, to show to users. `None` unless the policy in force is in `observe` mode. Empty if the
+    /// records still belong to an earlier policy.
     pub fn shown(&self, control: &Control) -> Option<WouldBook> {
         let observes = control.scaling.mode == Mode::Observe;
         observes.then(|| match self.of == control.since {
@@ -135,8 +135,8 @@ fn wishes(scale: &Scale) -> Vec<(What, u64)> {
     buy.chain(others).collect()
 }
 
-/// True if two actions are the same wish, perhaps with different numbers: launches in the same region and market for
-/// the same photos, or actions on the same machine.
+/// True if two actions count as repeats of each other, even if their numbers differ. Launches do if they are in the
+/// same region and market and for the same photos. Other actions do if they concern the same machine.
 fn is_same(a: &What, b: &What) -> bool {
     let market = |pools: &[Pool]| pools.first().map(|pool| (pool.region.clone(), pool.market));
     match (a, b) {

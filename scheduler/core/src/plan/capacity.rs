@@ -64,7 +64,7 @@ impl Scale {
         none && self.let_go.is_empty() && self.dear.is_empty() && self.short.is_none()
     }
 
-    /// True if the plan was made from an observation of machines. Otherwise `at` keeps its default, 0.
+    /// True if the planner was shown the machines when it made this plan. If it was not, `at` is 0.
     pub fn is_of_a_look(&self) -> bool {
         self.at > 0
     }
@@ -106,44 +106,49 @@ pub struct Sizing {
     pub env: EnvId,
     /// Photos of the spec that have not ended.
     pub photos: u64,
-    /// Number of photos that the present and coming machines cannot do in time. 0 if machines are bought only to finish
-    /// photos sooner than their deadlines require.
+    /// Number of photos that the running and requested machines cannot finish in time. 0 if machines are bought only to
+    /// finish photos sooner than their deadlines require.
     pub missing: u64,
-    /// The deadline that decided how many machines are bought: the one that needs the highest rate of photos. For a
-    /// machine to start: the earliest deadline that would be missed. If `ahead` is set: the time of the plan. Photos
-    /// that are late, have no deadline or are wanted sooner count as due when the policy wants them done.
+    /// For a purchase: the deadline that needs the highest throughput, and so decided the number of machines. For
+    /// starting a stopped machine: the earliest deadline that would be missed. If `ahead` is set: the time of the plan.
+    /// The policy's own target time serves as the deadline of photos that are late, that have no deadline, or that the
+    /// policy wants done sooner.
     pub due: Time,
     /// µs until the started machine, or one bought now in the best pool, is ready.
     pub ready_in: u64,
     /// Number of machines wanted before caps apply, summed over all launches for the same photos or the same floor (a
-    /// minimum of machines); 1 for a machine to start.
+    /// minimum of machines). It is 1 when a stopped machine is started.
     pub machines: u32,
-    /// Number of present and coming machines before this purchase. If machines are bought to reach a minimum, only
-    /// those that count towards it.
+    /// Number of running and requested machines before this purchase. If the purchase is to reach a minimum of
+    /// machines, this includes only machines that count towards that minimum.
     pub have: u32,
     /// The cap that made this launch smaller; `None` if no cap did.
     pub capped: Option<Capped>,
-    /// What a thousand photos cost in the launch's first pool, in millionths of USD; 0 for a machine to start.
+    /// What a thousand photos cost in the launch's first pool, in millionths of USD; 0 when a stopped machine is
+    /// started.
     pub chosen: MicroUsd,
     /// A pool that was not chosen, for comparison: what a thousand photos cost there, and why it was not chosen.
     pub instead_of: Option<(Pool, MicroUsd, NotChosen)>,
     /// Why machines are bought that the present photos do not need; `None` if the present photos need them.
     pub ahead: Option<Ahead>,
-    /// If nothing could be bought in the best pool: how the launch's first pool differs from it.
+    /// How the launch's first pool differs from the best pool (in zone or size, for example). Set only if nothing could
+    /// be bought in the best pool.
     pub escape: Option<Escape>,
-    /// True if a commitment covers the machines: they are paid for whether they run or not.
+    /// True if the machines are covered by a commitment, such as reserved instances, and so are paid for even if
+    /// unused.
     pub committed: bool,
 }
 
 /// Why machines are bought that the present photos do not need.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Ahead {
-    /// An operator's schedule wants machines now, or by the time when they are ready.
+    /// An operator's schedule wants machines now, or will want them before a machine bought now is ready.
     Schedule { name: String },
     /// The forecast from past weeks: the 90th percentile of the rates at which photos had to be processed in this
     /// quarter hour of the week, in photos per 10^12 µs.
     Week { quarter: u16, rate: u64 },
-    /// Machines kept for an unannounced burst: `hot` ones run, `stopped` ones do not.
+    /// Machines kept for an unannounced burst of photos: `hot` is the number kept running, `stopped` the number
+    /// stopped.
     Burst { hot: u32, stopped: u32 },
     /// The new machines replace more expensive ones. Of these, `machine` wasted the most: it has cost `extra`
     /// millionths of USD more than its replacement would have.
@@ -171,7 +176,7 @@ pub enum Capped {
     Hour,
     /// The cap on money in a day.
     Day,
-    /// The cap on machines of a new image version, which holds until the first of them has joined.
+    /// The cap on machines with a new image version. It applies until the first such machine has joined the cluster.
     Canary,
     /// An environment's cap on money in a day.
     Environment,
@@ -206,7 +211,8 @@ pub enum NotChosen {
     NotAllowed,
     /// It is a spot pool, and the spot prices are too old.
     PriceOld,
-    /// The pool has reached its share of the purchase, which the policy limits. No plan gives this reason.
+    /// The pool already has the largest share of the purchase that the policy allows. The planner never produces this
+    /// value.
     Share,
     /// The environment's photos may not go to the pool's region.
     Region,
@@ -282,11 +288,12 @@ pub struct LetGo {
 /// The numbers behind releasing a machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grounds {
-    /// There are no numbers: the reason says everything.
+    /// The reason for the release has no numbers attached.
     #[default]
     Plain,
-    /// `idle`: how long the machine was idle, in µs. `keep`: how long it was worth keeping, in µs. That is a share of a
-    /// new machine's time to readiness, or 0 if no photos came during that whole time.
+    /// `idle`: how long the machine was idle, in µs. `keep`: the idle timeout, in µs. The timeout is a fraction of the
+    /// time that a new machine takes to become ready. It is 0 if no photos have arrived for longer than a new machine
+    /// takes.
     Idle { idle: u64, keep: u64 },
     /// The machines together exceed this cap.
     Cap(Capped),
@@ -319,8 +326,8 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
     let gaps = size::gaps(now, fleet);
     if fleet.control.frozen.is_some() {
         scale.short = short::change(now, fleet, &size::late(now, fleet), true);
-        // A freeze stops the policy's purchases and its releases to save money. The caps still hold, so release
-        // machines that exceed them.
+        // During a freeze the policy buys nothing and releases no machine just to save money. The caps still apply, so
+        // release machines that exceed them.
         scale.let_go.extend(keep::over_caps(now, fleet));
         scale.let_go.truncate(DRAINS_PER_PLAN_MAX);
         return scale;

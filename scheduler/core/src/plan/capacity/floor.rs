@@ -53,8 +53,8 @@ impl Floor {
     }
 }
 
-/// How early machines for a schedule are bought, in µs before the schedule begins: the time to readiness (90th
-/// percentile) of the slowest pool, or the policy's `ready` if none was measured.
+/// How many µs before a schedule begins its machines are bought. This is the time that machines of the slowest pool
+/// take to become ready (90th percentile), or the policy's `ready` if no such time was measured.
 fn ahead(fleet: &Fleet) -> u64 {
     let measured = fleet.pools.values().filter_map(|record| record.ready_p90()).max();
     measured.unwrap_or(fleet.control.scaling.ready)
@@ -157,7 +157,7 @@ pub fn holds(fleet: &Fleet, floor: &Floor) -> bool {
     machines >= floor.machines && rate >= floor.rate
 }
 
-/// The order in which machines stay for a schedule: the cheapest first.
+/// Sort key that decides which machines a schedule keeps: the cheapest come first.
 type Order<'a> = (MicroUsd, Option<&'a InstanceId>);
 
 fn order(unit: &Unit) -> Order<'_> {
@@ -182,19 +182,20 @@ fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<Order<'a>> {
     all.get(last).copied()
 }
 
-/// Checks that all floors (minimums of machines) are still met when working machines are released. Each release counts
-/// in the checks of the next ones.
+/// Checks that all floors (minimums of machines) are still met when working machines are released. Each check takes the
+/// earlier releases into account.
 pub struct Held<'a> {
     fleet: &'a Fleet,
     floors: Vec<&'a Floor>,
-    /// For each floor (a minimum of machines), the number and rate of the machines that count for it, and the last
-    /// machine that stays for a schedule. Computed on first use, since most plans release nothing.
+    /// For each floor (a minimum of machines): the number and total throughput of the machines that count for it and,
+    /// for a schedule, the sort key of the most expensive machine kept. Computed on first use, since most plans release
+    /// nothing.
     have: Option<Vec<(u32, u128, Option<Order<'a>>)>>,
 }
 
 impl<'a> Held<'a> {
-    /// Starts a check in which no machine is released yet. Machines on their way do not count, since they may fail to
-    /// come.
+    /// Starts a check in which no machine is released yet. Requested machines that have not joined do not count towards
+    /// the minimums, since they may never join.
     pub fn new(fleet: &'a Fleet, floors: impl Iterator<Item = &'a Floor>) -> Held<'a> {
         Held {
             fleet,

@@ -1,7 +1,7 @@
 //! Which machines to release: those that are idle, too expensive or over the caps, and those that will do no more work.
-//! An idle machine is kept for a share (the policy's `keep`) of the time that a new one takes to be ready. If no photos
-//! came for that whole time, it goes at once. It also stays to the end of its minimum billed time, and while the
-//! waiting photos would need another machine without it.
+//! The idle timeout is a fraction (the policy's `keep`) of the time that a new machine takes to become ready. It is 0
+//! if no photos have arrived for longer than a new machine takes. In any case, an idle machine stays until its minimum
+//! billed time is over, and as long as releasing it would cause a purchase for the waiting photos.
 
 use super::floor::{self, Floor, Held};
 use super::replace::without;
@@ -19,8 +19,8 @@ pub fn let_go(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<L
     let mut all: Vec<LetGo> = Vec::new();
     let is_dear = |unit: &&Unit| super::rebound::is_dear(fleet, &unit.pool);
     if gaps.is_empty() {
-        // `gaps` does not count machines in pools that are too expensive. It is empty, so the work does not need these
-        // machines, and they can be released.
+        // `gaps` (the work that lacks machines) is computed without the machines in pools that are too expensive. It is
+        // empty, so these machines are not needed and can be released.
         let others_ready = fleet
             .units
             .iter()
@@ -66,8 +66,8 @@ pub(super) fn vcpus(fleet: &Fleet, pool: &Pool) -> u64 {
     quote.map_or(0, |quote| u64::from(quote.vcpus))
 }
 
-/// Shortens `gone`, the list of idle machines to release, until their release would cause no new purchase. An idle
-/// machine can still be needed, because no worker holds photos that wait for another attempt. If the machine were
+/// Shortens `gone`, the list of idle machines to release, until their release would cause no new purchase. A machine
+/// can be idle and still needed: photos that wait for a retry are not assigned to any worker. If the machine were
 /// released, a new one would be bought for these photos.
 pub(super) fn leave_missed(now: Time, fleet: &Fleet, gaps: &[Gap], gone: &mut Vec<&Unit>) {
     let busy = is_busy(fleet);
@@ -131,13 +131,14 @@ pub fn let_go_of(unit: &Unit, why: EndWhy, grounds: Grounds) -> Option<LetGo> {
     })
 }
 
-/// How long a machine was idle and how long it is worth keeping, in µs; `None` if it is busy or should be kept for now.
+/// If a machine has been idle for long enough to be released, returns its idle time and its idle timeout, in µs. `None`
+/// if it is busy or should be kept for now.
 pub fn idle_too_long(now: Time, fleet: &Fleet, unit: &Unit) -> Option<(u64, u64)> {
     let idle = now.0.saturating_sub(unit.idle?.0);
     let ready = offers::ready_in(fleet, &unit.pool);
-    // An idle machine costs as much per µs as a new one that is not ready yet. So compare the idle time with the time
-    // to readiness, instead of their costs. If no photos came for as long as a new machine takes to be ready, the burst
-    // is over, and keeping the machine is a waste.
+    // An idle machine costs as much per µs as a new one that is still booting. So compare the idle time with the boot
+    // time, instead of comparing costs. If no photos have arrived for longer than the boot time, the burst of photos is
+    // over, and keeping the machine is a waste.
     let quiet = fleet
         .last_work
         .is_some_and(|at| now.0.saturating_sub(at.0) > ready);

@@ -76,7 +76,7 @@ pub fn lifted(now: Time, fleet: &Fleet) -> Option<Lifted> {
     })
 }
 
-/// The fleet with the machines of these launches on their way.
+/// A copy of the fleet that includes the machines of these launches, as requested but not yet ready.
 fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
     let mut after = fleet.clone();
     for buy in buys {

@@ -15,8 +15,8 @@ use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, Time};
 
-/// For this many µs after a closed pool reopens, it is asked for one machine only. Later it is asked for any number: an
-/// old refusal says little, and a burst needs many machines in one call.
+/// For this many µs after a closed pool reopens, launches request only one machine there. Later they request any
+/// number: an old refusal by the cloud says little, and a burst of photos needs many machines in one call.
 const DOUBTED: u64 = 60 * SECOND;
 
 /// A pool in which machines may be bought.
@@ -39,9 +39,11 @@ pub(super) struct Row<'a> {
     pub committed: bool,
     /// True if the pool is closed, but a capacity reservation there has machines.
     pub reserved: bool,
-    /// If nothing may be bought in the best pool: how this pool differs from it.
+    /// How this pool differs from the best pool (in zone or size, for example). Set only if nothing may be bought in
+    /// the best pool.
     pub escape: Option<Escape>,
-    /// The position of `escape` in the policy's escape order. Pools with a lower position are preferred.
+    /// The position of this pool's difference from the best pool (`escape`) in the policy's ordered list of fallbacks.
+    /// Pools with a lower position are preferred.
     pub step: usize,
 }
 
@@ -50,13 +52,13 @@ impl Row<'_> {
         RATE / u128::from(self.speed.us_per_photo.max(1))
     }
 
-    /// True if the number of machines that may be bought in the pool is limited: they are requested in a launch of
-    /// their own.
+    /// True if only a limited number of machines may be bought in the pool. Such a pool gets a launch of its own.
     pub fn is_limited(&self) -> bool {
         self.most < u32::MAX || self.of_type.is_some()
     }
 
-    /// Maximum number of machines that may be bought in the pool, as far as the pool and its instance type limit it.
+    /// Maximum number of machines that may be bought in the pool: the lower of the pool's limit and its instance
+    /// type's.
     pub fn may_have(&self) -> u32 {
         self.most.min(self.of_type.unwrap_or(u32::MAX))
     }
@@ -94,8 +96,8 @@ fn ranked(total: u64, away: bool, scaling: &BuyingPolicy) -> u64 {
 /// A pool that is not chosen, the cost of a thousand photos there, and the reason.
 pub(super) type Other = (Pool, MicroUsd, NotChosen);
 
-/// Of the pools that can run the recogniser: those in which machines may be bought, best first, and the others,
-/// cheapest first.
+/// Splits the pools that can run the recogniser into two lists: those in which machines may be bought, best first, and
+/// the others, cheapest first.
 pub(super) fn rows<'a>(
     now: Time,
     fleet: &'a Fleet,
@@ -148,8 +150,8 @@ pub(super) fn rows<'a>(
     (paid, others)
 }
 
-/// If nothing may be bought in the best pool, notes in each row how the row's pool differs from the best one. If it
-/// differs in several ways, the one that comes last in the policy's escape order counts.
+/// If nothing may be bought in the best pool, records in each row how the row's pool differs from the best one. Of
+/// several differences, it records the one that comes last in the policy's ordered list of fallbacks (`escape`).
 fn escape(scaling: &BuyingPolicy, place: &Place, rows: &mut [Row], others: &[Other]) {
     let away = |pool: &Pool| !place.home.is_empty() && place.home != pool.region;
     let not_now = |why: NotChosen| {
@@ -238,7 +240,8 @@ fn reserved(now: Time, fleet: &Fleet, pool: &Pool) -> Option<u32> {
     (most > 0 && !banned).then_some(most)
 }
 
-/// One row for each commitment that pays for further machines, in its best pool. Photos there cost only their transfer.
+/// For each commitment (machines paid for in advance) that is not used up, a row for the best pool that it covers. The
+/// row's cost includes only the transfer of photos, since the machines are already paid for.
 fn committed<'a>(fleet: &Fleet, rows: &[Row<'a>]) -> Vec<Row<'a>> {
     let mut paid = Vec::new();
     for one in &fleet.control.scaling.commitments {
@@ -271,8 +274,8 @@ fn is_outbid(fleet: &Fleet, pool: &Pool) -> bool {
     pool.market == Market::Spot && quote.is_some_and(|quote| quote.price > quote.on_demand)
 }
 
-/// How many further machines may be bought in a pool, and how many of its instance type in all pools together if that
-/// is limited; or why none may be bought. `types` are the instance types that schedules want.
+/// Returns how many more machines may be bought in a pool, and how many more of its instance type in all pools together
+/// (`None`: no limit). The error says why none may be bought. `types` are the instance types that schedules want.
 pub(super) fn may_buy(
     now: Time,
     fleet: &Fleet,
@@ -304,8 +307,8 @@ pub(super) fn may_buy(
     if of_type == Some(0) {
         return Err(NotChosen::Unmeasured);
     }
-    // The last request in this pool failed a short time ago, or EC2 took back too many of its machines. So ask for a
-    // single machine, and for no other one until this one has joined.
+    // If a request in this pool failed recently, or EC2 reclaimed too many of the pool's machines, request a single
+    // machine as a probe. Request no other machine there until the probe has joined.
     let is_doubted = |record: &PoolRecord| {
         let opened = record.closed_until.unwrap_or_default();
         record.refusals > 0 && now.0.saturating_sub(opened.0) < DOUBTED

@@ -25,7 +25,7 @@ pub(super) struct Room<'a> {
     used: Committed,
     canary: u64,
     instances: (u32, Capped),
-    /// [`Fleet::left`], less what this plan buys.
+    /// Each environment's remaining budget ([`Fleet::left`]), minus the cost of what this plan buys.
     left: BTreeMap<EnvId, u64>,
     asked: Asked,
 }
@@ -83,7 +83,8 @@ impl Room<'_> {
             count,
             ..wanted.clone()
         };
-        // Binary search for the number of machines: the caps allow `fits` machines, but not `breaks`.
+        // Binary search for the largest number of machines that the caps allow: `fits` is allowed, `breaks` is too
+        // many.
         let (mut fits, mut breaks) = (0, wanted.count);
         while breaks - fits > 1 {
             let middle = fits + (breaks - fits) / 2;
@@ -108,8 +109,8 @@ impl Room<'_> {
     }
 }
 
-/// Reduces a launch to what the caps for the whole cluster allow, given `others` that are requested at the same time.
-/// Also returns the cap that limited it.
+/// Reduces a launch to what the cluster-wide caps allow. `others` are launches that are requested at the same time and
+/// count against the caps too. Also returns the cap that reduced the launch.
 pub fn within_caps<'a>(
     now: Time,
     fleet: &Fleet,
@@ -121,8 +122,8 @@ pub fn within_caps<'a>(
     room.fit(EnvId::default(), wanted)
 }
 
-/// Launches for `gaps`, earliest deadline first. If there are no such launches, those for a floor (a minimum of
-/// machines) that is not met.
+/// Plans launches for the photos that lack machines (`gaps`), earliest deadline first. If that yields no launch, plans
+/// launches for one floor (a minimum of machines) that is not met.
 pub fn pick(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<Buy> {
     let mut room = Room::new(now, fleet);
     let mut gaps: Vec<&Gap> = gaps.iter().collect();
@@ -141,8 +142,8 @@ pub fn pick(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<Buy
     let mut left = LAUNCHES_PER_PLAN_MAX as usize - buys.len();
     let apart = buys.into_iter().flat_map(|(buy, shares)| {
         let zones = by_zone(&buy.wanted, &shares);
-        // A plan has a limited number of launches. If too few are left for one launch in each zone, a single launch
-        // names all zones: otherwise some photos would get no machine.
+        // A plan may contain only a limited number of launches. If too few remain to give each zone its own launch,
+        // keep one launch that names all zones. Otherwise the limit would leave some photos without machines.
         let Some(less) = (left + 1).checked_sub(zones.len()) else {
             return vec![buy];
         };
@@ -163,7 +164,7 @@ pub fn pick(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<Buy
 
 /// What prevents buying one machine for photos that would be late.
 pub enum Obstacle {
-    /// Nothing prevents the purchase, or only that a type's speed must be measured first.
+    /// Nothing prevents the purchase, or it only waits until the speed of an instance type is measured.
     None,
     /// A cap on machines or money is reached.
     Cap(Capped),
@@ -179,7 +180,8 @@ pub enum Obstacle {
 /// What prevents buying one machine for photos that would be late (`gap`).
 pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
     if !fleet.market.speeds.contains_key(&gap.recogniser) {
-        // These are the recogniser's first photos, and the market's next view will say where they can run.
+        // These are the recogniser's first photos, so the market data does not cover it yet. The next update of that
+        // data will say which pools can run it.
         return Obstacle::None;
     }
     let (rows, others) = rows(now, fleet, &gap.recogniser, &gap.place);
@@ -192,8 +194,8 @@ pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
     match () {
         () if others.is_empty() => return Obstacle::NoPool,
         () if any(NotChosen::Closed) => {}
-        // Of a type whose speed is unknown, only one machine is bought at first, to measure it. This machine is coming
-        // or at work. So there is no shortage to report.
+        // While an instance type's speed is unknown, only one machine of that type is bought, to measure it. That
+        // machine is already requested or working, so there is no shortage to report.
         () if any(NotChosen::Unmeasured) => return Obstacle::None,
         () if any(NotChosen::Schedule) => return Obstacle::Schedule,
         () => {}
@@ -210,7 +212,7 @@ pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
     Obstacle::Closed(ready.min())
 }
 
-/// True if the caps of the whole cluster allow some machines for a gap, but fewer than it needs.
+/// True if the cluster-wide caps allow some of the machines that the photos of `gap` lack, but not all of them.
 pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     let (rows, _) = rows(now, fleet, &gap.recogniser, &gap.place);
     let Some(first) = rows.iter().find(|row| !row.committed) else {
@@ -223,8 +225,8 @@ pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
     fits.count > 0 && capped.is_some_and(|cap| cap != Capped::Environment)
 }
 
-/// Returns what machines bought now must do to close the gap, the µs until those in the best pool (`first`) are ready,
-/// and the deadline that needs the highest rate.
+/// For photos that lack machines (`gap`), returns the throughput that new machines must add, the µs until a machine of
+/// the best pool (`first`) is ready, and the deadline that needs the highest throughput.
 fn wants(now: Time, gap: &Gap, first: &Row, scaling: &BuyingPolicy) -> (Want, u64, Time) {
     let (rate, due) = gap.rate(now, first.ready, first.last(), scaling.late_within);
     let within = due.0.saturating_sub(now.0);
@@ -236,7 +238,7 @@ fn wants(now: Time, gap: &Gap, first: &Row, scaling: &BuyingPolicy) -> (Want, u6
     (want, first.ready, due)
 }
 
-/// Launches for one gap. `late`: see [`Gap::late`].
+/// Plans launches for one group of photos that lack machines (`gap`). For the parameter `late`, see [`Gap::late`].
 fn for_gap<F: FnOnce() -> Vec<Gap>>(
     now: Time,
     fleet: &Fleet,
@@ -337,8 +339,8 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Room) -> Vec<(B
     let ready_in = first.ready;
     let stays = |unit: &&Unit| !super::rebound::is_dear(fleet, &unit.pool);
     let (machines, rate) = super::floor::have(fleet, floor, fleet.units.iter().filter(stays));
-    // The policy's spare percentage is added only if the floor's rate itself is not met: a lack of spare machines alone
-    // causes no purchase.
+    // Add the policy's spare percentage only if throughput is below the required minimum (`floor.rate`). A lack of
+    // spare capacity alone causes no purchase.
     let missing = match rate < floor.rate {
         true => Want::Rate(scaling.with_spare(floor.rate) - rate, QUARTER),
         false => Want::Machines(floor.machines.saturating_sub(machines)),
@@ -381,8 +383,8 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Room) -> Vec<(B
     buys
 }
 
-/// The number of machines to buy in each row's pool, if a number of machines is wanted and not a rate. They may wait
-/// without work, so the price of a machine decides, not the cost of a photo: a large machine would waste the most.
+/// How many machines to buy in each row's pool when the goal is a number of machines, not a throughput. These machines
+/// may sit idle, and a large one would waste the most. So pools are ranked by price per machine, not by cost per photo.
 fn cheapest_machines(rows: &mut [Row], want: Want, scaling: &BuyingPolicy, asked: &mut Asked) -> Vec<u32> {
     rows.sort_by_key(|row| {
         (
@@ -396,10 +398,11 @@ fn cheapest_machines(rows: &mut [Row], want: Want, scaling: &BuyingPolicy, asked
     spread(rows, want, scaling, Near::BY_PRICE, asked)
 }
 
-/// Machines that can be bought in one launch. The cloud may start any mix of the choices that a launch names, so
-/// [`by_zone`] usually splits it.
+/// Machines that can be bought in one launch. The cloud may start any mix of the pools that a launch names, so
+/// [`by_zone`] usually splits the launch into one per zone.
 struct Group<'r, 'a> {
-    /// The group's first pool. Its cost and the reason to choose it explain the launch, unless that is split.
+    /// The group's first pool. The launch's explanation gives this pool's cost and why it was chosen, unless the launch
+    /// is split by zone.
     lead: &'r Row<'a>,
     wanted: Wanted,
     /// The intended number of machines in each pool that the launch names.
@@ -453,9 +456,9 @@ fn groups<'r, 'a>(rows: &'r [Row<'a>], counts: &[u32], template: u32) -> Vec<Gro
     all.into_iter().map(group).collect()
 }
 
-/// Splits a launch into one for each zone, each with the cost and escape of its first pool. If a launch named several
-/// zones, all its machines could end up in a single one, and the share of each pool would not hold. If the caps allow
-/// fewer machines, each zone gets proportionally fewer.
+/// Splits a launch into one launch per zone. Each comes with the `Share` of its first pool, to explain the purchase.
+/// Without the split, the cloud could start all machines in one zone, and so ignore the planned spread over pools. If
+/// the caps have reduced the launch, each zone gets proportionally fewer machines.
 fn by_zone(wanted: &Wanted, shares: &[Share]) -> Vec<(Wanted, Share)> {
     let mut zones: Vec<(u64, Vec<Choice>, Share)> = Vec::new();
     for (choice, share) in wanted.choices.iter().zip(shares) {

@@ -9,9 +9,9 @@ use super::spread::{Near, Want};
 use crate::limits::MACHINES_MAX;
 use crate::types::{EnvId, MicroUsd};
 
-/// Removes machine sizes that are too small: the caps allow too few such machines for the wanted work, and larger ones
-/// would do all of it, or more of it at about the same cost. Returns the best pool that was removed, so that the
-/// explanation of the purchase can name it.
+/// Removes from `rows` the pools whose machines are too small. A size is too small if the caps allow too few such
+/// machines for the work, while larger machines would do all of the work, or more of it at about the same cost. Returns
+/// the best pool that was removed, so that the explanation of the purchase can name it.
 pub(super) fn leave_small(rows: &mut Vec<Row>, want: Want, env: EnvId, room: &Room) -> Option<Other> {
     let whole = want.whole();
     let done = |row: &Row| {

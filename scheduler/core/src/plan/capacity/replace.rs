@@ -1,13 +1,12 @@
-//! Replaces machines with those of a cheaper spot pool: on-demand machines, and spot machines that have run for long. The
-//! replacement comes first: a machine that works, or that is kept for work, is released only when another one is there
-//! in its place.
+//! Replaces on-demand machines and long-running spot machines with machines of a cheaper spot pool. The replacement is
+//! bought first: a machine that works, or that is kept for work, is released only after its replacement has joined.
 //!
 //! When a cheaper pool becomes available again, it is unknown how long the present machines will be busy. So a machine
-//! is not replaced at once, but when it has cost a certain amount more than a machine of that pool would have:
-//! [`TIMES`] times what a replacement costs before it works. This is the rule for the ski rental problem (Karlin et
-//! al., Competitive snoopy caching, 1988) with a higher threshold, so that a short burst of work replaces no machine.
-//! No machine is replaced for work that ends soon either, unless a minimum of machines needs it anyway: if no new work
-//! comes, the present work must last for twice the time that a replacement takes to be ready.
+//! is not replaced at once. Its extra cost, compared with a machine of that pool, must first exceed [`TIMES`] times the
+//! cost of booting a replacement. This is the rule for the ski rental problem (Karlin et al., Competitive snoopy
+//! caching, 1988) with a higher threshold, so that a short burst of work replaces no machine. If no new work arrives,
+//! the present work must also last for twice a replacement's boot time. That condition does not apply to a machine that
+//! is needed to meet a minimum of machines.
 
 use std::collections::BTreeSet;
 
@@ -25,9 +24,11 @@ use crate::state::fleet::launches::Wanted;
 use crate::state::fleet::machines::EndWhy;
 use crate::types::{EnvId, InstanceId, Market, MicroUsd, SECOND, Time};
 
-/// A machine is replaced once its extra cost exceeds this many times what the replacement costs before it works.
+/// A machine is replaced once it has cost more than a cheaper one would have, by over this many times the cost of
+/// booting the cheaper one.
 const TIMES: u64 = 10;
-/// A spot machine is replaced only after it has worked for this many µs. The machines for a burst are gone by then.
+/// A spot machine is replaced only after it has worked for this many µs. Machines bought for a short burst of photos
+/// are released before then.
 const SPOT_STAYS: u64 = 15 * 60 * SECOND;
 
 /// A machine, and how much more it has cost than a machine of a cheaper pool would have.
@@ -49,8 +50,8 @@ pub(super) fn serves(fleet: &Fleet, row: &Row, unit: &Unit) -> bool {
     unit.pool.region == *region || !row.away && fleet.needs.iter().all(|need| need.place.allows(region))
 }
 
-/// The region of the photos of the first spec that has work. All regions are allowed here: [`serves`] checks what the
-/// environments allow.
+/// Where the photos are: the region of the first spec that has work. The result does not restrict the regions to buy
+/// in, because [`serves`] checks which regions the environments allow.
 pub(super) fn home(fleet: &Fleet) -> Place {
     Place {
         home: fleet
@@ -61,7 +62,8 @@ pub(super) fn home(fleet: &Fleet) -> Place {
     }
 }
 
-/// Machines whose extra cost over this spot pool justifies a replacement, the largest extra cost first.
+/// Machines that have cost enough more than machines of the spot pool in `row` to justify replacing them. The largest
+/// extra cost comes first.
 fn dearer<'a>(
     now: Time,
     fleet: &'a Fleet,
@@ -83,7 +85,8 @@ fn dearer<'a>(
         };
         let saved = unit.price.0.checked_sub(there(row.quote.price.0).ok()?)?;
         let extra = match unit.pool.market {
-            // Spot prices change, so compare what both pools really cost: a short peak is no reason to move.
+            // Spot prices change, so compare the two pools' costs over their price history. A short price peak is no
+            // reason to replace a machine.
             Market::Spot if saved > 0 => {
                 let here = fleet.market.pools.get(&unit.pool)?;
                 let since = since.max(here.lately.first()?.0).max(row.quote.lately.first()?.0);
@@ -131,9 +134,9 @@ fn is_replaceable(now: Time, unit: &Unit) -> bool {
     may && unit.machine.is_some() && unit.worker.is_some() && !unit.leaves
 }
 
-/// Finds the best spot pool for the present work and the machines to replace with machines from there, and
-/// passes both to `then`. The floors (minimums of machines) that `asked` selects must still be met without the replaced
-/// machines.
+/// Finds the best spot pool for the present work, and the machines that should be replaced by machines of that pool.
+/// Passes both to the callback `then`. The predicate `asked` selects the floors (minimums of machines) that must still
+/// be met without the replaced machines.
 fn look<T>(
     now: Time,
     fleet: &Fleet,
@@ -157,8 +160,8 @@ fn look<T>(
     let spot = rows
         .iter()
         .filter(|row| row.pool.market == Market::Spot && row.of_type.is_none());
-    // Try the best pool of each size and region, not only the best pool overall. That pool may have large machines,
-    // which cost more than the small machine to replace, even if their cost per photo is low.
+    // Try the best pool of each size and region, not only the best pool overall. The overall best may have large
+    // machines, which cost little per photo but more per hour than the small machine to be replaced.
     let mut sizes = BTreeSet::new();
     let best = spot
         .filter(counts)
@@ -237,7 +240,7 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         };
         Some(launch(now, fleet, row, machines, ahead)).filter(|buy| buy.wanted.count > 0)
     };
-    // Machines that a floor (a minimum of machines) wants on demand stay: spot machines do not count for it.
+    // Do not replace machines that are needed for a minimum of on-demand machines: spot machines do not count for it.
     look(now, fleet, floors, |floor| floor.on_demand, buy)
         .flatten()
         .into_iter()

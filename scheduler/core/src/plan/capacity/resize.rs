@@ -1,12 +1,12 @@
 //! Replaces machines that are too large for their work with smaller ones, which are bought first. A large machine that
 //! gets a few photos a minute is never idle for long enough to be released as an idle one.
 //!
-//! A machine is too large if less than half of it was needed in the last minutes, and smaller machines could have done
-//! its work for half its price or less. The difference in price is wasted. The smaller machines are bought once this
-//! waste exceeds [`TIMES`] times what the large machine costs before it works, because a large machine must be bought
-//! again if more photos come. [`replace`](super::replace) follows the same rule. When the smaller machines work, the
-//! large one is released. A machine is released without a replacement if the other machines could have done its work
-//! for as long as it takes to waste that much.
+//! A machine is too large if less than half of its capacity was needed in the last minutes, and smaller machines could
+//! have done its work for half its price or less. The difference in price is wasted. The smaller machines are bought
+//! once this waste exceeds [`TIMES`] times the cost of booting the large machine, because a large machine must be
+//! booted again if more photos come. [`replace`](super::replace) follows the same rule. When the smaller machines work,
+//! the large one is released. If the other machines could have done all of a machine's work, its whole price is wasted.
+//! It is then released without a replacement, once the waste reaches the same threshold.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ use crate::policy::{BuyingPolicy, WHOLE};
 use crate::state::fleet::machines::EndWhy;
 use crate::types::{Market, MicroUsd, Pool, Time};
 
-/// A large machine is replaced once its waste exceeds this many times what such a machine costs before it works.
+/// A large machine is replaced once the money wasted on its unused size exceeds this many times the cost of booting it.
 const TIMES: u64 = 2;
 /// Maximum number of small machines that may replace one large machine.
 const FOR_ONE: u32 = 4;
@@ -40,8 +40,9 @@ type Rates<'a> = BTreeMap<&'a str, u128>;
 struct Loads<'a>(&'a Fleet);
 
 impl<'a> Loads<'a> {
-    /// The highest load of each recogniser, in photos: those that wait or run now, or those that ended in one of the
-    /// minutes of the last `us` µs, whichever is more. `None` if this leader has not seen all of that time.
+    /// The peak load of each recogniser, in photos. It is the larger of two numbers: the photos that wait or run now,
+    /// and the most photos that ended in one minute during the last `us` µs. `None` if this leader's counts do not
+    /// reach back that far.
     fn since(&self, us: u64) -> Option<BTreeMap<&'a str, u64>> {
         let minutes = usize::try_from(us.div_ceil(MINUTE)).ok()?;
         let before = self.0.done.get(..minutes)?;
@@ -57,7 +58,7 @@ impl<'a> Loads<'a> {
         Some(most)
     }
 
-    /// The same as [`since`](Self::since), but `None` if `unit` was not there for all of that time.
+    /// Like [`since`](Self::since), but `None` if the machine `unit` has worked for less than `us` µs.
     fn beside(&self, now: Time, unit: &Unit, us: u64) -> Option<BTreeMap<&'a str, u64>> {
         let is_there = now.0.saturating_sub(unit.since?.0) >= us;
         is_there.then(|| self.since(us)).flatten()
@@ -91,13 +92,13 @@ fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
 struct Without<'a> {
     unit: &'a Unit,
     others: Rates<'a>,
-    /// µs for which the machine must have been too large or not needed before it goes. In this time, its price adds up
-    /// to the waste that justifies its release.
+    /// For how many µs the machine must have been too large or unneeded before it is released. Its cost over this time
+    /// equals the waste that justifies a release.
     long: u64,
 }
 
-/// Busy machines that no commitment pays for and that are not needed for the floors (minimums of machines) selected by
-/// `asked`: one of each pool, the most expensive first.
+/// Busy machines that could be released or replaced: one per pool, the most expensive first. Leaves out machines that
+/// are paid for in advance, and those needed for a floor (a minimum of machines) that the predicate `asked` selects.
 fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> bool) -> Vec<Without<'a>> {
     let works = |unit: &&Unit| unit.worker.is_some() && !unit.leaves;
     let paid = paid_for(fleet);
@@ -151,7 +152,7 @@ struct Smaller<'r, 'a> {
     machines: u32,
     /// Price of all the smaller machines, in millionths of USD an hour.
     price: u64,
-    /// µs for which the smaller machines must have been sufficient before they are bought.
+    /// Length of the recent period, in µs, whose load the smaller machines must be able to handle to be bought.
     long: u64,
 }
 
@@ -189,8 +190,8 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         .collect()
 }
 
-/// The fewest machines of a row's pool that could have done the work of the `large` machine at half its price or less,
-/// for long enough to justify the replacement.
+/// The fewest machines of the pool in `row` that can replace the machine `large`. Together they must cost at most half
+/// its price. They must also have been able to do its work for long enough that the saving justifies the replacement.
 fn smaller<'r, 'a>(
     now: Time,
     fleet: &Fleet,
@@ -237,7 +238,8 @@ fn buy(
     let ready = Time(now.0.saturating_add(row.ready));
     let comes = Unit::coming(&fleet.market, &fleet.needs, row.pool, ready, row.price());
     after.units.extend((0..best.machines).map(|_| comes.clone()));
-    // The floors must be met without the large machine. Otherwise it would stay beside its replacements.
+    // All floors (minimums of machines) must be met without the large machine. Otherwise it would keep running beside
+    // its replacements.
     if !gaps(now, &after).is_empty() || !floors.iter().all(|floor| floor::holds(&after, floor)) {
         return None;
     }
