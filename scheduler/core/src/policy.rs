@@ -212,8 +212,8 @@ pub struct BuyingPolicy {
     /// While the cluster has machines, it buys more only if the rate of photos that these cannot do in time is at least
     /// this share of the machines' own rate, in thousandths. `is_time` in `plan/capacity/size.rs` lists the exceptions.
     pub grown: u32,
-    /// Once this many µs have passed since the last launch, the cluster may also buy before `grown` is reached: if no
-    /// work has come for this long, or if waiting this long again would require over a tenth more machines.
+    /// Minimum time in µs since the last launch before the cluster buys without reaching the threshold `grown`. It then
+    /// buys if no work has arrived for this long, or if waiting this long again would require over 10 % more machines.
     pub again: u64,
     /// When a spot pool is too expensive; `None`: never.
     pub threshold: Option<Threshold>,
@@ -221,8 +221,9 @@ pub struct BuyingPolicy {
     pub probe_first: u64,
     /// Each refusal in a row doubles the wait `probe_first`, up to this many µs.
     pub probe_max: u64,
-    /// An idle machine is kept for at least this part of the time that a new one takes to be ready, in thousandths. It
-    /// goes sooner if caps or prices forbid it, or if no photos came for that whole time.
+    /// How long an idle machine is kept at least, in thousandths of the time that a new machine takes to be ready. It
+    /// is released sooner if caps or prices require that, or if no photo has arrived for as long as a new machine
+    /// takes.
     pub keep: u32,
     /// If the price feed has failed for longer than this, in µs, only on-demand machines are bought.
     pub stale_after: u64,

@@ -48,7 +48,7 @@ pub enum Basis {
     Live,
     /// The last good price, because the feed or this pool's newest price failed its checks.
     LastGood,
-    /// The on-demand price, because the last good spot price is too old.
+    /// The on-demand price stands in for the spot price, because the last good spot price is too old.
     OnDemand,
 }
 

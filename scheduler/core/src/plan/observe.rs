@@ -27,11 +27,11 @@ pub struct Observation {
     pub now: Time,
     /// What one photo of each spec needs.
     pub specs: BTreeMap<SpecId, Resources>,
-    /// Tasks that may be assigned, each environment's in its queue order.
+    /// Tasks that may be assigned. The tasks of each environment are in the order of its queue.
     pub demand: Vec<Demand>,
     /// For each environment with tasks in `demand`: how many tasks workers hold for it and may hold.
     pub shares: BTreeMap<EnvId, Share>,
-    /// Workers that have room for at least one task that waits or might move.
+    /// Workers that have room for at least one task: a waiting task, or one that could be moved from another worker.
     pub workers: Vec<WorkerView>,
     /// True if there are more tasks to assign than `demand` shows.
     pub more: bool,
@@ -39,7 +39,7 @@ pub struct Observation {
     pub hides_some: bool,
     /// Tails that might move to another worker: the tasks at the end of a run that its worker has not started.
     pub tails: Vec<Tail>,
-    /// True if there are more tails than shown.
+    /// True if `tails` leaves out some tasks that could be moved to another worker.
     pub more_tails: bool,
     /// Machines and money, if a decision about machines is due.
     pub fleet: Option<Box<Fleet>>,
@@ -99,10 +99,10 @@ pub struct WorkerView {
     /// Of the specs that the plan may assign: those that the worker can run and is not paused for, and how many photos
     /// of each it may hold.
     pub can: BTreeMap<SpecId, u32>,
-    /// Maximum number of photos that the worker may hold in total: the lowest [`credit`] among the specs of its photos
-    /// and of the next job in each environment's queue, if it can run that. Slow photos have a lower credit than quick
-    /// ones. With a separate limit for each spec, a worker that is refilled with quick photos would never have room for
-    /// slow ones.
+    /// Maximum number of photos that the worker may hold in total. It is the lowest [`credit`] among these specs: those
+    /// of the worker's photos, and those of each environment's next job that the worker can run. Slow photos have a
+    /// lower credit than quick ones. With a separate limit for each spec, a worker that is refilled with quick photos
+    /// would never have room for slow ones.
     pub most: u32,
     /// Specs on probation: the worker was paused for them because their photos failed here and succeeded elsewhere. It
     /// gets a single photo of each as a test. `true`: it may get that photo now.
@@ -198,10 +198,10 @@ pub enum Look {
     Back,
 }
 
-/// Observes the state for the workers about which `known` returns something. Of each spec, the observation shows no
-/// more tasks than these workers have room for, and no more than the spec's environment may still hold. Tasks that some
-/// workers must not get are counted apart. `coming` are proposed jobs that will exist before the plan is applied; they
-/// come after all present work. `failed` are photos that should go to another worker.
+/// Builds an observation that covers the workers for which `known` returns `Some`. For each spec, it shows no more
+/// tasks than these workers have room for, and no more than the spec's environment may still hold. Tasks that some
+/// workers must not get count separately against this limit. `coming` lists proposed jobs that will exist before the
+/// plan is applied; they queue after all present work. `failed` lists photos that should go to another worker.
 pub fn observe<'a>(
     state: &State,
     now: Time,
@@ -408,8 +408,8 @@ fn demand(
     seen: &mut Observation,
 ) {
     let mut found: Vec<(QueueKey, Demand)> = Vec::new();
-    // Each spec gets an equal part of what can be shown, so that one spec with many separate ranges of tasks cannot
-    // hide the other specs.
+    // Split the limit on ranges of tasks (`most`) equally among the specs, so that a spec with many separate ranges
+    // cannot crowd the other specs out of the observation.
     let most_pieces = (most / room.len().max(1)).max(1);
     let mut cuts: BTreeMap<EnvId, QueueKey> = BTreeMap::new();
     for (spec, room) in room {

@@ -162,9 +162,9 @@ pub fn place(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
             return;
         }
     }
-    // Ask for another plan if photos are to be prefetched. A worker may process them before photos that it already
-    // holds, and it may then be better to move these held photos to a free slot elsewhere. This observation does not
-    // show all free slots: it leaves out workers that can run none of the waiting tasks.
+    // If this plan assigns photos to prefetch, ask for another plan. A worker may run the new photos before those that
+    // it already holds, and the next plan can move the delayed ones to a free slot elsewhere. This plan cannot, because
+    // its observation omits workers that can run none of the waiting tasks.
     let ahead = |a: &Assign| matches!(a.because, Because::Ahead { .. });
     plan.more |= plan.assign.iter().any(ahead);
 }

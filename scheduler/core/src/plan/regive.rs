@@ -79,7 +79,7 @@ pub fn regive(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
             move_tails(seen, left, &mut rooms[to], there, plan);
         }
     }
-    // Ask for another plan: it may use the room that the slow workers now have, or see tails that were not shown.
+    // Ask for another plan. It may fill the room that these moves freed, or move tasks that this observation left out.
     plan.more |= !plan.regive.is_empty() && (!seen.demand.is_empty() || seen.more_tails);
 }
 

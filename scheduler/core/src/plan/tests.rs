@@ -373,8 +373,9 @@ fn cases() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// No worker gets more than its slots, credit and memory allow, or tasks that it cannot run. No task is assigned
-    /// without demand or twice, and none overtakes an earlier one of its environment that would have fitted there.
+    /// No worker gets more than its slots, credit and memory allow, or tasks that it cannot run. Only waiting tasks are
+    /// assigned, and none twice. No task overtakes an earlier task of its environment that would have fitted on the
+    /// same worker.
     #[test]
     fn plans_keep_within_their_world(world in world()) {
         let log = build(&world);

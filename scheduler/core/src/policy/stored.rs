@@ -65,7 +65,8 @@ rules! {
     billing: Terms,
 }
 
-/// The first three variants are the old form: the mode, then the rules.
+/// The binary encoding of a policy. The first three variants are the form that builds up to cluster version 5 can read:
+/// the variant gives the mode, and the rules follow.
 #[derive(Serialize, Deserialize)]
 enum Stored {
     Off(Rules),
@@ -77,7 +78,7 @@ enum Stored {
 
 impl Serialize for BuyingPolicy {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        // People and their programs see one flat list of fields.
+        // Human-readable formats, such as JSON, get one flat list of fields.
         if to.is_human_readable() {
             return BuyingPolicy::serialize(self, to);
         }
@@ -152,7 +153,8 @@ mod tests {
             ..BuyingPolicy::default()
         };
         let bytes = postcard::to_allocvec(&own).unwrap();
-        // Mode 2, template 1, spot and on demand: what follows are the fields in their old order.
+        // The encoding begins with mode 2, template 1, and the flags `spot` and `on_demand`, in the order that older
+        // builds expect.
         assert_eq!(bytes[..4], [2, 1, 1, 1]);
         assert_eq!(postcard::from_bytes::<BuyingPolicy>(&bytes).unwrap(), own);
         let mut valued = own.clone();

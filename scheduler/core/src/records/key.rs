@@ -202,8 +202,8 @@ pub fn kept_range(first: JobId, last: JobId) -> (Vec<u8>, Vec<u8>) {
     (of(first), of(JobId(last.0 + 1)))
 }
 
-/// The task that the key of a kept record names, or the first one if the record is of several; `None` if the key is
-/// malformed.
+/// The task index in the key of a kept record. If the record covers several tasks, this is the first of them. `None` if
+/// the key is malformed.
 pub fn kept_task(key: &[u8]) -> Option<u64> {
     let mut rest = key;
     <(JobId, EnvId, (u8, u64))>::parse(&mut rest).map(|(_, _, (_, task))| task)

@@ -7,7 +7,7 @@ use crate::plan::observe::fleet::{Fleet, Unit};
 use crate::types::Time;
 
 /// The next report about a shortage of machines: `None` if there is nothing new to say, `Some(None)` if the shortage is
-/// over. `nothing`: this plan buys and starts no machines.
+/// over. `nothing` is true if the current plan neither buys nor starts a machine.
 pub fn change(now: Time, fleet: &Fleet, gaps: &[Gap], nothing: bool) -> Option<Option<Short>> {
     let said = fleet.control.short.map(|(short, _)| short);
     let photos: Vec<&Gap> = gaps.iter().filter(|gap| gap.count() > 0).collect();

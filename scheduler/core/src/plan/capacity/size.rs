@@ -22,13 +22,13 @@ pub struct Gap {
     pub recogniser: String,
     /// Number of all photos of the spec that have not ended.
     pub photos: u64,
-    /// Number of photos for the new machines, by when they should be done, earliest first. If `sooner` is set, photos
-    /// that are still expected count too.
+    /// The photos that new machines must do, as (target time, number of photos), earliest first. If `sooner` is set,
+    /// the number includes photos that are expected but have not arrived.
     pub missing: Vec<(Time, u64)>,
-    /// For a gap that deadlines cause: the deadline and the number of the photos that a burst will probably add within
-    /// seconds. They are not in `missing`.
+    /// Photos that a burst will probably add within seconds, as (assumed deadline, number of photos). They are not in
+    /// `missing`. The number is 0 unless photos of this gap would miss a deadline.
     pub soon: (Time, u64),
-    /// If no deadline asks for machines: those that are worth buying to have the photos sooner.
+    /// Set if the photos would meet their deadlines anyway: the machines that are worth buying to finish them sooner.
     pub sooner: Option<Worthwhile>,
 }
 
@@ -38,8 +38,8 @@ impl Gap {
         self.missing.iter().map(|(_, photos)| photos).sum()
     }
 
-    /// How many photos will miss their deadlines without further machines, and the earliest of these deadlines. `due` is
-    /// the time that decided how many machines are bought. `late` computes all gaps of [`late`], if they are needed.
+    /// How many photos will miss their deadlines without further machines, and the earliest of these deadlines. `due`
+    /// is the target time for which the purchase was sized. The argument `late` lazily computes the result of [`late`].
     pub fn late<F: FnOnce() -> Vec<Gap>>(&self, due: Time, late: &LazyCell<Vec<Gap>, F>) -> (u64, Time) {
         if self.sooner.is_none() {
             return (self.count(), due);
@@ -79,12 +79,12 @@ impl Gap {
 
 /// Rates are photos per this many µs.
 pub const RATE: u128 = 1_000_000_000_000;
-/// After a launch, a purchase to have photos sooner waits for at most this many µs.
+/// Maximum delay in µs between the last launch and a purchase that only serves to finish photos sooner.
 const PAUSE: u64 = 15 * SECOND;
-/// After a launch, a purchase for deadlines waits for at most this many µs.
+/// Maximum delay in µs between the last launch and a purchase that is needed to meet deadlines.
 const LONGEST: u64 = 60 * SECOND;
-/// After a launch, a purchase to have photos sooner waits for at least this many µs. The first look at a burst sees
-/// only a few of its photos, and machines fit their number better once more of them have come.
+/// Minimum delay in µs between the last launch and a purchase that only serves to finish photos sooner. At the start of
+/// a burst only a few photos have arrived, so waiting helps to buy the right number of machines.
 const SETTLES: u64 = 4 * SECOND;
 /// The slowest photo is assumed to take this many times the mean.
 const SLOWEST: u64 = 2;
@@ -97,9 +97,9 @@ pub fn last_photo(us_per_photo: u64, slots: u32) -> u64 {
         .saturating_mul(SLOWEST)
 }
 
-/// The part of a time in which machines work at their full rate. A photo that starts at the last moment ends up to
-/// `last` µs later (Graham, "Bounds for certain multiprocessing anomalies", 1966), so `last` is subtracted. At least
-/// half of the time remains.
+/// How many µs of `time` machines can work at their full rate. A photo that starts at the last moment ends up to `last`
+/// µs later (Graham, "Bounds for certain multiprocessing anomalies", 1966), so `last` is subtracted. The result is at
+/// least half of `time`.
 pub fn but_the_last(time: u64, last: u64) -> u64 {
     time.saturating_sub(last).max(time.div_ceil(2)).max(1)
 }
@@ -113,13 +113,13 @@ pub fn gaps(now: Time, fleet: &Fleet) -> Vec<Gap> {
         let Some(need) = fleet.needs.iter().find(|need| need.spec == gap.spec) else {
             continue;
         };
-        // Assume that the photos that are still to come have the latest deadline of those that wait.
+        // Assume that the photos that have not arrived yet are due at the latest deadline of the spec's waiting photos.
         let without = Time(now.0.saturating_add(fleet.control.scaling.within));
         let dues = need.due.iter().map(|(due, _)| due.unwrap_or(without));
         let last = dues.chain(gap.missing.last().map(|(due, _)| *due)).max();
         gap.soon = (last.unwrap_or(now), worth::soon(fleet, need));
     }
-    // Machines for deadlines also have the other photos of the spec sooner.
+    // Machines bought to meet a spec's deadlines also speed up its other photos, so that spec gets no second gap.
     let of_late: BTreeSet<SpecId> = all.iter().map(|gap| gap.spec).collect();
     let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
     let sooner = missing(now, fleet, works).into_iter();
@@ -132,8 +132,9 @@ pub fn late(now: Time, fleet: &Fleet) -> Vec<Gap> {
     missing(now, fleet, |_, _| None)
 }
 
-/// See [`gaps`]. `works` takes a spec's photos and the µs until new machines are ready. It returns how many µs after
-/// that these photos should be done, even if they are due later; `None`: only deadlines count.
+/// Computes gaps as described at [`gaps`]. The callback `works` takes a spec's photos and the µs until new machines are
+/// ready. It returns how many µs the new machines should then take for these photos, even if the photos are due later.
+/// If it returns `None`, only deadlines count.
 fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) -> Vec<Gap> {
     let scaling = &fleet.control.scaling;
     let mut free: Vec<(&Unit, u64)> = fleet
@@ -163,8 +164,8 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
             *classes.entry((due.min(wished), at)).or_default() += photos;
         }
         if let Some(works) = works {
-            // Photos that keep coming take their part of the machines' time. Those that come during a boot do not
-            // count: a short queue keeps machines busy while fewer photos come for a moment.
+            // Add the photos that are expected to arrive while the new machines work. Leave out those that arrive while
+            // the machines boot: a short queue is useful, because it keeps machines busy when arrivals briefly drop.
             let comes = u128::from(coming.get(&need.spec).copied().unwrap_or(0));
             let more = u64::try_from(comes * u128::from(works) / RATE).unwrap_or(u64::MAX);
             *classes.entry((wished, at)).or_default() += more.max(worth::soon(fleet, need));
@@ -225,7 +226,7 @@ pub fn lasts(fleet: &Fleet, now: Time, until: Time) -> bool {
     })
 }
 
-/// µs until a new machine is ready: the slowest of the pools in use, or the policy's `ready` if none is. Old
+/// µs until a new machine is ready in the slowest pool that is in use; the policy's `ready` if no pool is in use. Old
 /// measurements of other pools are ignored.
 fn slowest(fleet: &Fleet) -> u64 {
     let there = fleet
@@ -237,9 +238,10 @@ fn slowest(fleet: &Fleet) -> u64 {
     ready.max().unwrap_or(fleet.control.scaling.ready)
 }
 
-/// The part of `time` that a machine can use for photos that must end in time, if it completes one every `us` µs.
-/// Coming machines get the full time: the time for their last photo was reserved when they were bought. Later half of
-/// that reserve is enough. Otherwise every slow photo near the end would lead to another purchase.
+/// How many µs of `time` a machine can use for photos with a deadline, if it completes one every `us` µs. A purchase
+/// reserves time for a slow last photo, so nothing is subtracted for a machine that has not joined yet. For a working
+/// machine, half of that reserve is subtracted. With the full reserve, every slow photo near the deadline would cause
+/// another purchase.
 fn in_time(unit: &Unit, time: u64, us: u64) -> u64 {
     match unit.worker {
         Some(_) if time > 0 => but_the_last(time, last_photo(us, unit.slots) / 2),

@@ -94,9 +94,9 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
     }
 }
 
-/// Cold machines are bought only when the burst comes. They count only if the burst's deadline is at least this many
-/// tenths of their time to readiness: 20 is twice that time. One machine in ten takes longer than the measured time,
-/// and with a shorter deadline each machine would have time for only a few photos.
+/// Machines that are bought only when a burst arrives (cold machines) count only if the burst's time limit is at least
+/// `SLACK / 10` times their boot time. This margin is needed because one machine in ten boots more slowly than
+/// measured, and with a shorter limit each machine would do only a few photos.
 const SLACK: u64 = 20;
 /// Replaces [`SLACK`] while stopped machines are kept; also in tenths. The higher value gives hysteresis: a small
 /// change of the measured time must not release or buy all stopped machines.
@@ -150,9 +150,9 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     })
 }
 
-/// The floors (minimums of machines) for the burst: one for hot machines of any market, one for on-demand machines that
-/// can be stopped, and one for the sum of both. The floors do not depend on the number of present machines, so
-/// releasing a machine causes no purchase.
+/// The minimum numbers of machines (floors) to keep for a burst: one for running machines of any market, one for
+/// on-demand machines that can be stopped, and one for the sum of both. The floors do not depend on the number of
+/// present machines, so releasing a machine causes no purchase.
 pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
     let (Some(spares), Some(mix)) = (&fleet.control.scaling.spares, mix) else {
         return Vec::new();
@@ -275,8 +275,8 @@ pub fn rest(now: Time, fleet: &Fleet, mix: Option<&Mix>, gaps: &[Gap], floors: &
         return Vec::new();
     };
     let mut lacking = mix.stopped.saturating_sub(fleet.resting.len() as u32);
-    // A stopped machine still counts for floors with `resting`, so only the other floors (minimums of machines) limit
-    // what may stop.
+    // A floor is a minimum number of machines. Floors with `resting` set also count stopped machines, so only the other
+    // floors limit how many machines may stop.
     let mut held = Held::new(fleet, floors.iter().filter(|floor| !floor.resting));
     let mut gone: Vec<&Unit> = Vec::new();
     let mut rests = Vec::new();
@@ -318,10 +318,10 @@ fn let_go(one: &Resting) -> LetGo {
     }
 }
 
-/// Stopped machines to release, the most expensive to run first: those of another type than the mix wants, and those
-/// beyond the mix's number plus a quarter. The extra quarter keeps small changes of the mix from releasing machines.
+/// Stopped machines to release, the most expensive to run first: those whose type differs from that of `mix`, and those
+/// in excess of `mix.stopped` plus a quarter. With this margin, a small change of `mix` releases no machine.
 pub fn surplus(fleet: &Fleet, mix: Option<&Mix>) -> Vec<LetGo> {
-    // The policy keeps machines, but without a mix it is unknown which stopped ones are surplus.
+    // The policy wants spare machines, but their number and type (`mix`) could not be computed. So release none.
     if fleet.control.scaling.spares.is_some() && mix.is_none() {
         return Vec::new();
     }

@@ -1,7 +1,7 @@
-//! Computes how many machines to buy in each pool. Start with [`spread`]. As long as the work keeps whole machines
-//! busy, these are bought in the best pools, spread over as many pools as the policy's `share` requires. What remains
-//! is less work than one such machine would do. This work goes to the machines that cost least for the time they are
-//! needed. If many such machines are bought, it gets another one of their size instead.
+//! Computes how many machines to buy in each pool. Start with [`spread`]. First it buys as many machines as the work
+//! keeps fully busy, in the best pools, spread over as many pools as the policy's `share` requires. The remaining work
+//! is too little for one more such machine, so it goes to the machines that cost least for the time they are needed. If
+//! the first step bought many machines, the remaining work gets one more of the same size instead.
 
 use std::collections::BTreeMap;
 
@@ -12,28 +12,28 @@ use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
 use crate::types::{MicroUsd, Pool};
 
-/// How much more expensive than its first pool the others may be that share a purchase.
+/// A cost limit for spreading a purchase over pools: how much more than the best pool the other pools may cost.
 #[derive(Clone, Copy)]
 pub(super) struct Near {
     /// What counts as expensive.
     costs: fn(&Row) -> u64,
-    /// Thousandths of the cost in the first pool.
+    /// The highest cost allowed, in thousandths of the cost in the purchase's best pool.
     most: u64,
 }
 
 impl Near {
-    /// A photo may cost half as much again.
+    /// A photo may cost up to 50 % more than in the best pool.
     pub const ANY: Near = Near {
         costs: |row| row.total,
         most: 1_500,
     };
-    /// A photo may cost a tenth more. This is for machines that work off waiting photos: most of them run for minutes,
-    /// so their pool is rarely lost meanwhile.
+    /// A photo may cost up to 10 % more than in the best pool. Used for machines that process a backlog: most run for
+    /// only minutes, so they rarely lose their pool and gain little from being spread.
     pub const ALIKE: Near = Near {
         most: 1_100,
         ..Near::ANY
     };
-    /// A machine may cost half as much again, if it may wait without work.
+    /// A machine's hourly price may be up to 50 % higher than in the best pool. Used for machines that may sit idle.
     pub const BY_PRICE: Near = Near {
         costs: |row| row.price().0,
         most: 1_500,
@@ -44,13 +44,14 @@ impl Near {
     }
 }
 
-/// In some pools, only a few machines may be bought. Once a plan buys in this many such pools, it uses no others,
-/// except those for which a commitment pays: each takes a call of its own, and enough calls must remain for the rest.
+/// Some pools are limited to a small number of machines. A plan buys in at most this many such pools, and beyond that
+/// only in those that a commitment pays for. Each such pool takes its own call to the cloud, and enough calls must
+/// remain for the unlimited pools.
 const PROBES: usize = LAUNCHES_PER_PLAN_MAX as usize / 2;
 /// If the work keeps at least this many whole machines busy, the rest of it gets one more machine of the same size.
 /// That costs relatively little and saves a call.
 const MANY: u32 = 8;
-/// Maximum number of machines to buy for the rest of the work, which is less than one machine of the first pool does.
+/// Maximum number of smaller machines to buy for leftover work that would not fill one machine of the best pool.
 const FEW: u32 = 4;
 
 /// The work or the machines that a purchase must cover.
@@ -58,7 +59,7 @@ const FEW: u32 = 4;
 pub(super) enum Want {
     /// A number of machines, however fast they are.
     Machines(u32),
-    /// A total rate in photos per 10^12 µs, that is needed for this many µs.
+    /// A total rate in photos per 10^12 µs, and the number of µs for which that rate is needed.
     Rate(u128, u64),
     /// Photos that are due `within` µs from now. Machines with a total rate of `rate`, in photos per 10^12 µs, do them
     /// in `lasts` µs.
@@ -74,7 +75,7 @@ impl Want {
         }
     }
 
-    /// The part of [`whole`](Self::whole) that one machine of a pool does; 0 if it would be too late.
+    /// The part of [`whole`](Self::whole) that one machine of a pool covers; 0 if the machine would be ready too late.
     pub fn done_by(self, row: &Row) -> u128 {
         match self {
             Want::Machines(_) => 1,
@@ -191,7 +192,7 @@ impl Spread<'_, '_> {
     }
 
     /// The pools that a purchase is spread over: `lead`, and pools with machines of the same size at about the same
-    /// cost. If there are none and `other_sizes` is set, pools with other sizes.
+    /// cost. If no other pool has that size and `other_sizes` is set, pools with other sizes are used instead.
     fn beside(&self, lead: usize, most: usize, other_sizes: bool) -> Vec<usize> {
         let first = &self.rows[lead];
         let near = |at: &usize| {
@@ -223,8 +224,8 @@ impl Spread<'_, '_> {
         WHOLE.div_ceil(self.scaling.share.max(1)) as usize
     }
 
-    /// Buys the whole machines that the work keeps busy: equal parts in the first pool and in those that share the
-    /// purchase with it.
+    /// Buys as many machines as the work `left` keeps fully busy, split equally between the pool `first` and similar
+    /// pools. Returns the work that remains.
     fn whole(&mut self, first: usize, mut left: u128) -> u128 {
         let group = self.beside(first, self.parts(), true);
         let machines = left / self.does[first];
@@ -240,8 +241,8 @@ impl Spread<'_, '_> {
         left
     }
 
-    /// Buys machines for work that is less than one machine of the first pool does, or for any work if a commitment
-    /// pays for the first pool.
+    /// Buys machines for the remaining work `left`, and returns what is still not covered. Called if that work would
+    /// not fill one machine of the pool `first`, or if a commitment pays for that pool.
     fn rest(&mut self, first: usize, mut left: u128) -> u128 {
         if self.rows[first].committed {
             return self.add(first, left.div_ceil(self.does[first]), left);
@@ -285,8 +286,8 @@ impl Spread<'_, '_> {
         all.min().map(|(_, _, at)| at)
     }
 
-    /// What machines of a row's pool cost for the rest of the work, in millionths of USD. For photos, this is their own
-    /// cost and that of the machines' time before they are ready and idle at the end.
+    /// What machines of a row's pool cost for the remaining work, in millionths of USD. For `Want::Photos`, this is the
+    /// cost of processing the photos, plus the machines' boot time and their idle time before release.
     fn costs(&self, row: &Row, machines: u32, left: u128) -> u64 {
         let price = MicroUsd(row.price().0.saturating_mul(u64::from(machines)));
         match self.want {

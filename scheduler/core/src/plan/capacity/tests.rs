@@ -206,7 +206,8 @@ fn what_is_there_and_what_comes_is_counted() {
     let mut fleet = fleet(&[(Some(later(180)), 4_900)]);
     fleet.units.extend((0..20).map(|n| working(n, spot("a"), None)));
     fleet.units.extend((0..10).map(|_| unit(spot("b"), later(30))));
-    // 20 working machines do 176 photos each in the 180 s: 4 s are kept for the last photo. 10 coming ones do 150 each.
+    // In the 180 s, 20 working machines do 176 photos each, because 4 s are reserved for the last photo. The 10
+    // machines that are ready after 30 s do 150 each.
     let missing: u64 = super::size::gaps(NOW, &fleet).iter().map(Gap::count).sum();
     assert_eq!(missing, 0);
     fleet.units.truncate(25);
@@ -562,8 +563,8 @@ fn what_is_late_is_bought_for_once_however_long_machines_take() {
     fleet.control.scaling.late_within = 30 * SECOND;
     let first = plan(&fleet).buy;
     let bought: u32 = first.iter().map(|buy| buy.wanted.count).sum();
-    // Of the 30 s, 8 s are kept for the last photo. In the other 22 s, 14 machines do 300 photos; the spare may add
-    // one.
+    // Of the 30 s, 8 s are reserved for the last photo. In the other 22 s, 14 machines do 300 photos. The policy's
+    // `spare` margin may add one machine.
     assert!((14..=15).contains(&bought), "{bought}");
     for buy in &first {
         let choices = buy.wanted.choices.iter().cycle().take(buy.wanted.count as usize);

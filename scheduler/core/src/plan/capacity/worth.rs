@@ -22,17 +22,17 @@ use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
 use crate::types::{EnvId, MicroUsd, SECOND, SpecId, Time};
 
-/// Value of one minute, if the policy sets none: thousandths of what the machines cost for the same photos. Boots of a
-/// minute then add about a quarter to the cost of a burst, whatever its photos cost.
+/// Default value of finishing photos one minute sooner, in thousandths of the machine cost of these photos. With this
+/// value, machines that take a minute to boot add about a quarter to the cost of any burst.
 const MINUTE_SHARE: u64 = 150;
 const MINUTE: u64 = 60 * SECOND;
 
-/// A job's own value of time counts for at most this many times what the policy says. So whoever submits jobs can have
-/// them done in half the time, and costs rise by about a quarter at most.
+/// A job may set its own value of finishing sooner, up to this many times the policy's value. So a submitter can at
+/// most halve the processing time, which raises the cost by at most about a quarter.
 const RAISED_MAX: u64 = 4;
 
-/// For how long new machines should work on the photos that wait, in µs, if they take `ready` µs to be ready; `None` if
-/// time is worth nothing. It is at least the time for which a machine is billed in any case.
+/// The best time in µs for new machines to spend on the waiting photos, if they take `ready` µs to boot. It is never
+/// below the minimum billed time. `None` if finishing sooner has no value.
 pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
     let (costs, worth) = minute(fleet, need);
     if worth == 0 {
@@ -56,8 +56,8 @@ fn minute(fleet: &Fleet, need: &Need) -> (u64, u64) {
     (costs, asked.map_or(worth, |asked| asked.min(most)))
 }
 
-/// The specs whose photos keep coming, with the rate of the last minutes in photos per 10^12 µs. The photos of a
-/// recogniser may have several specs. The spec with the most work gets all that are expected.
+/// The specs whose photos keep arriving, each with the arrival rate of the last minutes in photos per 10^12 µs. Rates
+/// are measured per recogniser. If a recogniser has several specs, the one with the most photos gets the whole rate.
 pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
     let lately = fleet.foreseen.iter().filter(|one| one.quarter == Foreseen::NOW);
     let of = |lately: &Foreseen| {
@@ -71,9 +71,9 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
     lately.filter_map(of).collect()
 }
 
-/// How many more photos of a burst are expected within seconds: at most as many as wait, because photos that were
-/// cancelled or are done already are no sign of a burst. 0 if time is worth nothing: if the photos do not come, their
-/// machines only have other photos sooner.
+/// How many more photos of a burst are expected within seconds. The result is capped at the number of unfinished
+/// photos, because cancelled or finished photos are no sign of a burst. It is 0 if finishing sooner has no value: if
+/// the expected photos never arrive, the extra machines only speed up other photos.
 pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
     let expected = fleet.haste.soon.get(&need.spec).copied();
     let expected = expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0);
@@ -90,7 +90,7 @@ fn speeds<'a>(fleet: &'a Fleet, need: &Need) -> impl Iterator<Item = &'a Speed> 
         .flat_map(|pools| pools.values())
 }
 
-/// µs that a photo takes in a slot of the machines that do one soonest.
+/// µs from the start to the end of one photo, in the pool where this time is shortest.
 pub fn one_photo(fleet: &Fleet, need: &Need) -> u64 {
     let slots = speeds(fleet, need).map(|speed| speed.us_per_photo.saturating_mul(speed.slots.into()));
     slots.min().unwrap_or(0)
@@ -103,7 +103,7 @@ pub struct Queue {
     pub photos: u64,
     /// The rate at which photos keep coming.
     pub comes: u64,
-    /// The rate of present and coming machines, beside photos that are due earlier.
+    /// The rate that present and coming machines have left for these photos, after photos that are due earlier.
     pub rate: u128,
 }
 
@@ -116,8 +116,8 @@ pub struct Worthwhile {
     pub machines: u32,
 }
 
-/// The purchase for which the photos, the new machines' boots and idle time, and the photos' waiting cost least
-/// together; `None` if that is no purchase.
+/// The purchase with the lowest total cost: processing the photos, the new machines' boot and idle time, and the
+/// photos' waiting time. `None` if buying nothing is cheapest.
 pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Option<Worthwhile> {
     let (rows, _) = rows(now, fleet, &need.recogniser, &need.place);
     // Machines for photos that keep coming will work for long, so their boots hardly matter.
@@ -125,14 +125,14 @@ pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Op
     let speeds = there.filter_map(|unit| unit.speeds.get(&need.spec));
     let rate: u128 = speeds.map(|us| RATE / u128::from((*us).max(1))).sum();
     let lacking = u128::from(queue.comes).saturating_sub(rate);
-    // If the machines are busy with earlier photos until then, these photos still get their share of them.
+    // Even if photos with earlier deadlines fill the machines, assume that this spec gets an equal share of their rate.
     queue.rate = queue.rate.max(rate / fleet.needs.len().max(1) as u128);
     let least = |row: &Row| u32::try_from(lacking / row.rate().max(1)).ok();
     Sums::new(fleet, need, queue).best(&rows, &Room::new(now, fleet), need.env, least)
 }
 
-/// Like [`worthwhile`], for photos that new machines must do by a deadline: `want`. `None` if the caps allow too few
-/// machines of any size, or if time is worth nothing.
+/// Like [`worthwhile`], but buys at least enough machines to meet a deadline; `want` is the work that they must do.
+/// `None` if the caps allow too few machines of every size, or if finishing sooner has no value.
 pub fn in_time(fleet: &Fleet, gap: &Gap, rows: &[Row], room: &Room, want: Want) -> Option<Worthwhile> {
     let need = fleet.needs.iter().find(|need| need.spec == gap.spec)?;
     let queue = Queue {
@@ -159,7 +159,7 @@ struct Sums<'a> {
     photos: u128,
     /// Photos that present and coming machines do in 10^12 µs.
     rate: u128,
-    /// Cost of a thousand photos on the cheapest of these machines, in millionths of USD.
+    /// Cost of a thousand photos on the cheapest present or coming machine, in millionths of USD.
     costs: u128,
     /// Value of having a thousand photos one minute sooner, in millionths of USD.
     minute: u128,
@@ -184,8 +184,9 @@ impl Sums<'_> {
         }
     }
 
-    /// The machines for which the cost is least; `None` if that is none. The caps may allow only a part of them.
-    /// `least`: how many machines of a row's pool are needed in any case; `None` if the pool is no choice.
+    /// The size and number of machines with the lowest total cost; `None` if buying nothing is cheapest. The caps may
+    /// allow fewer machines than this returns. The callback `least` gives the minimum number of machines for a row's
+    /// pool, or `None` if that pool must not be used.
     fn best(
         &self,
         rows: &[Row],
@@ -196,7 +197,7 @@ impl Sums<'_> {
         let best = |row: &Row| {
             let mut many = row.may_have().min(MACHINES_MAX as u32);
             let mut few = least(row)?.min(many);
-            // With more machines the cost falls at first, and then it rises. Search for the turn.
+            // With more machines the cost first falls and then rises. Find the minimum by binary search.
             while few < many {
                 let middle = few + (many - few) / 2;
                 match self.with(row, middle + 1) < self.with(row, middle) {

@@ -91,8 +91,7 @@ pub struct Foreseen {
 }
 
 impl Foreseen {
-    /// In place of a quarter hour: the rate is not that of past weeks, but that at which photos came in the last
-    /// minutes.
+    /// Special value of `quarter`: `rate` is then the arrival rate of the last minutes, not a forecast from past weeks.
     pub const NOW: u16 = u16::MAX;
 }
 
@@ -175,7 +174,7 @@ pub struct Unit {
     /// True if the policy must not count on the machine: it will end or be taken back, its worker drains, or its agent
     /// is gone.
     pub leaves: bool,
-    /// Set if the machine will do no more work and the policy should end it at once: the reason.
+    /// Why the policy should terminate the machine at once; set only if the machine will do no more work.
     pub over: Option<EndWhy>,
     /// End of the minimum time for which the machine is billed.
     pub paid_for_until: Time,
@@ -271,8 +270,8 @@ fn fell_short(state: &State, now: Time) -> bool {
         .any(is_closed)
 }
 
-/// The speed that each recogniser will need: the higher forecast for this quarter hour and the one in which a machine
-/// bought now will be ready. Empty if no policy acts on forecasts.
+/// The rate that each recogniser will need. It is the higher of two forecasts: for the current quarter hour, and for
+/// the quarter hour in which a machine bought now will be ready. Empty if no policy acts on forecasts.
 fn foreseen(state: &State, now: Time, control: &Control) -> Vec<Foreseen> {
     let acts = |scaling: &BuyingPolicy| scaling.foresight == Foresight::Act;
     let tried = control.shadow.as_ref().is_some_and(|trial| acts(&trial.scaling));
@@ -324,7 +323,7 @@ fn minutes(state: &State, needs: &[Need]) -> BTreeMap<EnvId, MicroUsd> {
     needs.iter().filter_map(minute).collect()
 }
 
-/// For each spec whose jobs say what time is worth: that value.
+/// The value of finishing a thousand photos one minute sooner, for each spec that sets its own.
 fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
     let minute = |need: &Need| Some((need.spec, state.specs.get(need.spec)?.minute?));
     needs.iter().filter_map(minute).collect()

@@ -156,7 +156,8 @@ fn p99_beside(greed: u64, apart: bool) -> u64 {
 fn ten_times_a_share_delays_nobody_else() {
     let at_its_share = p99_beside(1, true);
     let (apart, together) = (p99_beside(10, true), p99_beside(10, false));
-    // Photos that the greedy environment has prefetched, one for each slot, are still ahead of the others.
+    // The others may wait a little longer, because they queue behind the photos that workers have prefetched for the
+    // greedy environment, one for each slot.
     assert!(
         apart <= at_its_share + 2 * SERVICE,
         "{apart} ticks, {at_its_share} before"

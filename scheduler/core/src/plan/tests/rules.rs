@@ -52,8 +52,8 @@ pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCa
             continue;
         }
         for (rich, theirs) in &seen.shares {
-            // For each assignment of `rich`: whether `poor`, which holds less for its weight, could have used that
-            // room.
+            // For each assignment to the environment `rich`: whether the waiting tasks `poor` could have used that room
+            // instead.
             let mut went = plan.assign.iter().filter_map(|a| {
                 let of = seen.demand.iter().find(|d| d.job == a.job && d.env == *rich)?;
                 let view = seen.workers.iter().find(|view| view.id == a.worker)?;

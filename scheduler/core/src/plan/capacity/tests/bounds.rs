@@ -98,7 +98,7 @@ fn what_it_takes_to_have_no_caps_is_told_while_they_make_photos_late() {
     let mut fleet = fleet(&[(Some(later(600)), 6_000)]);
     assert_eq!(lifted(NOW, &fleet), None, "there is room for all");
     let wanted: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
-    // The first launch is made smaller. Once its machines are on their way, nothing more may be bought.
+    // The cap reduces the first launch to four machines. Once these are on their way, nothing more may be bought.
     fleet.control.scaling.caps.instances = 4;
     let first = lifted(NOW, &fleet).expect("most photos are late");
     assert_eq!((first.cap, first.instances), (Capped::Instances, wanted.into()));
@@ -112,7 +112,7 @@ fn what_it_takes_to_have_no_caps_is_told_while_they_make_photos_late() {
     let then = lifted(NOW, &fleet).expect("they still are");
     assert_eq!(then.cap, Capped::Instances);
     assert!(then.instances.abs_diff(wanted.into()) <= 1, "{then:?}");
-    // During a freeze, no cap is to blame.
+    // During a freeze, no cap is reported as the reason for late photos.
     fleet.control.frozen = Some(Freeze {
         by: "ann".into(),
         at: NOW,

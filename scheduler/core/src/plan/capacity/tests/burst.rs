@@ -69,9 +69,9 @@ fn known_beforehand(photos: u64, over: u64, deadline: u64) -> u32 {
     bought.iter().map(|buy| buy.wanted.count).sum()
 }
 
-/// Lower bound for a policy that does not know when a burst ends and still meets every deadline, in thousandths of what
-/// is bought with full knowledge (`docs/internals/buying.md`, "A burst whose end is not known"). `time` is a photo's
-/// deadline less a machine's time to readiness.
+/// The fewest machines with which a policy can meet every deadline without knowing when a burst ends. The unit is
+/// thousandths of the machines needed if all arrivals are known (`docs/internals/buying.md`, "A burst whose end is not
+/// known"). The burst lasts `over` µs. `time` is the µs allowed for a photo minus a machine's boot time.
 fn least_online(over: u64, time: u64) -> u64 {
     let x = over as f64 / time as f64;
     (1_000.0 * x / (x / (1.0 + x) + x - x.ln_1p())) as u64
@@ -99,8 +99,8 @@ fn a_burst_takes_few_calls_and_about_as_many_machines_as_if_it_had_been_known() 
                 deadline < 600 * SECOND || least <= 1_100,
                 "there the bound is no excuse"
             );
-            // At most a tenth more than with full knowledge, or a twentieth more than the lower bound; plus one machine
-            // for rounding.
+            // Allow the larger of two limits: 10 % more machines than if all arrivals were known, or 5 % more than the
+            // theoretical minimum (`least`). Add one machine for rounding.
             let most = (least * 105 / 100).max(1_100) * u64::from(known) / 1_000 + 1;
             assert!(
                 u64::from(machines) <= most,
@@ -121,7 +121,7 @@ fn what_the_caps_leave_is_bought_at_once() {
     fleet.control.scaling.caps.instances = 14;
     let bought: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 4, "waiting would only make photos later");
-    // If the caps leave nothing, purchases for other specs must still wait their turn.
+    // If the caps allow no further machine, the delay between purchases still applies, also for other specs.
     fleet.control.scaling.caps.instances = 10;
     assert!(!size::is_time(NOW, &fleet, &size::gaps(NOW, &fleet)));
 }

@@ -64,8 +64,9 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
     measured.pools.insert(pool("a", Market::OnDemand), record);
     assert_eq!(grades(&measured), (0, 10, 0), "as measured, not as said");
     assert_eq!(mix(NOW, &fleet(&[])), None);
-    // A cold machine takes a minute to be ready: half of the burst's time. Cold machines count at that speed only while
-    // the fleet has no stopped machine. This hysteresis keeps small changes of the measured time from changing the mix.
+    // A newly bought (cold) machine boots in a minute, exactly half of the burst's time limit. That is fast enough only
+    // while the fleet has no stopped machine. With this hysteresis, a small change of the measured boot time does not
+    // change which machines are kept.
     let mut kept = keeping(600, 120, 10);
     kept.resting = vec![resting(0, true)];
     assert_eq!(grades(&kept), (0, 6, 0));
@@ -256,8 +257,8 @@ fn dear_one(worked: u64, due: u64) -> Fleet {
 
 #[test]
 fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
-    // A replacement at 0.060 USD an hour takes a minute to be ready, and this minute costs money too. The on-demand
-    // machine costs 0.140 USD an hour more. After 258 s this adds up to ten times the price of that minute.
+    // A replacement at 0.060 USD an hour is billed for its minute of boot time. The on-demand machine costs 0.140 USD
+    // an hour more. After 258 s, this extra cost reaches ten times the cost of the boot, and the machine is replaced.
     assert!(plan(&dear_one(257 * SECOND, 300)).is_empty());
     let scale = plan(&dear_one(259 * SECOND, 300));
     assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
@@ -287,7 +288,7 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
 
 #[test]
 fn a_spot_machine_is_replaced_once_its_pool_has_been_dearer_for_long() {
-    // The pool's price has been a quarter above that of the best pool for `minutes`.
+    // A fleet with one spot machine, whose pool has cost 25 % more than the best pool for the given number of minutes.
     let dearer_for = |minutes: u64| {
         let mut fleet = dear_one(HOUR, 300);
         (fleet.units[0].pool, fleet.units[0].price) = (spot("c"), MicroUsd(75_000));
@@ -310,8 +311,8 @@ fn a_spot_machine_is_replaced_once_its_pool_has_been_dearer_for_long() {
 
 #[test]
 fn nothing_is_replaced_for_work_that_is_soon_over() {
-    // The machine does one photo a second, and a replacement would be ready in a minute. So the work must last for two
-    // minutes.
+    // The machine does one photo a second, and a replacement would be ready in a minute. The machine is replaced only
+    // if the work lasts more than twice that time.
     assert!(plan(&dear_one(HOUR, 120)).is_empty());
     assert_eq!(plan(&dear_one(HOUR, 121)).buy.len(), 1);
     let mut comes = dear_one(HOUR, 30);
@@ -381,7 +382,7 @@ fn nothing_is_replaced_by_what_may_not_be_bought() {
         fleet.pools.insert(spot(zone), record);
     }
     assert!(plan(&fleet).buy.is_empty());
-    // Spot has been allowed again for ten seconds: only the extra cost since then counts.
+    // The spot pools stopped being dear ten seconds ago. The on-demand machine's extra cost counts only from then.
     for zone in ["a", "b", "c"] {
         let record = fleet.pools.get_mut(&spot(zone)).unwrap();
         (record.dear, record.flipped) = (None, Some(Time(NOW.0 - 10 * SECOND)));
@@ -427,7 +428,7 @@ fn a_reservation_has_machines_when_its_pool_has_none() {
 fn the_spare_that_is_bought_for_a_foreseen_wave_stays_until_it_comes() {
     let mut fleet = fleet(&[]);
     (fleet.control.scaling.foresight, fleet.control.scaling.spare) = (Foresight::Act, 50);
-    // Past weeks needed the rate of three machines at this time.
+    // The forecast from past weeks says that the work at this time needs three machines.
     fleet.foreseen = vec![Foreseen {
         recogniser: "shelf".into(),
         quarter: 0,

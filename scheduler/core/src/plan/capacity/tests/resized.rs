@@ -195,7 +195,8 @@ fn a_time_that_has_passed_is_followed_by_the_next_one() {
             fleet.pools.insert(pool, record);
         }
     };
-    // Makes the report of a shortage and stores it, as `apply` does.
+    // Plans at second `at` and stores the plan's report of a shortage, as `apply` does. Returns the reported time at
+    // which another machine could be ready.
     let says = |fleet: &mut Fleet, at: u64| {
         let short = capacity(1, later(at), fleet).short?;
         fleet.control.short = short.map(|short| (short, later(at)));
@@ -204,7 +205,7 @@ fn a_time_that_has_passed_is_followed_by_the_next_one() {
     close(&mut fleet, later(60));
     assert_eq!(says(&mut fleet, 0), Some(later(120)), "a minute to be ready");
     assert_eq!(says(&mut fleet, 30), None);
-    // The machine that was requested as a probe did not come.
+    // The request for a single machine, which tested the closed pool, failed. So the pools are closed again.
     close(&mut fleet, later(240));
     assert_eq!(says(&mut fleet, 119), None);
     assert_eq!(says(&mut fleet, 120), Some(later(300)));

@@ -113,7 +113,7 @@ fn what_is_less_than_a_large_machines_work_is_for_small_ones() {
     // photo. In the other 824 s it does 4120 photos.
     let scale = plan(&wants(8_400));
     assert_eq!(types(&scale), [("m4.10xlarge", 2), ("m4.large", 3)]);
-    // If the rest is nearly a large machine's work, one more large machine does it.
+    // If the leftover photos nearly fill a large machine, another large machine is bought instead of small ones.
     let scale = plan(&wants(7_800));
     assert_eq!(types(&scale), [("m4.10xlarge", 2)]);
     // In a purchase of many large machines, one more large machine adds relatively little to the cost.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::plan::observe::fleet::Foreseen;
 
-/// A fleet without machines that values time: `minute` as in [`BuyingPolicy::minute`].
+/// A fleet without machines whose policy pays for finishing photos sooner. `minute` sets [`BuyingPolicy::minute`].
 fn valued(due: &[(Option<Time>, u64)], minute: Option<u64>) -> Fleet {
     let mut fleet = fleet(due);
     fleet.control.scaling.minute = minute.map(MicroUsd);
@@ -17,8 +17,8 @@ fn machines(fleet: &Fleet) -> u32 {
 #[test]
 fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
     let hour = |photos| [(Some(later(3_600)), photos)];
-    // A machine costs money for 60 s until it is ready, and for 15 s when it is idle. A minute is worth 15 % of what
-    // photos cost, so machines work for 245 s: √(2 · 75 s · 60 s ÷ 0.15). Each does a photo a second.
+    // A machine is billed for 60 s of boot time and 15 s of idle time. Finishing a minute sooner is worth 15 % of the
+    // photos' cost. So each machine should work for √(2 · 75 s · 60 s ÷ 0.15) = 245 s, at one photo a second.
     assert_eq!(machines(&valued(&hour(3_000), None)), 12);
     let large = valued(&hour(30_000), None);
     assert!((120..=123).contains(&machines(&large)));
@@ -28,7 +28,8 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
         "without machines, all would be late"
     );
     assert_eq!(plan(&large).buy[0].because.due, later(3_600), "their deadline");
-    // A thousand photos cost 0.016 USD on the cheapest machine. For four times the value, they take half the time.
+    // A thousand photos cost 0.016 USD on the cheapest machine, so 2 400 equals the default value of a minute. Four
+    // times that value buys twice as many machines, which halves the time.
     assert!((120..=123).contains(&machines(&valued(&hour(30_000), Some(2_400)))));
     assert_eq!(machines(&valued(&hour(30_000), Some(9_600))), 239);
     assert!(
@@ -41,7 +42,7 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
         (239..=243).contains(&machines(&own)),
         "the environment has its own value"
     );
-    // A deadline is met, however little a minute is worth.
+    // Deadlines are met, however low the value of finishing sooner is.
     let soon = [(Some(later(180)), 5_000)];
     assert_eq!(
         machines(&valued(&soon, Some(1))),
@@ -51,7 +52,8 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
 
 #[test]
 fn a_value_of_time_never_hides_a_deadline() {
-    // Photos come for a minute, so their deadlines lie on both sides of the time by which they are wanted anyway.
+    // The deadlines are spread over a minute. For some values of `first`, the target time that follows from the value
+    // of finishing sooner falls within that minute.
     for first in (100..900).step_by(20) {
         let due: Vec<_> = (0..60).map(|n| (Some(later(first + n)), 300)).collect();
         let (valued, plain) = (machines(&valued(&due, None)), machines(&valued(&due, Some(0))));
@@ -87,7 +89,8 @@ fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
         machines(&valued(&due, Some(0))),
         "if time is worth nothing, only present photos count"
     );
-    // These machines meet the deadlines of what has come. More are worth their cost for what is expected.
+    // Twelve machines meet the deadlines of the photos that have arrived. More are worth buying for the expected
+    // photos.
     fleet.units.extend((0..12).map(|n| working(n, spot("a"), None)));
     assert!(machines(&fleet) > 0);
     assert_eq!(plan(&fleet).buy[0].because.missing, 0);
@@ -106,7 +109,8 @@ fn a_job_may_lower_what_a_minute_is_worth_and_raise_it_a_little() {
         machines(&fleet)
     };
     let plain = |minute| machines(&valued(&due, Some(minute)));
-    // Without a value in the policy, a minute is worth 15 % of what a thousand photos cost, which is 2 400 here.
+    // If the policy sets no value, finishing a minute sooner is worth 15 % of the cost of a thousand photos. Here that
+    // value is 2 400 millionths of USD.
     for minute in [None, Some(2_400)] {
         assert_eq!(asks(minute, 0), plain(0), "the deadline alone counts");
         assert_eq!(asks(minute, 400), plain(400));
