@@ -6,7 +6,7 @@ use crate::state::cluster::access::{Role, Subject};
 use crate::state::work::jobs::Phase;
 use crate::types::{EntryId, Given, Index, JobId, Time, TraceId, WorkerId};
 
-/// Reported attempts of consecutive tasks, and the verdict on them.
+/// The verdict on the results that a worker reported for consecutive tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Judged {
     /// The job that the tasks belong to.
@@ -44,8 +44,8 @@ pub enum Reply {
     /// The verdicts on all reported results, in the order of the report. One element can cover several consecutive
     /// tasks.
     Ended { worker: WorkerId, verdicts: Vec<Judged> },
-    /// The environment's probe counter, with which clients test whether the cluster accepts writes, and the index of
-    /// this entry.
+    /// The answer to a probe, with which a client tests whether the cluster accepts writes. `count`: the environment's
+    /// number of probes so far. `index`: the log index of this probe.
     Counted { count: u64, index: Index },
     /// How many pieces of the plan were adopted, and how many were dropped because they no longer fitted.
     Adopted { runs: usize, dropped: usize },
@@ -55,10 +55,11 @@ pub enum Reply {
     Overdue { late: u64 },
     /// How many idempotency keys were forgotten and how many jobs deleted.
     Expired { keys: u64, jobs: usize },
-    /// The part of a document was written. `revision`: the number of the new revision, if this was the last part; 0:
-    /// more parts must follow, which name this `upload`.
+    /// One part of a document was written. After the last part, `revision` is the number of the new revision. Otherwise
+    /// it is 0, and the remaining parts must be sent with this `upload` id.
     Written { upload: EntryId, revision: u64 },
-    /// A certificate with this serial number was ordered for `subject`. `role` is that of a user; a worker has none.
+    /// Issuing a certificate with this serial number to `subject` was approved. `role`: the user's role; `None` for a
+    /// worker.
     Enrolled {
         serial: EntryId,
         subject: Subject,
@@ -73,10 +74,10 @@ pub enum Rejected {
     /// The item does not exist, or it belongs to another environment. Both get the same answer.
     #[error("{what} {id} is not known")]
     NotFound { what: &'static str, id: u64 },
-    /// The same key, offset or secret was used for something else.
+    /// The same idempotency key, append offset or secret was used before with other content.
     #[error("{what} was used before with other content; use a new one, or send the same content")]
     Conflict { what: &'static str },
-    /// The request names a revision of the policy or of a document, and there is a newer one.
+    /// The request is based on an outdated revision of the buying policy or of a document.
     #[error("{field}: the {what} was changed meanwhile; look at the present one, then try again")]
     Changed { field: &'static str, what: &'static str },
     /// Another running agent has this worker's name.
@@ -110,8 +111,8 @@ pub enum Rejected {
         retry_at: Option<Time>,
         retry_after: u64,
     },
-    /// The whole cluster is full. There will be room when work is done: the leader estimates after how many µs to try
-    /// again.
+    /// The whole cluster is full until some of its work is done. The leader estimates after how many µs the client
+    /// should retry.
     #[error("{field}: the cluster has {have} {what}, and {more} more would be over its limit of {limit}; try again in {} ms", retry_after / 1000)]
     Full {
         field: &'static str,
@@ -173,7 +174,7 @@ pub enum Refused {
     /// This server is overloaded: try again after `retry_after` µs.
     #[error("{what}; try again in {} ms", retry_after / 1000)]
     Overloaded { what: &'static str, retry_after: u64 },
-    /// The command may or may not have been applied. Ask again with the same key.
+    /// The command may or may not have been applied. Retry with the same idempotency key.
     #[error("the outcome is not known: it may still happen; ask again with the same key")]
     Unknown,
     /// The request's time limit passed, and the request has no effect: it was a read, or was never proposed.

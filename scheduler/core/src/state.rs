@@ -128,7 +128,7 @@ pub struct Applied {
     pub reply: Result<Reply, Rejected>,
     /// The facts that follow from the entry.
     pub events: Vec<Event>,
-    /// True if tasks returned to the queue because their wait for another attempt was over at the entry's time.
+    /// True if the retry backoff of some tasks had ended by the entry's time, so that they returned to the queue.
     pub matured: bool,
     /// Kept records to write to disk, as keys and values. `apply` never reads them.
     pub kept: Vec<(Vec<u8>, Vec<u8>)>,
@@ -153,7 +153,7 @@ pub struct State {
     pub retries: Retries,
     /// Live sessions of workers, and a limited number of ended ones.
     pub workers: Workers,
-    /// Deleted jobs whose records of appends and retries are not all deleted yet.
+    /// Deleted jobs that still have records of appends or retries. Later entries delete those records.
     remains: Table<(EnvId, JobId), ()>,
     /// The servers of the cluster.
     pub members: Members,
@@ -179,7 +179,7 @@ pub struct State {
     pub policies: Policies,
     /// Who may use the cluster: users, workers with certificates, and hashes of secrets.
     access: Access,
-    /// The days of the audit log. Its records are only on disk.
+    /// The audit log's summary of each day. The audit records themselves are only on disk.
     audit: Trail,
     /// Documents of environments, such as catalogues and reports.
     pub documents: Documents,
@@ -194,7 +194,7 @@ pub struct State {
 /// output.
 pub(crate) struct Context<'a> {
     index: Index,
-    /// The entry's id for people; see [`State::id_of`].
+    /// The entry's id, which users see instead of its log index; see [`State::id_of`].
     id: EntryId,
     at: Time,
     by: &'a crate::types::Caller,
@@ -412,17 +412,17 @@ impl State {
         }
     }
 
-    /// Takes tasks out of the queue again if their wait for another attempt is not over yet. Such tasks were queued if
-    /// this server led before, with a clock that was ahead of the last entry. A new leader's clock continues from that
-    /// entry.
+    /// Takes tasks back out of the queue if, by the state's clock, their retry backoff has not ended. This server may
+    /// have queued them as an earlier leader, when its clock was ahead of the last entry's time. A new leader's clock
+    /// continues from that entry's time.
     pub fn unripen(&mut self) {
         for (env, job) in self.retries.unripen(self.now()) {
             self.requeue(env, job);
         }
     }
 
-    /// Moves tasks whose wait is over into the queue; returns true if there were any. Only the indexes in memory
-    /// change, no record.
+    /// Queues the tasks whose retry backoff has ended; returns true if there were any. Changes only the indexes in
+    /// memory, no record.
     pub fn mature(&mut self, now: Time) -> bool {
         let jobs = self.retries.mature(now);
         for (env, job) in &jobs {

@@ -1,5 +1,6 @@
-//! Opens jobs: decides whether a submit is accepted ([`Admission`](crate::leader::admission::Admission)), proposes it,
-//! and says when its photos will be done.
+//! Handles requests to open a job: decides whether to accept the request
+//! ([`Admission`](crate::leader::admission::Admission)), proposes it to the log, and estimates when the job's photos
+//! will be done.
 
 use super::{Origin, Replica, Shed};
 use crate::command::{Command, Open};
@@ -30,13 +31,14 @@ impl Replica {
         let known = !open.key.is_empty() && env.is_some_and(is_known);
         let mut most = self.config.limits.propose_bytes_waiting;
         let mut let_in = None;
-        // Use the leader's clock: the state's time is the last entry's stamp, which may be minutes old on an idle
-        // cluster.
+        // Use the leader's clock. The state's clock shows the time stamp of the last entry, which may be minutes old on
+        // an idle cluster.
         let now = self
             .leader
             .as_ref()
             .map_or(self.state.now(), |leader| leader.clock.peek(self.now));
-        // Validate a repeated submit as well: if its key expires before `apply`, the submit opens a new job.
+        // Validate a repeated submit as well: if its idempotency key expires before the entry is applied, the submit
+        // opens a new job.
         let may_value = match open.spec.minute {
             None => Ok(()),
             Some(_) => self.must_run_at(JOB_MINUTES, "a job can say what time is worth"),
@@ -62,8 +64,8 @@ impl Replica {
         }
     }
 
-    /// Notes that a submit was applied, or that it never will be. Returns the client's reply. If the cluster is full,
-    /// the reply also says when to retry.
+    /// Tells admission control that a submit was applied, or never will be. Returns the reply to send to the client. If
+    /// the cluster is full, the reply also says when to retry.
     pub(super) fn submit_ended(
         &mut self,
         ask: AskId,
@@ -91,7 +93,7 @@ impl Replica {
             .outlook(&self.state, leader.clock.peek(self.now), env, id)
     }
 
-    /// Estimates when a job that was just opened will be done; `None` for other replies.
+    /// If `reply` says that a job was opened, estimates when that job will be done; `None` for other replies.
     pub(super) fn outlook_of(&mut self, reply: &Reply) -> Option<Outlook> {
         let Reply::Opened { job: id, .. } = reply else {
             return None;

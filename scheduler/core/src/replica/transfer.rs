@@ -33,7 +33,7 @@ impl Replica {
         }
     }
 
-    /// True if this question waits for the current transfer of leadership.
+    /// True if the request `ask` waits for the outcome of the current transfer of leadership.
     pub(super) fn transfers_for(&self, ask: AskId) -> bool {
         self.transfer
             .as_ref()
@@ -91,8 +91,8 @@ impl Replica {
         })
     }
 
-    /// Ends a transfer of leadership once another leader is known or the time limit has passed, and answers the
-    /// questions that wait for it.
+    /// Ends a transfer of leadership once another leader is known or the transfer has timed out. Answers the requests
+    /// that wait for its outcome.
     pub(super) fn watch_transfer(&mut self, out: &mut Output) {
         let Some(Transfer { to, until, .. }) = self.transfer else {
             return;
@@ -102,8 +102,8 @@ impl Replica {
         let answer = match leader {
             Some(leader) => Ok(leader),
             None if self.elapsed <= until => {
-                // raft gives up after one election timeout, which is too short if the other server was behind: ask
-                // again.
+                // raft aborts a transfer after one election timeout. That is too short if the target server's log was
+                // behind, so start the transfer again.
                 if leads && self.raft.raft.lead_transferee.is_none() {
                     self.raft.transfer_leader(to.0);
                 }

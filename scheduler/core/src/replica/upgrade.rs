@@ -9,10 +9,12 @@ use crate::reply::Rejected;
 use crate::types::*;
 use crate::version::{BUILDS, Build, OtherVersion, Versions};
 
-/// The builds of at most this many servers are remembered. Servers that are not in this replica's state yet count too.
+/// The maximum number of servers whose builds this replica remembers. That includes servers that its state does not
+/// list as members yet.
 const BUILDS_MAX: usize = 4 * MEMBERS_MAX;
 
-/// The version that a build must know to apply an entry: the entry's own, or the one it raises the cluster to.
+/// The version that a build must know to apply an entry: the entry's own version, or the version to which the entry
+/// raises the cluster, whichever is higher.
 pub(super) fn needed_by(entry: &Entry) -> u16 {
     let raised = match entry.command {
         Command::Begin { cluster_version, .. } => cluster_version,
@@ -37,7 +39,7 @@ pub(super) fn allows(knows: Versions, content: &[u8]) -> Result<(), OtherVersion
 }
 
 impl Replica {
-    /// Notes the build that an admitted server reported.
+    /// Remembers the build that a server reported after its connection was accepted.
     pub(super) fn heard_build(&mut self, id: ReplicaId, build: Build) {
         if self.builds.len() < BUILDS_MAX || self.builds.contains_key(&id) {
             self.builds.insert(id, build);
@@ -114,7 +116,8 @@ impl Replica {
         Err(invalid("version", why))
     }
 
-    /// Commands that record new or changed builds, once the cluster's version supports it.
+    /// Returns commands that record the servers' new or changed builds in the state. Returns none while the cluster's
+    /// version is too old for these commands.
     pub(super) fn builds_to_note(&mut self) -> Vec<Command> {
         if self.state.version() < BUILDS {
             return Vec::new();
@@ -135,14 +138,15 @@ impl Replica {
         commands
     }
 
-    /// True if an unreadable entry has a version that this build does not know. The replica then stops and applies
-    /// nothing more.
+    /// For an entry that could not be decoded: true if this build does not know the entry's version. The replica then
+    /// stops and applies nothing more.
     pub(super) fn halts_at(&mut self, content: &[u8]) -> bool {
         self.halted = allows(self.config.build.versions, content).err();
         self.halted.is_some()
     }
 
-    /// True if this build must not apply a readable entry. The replica then stops and applies nothing more.
+    /// For a decoded entry: true if the entry needs a newer version than this build knows. The replica then stops and
+    /// applies nothing more.
     pub(super) fn halts_before(&mut self, entry: &Entry) -> bool {
         let (found, knows) = (needed_by(entry), self.config.build.versions);
         if found > knows.newest {

@@ -30,7 +30,7 @@ impl Replica {
         let state = &self.state;
         let now = self.clock_now();
         let terms = state.terms();
-        // Show all costs so far, including those that are not in the books yet.
+        // Show the machine's whole cost so far, including the part that is not booked yet.
         let shown = |(id, one): (&InstanceId, &Machine)| {
             let paid = one.paid.saturating_add(one.due(&terms, Time(0), now).money);
             (id.clone(), Machine { paid, ..one.clone() })
@@ -50,7 +50,8 @@ impl Replica {
         }
     }
 
-    /// What hindered each launch: pools that were closed because of it, and failed calls.
+    /// The problems of each launch: the pools that were closed because they gave it no machines, and its failed calls
+    /// to the cloud.
     fn hindrances(&self) -> BTreeMap<LaunchId, Hindrance> {
         let mut all: BTreeMap<LaunchId, Hindrance> = BTreeMap::new();
         let (mut entry, mut lacked) = (0, Vec::new());
@@ -79,8 +80,8 @@ impl Replica {
         all
     }
 
-    /// The machines that the policy wants to keep ready for a burst of photos. Only a leader can tell, since it knows
-    /// the market.
+    /// The machines that the policy wants to keep ready for a burst of photos. `None` on a follower: only the leader
+    /// has the market data.
     fn spares_view(&self, now: Time) -> Option<Mix> {
         self.state.control.known()?.scaling.spares.as_ref()?;
         mix(now, &self.fleet_seen(now)?)
@@ -100,7 +101,8 @@ impl Replica {
         lifted(now, &as_if_proven(self.fleet_seen(now)?))
     }
 
-    /// What the buying policy sees now, except for the photos done in the last minutes. Only a leader knows the market.
+    /// The buying policy's current input, without the data on recently finished photos. `None` on a follower: only the
+    /// leader has the market data.
     fn fleet_seen(&self, now: Time) -> Option<Fleet> {
         let leader = self.leader.as_ref()?;
         let pace = |worker| leader.paces.get(&worker);
@@ -131,7 +133,8 @@ impl Replica {
         }
     }
 
-    /// What machines cost, with the `jobs` most expensive jobs of an environment.
+    /// What machines have cost, and the most expensive jobs of `environment`. `jobs` is the maximum number of jobs to
+    /// list.
     pub(super) fn cost_view(&self, environment: &str, jobs: u32) -> CostView {
         let (state, now) = (&self.state, self.clock_now());
         let own = state.environments.find(environment);
@@ -161,7 +164,7 @@ impl Replica {
         }
     }
 
-    /// Buying policies, newest first, and the one on trial, which buys nothing.
+    /// The buying policies, newest first. Also the policy that is on trial: it is evaluated, but buys nothing.
     pub(super) fn policies_view(&self) -> PoliciesView {
         let policies = self.state.policies.iter().rev();
         PoliciesView {

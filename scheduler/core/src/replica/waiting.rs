@@ -1,6 +1,6 @@
-//! Commands that wait to be proposed. There are two classes: the cluster's own commands (results, plans, leases,
-//! joining workers) and clients' requests. The cluster's own go first, but a part of the bytes that one call of
-//! `handle` may propose is reserved for requests. So neither class can block the other.
+//! Commands that wait to be proposed, in two classes: the cluster's own commands (results, plans, leases, joining
+//! workers) and clients' requests. The cluster's own commands go first. But each call of `handle` may propose a limited
+//! number of bytes, and a part of that limit is reserved for requests. So neither class can starve the other.
 
 use std::collections::VecDeque;
 
@@ -74,16 +74,16 @@ impl Waiting {
         both.map(|(_, proposal)| proposal)
     }
 
-    /// True if commands of more than half of `most` bytes are waiting, or the oldest request has waited for longer than
-    /// [`BUSY_AGE`].
+    /// True if the waiting commands take more than `most / 2` bytes, or the oldest client request has waited for longer
+    /// than [`BUSY_AGE`].
     pub fn is_busy(&self, now: u64, most: usize) -> bool {
         let oldest = self.asked.queue.front().map_or(now, |(since, _)| *since);
         self.own.bytes + self.asked.bytes > most / 2 || now.saturating_sub(oldest) > BUSY_AGE
     }
 
-    /// Why no more commands of this origin are accepted; `None` if they are accepted. Requests are refused if both
-    /// classes together exceed `most` bytes, or if the oldest request has waited for longer than `age`. For a joining
-    /// worker only the cluster's own class counts, since workers reduce the load.
+    /// Why no more commands of this origin are accepted; `None` if they are accepted. A client's request is refused if
+    /// all waiting commands exceed `most` bytes, or if the oldest request has waited for longer than `age`. A joining
+    /// worker is refused only if the cluster's own commands exceed `most` bytes, since workers reduce the load.
     pub fn is_overloaded(&self, origin: Origin, now: u64, most: usize, age: u64) -> Option<&'static str> {
         let oldest = self.asked.queue.front().map_or(now, |(since, _)| *since);
         let asked = matches!(origin, Origin::Ask(_));
@@ -99,8 +99,8 @@ impl Waiting {
     }
 }
 
-/// A refusal because of overload. Each caller gets its own time to retry, so that refused callers do not all return
-/// together. The time is derived from the question's ids, since the core draws no random numbers.
+/// A refusal because of overload. Its retry delay has jitter, so that refused callers do not all return together. The
+/// jitter is a hash of `ask` and `trace`, since the core draws no random numbers.
 pub(super) fn overload(what: &'static str, ask: AskId, trace: TraceId) -> Refused {
     Refused::Overloaded {
         what,
@@ -108,7 +108,7 @@ pub(super) fn overload(what: &'static str, ask: AskId, trace: TraceId) -> Refuse
     }
 }
 
-/// A time between 0.5 and 1.5 times `us`, derived from the question's ids.
+/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us`, by a hash of `ask` and `trace`.
 pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> u64 {
     let seed = [&trace.0[..], &ask.0.to_be_bytes()].concat();
     us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1)
@@ -165,8 +165,8 @@ mod tests {
         assert!(waiting.is_overloaded(client, 5, 9, AGE).is_some());
         // A joining worker is accepted although clients' requests have waited too long.
         assert_eq!(waiting.is_overloaded(worker, 6 + AGE, 9, AGE), None);
-        // Workers' results that wait to be proposed count by their bytes, not by their age. This holds for joining
-        // workers too.
+        // Workers' results that wait to be proposed cause overload only by their size, however old they are. That
+        // overload refuses both clients and joining workers.
         let mut waiting = Waiting::default();
         waiting.push(0, of(Origin::Report, 10));
         for who in [client, worker] {

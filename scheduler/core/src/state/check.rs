@@ -161,7 +161,7 @@ impl State {
         self.check_left("retries", self.retries.table.iter().map(|(key, _)| *key));
     }
 
-    /// Each row belongs to a job that exists, or to a deleted job that is noted in `remains`.
+    /// Asserts that each of `rows` belongs to a job that exists, or to a deleted job that is listed in `remains`.
     fn check_left(&self, what: &str, rows: impl Iterator<Item = (EnvId, JobId, u64)>) {
         for (env, job, _) in rows {
             let there = self.jobs.get_in(env, job).is_some();
@@ -170,7 +170,7 @@ impl State {
         }
     }
 
-    /// A deleted job is noted in `remains` exactly as long as rows of it are left.
+    /// A deleted job is listed in `remains` exactly as long as it still has records of appends or retries.
     fn check_remains(&self) {
         self.remains.check();
         for (env, job) in self.remains.iter().map(|(key, ())| *key) {
@@ -206,8 +206,8 @@ impl State {
         }
     }
 
-    /// Each launch comes from an applied entry, and has counted every machine that names it, except orphans, which are
-    /// to be terminated.
+    /// Each launch comes from an applied entry, and its count of machines includes every machine that refers to it.
+    /// Orphans are not counted: they are unwanted machines that are to be terminated.
     fn check_launches(&self) {
         self.launches.check();
         let mut named: BTreeMap<_, u32> = BTreeMap::new();

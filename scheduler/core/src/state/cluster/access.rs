@@ -109,21 +109,21 @@ impl Key for Subject {
 pub struct Holder {
     /// What the user may do; `None` for a worker.
     pub role: Option<Role>,
-    /// The lowest serial number of a valid certificate. For a user, it is the id of the last entry that created the
-    /// user, changed the role or ended a revocation. For a worker, it is the id of the entry that ordered the first
-    /// certificate, or a later certificate in return for a secret. Renewing a certificate does not change this number.
+    /// Certificates with a lower serial number are invalid. For a user, this is the id of the last entry that created
+    /// the user, changed the role or ended a revocation. For a worker, it is the id of the last entry that ordered a
+    /// certificate other than a renewal: the worker's first one, or one for which it redeemed a secret.
     pub since: EntryId,
-    /// True if no certificate of the user counts, whatever its serial number.
+    /// True if the user is revoked: all of the user's certificates are invalid, whatever their serial numbers.
     pub revoked: bool,
-    /// For a user, the time of the entry `since`; for a worker, when its last certificate was ordered. By the cluster's
-    /// clock.
+    /// A time by the cluster's clock. For a user: the time of the entry whose id is in `since`. For a worker: when its
+    /// last certificate was ordered.
     pub made: Time,
     /// Who sent the request that set `made`.
     pub by: String,
 }
 
 impl Holder {
-    /// Whether the holder's certificate with this serial number counts.
+    /// True if the holder's certificate with this serial number is accepted.
     pub fn takes(&self, serial: EntryId) -> bool {
         !self.revoked && serial >= self.since
     }
@@ -141,7 +141,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// The user whose secret it is; `None` for a token of workers.
+    /// The user to whom the secret belongs; `None` for a token with which workers join.
     pub fn subject(&self) -> Option<&Subject> {
         match self {
             Purpose::Login(subject) | Purpose::Bearer(subject) => Some(subject),
@@ -196,8 +196,8 @@ impl Access {
         }
     }
 
-    /// Index of the last entry that changed users, workers or secrets. After a restart or a snapshot, a server may
-    /// return a later index, so servers must not compare their indexes.
+    /// Index of the last entry that changed users, workers or secrets. After a restart or a snapshot, this may be a
+    /// later index than the true one. So do not compare the values of different servers.
     pub fn changed(&self) -> Index {
         self.changed
     }
@@ -222,7 +222,7 @@ impl Access {
         self.secrets.iter()
     }
 
-    /// Records a user with a role, or a worker. Certificates from before this entry no longer count.
+    /// Records a user with a role, or a worker. The subject's certificates from before this entry become invalid.
     fn hold(&mut self, context: &Context, subject: &Subject, role: Option<Role>) {
         self.forget(context.index, subject);
         if role.is_none() {

@@ -36,14 +36,14 @@ pub struct AuditRecord {
     pub index: Index,
     /// The time of that entry, by the cluster's clock.
     pub at: Time,
-    /// The caller's environment; empty if a refused caller has not proved one.
+    /// The caller's environment; empty if the call was refused and the caller was not authenticated.
     pub environment: String,
-    /// The caller's name; empty if a refused caller has not proved one.
+    /// The caller's name; empty if the call was refused and the caller was not authenticated.
     pub actor: String,
     /// The caller's IP address; empty if it is not known.
     pub from: String,
-    /// The kind of change, for programs, such as `job.open`; `refused` for a call that a server refused, and `call` for
-    /// one that a server answered without a command.
+    /// The kind of change, in machine-readable form, such as `job.open`. It is `refused` for a call that a server
+    /// refused, and `call` for a call that a server answered without writing a command to the log.
     pub action: String,
     /// The change or the call, for people.
     pub what: String,
@@ -219,8 +219,8 @@ impl State {
         &self.audit
     }
 
-    /// Writes the audit record of an applied or rejected command, if a person, a program or a machine gave it and
-    /// `words` has a text for it. For [`Command::AuditCalls`], writes the records of the calls that it lists.
+    /// Writes the audit record of an applied or rejected command, if a person, a program or a machine sent the command
+    /// and the module `words` has a text for it. For [`Command::AuditCalls`], writes a record for each listed call.
     pub(crate) fn note_for_audit(
         &mut self,
         context: &mut Context,
@@ -241,7 +241,8 @@ impl State {
             actor,
             from,
         } = &entry.by;
-        // Write no record for a command that the leader gives itself. Such a command has no environment.
+        // Write no record for a command that the leader issued on its own. The caller of such a command has an empty
+        // environment.
         let words = words::of(self, &entry.command, reply);
         let Some((action, mut what)) = words.filter(|_| !environment.is_empty()) else {
             return;

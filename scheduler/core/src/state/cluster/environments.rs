@@ -28,7 +28,7 @@ pub struct Counts {
     pub failed: u64,
     /// Tasks that had not ended when their job was cancelled.
     pub cancelled: u64,
-    /// Tasks of deleted jobs. The three counts above no longer include them.
+    /// Tasks of deleted jobs. `succeeded`, `failed` and `cancelled` no longer include them.
     pub deleted: u64,
 }
 
@@ -56,8 +56,8 @@ pub struct Environment {
     pub jobs: u64,
     /// The environment's own limits. Where a limit is 0, the cluster's setting applies.
     pub own: Allotment,
-    /// What machines have cost the environment, as far as it is booked, in millionths of USD: the time that its photos
-    /// took, and the time in which machines that were bought or started for it worked on no photos.
+    /// The environment's booked cost of machines, in millionths of USD. It pays for the time that its photos took, and
+    /// for the idle time of machines that were bought or started for it.
     pub cost: u64,
     /// The last day (counted from 1970, UTC) on which a cost of the environment was booked, and the part of the booked
     /// costs that belongs to this day, in millionths of USD.
@@ -248,7 +248,8 @@ impl Environments {
         (self.waiting, self.given) = self.sums();
     }
 
-    /// Asserts the sums in and over environments, and the index by name.
+    /// Asserts that each environment's task counts add up, and that the totals over all environments and the index by
+    /// name are correct.
     pub(crate) fn check(&self) {
         self.table.check();
         assert_eq!(self.by_name.len(), self.table.len());
@@ -270,7 +271,7 @@ impl Environments {
 }
 
 impl State {
-    /// The limits of an environment: its own, or those of the settings.
+    /// The limits of an environment. Where it has no limit of its own, the cluster's setting applies.
     pub fn allotment(&self, id: EnvId) -> Allotment {
         let settings = &self.meta().settings;
         let own = self.environments.get(id).expect("a job's environment exists").own;

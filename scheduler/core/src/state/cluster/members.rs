@@ -311,8 +311,8 @@ impl State {
             );
             return Err(invalid("server", why));
         }
-        // The new server may take over the addresses of the one that it replaces, because each greeting between servers
-        // names the id that it is meant for.
+        // The new server may reuse the addresses of the one that it replaces. They cannot be confused: the handshake
+        // between servers names the id of the intended recipient.
         self.members.are_free(new, replaces)?;
         if let Some(old) = replaces {
             let role = self.members.get(old).map(|member| member.role);

@@ -60,7 +60,8 @@ impl State {
                 };
                 tasks += 1;
                 let job = self.jobs.get_in(key.env, key.job).expect("a run's job");
-                // No later command drops a task whose deadline is already marked as passed. So drop such a task here.
+                // Drop a late task here if its job drops late photos: its deadline is already marked as passed, so no
+                // later command would drop it.
                 match self.is_dropped(job, task) {
                     true => self.drop_held(context, now_key, task, &lost),
                     false => self.put_back(context, key.env, now_key, task, &lost),

@@ -30,15 +30,16 @@ impl State {
         record.is_some_and(|record| could_run(worker, record)) && self.allows(home, &worker.pool.region)
     }
 
-    /// True if the worker's machine was bought for another environment than the spec's. Tenants must not learn of it.
+    /// True if the worker's machine was bought for another environment than the spec's. A tenant must not learn about
+    /// machines that were bought for other tenants.
     pub fn is_bought_for_others(&self, worker: WorkerId, spec: SpecId) -> bool {
         let bought = self.machines.of_worker(worker).map(|(_, machine)| machine.env);
         bought.is_some_and(|env| env != EnvId::default() && Some(env) != self.specs.home(spec))
     }
 
-    /// How much money may still be reserved for an environment on the day of `at`, in millionths of USD; `None` if no
-    /// rule limits it. What the environment has spent on that day is subtracted, and so is the most that its machines
-    /// and open launches can cost in the next `caps.committed` µs.
+    /// What is left of an environment's daily budget on the day of `at`, in millionths of USD; `None` if it has no
+    /// budget. Subtracts what the environment has spent on that day, and the most that its machines and pending
+    /// launches can cost in the next `caps.committed` µs.
     pub fn left_of(&self, env: EnvId, at: Time) -> Option<u64> {
         let most = self.rule(env).map(|rule| rule.day).filter(|day| *day > 0)?;
         let spent = self.spent_by(env, at);
@@ -47,8 +48,8 @@ impl State {
         Some(most.saturating_sub(spent).saturating_sub(ahead))
     }
 
-    /// The highest possible hourly cost of an environment's machines and open launches, without stopped machines, in
-    /// millionths of USD.
+    /// The highest possible hourly cost of an environment's machines and pending launches, in millionths of USD.
+    /// Stopped machines are left out.
     fn burn_of(&self, env: EnvId) -> u64 {
         let terms = self.terms();
         let there = self

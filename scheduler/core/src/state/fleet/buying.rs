@@ -18,7 +18,8 @@ use crate::state::work::workers::Standing;
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, LaunchId, Market, MicroUsd, Pool, Time};
 
-/// Machines that exist, without stopped ones, and those that launches may still deliver, as the caps count them.
+/// What counts towards the policy's caps: the machines that exist and are not stopped, and those that pending launches
+/// may still deliver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Committed {
     /// Number of these machines.
@@ -218,8 +219,8 @@ impl State {
             () => {}
         }
         let (burn, vcpus) = wanted.dearest(&scaling.billing);
-        // An environment's daily spending cap applies only to machines bought for its current photos. Other purchases
-        // name no environment. That includes replacements, which cost less than the machines that they replace.
+        // An environment's daily spending cap applies only to machines bought for its current photos. For other
+        // purchases, `because.env` names no environment. That includes machines bought to replace more expensive ones.
         self.has_room(u64::from(wanted.count), vcpus, burn, buy.because.env, at)?;
         if !self.allows(buy.because.env, &wanted.region) {
             return Err("its environment's photos may not go there");
@@ -327,7 +328,7 @@ impl State {
         let id = settled.launch;
         let launch = self.launches.get(id);
         let Some(launch) = launch.filter(|launch| launch.settled.is_none()).cloned() else {
-            // The launch was settled before, or is forgotten: there is nothing to record.
+            // The launch's outcome is already recorded, or the launch's record was deleted: there is nothing to do.
             return Ok(Reply::Done);
         };
         for started in &settled.started {
@@ -357,9 +358,9 @@ impl State {
         have.instances < u64::from(caps.instances) && have.vcpus + u64::from(vcpus) <= u64::from(caps.vcpus)
     }
 
-    /// Records a machine of a launch when the cluster first hears of it. It is an orphan, and is terminated, if its
-    /// launch is unknown, did not ask for it or already has all its machines, or if it comes after its launch was
-    /// settled and the caps have no room for it.
+    /// Records a machine of a launch when the cluster first hears of it. The machine is an orphan, and is terminated,
+    /// if the launch is unknown, did not ask for this kind of machine, or already has all its machines. It is also an
+    /// orphan if the launch's outcome is already recorded and the caps have no room for the machine.
     pub(crate) fn machine_known(
         &mut self,
         context: &mut Context,
@@ -374,7 +375,8 @@ impl State {
         let choice = wanted.choice(&started.zone_id, &started.instance_type);
         let launch = self.launches.get(id);
         let has_room = launch.is_some_and(|launch| launch.machines < launch.wanted.count);
-        // For a settled launch no room is reserved under the caps any more, so other launches may have used it up.
+        // Once a launch's outcome is recorded, the caps reserve no room for its machines. Other launches may have taken
+        // that room.
         let is_reserved = launch.is_some_and(|launch| launch.settled.is_none());
         let fits = is_reserved || self.fits_counts(choice.map_or(0, |choice| choice.vcpus));
         let pool = Pool {
@@ -429,8 +431,8 @@ impl State {
         }
     }
 
-    /// Closes a pool in which machines that were asked for did not start. Nothing is bought there for a while:
-    /// `probe_first`, doubled after each further failure in a row, up to `probe_max`.
+    /// Closes a pool in which requested machines did not start. The pool stays closed for the policy's `probe_first`.
+    /// That time doubles with each further failure in a row, up to `probe_max`.
     pub(crate) fn note_lack(&mut self, context: &mut Context, pool: &Pool, lack: Lack) {
         let (at, scaling) = (context.at, self.control.get().scaling);
         let record = self.pools.of(pool, at);

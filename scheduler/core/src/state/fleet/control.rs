@@ -69,15 +69,15 @@ pub struct Control {
     pub short: Option<(Short, Time)>,
     /// Beginning of the last quarter hour whose load was recorded.
     pub quarter_noted: Option<Time>,
-    /// When a person last released a brake. Spending before that time does not trigger a cost brake again.
+    /// When a person last released a brake. Spending before that time cannot trigger a brake again.
     pub thawed: Option<Time>,
     /// The trial of a policy beside the one in force, if there is one.
     pub shadow: Option<Trial>,
 }
 
 impl Default for Control {
-    /// The record of a cluster without a policy. It becomes part of the replicated state, so each build must make the
-    /// same record. If a number in [`BuyingPolicy::default`] changes, set the old number here.
+    /// The record of a cluster for which no policy was set. It becomes part of the replicated state, so it must be the
+    /// same in every build. If you change a number in [`BuyingPolicy::default`], override it here with its old value.
     fn default() -> Self {
         let mut scaling = BuyingPolicy::default();
         scaling.billing.volume = MicroUsd(877);

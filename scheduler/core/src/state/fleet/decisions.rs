@@ -34,7 +34,7 @@ pub enum What {
     },
     /// A stopped machine will be started again; `because` says why.
     Starting { machine: InstanceId, because: Sizing },
-    /// A machine that was idle for this many µs will be stopped, and kept for a burst.
+    /// A machine will be stopped, and kept for a later burst of photos. `idle`: how long it was idle, in µs.
     Stopping { machine: InstanceId, idle: u64 },
     /// A machine is released; `why` and `grounds` say for what reason.
     LetGo {
@@ -65,13 +65,14 @@ pub enum What {
     Policy { since: Index },
     /// A trial of a policy beside the one in force began or ended.
     Shadow { on: bool },
-    /// A person froze launches, and releases that save money, for this reason; `None`: a person ended the freeze.
+    /// A person set a freeze, which stops launches and the release of machines to save money. `why` is the person's
+    /// reason; `None`: a person ended the freeze.
     Frozen { why: Option<String> },
     /// A brake stopped launches, until a person releases it.
     Braked { brake: Brake },
     /// A person released the brake that stopped launches.
     Thawed,
-    /// Photos will be late, and no machine may be bought for them for this reason; `None`: that is over.
+    /// Photos will be late, and no machine may be bought for them. `short` says why; `None`: the shortage has ended.
     Short { short: Option<Short> },
 }
 

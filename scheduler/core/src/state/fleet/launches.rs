@@ -19,7 +19,7 @@ pub struct Choice {
     pub zone_id: String,
     /// The machine's instance type, such as `c7g.xlarge`.
     pub instance_type: String,
-    /// The machine's vCPUs, as quotas count them.
+    /// The machine's vCPUs, as EC2's account quotas count them.
     pub vcpus: u32,
     /// The machine's price when the launch was decided, in millionths of USD an hour.
     pub price: MicroUsd,
@@ -115,7 +115,8 @@ pub struct Launch {
     pub not_after: Time,
     /// When the launch's outcome became known, and the outcome; `None`: not settled yet.
     pub settled: Option<(Time, Outcome)>,
-    /// How many machines the launch has given so far, without orphans. Machines that have ended since still count.
+    /// How many machines the launch has delivered so far, including those that have ended since. Orphans (unwanted
+    /// machines that are to be terminated) do not count.
     pub machines: u32,
     /// Why the launch was made.
     pub because: Sizing,

@@ -21,16 +21,16 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Time};
 /// The books at an instant, including costs that are not booked yet. Money in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Books {
-    /// The last hours with spending, photos or a bill, the oldest first. Each has its number, counted from 1970.
+    /// The most recent hours that had spending, photos or a bill, the oldest first. The number counts hours since 1970.
     pub hours: Vec<(u64, Hour)>,
     /// Pools in which machines ran, with all that is remembered of each.
     pub pools: Vec<(Pool, PoolRecord)>,
-    /// What machines have cost for each environment in all, by its name, in millionths of USD.
+    /// Each environment's name and its total cost of machines, in millionths of USD.
     pub environments: Vec<(String, u64)>,
-    /// The sum that is charged to no environment, in millionths of USD: the cost of machines while they belong to no
-    /// environment ([`Machine::env`]), without the time that photos used. If EC2 takes a machine back early and charges
-    /// nothing for it, its cost is subtracted here and not from an environment's costs, so the sum can be negative.
-    /// Together with the environments' costs, this is all that machines ever cost.
+    /// The cost that is charged to no environment, in millionths of USD: the idle time of machines that belong to no
+    /// environment ([`Machine::env`]). If EC2 takes a machine back early and charges nothing for it, the refund is
+    /// subtracted here and not from an environment's costs, so this number can be negative. Together with the
+    /// environments' costs, it is all that machines ever cost.
     pub shared: i64,
 }
 
@@ -97,7 +97,7 @@ impl State {
                 let record = pools.entry(machine.pool.clone()).or_insert_with(remembered);
                 record.count(&due);
             }
-            // The part of the machine's cost that no photo used is charged to the machine's environment, if it has one.
+            // The cost of the machine's idle time is charged to the machine's environment, if it has one.
             match (costs.get_mut(&machine.env), due.money.checked_sub(machine.used)) {
                 (Some(cost), Some(own)) => *cost = cost.saturating_add(own),
                 _ => shared += signed(due.money) - signed(machine.used),
@@ -161,8 +161,8 @@ impl State {
         live.iter().for_each(|id| self.pay(id, to));
     }
 
-    /// Books the last cost of a machine that stopped running, or ended, at `ended`. The cloud bills at least one minute
-    /// for each start. If the end was reported late, what was booked for the time after it is refunded.
+    /// Books the remaining cost of a machine that stopped or ended at the time `ended`. The cloud bills at least one
+    /// minute for each start. If the end was reported late, any cost already booked beyond it is refunded.
     pub(crate) fn pay_last(&mut self, id: &InstanceId, ended: Time) {
         let Some(machine) = self.machines.get(id) else {
             return;
@@ -254,9 +254,9 @@ impl State {
         self.charge(ended.env, money, money);
     }
 
-    /// The machine time that attempts took, in µs: the sum of their times, divided by the machine's number of slots.
-    /// For photos that succeeded, it is at least the measured machine time of this many photos: in simulations that run
-    /// faster than real time, the agents' clocks show too little.
+    /// The machine time that attempts took, in µs: the sum of their durations, divided by the machine's number of
+    /// slots. For successful attempts, the result is at least their number times the instance type's measured time per
+    /// photo. This is for simulations that run faster than real time, where agents report durations that are too short.
     fn took(&self, ended: &Ended, machine: &Machine) -> u64 {
         let slots = self
             .workers
@@ -303,8 +303,8 @@ impl State {
     }
 }
 
-/// The part of a machine's cost up to the time `to` that is not booked yet and that no photo used. The second number is
-/// an upper bound for how much of that part arose since the time `day`.
+/// The cost of a machine's idle time up to `to` that is not booked yet. The second number is an upper bound for the
+/// part of that cost that arose after the time `day`.
 fn unused(machine: &Machine, terms: &Terms, day: Time, to: Time) -> (u64, u64) {
     let all = machine.due(terms, Time(0), to).money;
     let own = all.saturating_sub(machine.used);

@@ -28,7 +28,8 @@ pub enum EndWhy {
     Left,
     /// The machine's agent was lost and has not come back.
     Silent,
-    /// No launch of this cluster explains the machine, or it came late and the caps have no room for it.
+    /// No launch of this cluster asked for the machine. Or the machine appeared after its launch's outcome was
+    /// recorded, and the caps have no room for it.
     Orphan,
     /// A person asked to terminate the machine. No command does this yet.
     Asked,
@@ -76,22 +77,22 @@ pub struct Due {
 /// A machine that the cluster has bought.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
-    /// The launch that started the machine. For an orphan, the launch that its tag names.
+    /// The launch that started the machine. For an orphan (an unwanted machine), the launch id in its EC2 tag.
     pub launch: LaunchId,
-    /// The environment for whose photos the machine was bought or last started; `EnvId(0)`: for none, or the machine is
-    /// stopped.
+    /// The environment for whose photos the machine was bought or last started. `EnvId(0)` if there is no such
+    /// environment, or if the machine is stopped.
     pub env: EnvId,
     /// The machine's pool: region, zone, type and market.
     pub pool: Pool,
-    /// The machine's vCPUs, as quotas count them. This field, `bound` and `price` are 0 if the launch did not ask for
-    /// this kind of machine.
+    /// The machine's vCPUs, as EC2's account quotas count them. This field, `bound` and `price` are 0 if the launch did
+    /// not ask for this kind of machine.
     pub vcpus: u32,
     /// Upper bound of the machine's price, in millionths of USD an hour: for spot, the on-demand price.
     pub bound: MicroUsd,
     /// The machine's current price, in millionths of USD an hour.
     pub price: MicroUsd,
-    /// When the newest recorded price (`price` or `next_price`) came into force, by the market's clock. So a price that
-    /// is recorded late is still charged from its true beginning.
+    /// When the newest recorded price (`price` or `next_price`) came into force in the market. The cluster may record a
+    /// price later, and still charges it from this time on.
     pub priced: Time,
     /// If the billing terms fix the price for each hour that a machine runs: when the machine's next hour begins, and
     /// the price of that hour. `None`: the price stays the same.
@@ -118,8 +119,9 @@ pub struct Machine {
     pub spare: Option<Spare>,
     /// When the machine last stopped, as the cloud says.
     pub stopped: Option<Time>,
-    /// When the cluster last decided to start the stopped machine. If somebody else started it after that: when the
-    /// machine started, as the cloud says, or when its agent joined if the cluster heard that first.
+    /// When the machine was last restarted after a stop. If the cluster restarted it: the time of that decision. If
+    /// somebody else did: the start time that the cloud reports, or when its agent joined if the cluster heard that
+    /// first.
     pub restarted: Option<Time>,
     /// If the machine has ended: how, and when.
     pub gone: Option<(Gone, Time)>,
@@ -205,10 +207,10 @@ impl Machine {
         self.pool.market == Market::Spot && terms.is_free(at.0.saturating_sub(from.0))
     }
 
-    /// True while the cluster should leave the machine's end to EC2. That is so if EC2 has given notice and will charge
-    /// nothing for this spot machine: under some billing terms, a machine is free if EC2 takes it back in its first
-    /// hour. If the cluster ended the machine itself, it would have to pay. It waits until [`RECLAIM_LATE`] after the
-    /// end that the notice names.
+    /// True while the cluster should wait for EC2 to take this spot machine back, instead of terminating it. That is so
+    /// if EC2 has given notice and will charge nothing: under some billing terms, a machine is free if EC2 takes it
+    /// back in its first hour, but not if the cluster terminates it. The cluster waits at most [`RECLAIM_LATE`] beyond
+    /// the time in the notice.
     pub fn is_left_to_cloud(&self, terms: &Terms, now: Time) -> bool {
         let Some(ends) = self.notice.filter(|_| self.pool.market == Market::Spot) else {
             return false;
@@ -221,15 +223,15 @@ impl Machine {
     /// as its start time if somebody outside the cluster started it.
     pub(super) fn restart(&mut self, seen: Time, version: u16) {
         let by_cluster = matches!(self.spare, Some(Spare::Starting(..)));
-        // Before version `STARTS`, the time of an earlier start stays on record.
+        // Before cluster version `STARTS`, `restarted` is not overwritten here once it is set.
         if !by_cluster && version >= STARTS || self.restarted.is_none() {
             self.restarted = Some(seen);
         }
         self.spare = None;
     }
 
-    /// True if the machine may be terminated once its agent has failed to join, has finished or is gone. That holds if
-    /// it is not marked to be terminated yet, and is not stopped, about to stop or [left to
+    /// True if the cluster may terminate the machine when its agent fails to join, finishes or is lost. False if the
+    /// machine is already marked to be terminated, is stopped, is about to stop, or is [left to
     /// EC2](Self::is_left_to_cloud).
     pub fn may_end(&self, terms: &Terms, now: Time) -> bool {
         self.ending.is_none() && !self.rests() && !self.is_left_to_cloud(terms, now)
@@ -240,9 +242,9 @@ impl Machine {
         self.joined.is_none() && self.notice.is_none() && self.stopped.is_none()
     }
 
-    /// The end of the minimum period that is billed for the machine. The period begins at the first of these times that
-    /// is set: when the cloud says that the machine began to run, when it was started again, when its agent joined,
-    /// when the cluster first knew of it.
+    /// The end of the machine's minimum billing period. The period begins when the machine began to run, as the cloud
+    /// says. If that is not known, the fallbacks are, in order: when it was restarted, when its agent joined, and when
+    /// the cluster first knew of it.
     pub fn paid_for_until(&self) -> Time {
         let joined = self.joined.map(|(_, at)| at);
         let began = self.running.or(self.restarted).or(joined).unwrap_or(self.known);
@@ -282,7 +284,7 @@ impl Machines {
         self.table.get(id)
     }
 
-    /// The machine whose last session this is, if the cluster bought it.
+    /// The bought machine whose agent's latest session is `worker`, if there is one.
     pub fn of_worker(&self, worker: WorkerId) -> Option<(&InstanceId, &Machine)> {
         let id = self.workers.get(&worker)?;
         Some((id, self.table.get(id)?))

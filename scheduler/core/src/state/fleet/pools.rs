@@ -22,11 +22,11 @@ fn push<T>(all: &mut Vec<T>, one: T) {
 pub struct PoolRecord {
     /// If a person banned the pool: until when, and why.
     pub banned: Option<(Time, String)>,
-    /// How many times in a row the pool was closed because machines that were asked for did not start there. At least 1
-    /// after it was closed because EC2 took too many machines back.
+    /// How many times in a row the pool was closed because requested machines did not start. Closing the pool because
+    /// EC2 took too many machines back also raises this to at least 1.
     pub refusals: u32,
-    /// Until this time, nothing is bought in the pool, except from a capacity reservation. In the next minute, a
-    /// single machine is tried.
+    /// Until this time, nothing is bought in the pool, except from a capacity reservation. In the minute after this
+    /// time, the cluster asks for only one machine, to test the pool.
     pub closed_until: Option<Time>,
     /// When this spot pool became dear; `None`: it is not dear.
     pub dear: Option<Time>,
@@ -50,7 +50,7 @@ pub struct PoolRecord {
     /// What the pool's machines would have cost at the highest possible price, in millionths of USD: for spot, the
     /// on-demand price.
     pub at_most: u64,
-    /// How long the agents of the pool's last new machines took to join, from the launch on, the newest last. This
+    /// For the pool's most recent new machines: the time from the launch until the agent joined, the newest last. This
     /// list, `restarted` and `warmed` have at most [`READY_KEPT`] elements each.
     pub ready: Vec<Ready>,
     /// How long the pool's stopped machines took from the entry that started them until their agent joined, in µs.

@@ -1,5 +1,5 @@
 //! The command that records changed spot prices. Machines are charged the old price up to the change, or up to their
-//! next hour if the billing terms fix prices by the hour. Costs that were booked at the old price for later time are
+//! next hour if the billing terms fix prices by the hour. Costs already booked at the old price beyond that point are
 //! corrected.
 
 use super::buying::is_spot;
@@ -35,8 +35,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Machines of a pool that ended recently, but after a price came into force. The price was reported after their
-    /// end, so their booked costs must be corrected.
+    /// The pool's recently ended machines that still ran at the time `from`, when a new price came into force. That
+    /// price was reported only after they ended, so their booked costs must be corrected.
     fn repriced(&self, at: Time, pool: &Pool, from: Time) -> Vec<InstanceId> {
         let since = Time(at.0.saturating_sub(REPRICED_WITHIN));
         let ended = self.machines.ended_since(since.max(from));

@@ -13,10 +13,12 @@ use crate::types::Time;
 /// How many weeks must be known before the load of a quarter hour is forecast.
 pub const WEEKS_MIN: usize = 2;
 
-/// The speed that one recogniser needed in one quarter hour of the week (its load), in past weeks.
+/// The load of one recogniser in one quarter hour of the week, over past weeks. Load is the speed at which photos had
+/// to be processed to be done in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuarterRecord {
-    /// Needed speed in each of the last recorded weeks, at most [`PROFILE_WEEKS`], in photos per 10^12 µs, newest last.
+    /// The load in each of the last recorded weeks, in photos per 10^12 µs, newest last. Holds at most
+    /// [`PROFILE_WEEKS`] weeks.
     pub took: Vec<u64>,
     /// In how many weeks the load was at most the forecast. Weeks that are no longer in `took` count too.
     pub hits: u32,

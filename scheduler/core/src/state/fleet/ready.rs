@@ -22,10 +22,10 @@ pub struct Ready {
     pub agent: u64,
 }
 
-/// Splits the time from a machine's start until its agent joined (`all`) into the time before the agent's start and the
-/// time after it. `up`: how long the machine had been up when the agent started; 0: unknown. If `up` is longer than
-/// `all`, several agents share one machine that started earlier, as in a local cluster. Then all of the time counts as
-/// before the agent's start.
+/// Splits `all`, the time from a machine's start until its agent joined, into the time before and the time after the
+/// agent's start. `up` is the machine's uptime when the agent started; 0: unknown. If `up` is 0 or exceeds `all`, the
+/// whole time counts as before the agent's start. `up` exceeds `all` when several agents share a machine that started
+/// earlier, as in a local cluster.
 pub(crate) fn apart(all: u64, up: u64) -> (u64, u64) {
     match up {
         1.. if up <= all => (up, all - up),
@@ -125,8 +125,8 @@ impl State {
         }
     }
 
-    /// Records when the first photos of a bought machine succeeded, and how long they took if the speed of its type is
-    /// known.
+    /// Records when the first photos of a bought machine succeeded. If the speed of its instance type is known, also
+    /// records how long these photos took.
     pub(crate) fn note_first_result(&mut self, context: &Context, ended: &Ended) {
         let Some((id, machine)) = self.machines.of_worker(ended.worker) else {
             return;
@@ -143,7 +143,8 @@ impl State {
             .get(ended.worker)
             .map_or(1, |one| u64::from(one.join.slots));
         let name = self.recogniser_of(ended);
-        // Without a measured speed for the instance type, the usual time of such photos is unknown.
+        // The time to load the model is what the first photos took beyond the usual time. So it can be computed only if
+        // the instance type's speed has been measured.
         if let Some(speed) = self.measures.get(&name, &pool.instance_type) {
             let photos = ended.rows.len().max(slots);
             let first = context.at.0.saturating_sub(given.0);
@@ -153,7 +154,7 @@ impl State {
         }
     }
 
-    /// The name, without digest, of the recogniser that made these attempts; empty if the job was deleted.
+    /// The name, without digest, of the recogniser that ran the attempts in `ended`; empty if their job was deleted.
     pub(crate) fn recogniser_of(&self, ended: &Ended) -> String {
         let spec = self.jobs.get_in(ended.env, ended.job).map(|job| job.spec);
         let spec = spec.and_then(|spec| self.specs.get(spec));

@@ -86,7 +86,8 @@ impl State {
         validate::secret(purpose, lasts, uses)?;
         purpose.subject().map_or(Ok(None), |user| self.role_of(user))?;
         match self.access.secret(hash) {
-            // If a new secret were the same as a valid one, one user could get the certificate of another.
+            // Reject a valid secret that is added again for another purpose: one user could get the certificate of
+            // another.
             Some(one) if one.is_valid(context.at) && one.purpose != *purpose => {
                 return Err(Rejected::Conflict { what: "hash" });
             }
@@ -169,8 +170,8 @@ impl State {
         }
     }
 
-    /// Orders a certificate. If a worker gets it in return for a secret, the worker's earlier certificates no longer
-    /// count. A renewal leaves them valid. A user may have several, such as one on each laptop.
+    /// Approves issuing a certificate. If a worker redeems a secret for it, the worker's earlier certificates become
+    /// invalid; a renewal leaves them valid. A user may have several valid certificates, such as one on each laptop.
     pub(crate) fn enrol(
         &mut self,
         context: &mut Context,

@@ -44,7 +44,7 @@ impl Log {
         reply
     }
 
-    /// Applies a command without the checks, which take long for thousands of records.
+    /// Applies a command without checking the state's invariants, which is slow for thousands of records.
     fn apply_only(&mut self, command: Command) -> Answer {
         self.now.0 += 1;
         let entry = Entry {
@@ -445,7 +445,8 @@ fn there_is_a_most_of_users_workers_and_secrets() {
     log.apply(add(0)).expect("a known one is renewed");
 }
 
-/// Names become keys, in which a zero byte ends a text. So `apply` refuses bad ones even if a leader has let them pass.
+/// Names become parts of keys on disk, where a zero byte ends a string. So `apply` rejects invalid names even if the
+/// leader has accepted them.
 #[test]
 fn bad_names_and_secrets_are_refused() {
     let mut log = Log::new();

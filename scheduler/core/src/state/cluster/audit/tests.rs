@@ -157,8 +157,8 @@ fn records_go_when_their_days_are_over() {
     assert_eq!(log.state.audit().span().keep, 30);
 }
 
-/// Servers of different builds must write the same texts. Change one only together with the cluster's version. The
-/// table has most commands, not all.
+/// Servers of different builds must write the same audit texts, so a text may change only with a new cluster version.
+/// This test covers most commands, not all.
 #[test]
 fn each_command_has_its_words() {
     let state = State::new();
@@ -266,7 +266,7 @@ fn each_command_has_its_words() {
     assert_eq!(words::of(&state, &Command::Count, &Ok(Reply::Done)), None);
 }
 
-/// Further commands, among them those whose words depend on the reply.
+/// The audit texts of more commands, including those whose text depends on the command's reply.
 #[test]
 fn jobs_machines_users_and_documents_have_their_words() {
     let open = Open {

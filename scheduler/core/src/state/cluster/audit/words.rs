@@ -11,7 +11,8 @@ use crate::state::State;
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::types::{Market, Pool};
 
-/// What a command did or asked for, for programs and for people. `None` for commands that need no audit record.
+/// What a command did or asked for: a machine-readable action name, and a text for people. `None` for commands that
+/// need no audit record.
 pub(super) fn of(
     state: &State,
     command: &Command,
@@ -131,7 +132,7 @@ pub(super) fn refusal(rejected: &Rejected) -> &'static str {
     }
 }
 
-/// The record of a call that a server has refused or answered without a command of its own.
+/// The audit record of a call that a server refused, or that it answered without writing a command to the log.
 pub(super) fn noted(one: &AuditedCall) -> AuditRecord {
     let what = match one.times {
         1 => one.call.clone(),
@@ -164,7 +165,7 @@ fn named(pool: &Pool) -> String {
     format!("{}@{}/{market}", pool.instance_type, pool.zone_id)
 }
 
-/// The changed limits of an environment.
+/// Describes a change of an environment's limits, for the audit log.
 fn limits(change: &Allot) -> String {
     let Allot {
         name,
