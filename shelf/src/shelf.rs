@@ -57,8 +57,8 @@ pub struct Cut {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Part {
     pub facing: Facing,
-    /// The words that are left on the pack, each as [`letters`](crate::read::letters) writes it. The side may have cut
-    /// off some of their letters.
+    /// The words on the visible part of the pack, each normalised by [`letters`](crate::read::letters). The photo's
+    /// edge may have cut off some of their letters.
     pub words: Vec<String>,
 }
 
@@ -85,8 +85,8 @@ pub struct Facing {
     pub duplicate_of: Option<Place>,
 }
 
-/// A facing, price tag, gap or display on a photo of the visit: the photo's index in
-/// [`Report::shelves`](crate::report::Report::shelves), and the index in the photo's list.
+/// Refers to a facing, price tag, gap or display on a photo of the visit. `photo` is an index into
+/// [`Report::shelves`](crate::report::Report::shelves), and `index` into that photo's list of such items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Place {
     pub photo: u32,

@@ -12,25 +12,25 @@ pub struct Visit {
     pub name: String,
     /// The customer's number of the store; empty: not given.
     pub store: String,
-    /// The day on which the visit's first job was opened (UTC). Only rules of the catalogue that apply on it count.
+    /// The day on which the visit's first job was opened (UTC). Only catalogue rules that are valid on this day apply.
     pub day: Date,
-    /// In any order. A photo may be there twice: photos with the same URI or the same recorded content, if there is
-    /// any, count once.
+    /// The visit's photos, in any order. Duplicates count once: photos with the same URI, or with the same content
+    /// where that was recorded.
     pub photos: Vec<Photo>,
     /// True if all jobs of the visit are done or cancelled, so no more photos are expected.
     pub closed: bool,
-    /// What the rep has answered to actions and retakes of earlier revisions, in the order of the answers. The latest
-    /// answer to each counts.
+    /// The rep's answers to actions and retake requests in earlier revisions of the report, oldest first. If one was
+    /// answered several times, the latest answer counts.
     pub answers: Vec<Answer>,
 }
 
 /// One photo of a visit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Photo {
-    /// The photo's job and index there: where its result is.
+    /// The photo's job. Together with `task`, the photo's index in that job, it identifies the photo's result.
     pub job: u64,
     pub task: u64,
-    /// The photo's URI without its query, which may have a signature.
+    /// The photo's URI. The query is removed, because it may contain a signature.
     pub uri: String,
     pub outcome: Outcome,
 }
@@ -62,7 +62,7 @@ pub struct Answer {
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     Done,
-    /// The rep leaves it as it is and moves on.
+    /// The rep cannot do what the report asks for.
     NotPossible,
     /// The report is wrong: there is nothing to do.
     Wrong,

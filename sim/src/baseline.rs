@@ -1,6 +1,6 @@
 //! Baselines: the ways in which people buy machines today, such as Auto Scaling groups. They are simulated on the same
 //! market as our buying policy, for comparison. Some are variants of our own policy. The others follow a description
-//! (their `source`); where it leaves something open, we chose a reading.
+//! (their `source`); where it is ambiguous, we chose one interpretation.
 //!
 //! All baselines see the fleet as our policy does, without delay, but some look at it only at intervals, as their
 //! source does. The baselines for a known peak also know all photos in advance. Machines that a baseline releases
@@ -139,8 +139,8 @@ impl Baseline {
             bill_apart: 0,
             ..own.brakes
         };
-        // How long to wait before asking again a pool that had no machine: always the same time, from the baseline's
-        // setting if it has one. Our own policy would double the time after each refusal.
+        // After a pool had no machine, retry at a fixed interval: the baseline's setting, if it has one. Our own policy
+        // would back off exponentially.
         let again = self
             .settings
             .0

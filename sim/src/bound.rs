@@ -67,8 +67,8 @@ use steps::Steps;
 
 /// Maximum number of iterations of the solver. It usually takes 20 to 80.
 const ROUNDS_MAX: usize = 200;
-/// If no plan keeps the limit on late photos, the limit is raised: by the number of photos that the solver found to be
-/// too many, times this factor.
+/// If no plan can meet the limit on late photos, the solver estimates how many photos exceed it. The limit is then
+/// raised by that number times this factor.
 const MORE_LATE: f64 = 1.01;
 /// Maximum number of runs of the solver for one case. Before each further run, more late photos are allowed; see
 /// [`MORE_LATE`].
@@ -81,10 +81,10 @@ pub struct Bound {
     pub plain_micro_usd: u64,
     /// The boot-aware bound: with boot times, minimum charges and limits. Never below the plain bound.
     pub boot_aware_micro_usd: u64,
-    /// The solver searches for the highest boot-aware bound and stops a little earlier. This is its estimate of the highest.
+    /// The solver's estimate of the highest boot-aware bound that exists. The solver stops shortly before reaching it.
     pub solver_micro_usd: u64,
-    /// Both bounds hold for plans with at most this many late photos. It is the limit that the case sets, or more if
-    /// caps and closed pools make that limit impossible.
+    /// Both bounds hold for plans with at most this many late photos. This is the case's own limit, or a higher one if
+    /// caps and closed pools make the case's limit impossible to meet.
     pub late: u64,
     /// Number of iterations in the solver's last run.
     pub rounds: usize,

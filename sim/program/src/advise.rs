@@ -1,4 +1,5 @@
-//! `rebound sim advise`: plays a scenario with changes to its policy, pools or deadline, and says what they are worth.
+//! `rebound sim advise`: plays a scenario with changes to its policy, pools or deadline, and reports how each change
+//! affects cost and lateness.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -80,7 +81,7 @@ struct Trial {
 struct Tried {
     what: What,
     name: String,
-    /// Lines that the policy's file needs to do the same as the trial, apart from caps; empty if it needs none.
+    /// The lines to add to the policy's file to get this trial's settings, except for caps; empty if none are needed.
     toml: String,
     /// True if the trial is on the Pareto frontier of cost and lateness: every cheaper trial has more late photos. Only
     /// trials with the scenario's own pools and deadline are compared; all others have false here.
@@ -118,8 +119,8 @@ pub fn run(ctx: &mut Context, args: &AdviseArgs) -> Result<Exit, Failure> {
     let case = Arc::new(Case::of_file(ctx, &args.scenario, &given)?);
     let trials = trials(&case, &args.policy)?;
     let caps = trials[0].policy.scaling.caps;
-    // Trials with machines that are kept running take long to play, and are seldom worth their price. So they are
-    // played last, and only if these machines alone cost less than the cheapest other trial whose photos are in time.
+    // Trials that keep machines running are slow to play and seldom pay off. So play them last, and skip one if its
+    // kept machines alone cost at least as much as the cheapest other trial whose photos are in time.
     let (kept, first): (Vec<Trial>, Vec<Trial>) = trials.into_iter().partition(|one| one.least_usd > 0.0);
     let mut tried = play(&case, &first, args.threads)?;
     let best = best(&tried);
@@ -183,8 +184,8 @@ fn mark(tried: &mut [Tried]) {
     }
 }
 
-/// The trials with the scenario's own pools and deadline that no other one of them beats. `tried` begins with the
-/// scenario as it is.
+/// The trials that no other trial beats in cost, median age and late photos. Only trials with the scenario's own pools
+/// and deadline are compared. The first of `tried` must be the unchanged scenario.
 fn choose(tried: &[Tried]) -> Vec<Choice> {
     let Some((now, others)) = tried.split_first() else {
         return Vec::new();
@@ -206,7 +207,7 @@ fn trials(case: &Arc<Case>, policy: &str) -> Result<Vec<Trial>, Failure> {
         toml: String::new(),
     };
     let mut all = vec![of(What::AsIs, AS_IS.to_owned(), case.clone())];
-    // Most baselines ignore the settings that these trials change, so no baseline gets them.
+    // Skip the following trials if the policy is a baseline: most baselines ignore the settings that the trials change.
     if policy.baseline.is_none() {
         for setting in SOONER {
             let mut trial = of(What::Sooner, setting.to_owned(), case.clone());
@@ -237,7 +238,7 @@ fn trials(case: &Arc<Case>, policy: &str) -> Result<Vec<Trial>, Failure> {
     Ok(all)
 }
 
-/// Removes the caps from a trial's policy. The advice then says how large its caps would have to be.
+/// Removes the caps from a trial's policy. The advice later says how high the caps must be to allow what it bought.
 fn uncapped(mut trial: Trial) -> Trial {
     lift_caps(&mut trial.policy.scaling);
     trial
@@ -283,8 +284,8 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
     let is_late = !is_in_time(&now.line);
     let free = least(What::Caps);
     let cheaper = |kept: &&Tried, than: &Tried| kept.line.cost_usd < than.line.cost_usd;
-    // Trials that keep machines have no caps either. So keeping machines is worth it only if it costs less than just
-    // removing the caps.
+    // Trials that keep machines ready also run without caps. So recommend such a trial only if it costs less than the
+    // trial that only removes the caps.
     let kept = least(What::Kept).filter(|kept| free.is_none_or(|free| cheaper(kept, free)));
     let mut all = Vec::new();
     all.push(match kept {

@@ -88,7 +88,7 @@ pub struct PlayArgs {
     pub first: Option<u64>,
 }
 
-/// What is known about one instance type. Where a time is missing, the usual one applies.
+/// Photo and boot times of one instance type. For a time that is missing, the scenario's general value applies.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TypeArgs {
@@ -182,8 +182,8 @@ impl PlayArgs {
 }
 
 impl PlayArgs {
-    /// Replaces the usual time of photos on those of the types `kinds` whose speed --throughput has, unless the
-    /// scenario's `[types]` says how long they take there. Returns the types for which neither has a time.
+    /// Sets the time per photo of each instance type in `kinds` from the --throughput table, unless the scenario's
+    /// `[types]` section sets it. Returns the types that have a time in neither place.
     ///
     /// # Errors
     ///
@@ -233,7 +233,7 @@ fn parse(text: &str) -> Result<PlayArgs, (usize, String)> {
             error.message().replace('\n', " "),
         )
     };
-    // Each of the two structs takes its own fields from the file and ignores the fields of the other.
+    // Parse the file twice: `PlayArgs` and `MarketArgs` each take their own fields and ignore those of the other.
     let play: PlayArgs = toml::from_str(text).map_err(wrong)?;
     let market: MarketArgs = toml::from_str(text).map_err(wrong)?;
     let all: toml::Table = toml::from_str(text).map_err(wrong)?;
@@ -358,8 +358,8 @@ mod tests {
         let (usual, mut types) = play.timings().unwrap();
         let kinds = BTreeSet::from(["c5.large", "c5.xlarge", "m5.large", "p3.2xlarge"]);
         let lacks = play.measured(&kinds, usual, &mut types).unwrap();
-        // The table's means are 0.8 s on a vCPU of c5.large and 1 s on other types; medians are 2 % shorter. m5.large
-        // has a time of its own.
+        // In the throughput table, a photo takes a mean of 0.8 s on a vCPU of c5.large and 1 s on other types. The
+        // results are medians, which are 2 % shorter. For m5.large, the scenario sets the time itself.
         let ms = |kind: &str| types[kind].photo / 1_000;
         assert_eq!(
             (ms("c5.large"), ms("c5.xlarge"), ms("m5.large")),

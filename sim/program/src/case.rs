@@ -43,8 +43,8 @@ const POLICIES: [&str; 2] = ["default", "threshold"];
 pub struct Policy {
     /// The policy's name, as the scenario or the command line gave it.
     pub name: String,
-    /// The policy of the simulated cluster. If a model of another system decides what to buy, this policy does not, but
-    /// its caps (limits on machines and money) still apply.
+    /// The buying policy of the simulated cluster. If a baseline of another system decides what to buy, only the limits
+    /// of this policy apply, such as its caps on machines and money.
     pub scaling: BuyingPolicy,
     /// The baseline that decides in place of `scaling`; `None` if `scaling` decides.
     pub baseline: Option<Baseline>,
@@ -65,9 +65,8 @@ pub struct Run {
     pub least_usd: Option<f64>,
     /// Like `least_usd`, but for machines that need no boot and are billed only while they process photos.
     pub plain_least_usd: Option<f64>,
-    /// The least that the photos cost, in USD, if each wave (photos that arrive soon after each other) has whole
-    /// machines of its own, which start for it and end after it. `None` if it was not computed, or if [`whole`] finds
-    /// no result.
+    /// Lowest possible cost in USD if each wave (photos that arrive soon after each other) starts its own whole
+    /// machines and ends them afterwards. `None` if it was not computed, or if [`whole`] finds no result.
     pub whole_usd: Option<f64>,
     /// All other results of the run.
     pub outcome: Outcome,
@@ -324,9 +323,9 @@ impl Case {
         alone(&self.scenario(policy, seed)?, policy)
     }
 
-    /// Like [`Case::alone`], but with longer time steps, which are faster to play but less exact: the longest that suit
-    /// photos due within `deadline` µs, or within the scenario's own deadline if that is shorter. For trials with
-    /// thousands of machines, and to compare different deadlines.
+    /// Like [`Case::alone`], but faster and less exact. It uses the longest time steps that suit the shorter of
+    /// `deadline` (in µs) and the scenario's own deadline. For trials with thousands of machines, and to compare
+    /// different deadlines.
     ///
     /// # Errors
     ///
@@ -374,8 +373,8 @@ fn came(path: &Path, each: f64, span: (Time, Time)) -> Result<(Vec<Wave>, Vec<St
 }
 
 /// Loads policies by their names. A policy whose name sets caps, such as `default:caps.instances=20`, keeps them. All
-/// others get the same caps: for each limit, the highest that any of ours has, because policies of other systems set
-/// none. So the comparison is about which machines policies choose, not about their caps.
+/// others get the same caps: each cap is the highest among Rebound's own policies in the list, because models of other
+/// systems have none. So the comparison is about which machines policies choose, not about their caps.
 ///
 /// # Errors
 ///
@@ -435,7 +434,7 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
     }
     for policy in &mut all {
         policy.scaling.mode = Mode::Act;
-        // Do not limit how many machines start before the first one has joined: the machine image counts as proven.
+        // Turn off the canary limit, which allows only a few machines of a new image until one of them has joined.
         policy.scaling.brakes.canary = u32::MAX;
     }
     Ok(all)

@@ -113,8 +113,8 @@ pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
     )
 }
 
-/// The caps that made purchases smaller or prevented them, and how many times each did. Leaves out the limit on
-/// machines of an image that is not proven yet, because that limit ends by itself.
+/// Counts how often each cap reduced or prevented a purchase. Leaves out the canary limit (on machines of an image that
+/// is not proven yet), because that limit is only temporary.
 fn caps_met<'a>(facts: impl Iterator<Item = &'a Fact>) -> BTreeMap<Capped, u64> {
     let mut all = BTreeMap::new();
     for cap in facts.filter_map(Fact::cap).filter(|cap| *cap != Capped::Canary) {
@@ -152,9 +152,9 @@ pub fn latest(run: &Run, waves: &[rebound_sim::play::Wave], deadline: u64) -> Op
     (!list.is_empty()).then_some(Part::List(list))
 }
 
-/// Says what delayed photos between two moments: a brake, caps, machines that the cloud took back, pools without
-/// machines to give, and what the policy said it lacked. A brake or a shortage counts from its beginning to its end,
-/// and not only when it was reported.
+/// Says what delayed photos between `from` and `until`: a brake, caps, machines that the cloud took back, pools without
+/// capacity, and shortages that the policy reported. A brake or a shortage that began before `from` and still lasted is
+/// included.
 fn meanwhile(story: &Story, from: Time, until: Time) -> Vec<String> {
     let story = &story[..story.partition_point(|(at, _)| *at <= until)];
     let (before, during) = story.split_at(story.partition_point(|(at, _)| *at < from));
@@ -169,7 +169,7 @@ fn meanwhile(story: &Story, from: Time, until: Time) -> Vec<String> {
         Fact::Short { short } => *short,
         _ => None,
     });
-    // The brake has its own line, with its reason.
+    // Skip shortages that a brake caused: the brake and its reason already have a line.
     for short in lacked.chain(lacks).filter(|short| short.why != Lacking::Braked) {
         lines.push(format!(
             "photos that would be late, as the policy said: {}; {}",

@@ -56,8 +56,8 @@ struct Line {
     used_percent: f64,
     units: f64,
     saves_usd_a_month: f64,
-    /// How much more than this advice the best choice for similar hours would have saved, in USD a month (95th
-    /// percentile). `None` if the usage covers a single day, because no similar hours can then be drawn from it.
+    /// How much more the best commitment would have saved than the advised one, in USD a month: the 95th percentile
+    /// over random samples of the usage. `None` if the usage covers a single day, which is too little to sample.
     regret_usd_a_month: Option<f64>,
 }
 

@@ -28,8 +28,8 @@ fn of_many(count: f64) -> f64 {
     1.96 + 2.4 / (count - 1.0)
 }
 
-/// When photos are late, the deadline is divided by the time that machines take to be ready. If the result is less than
-/// this, a hint says that machines must be kept ready.
+/// If photos are late and the deadline is less than this multiple of the time that machines take to get ready, a hint
+/// says that machines must be kept ready.
 const SLACK_MIN: f64 = 2.0;
 
 /// Options of `rebound sim compare`: the policies, markets and photos to compare.
@@ -54,22 +54,22 @@ pub struct CompareArgs {
 }
 
 /// The results of one policy: means over all seeds that were played, unless a field says otherwise. `unended` is a sum.
-/// A multiple of a least cost is `None` if that cost is unknown under one of the seeds.
+/// Each `times_` field is `None` if the lowest possible cost that it refers to is unknown for any seed.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Line {
     pub policy: String,
     pub cost_usd: f64,
     /// Share of the cost for machines that were getting ready, in percent.
     pub boot_percent: f64,
-    /// Share of the cost for slots without a photo, or with a photo that was cut off, in percent.
+    /// Share of the cost for slots that were idle or ran a photo that was aborted, in percent.
     pub idle_percent: f64,
     /// Cost as a multiple of the least that any policy must pay to have as few late photos as this one.
     pub times_least: Option<f64>,
     /// Cost as a multiple of the least possible cost if machines needed no boot and were billed only while they process
     /// photos.
     pub times_plain_least: Option<f64>,
-    /// Cost as a multiple of the least that the photos cost if each wave (photos that arrive soon after each other) has
-    /// whole machines of its own, which start for it and end after it.
+    /// Cost as a multiple of the lowest possible cost if each wave (photos that arrive soon after each other) starts
+    /// its own whole machines and ends them afterwards.
     pub times_whole: Option<f64>,
     pub photos: f64,
     pub late_photos: f64,
@@ -173,7 +173,8 @@ pub struct Comparison {
     pub until: String,
     pub pools: usize,
     pub seeds: u64,
-    /// A hint that machines must be kept ready, if those that are bought when photos arrive come too late.
+    /// A hint that machines must be kept ready. It is set if machines that are bought on arrival of photos boot too
+    /// late.
     pub hurry: Option<String>,
     pub policies: Vec<Line>,
     pub pairs: Vec<Pair>,
@@ -319,7 +320,7 @@ pub fn hurry(case: &Case, runs: &[&Run]) -> Option<String> {
 }
 
 fn pair(first: &[&Run], second: &[&Run]) -> Pair {
-    // What happens on one day is connected, but different days hardly depend on each other. So each day is one sample.
+    // Each day is one sample: results within a day are correlated, but different days are almost independent.
     let by = |of: fn(&Day) -> u64| {
         let runs = first.iter().zip(second);
         let days = runs.flat_map(|(a, b)| a.outcome.days.iter().zip(&b.outcome.days));

@@ -37,8 +37,8 @@ pub struct FitArgs {
 struct Found {
     week: Week,
     recorded: Like,
-    /// Figures of arrivals that were drawn from the typical week for a period as long as the recording: their mean over
-    /// all draws.
+    /// The figures of simulated arrivals, averaged over all draws. Each draw samples the typical week for a period as
+    /// long as the recording.
     drawn: Like,
 }
 

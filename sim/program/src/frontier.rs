@@ -1,4 +1,5 @@
-//! The frontier of cost, age and lateness: the results that no other one beats, and what it costs to be sooner.
+//! The Pareto frontier of cost, median age and late photos: the results that no other result beats. Also says what it
+//! costs to finish photos sooner.
 
 use rebound_console::output::{Align, Table};
 use rebound_sim::report::{Chart, Line as Drawn, Part};
@@ -14,7 +15,7 @@ pub struct Choice {
     pub name: String,
     /// True for the results of the present settings.
     pub present: bool,
-    /// False only for the present settings, if another result beats them.
+    /// True if no other result beats this one. It can be false only for the present settings, which are always listed.
     pub unbeaten: bool,
     pub cost_usd: f64,
     pub p50_age_s: f64,
@@ -28,7 +29,7 @@ pub struct Choice {
 pub const AS_IS: &str = "as it is";
 
 /// A result, rounded for comparisons: cost in thousandths of the present cost, median age in hundredths of the present
-/// median age, and late photos in hundredths of a percent. Smaller differences count as chance.
+/// median age, and late photos in hundredths of a percent. Smaller differences count as noise.
 type Figures = [i64; 3];
 
 fn figures(cost_usd: f64, p50_age_s: f64, late_percent: f64, (now_usd, now_s): (f64, f64)) -> Figures {
@@ -41,8 +42,8 @@ fn is_as_good(one: &Figures, other: &Figures) -> bool {
     one.iter().zip(other).all(|(one, other)| one <= other)
 }
 
-/// The choices among the results of several settings, cheapest first. Of equal results, the first one is a choice; the
-/// present settings come before all others.
+/// The results that no other result beats, and that of the present settings; cheapest first. Of equal results only the
+/// first is kept, and the present settings count as the first.
 pub fn choices<'a>(present: &'a Line, others: impl IntoIterator<Item = (String, &'a Line)>) -> Vec<Choice> {
     let mut all = vec![(AS_IS.to_owned(), present, true)];
     all.extend(others.into_iter().map(|(name, line)| (name, line, false)));
@@ -148,8 +149,8 @@ fn as_good<'a>(all: &'a [Choice], now: &'a Choice) -> &'a Choice {
     good.unwrap_or(now)
 }
 
-/// Says what it costs to have photos a minute sooner, without more late photos: compared with the present settings or,
-/// if others are better, with the cheapest of those.
+/// Says what it costs to finish photos a minute sooner, without more late photos. The comparison is with the cheapest
+/// choice that is at least as good as the present settings, which may be these settings themselves.
 pub fn sooner(all: &[Choice], photos: f64) -> Option<String> {
     let now = all.iter().find(|one| one.present)?;
     let from = as_good(all, now);
@@ -273,7 +274,7 @@ mod tests {
 
     #[test]
     fn nothing_is_recommended_that_costs_more_and_gives_nothing() {
-        // A few photos more or less in time are chance.
+        // A difference of a few late photos is noise, and no reason to pay more.
         let now = line(17.0, 186.0, 0.001);
         let all = frontier(&now, &[("spare_percent=20", line(19.0, 186.0, 0.0))]);
         assert_eq!(names(&all), [(AS_IS, true)]);

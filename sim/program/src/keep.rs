@@ -16,7 +16,7 @@ const DAY: u64 = 24 * HOUR;
 const BUSY: u64 = 95;
 /// If more hours of the day than this are busy, machines are kept all day.
 const OPEN_MAX: usize = 18;
-/// Time from the start of a stopped machine until it works, in µs. Used as long as the cluster has not measured it.
+/// Time from the start of a stopped machine until it works, in µs. Used until the cluster has measured this time.
 const START: u64 = 45 * SECOND;
 const DAYS: [&str; 7] = [
     "Monday",
@@ -33,8 +33,8 @@ const DAYS: [&str; 7] = [
 pub struct Keep {
     /// The name of this way to keep machines, shown to people.
     pub name: String,
-    /// The burst of photos for which the policy keeps machines: stopped or running, as few and as cheap as the deadline
-    /// permits.
+    /// The burst of photos for which the policy keeps spare machines, stopped or running. It keeps the fewest and
+    /// cheapest machines that meet the deadline.
     pub spares: Option<Spares>,
     /// The schedule of machines that are kept running.
     pub floor: Option<Schedule>,
@@ -47,8 +47,8 @@ impl Keep {
         scaling.schedules.extend(self.floor.clone());
     }
 
-    /// The least that the running machines can cost during a scenario, in USD: their hours at the lowest price that any
-    /// pool ever has. Zero if the capacity of pools is limited, because the number of machines is then unknown.
+    /// Lowest possible cost of the machines that are kept running, in USD: their hours times the lowest price that any
+    /// pool ever has. Zero if pools have limited capacity, because fewer machines than planned may then run.
     pub fn least_usd(&self, played: &Played, (from, until): (Time, Time)) -> f64 {
         let Some(floor) = self.floor.as_ref().filter(|_| played.rooms.is_empty()) else {
             return 0.0;
@@ -176,9 +176,9 @@ impl std::fmt::Display for Open {
     }
 }
 
-/// Ways to keep machines for a scenario's waves (photos that arrive soon after each other): spare machines that suffice
-/// for half of the waves, for nine in ten, or for all; machines that run all day or only in the busy hours; and a few
-/// running machines together with spare ones for nine in ten waves.
+/// The ways to keep machines that are tried for a scenario. One kind keeps spare machines that suffice for 50, 90 or
+/// 100 % of the waves (photos that arrive soon after each other). Another keeps machines running, all day or in the
+/// busy hours. The last combines a few running machines with spares for 90 % of the waves.
 pub fn ways(scenario: &Scenario) -> Vec<Keep> {
     let mut waves: Vec<u64> = scenario.waves.iter().map(|wave| wave.photos).collect();
     waves.sort_unstable();

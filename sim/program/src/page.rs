@@ -20,7 +20,8 @@ use super::compare::{self, Comparison};
 use super::run::{HEAD, Played, cells, late_percent, spent, words};
 use super::{Case, Policy, Run};
 
-/// Maximum number of pools that a chart names. Only the chart of machines has a line for all others together.
+/// Maximum number of pools that a chart shows by name. The chart of machines sums up the remaining pools in one line;
+/// other charts leave them out.
 const POOLS: usize = 6;
 /// Maximum number of launches that a page explains for each policy.
 const EXPLAINED: usize = 10;
@@ -318,7 +319,7 @@ fn charts(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time) -> 
             prices(outcome, market, from, named),
         ),
     ];
-    // Draw only pools whose capacity the market knows: all others always had machines. Pools in which machines were
+    // Draw only pools for which the market has capacity data: the others are unlimited. Pools in which machines were
     // bought come first.
     let until = moments.last().map_or(from, |moment| moment.at);
     let room = |pool: &Pool| {
@@ -414,7 +415,8 @@ fn dearest(run: &Run, from: Time) -> Option<Part> {
             *cost as f64 / 1e6
         );
         let why = match why.due.0 {
-            // Baselines give no further reasons for a launch.
+            // A launch without a due time is a baseline's. Its only reasons are the numbers of waiting photos and
+            // machines.
             0 => vec![format!(
                 "  photos waiting: {}, machines there: {}",
                 grouped(&why.photos.to_string()),

@@ -51,8 +51,8 @@ pub struct Otherwise {
     pub late_percent: f64,
 }
 
-/// The first policy is also played with photos or boots that take this much less or more time, in percent: the measured
-/// or assumed times may be wrong.
+/// Sensitivity check: the first policy is also played with photo or boot times that are this many percent shorter or
+/// longer, because the measured or assumed times may be wrong.
 const OFF: u64 = 30;
 
 /// The results of playing a scenario under one seed.
@@ -74,7 +74,8 @@ pub struct Played {
     pub uncapped: Option<Uncapped>,
     /// Sentences that say which caps and brakes made the first policy's photos late.
     pub causes: Vec<String>,
-    /// A hint that machines must be kept ready, if those that are bought when photos arrive come too late.
+    /// A hint that machines must be kept ready. It is set if machines that are bought on arrival of photos boot too
+    /// late.
     pub hurry: Option<String>,
     /// How much the first policy's results depend on the measured or assumed times.
     pub otherwise: Vec<Otherwise>,

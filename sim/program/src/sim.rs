@@ -236,8 +236,8 @@ fn fuzz(ctx: &mut Context, args: &FuzzArgs, choice: Choice) -> Result<Exit, Fail
     report(ctx, &summary, whole_run, began.elapsed().as_secs_f64())
 }
 
-/// Prints the running seeds before each new one begins. If a seed hangs or ends the process, the last printed line
-/// contains it.
+/// Prints the seeds that are running; called whenever a seed begins. If a seed hangs or ends the process, the last
+/// printed line contains it.
 fn note_under_way(seeds: &BTreeSet<u64>) {
     let seeds = seeds.iter().map(u64::to_string).collect::<Vec<_>>();
     // The run must go on even if stderr is closed.

@@ -33,7 +33,7 @@ impl Offer<'_> {
         u128::from(self.price()) * u128::from(self.speed.us_per_photo)
     }
 
-    /// Price of a machine, in millionths of USD an hour. The on-demand price is the most that is paid.
+    /// Price of a machine, in millionths of USD an hour, capped at the on-demand price.
     pub fn price(&self) -> u64 {
         self.quote.price.min(self.quote.on_demand).0
     }

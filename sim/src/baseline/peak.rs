@@ -86,8 +86,8 @@ impl Peak {
     }
 }
 
-/// The smallest number of slots that is enough in the share `share` of all minutes. A wave (photos that arrive soon
-/// after each other) needs its slots from its first photo until the deadline of its last one.
+/// The smallest number of slots that suffices in a given fraction of all minutes (`share`, 0 to 1). A wave (photos that
+/// arrive soon after each other) needs slots from its first photo until the deadline of its last one.
 fn needed(
     waves: &[Wave],
     deadline: u64,
@@ -138,7 +138,7 @@ mod tests {
             photos,
             over: 0,
         };
-        // Of 100 minutes, 18 need slots, and two of these need 8.
+        // Of 100 minutes, 18 need slots. In two of them the waves overlap and need 8 slots together.
         let waves = [wave(10, 3), wave(18, 5)];
         let of = |share| {
             let span = (Time(0), Time(99 * MINUTE));

@@ -88,8 +88,8 @@ struct Hpa {
     cooldown: u64,
     polled: Time,
     synced: Time,
-    /// For each of the latest decisions: its time, and how many pods the queue needed then. The number of pods falls
-    /// only to the highest of these numbers.
+    /// For each recent decision: its time, and how many pods the queue needed then. The HPA never scales down below the
+    /// highest of these numbers.
     asked: VecDeque<(Time, u64)>,
     last: u64,
     pods: u64,

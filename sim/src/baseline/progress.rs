@@ -41,8 +41,8 @@ struct Progress {
     over: (usize, u64),
 }
 
-/// What all waves so far require. An even pace finishes the same number of photos in each second from a wave's arrival
-/// to its deadline.
+/// The progress that an even pace requires for the waves of photos that have begun. An even pace finishes the same
+/// number of photos in each second from a wave's arrival to its deadline.
 #[derive(Debug, Default, PartialEq)]
 struct Pace {
     /// Number of photos that have arrived.
@@ -78,7 +78,8 @@ impl Progress {
             ..Pace::default()
         };
         for wave in self.waves[self.over.0..].iter().take_while(|wave| wave.at <= now) {
-            // How many photos a wave will have, and when it ends, is known only once it is over.
+            // Use only the part of the wave that has arrived: the baseline must not know its final size or end in
+            // advance.
             let passed = now.0 - wave.at.0;
             let over = wave.over.min(passed);
             let came = match wave.over {
@@ -118,8 +119,8 @@ impl Buyer for Progress {
             true if ahead < 0.0 => look.add(&on_demand, missing),
             true => {}
         }
-        // Release on-demand machines once spot machines are available, and more photos are finished than an even pace
-        // requires. The lead must be worth two boot times, because the new machines have to boot.
+        // Release on-demand machines once spot is available and progress is ahead of an even pace by more than two boot
+        // times. This lead is needed because the spot machines have to boot first.
         if ahead > change && !spot.is_empty() {
             let dear: Vec<&Unit> = there
                 .into_iter()

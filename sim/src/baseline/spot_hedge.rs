@@ -49,8 +49,8 @@ struct SpotHedge {
     latency: u64,
     down: u64,
     wanted: u64,
-    /// Since when fewer slots than `wanted` have been needed; `None` if all of them are needed. `wanted` falls only
-    /// when this lasts long enough.
+    /// Since when fewer slots than `wanted` have been needed; `None` if all of them are needed. `wanted` is lowered
+    /// only after the delay `down` has passed since this time.
     fewer: Option<Time>,
 }
 

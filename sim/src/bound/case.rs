@@ -34,8 +34,8 @@ pub struct PoolCase {
     pub vcpus: u32,
     /// Number of photos that a machine processes at once.
     pub slots: u32,
-    /// Shortest time that a photo occupies a slot, in µs. If the times are random, use their median. It is below the
-    /// mean, because the times are log-normally distributed, so the bound stays valid.
+    /// Shortest time that a photo occupies a slot, in µs. For random times, use their median: they are log-normally
+    /// distributed, so the median is below the mean and the bound stays valid.
     pub photo_us: u64,
     /// Shortest time until a machine is ready, in µs. It begins with the machine's state `running`, when billing
     /// starts. If the policy keeps stopped machines and restarts them, use their boot time, which is shorter.
@@ -59,10 +59,10 @@ pub struct Case {
     pub pools: Vec<PoolCase>,
     /// The photos that arrive, grouped into waves: photos of one wave arrive soon after each other.
     pub waves: Vec<Wave>,
-    /// Number of photos in a job. The photos of one job arrive at the same time, those of a wave job by job.
+    /// Number of photos in a job. All photos of a job arrive at once; the jobs of a wave arrive one after another.
     pub together: u64,
-    /// A job may be submitted up to this many µs before it arrives, but not before its wave begins. A simulation does
-    /// that: it submits all photos of a time step with the first of them.
+    /// A job may be submitted up to this many µs before its arrival time, but not before its wave begins. This matches
+    /// the simulator, which submits all photos of a time step when the first of them arrives.
     pub early_us: u64,
     /// Time from a photo's arrival to its deadline, in µs.
     pub deadline_us: u64,

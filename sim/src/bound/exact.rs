@@ -18,8 +18,8 @@ type Costs = Vec<u64>;
 /// The lowest cost, in millionths of USD, for photos that all arrive at `from` and are due at `due`, using whole new
 /// machines. As in the bound, a machine's slots share its photos evenly.
 ///
-/// To keep the search simple, each machine occupies its place and its vCPUs for the whole wave, and a pool always has
-/// the lowest capacity that it has in this time. While prices are constant no other plan is cheaper, because one
+/// To keep the search simple, each machine occupies pool capacity and vCPUs from `from` to `due`, and each pool is
+/// limited to its lowest capacity in that time. While prices are constant no other plan is cheaper, because one
 /// machine costs less than two in succession, which both have to boot.
 ///
 /// `None` if there is no such plan, or if the wave is too large or the search too long.
@@ -74,9 +74,9 @@ fn prices(pool: &PoolCase, from: u64, until: u64) -> Vec<Step> {
     during
 }
 
-/// The lowest cost of a machine for no photo, one photo, two photos and so on, as far as it can finish them in time.
-/// The cost is linear in the start time, except where the start, the end or the end of the first minute coincides with
-/// a price change. So only these starts and the earliest and latest possible ones need to be tried.
+/// The lowest cost of one machine for 0, 1, 2, ... photos, up to the most that it can finish in time. The cost is
+/// linear in the start time, except where a price change coincides with the machine's start, its end or the end of its
+/// first minute. So only these start times and the earliest and latest possible ones are tried.
 fn costs(case: &Case, pool: &PoolCase, photos: u64, from: Time, due: Time) -> Costs {
     let first = from.0.saturating_sub(pool.boot_us).max(case.begin.0);
     let prices = prices(pool, first, due.0.saturating_add(BILLED_MIN));

@@ -7,8 +7,7 @@
 use super::factor::Factor;
 use super::program::{Normal, Program};
 
-/// The solver stops when the relative gap between the primal and the dual objective, and all violations, are below
-/// this.
+/// The solver stops when the relative duality gap and all constraint violations are below this tolerance.
 const CLOSE: f64 = 1e-6;
 /// Share of the distance to the nearest constraint that a step covers.
 const SHORT_OF: f64 = 0.995;
@@ -20,7 +19,7 @@ pub struct Solution {
     pub x: Vec<f64>,
     /// Dual price of each row: what one more unit of its limit is worth.
     pub prices: Vec<f64>,
-    /// Upper limit for `gain·x`, the value that the program maximises. Violated constraints make it inexact.
+    /// Upper bound on the objective `gain·x`. It is only approximate, because constraints may be slightly violated.
     pub most: f64,
     /// Number of iterations that the solver took.
     pub steps: usize,

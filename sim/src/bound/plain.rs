@@ -1,6 +1,6 @@
-//! Photo values for the plain bound: the lowest cost of processing a photo in each step, without boot times. With these
-//! values no machine earns more than it costs: no photo is worth more than the machine time that it takes, and booting
-//! earns nothing. This is what the proof in `bound.rs` requires.
+//! Photo values for the plain lower bound on costs. In each time step, a photo's value is the lowest cost of processing
+//! it, without boot times. So no machine can earn more from its photos than it costs, which the proof in `bound.rs`
+//! requires.
 
 use super::steps::Steps;
 use super::worth::{WORTH_MAX, Worth, later};
@@ -9,8 +9,8 @@ use super::worth::{WORTH_MAX, Worth, later};
 pub fn worth(steps: &Steps) -> Worth {
     let mut photo = least(steps);
     if steps.pools.iter().any(|pool| pool.paid > 0) {
-        // Machines that are already paid for earn money whenever a photo has a value, and these earnings lower the
-        // bound. So the value is 0 in steps in which there is no photo to process.
+        // The bound subtracts the value of all photos that prepaid machines could process, even in steps without
+        // photos. Set the value to 0 in those steps, to keep the bound high.
         let mut idle = vec![true; steps.count];
         for load in &steps.loads {
             idle[load.within.clone()].fill(false);
@@ -48,8 +48,8 @@ fn least(steps: &Steps) -> Vec<u64> {
     least
 }
 
-/// The best value for `late`, which says how much less a late photo may be worth than one in time. It assumes that the
-/// late photos are those that save most by being late.
+/// The best value for `late` in the proof in `bound.rs`: how much less a late photo may be worth than one in time.
+/// Assumes that a plan delays those photos for which a delay saves the most.
 fn late(steps: &Steps, photo: &[u64]) -> u64 {
     let later = later(photo);
     let saves = steps.loads.iter().map(|load| {

@@ -69,13 +69,14 @@ impl Program {
 pub struct Normal {
     /// Positions of the matrix's entries.
     pub shape: Shape,
-    /// For each pair that [`pairs`] gives for the program's rows, the matrix entry to which the pair's product is
-    /// added, as its position in `shape.rows`.
+    /// For each pair of entries that [`pairs`] yields for the program's rows: where their product is added to the
+    /// matrix, as an index into `shape.rows`.
     places: Vec<u32>,
 }
 
-/// All pairs of entries in one program row, each as two positions in the row and the column and row of the matrix entry
-/// to which the pair's product is added. [`Normal`]'s matrix is symmetric, so pairs below its diagonal are left out.
+/// All pairs of entries in one row of the program. Each item has the two positions within that row, then the column and
+/// row in [`Normal`]'s matrix to which their product is added. The matrix is symmetric, so pairs below its diagonal are
+/// left out.
 fn pairs(columns: &[u32]) -> impl Iterator<Item = (usize, usize, u32, u32)> {
     let all = (0..columns.len()).flat_map(|one| (0..columns.len()).map(move |other| (one, other)));
     let placed = all.map(|(one, other)| (one, other, columns[one], columns[other]));

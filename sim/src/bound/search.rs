@@ -19,9 +19,9 @@ mod machines;
 /// Highest value of a photo, as a multiple of the mean. Without this limit, photos that no plan can process would have
 /// infinite value.
 const DEAREST: f64 = 1_000.0;
-/// A limit (on machines, vCPUs or a pool's capacity) gets a rent only while photos would use more than this share of it
-/// if each load (photos that arrive together) were spread evenly over its time. At other times the limit hardly
-/// matters, and its rent is 0.
+/// A limit (on machines, vCPUs or a pool's capacity) is scarce while photos would use more than this share of it,
+/// assuming that they are processed evenly from arrival to deadline. Only a scarce limit gets a rent (a dual price); at
+/// other times its rent is 0.
 const SCARCE: f64 = 1.0 / 3.0;
 
 /// The result of the search for photo values and rents.
@@ -29,19 +29,19 @@ const SCARCE: f64 = 1.0 / 3.0;
 pub struct Found {
     /// The photo values and rents that were found.
     pub worth: Worth,
-    /// Approximate upper limit for the bound, whatever photo values and rents are chosen, in millionths of USD an hour
-    /// × µs.
+    /// Estimate of the highest bound that any photo values and rents can give. The unit is millionths of USD an hour,
+    /// times µs.
     pub most: f64,
-    /// Approximate number of photos for which there is no capacity: neither in time, nor later as one of the photos
-    /// that may be late.
+    /// Approximate number of photos that no plan has capacity for, even if it uses up the allowed number of late
+    /// photos.
     pub beyond: f64,
     /// Number of iterations that the solver took.
     pub rounds: usize,
 }
 
-/// The linear program under construction. Its units keep its numbers near 1: it counts photos in mean loads (a load is
-/// a group of photos that arrive together), their value in values of the mean photo, time in minutes, and a machine's
-/// gain in the value of the photos that it processes in a minute.
+/// The linear program under construction. Its units keep its numbers near 1. Photos are counted in multiples of the
+/// mean load (a group of photos that arrive together), and values in multiples of a photo's mean cost. Time is in
+/// minutes. A machine's gain is relative to the value of the photos that it processes in a minute.
 struct Sketch<'a> {
     steps: &'a Steps,
     /// Number of photos in the mean load.
@@ -54,9 +54,8 @@ struct Sketch<'a> {
     speed: f64,
     /// Parts of the time in which the value of a photo is constant, as ranges of steps.
     spans: Vec<Range<usize>>,
-    /// For each unknown, the last step that its constraints concern, and its factor in the sum that the program
-    /// maximises. The solver eliminates unknowns in the order of these steps, so that only unknowns of the same time
-    /// are coupled.
+    /// For each unknown: the last time step that its constraints concern, and its coefficient in the objective. The
+    /// solver eliminates unknowns in the order of these steps, so that only unknowns of the same time are coupled.
     unknowns: Vec<(usize, f64)>,
     rows: Vec<(Vec<(u32, f64)>, f64)>,
     /// For each limit, the unknown for its rent in each span; `None` where the limit is not scarce.
@@ -134,7 +133,7 @@ impl<'a> Sketch<'a> {
         (self.unknowns.len() - 1) as u32
     }
 
-    /// Adds an unknown for each span. None of them counts in the sum that the program maximises.
+    /// Adds an unknown for each span of time, with the coefficient 0 in the objective.
     fn unknowns(&mut self) -> Vec<u32> {
         (0..self.spans.len())
             .map(|span| self.unknown(self.spans[span].end, 0.0))
@@ -195,9 +194,9 @@ impl<'a> Sketch<'a> {
         photos
     }
 
-    /// Adds the value of each load to the program. It is the lowest photo value within the load's time or, if that is
-    /// less, the lowest one from its arrival to the end plus an amount for lateness. Returns the unknown for this
-    /// amount.
+    /// Adds the value of each load (photos that arrive together) to the program. It is the smaller of two amounts: the
+    /// lowest photo value from arrival to deadline, and the lowest photo value from arrival on plus a penalty for
+    /// lateness. Returns the unknown for that penalty; `None` if no photo may be late.
     fn loads(&mut self, photos: &[u32]) -> Option<u32> {
         let steps = self.steps;
         let late = (steps.late > 0).then(|| self.unknown(usize::MAX, -(steps.late as f64) / self.load));

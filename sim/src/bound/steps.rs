@@ -1,5 +1,5 @@
-//! Divides a case into time steps. All rounding can only lower the bound: a step has its lowest price and its highest
-//! capacity; boots are shorter, photos arrive earlier and are due later.
+//! Divides a case into time steps. All rounding can only lower the bound on costs. Each step gets the lowest price and
+//! the highest capacity that occur in it. Boot times and arrivals are rounded down, and deadlines up.
 
 use std::ops::Range;
 
@@ -18,7 +18,8 @@ const LOADS_MAX: usize = 8_192;
 /// Photos that arrive at about the same time, so that they can be processed in the same steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Load {
-    /// From the earliest time at which the first photo may be submitted to the deadline of the last one.
+    /// The steps in which the photos can be processed in time: from the earliest submission of the first photo to the
+    /// deadline of the last one.
     pub within: Range<usize>,
     /// Number of photos in the load.
     pub photos: u64,
@@ -166,7 +167,8 @@ fn room(case: &Case, pool: &PoolCase, count: usize) -> Series {
     let (mut from, mut now) = (0, u64::from(u32::MAX));
     let next = pool.room.iter().map(|(at, room)| (at.0, u64::from(*room)));
     for (until, then) in next.chain([(u64::MAX, 0)]) {
-        // Capacity before the beginning matters only if machines were already running and can still receive a notice.
+        // Capacity from before the case begins matters only for machines that already run then: they may keep running
+        // for the notice time.
         let matters = from < until && (until > case.begin.0 || pool.there > 0);
         if matters {
             let stays = until.saturating_add(case.notice_us);

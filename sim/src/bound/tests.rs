@@ -136,8 +136,7 @@ fn a_start_is_billed_a_minute_at_least() {
 fn late_photos_wait_for_a_machine_that_boots_anyway() {
     let mut one = case(6_000);
     one.late = 600;
-    // Nine machines suffice for the photos that must be in time, and then process the rest: 5 400 photos in 300 s, 600
-    // in 33 s.
+    // Nine machines finish the 5 400 photos that must be in time in 300 s, and then the 600 late ones in 33 s.
     is_near(of(&one).boot_aware_micro_usd, 9 * 330 * 100 + 300 * 100);
     one.late = 6_000;
     // A single machine has 3 000 s until the end, enough for all photos. So only one boot is added to the cost of the
@@ -175,8 +174,8 @@ fn machines_that_are_paid_for_cost_nothing_more() {
 
 #[test]
 fn the_second_of_two_machines_is_paid_for_only_while_there_are_two() {
-    // For ten seconds two machines are needed, but only one is paid for. In the cheapest plan the first machine ends
-    // after these seconds, and the second continues as the one that is paid for. So only ten seconds cost money.
+    // Two machines are needed for ten seconds, but only one is prepaid. In the cheapest plan the first machine ends
+    // after these seconds, and the prepayment then covers the second. So only ten seconds cost extra.
     let mut one = case(40);
     one.deadline_us = 10 * SECOND;
     one.pools[0].boot_us = 0;
@@ -239,7 +238,8 @@ fn what_no_machines_can_do_in_time_may_be_late() {
 fn work_is_done_while_it_is_cheap() {
     let mut one = case(6_000);
     one.pools[0].prices.push(price(750, 1_080_000));
-    // Twice as many machines for half the time: 150 s at a price of 100, instead of 300 s of which half costs 300.
+    // The price triples halfway to the deadline. So 20 machines that work for the first 150 s cost less than 10
+    // machines that work for 300 s.
     is_near(of(&one).boot_aware_micro_usd, 20 * 180 * 100);
     one.pools[0].most = MicroUsd(360_000);
     is_near(of(&one).boot_aware_micro_usd, 10 * 330 * 100);
@@ -321,8 +321,8 @@ fn who_ends_within_the_first_minute_pays_for_it_but_leaves_the_place() {
     let mut case = case(20);
     case.pools[0].boot_us = 0;
     let steps = Steps::new(&case);
-    // Twenty photos in ten seconds are worth more than a minute of a machine. Before and after them, a place is very
-    // expensive.
+    // A machine can process twenty photos in ten seconds, and they are worth more than its minimum charge of a minute.
+    // Before and after these seconds, the rent for the pool's capacity is very high.
     let mut photo = vec![0; steps.count];
     photo[600..610].fill(400 * HOUR);
     let mut worth = Worth::of(photo, 0, &steps);

@@ -20,8 +20,8 @@ impl Sketch<'_> {
         if at == other || is_slow || one.there + one.paid > 0 {
             return false;
         }
-        // Compare prices and used limits per photo, not per machine: a faster machine may cost and use more, but also
-        // does more.
+        // Compare prices and the use of limited resources per photo, not per machine: a faster machine may cost and use
+        // more, but also processes more photos.
         let each = |pool: &Pool, value: u64| value as f64 / pool.does(1.0, self.steps.us);
         let limits = self.steps.limits.iter().zip(&self.rents);
         let mut scarce = limits.filter(|(_, rents)| rents.iter().any(Option::is_some));
@@ -40,13 +40,14 @@ impl Sketch<'_> {
         let cost = |pool: &Pool, step: usize| each(pool, pool.price.at(step) + pool.extra);
         let costs = changes.map(|step| (cost(better, step), cost(one, step)));
         let costs: Vec<(f64, f64)> = costs.collect();
-        // Of two identical pools, only the second one goes without constraints. Otherwise neither would have any.
+        // Break ties by index: of two identical pools, only the later one may drop its constraints. Otherwise both
+        // would.
         let is_better = other < at || better.boot < one.boot || costs.iter().any(|(less, more)| less < more);
         is_better && costs.iter().all(|(less, more)| less <= more)
     }
 
-    /// Adds constraints so that no machine of this pool gains, whenever it starts and ends. For this, the program gets
-    /// unknowns for what a running machine can still gain from each relevant time on.
+    /// Adds constraints so that no machine of the pool `at` earns more than it costs, whenever it starts and ends. Also
+    /// adds one unknown for each relevant time: the most that a running machine can still gain from then on.
     pub(super) fn machines(&mut self, at: usize, photos: &[u32]) {
         let (steps, pool) = (self.steps, &self.steps.pools[at]);
         let shut: Vec<Range<usize>> = steps.closed(at).collect();
@@ -66,7 +67,7 @@ impl Sketch<'_> {
                 row.extend(gains.get(one + 1).map(|next| (*next, 1.0)));
                 self.rows.push((row, self.cost(pool, part)));
             }
-            // Now take a machine that was started so that its minimum running time ends at this step.
+            // Add the constraint for a new machine whose minimum billed time ends at this step.
             let Some(start) = step.checked_sub(least) else {
                 continue;
             };
@@ -83,9 +84,9 @@ impl Sketch<'_> {
         }
     }
 
-    /// The minimum time, in steps, for which each start of a machine is billed. A machine that processes photos from
-    /// their arrival to their deadline is billed for that time and its boot. If this is at least a minute, the minimum
-    /// charge has no effect, and leaving it out saves half of the constraints.
+    /// The minimum billed time of a machine, in steps. If the boot time plus the shortest time from a photo's arrival
+    /// to its deadline is at least a minute, the minimum charge has no effect. Then this returns only the boot time,
+    /// which saves half of the constraints.
     fn least(&self, pool: &Pool) -> usize {
         let windows = self.steps.loads.iter().map(|load| load.within.len());
         match pool.boot + windows.min().unwrap_or(0) < pool.least {
@@ -103,8 +104,8 @@ impl Sketch<'_> {
         let mut times = vec![count, least];
         for span in &self.spans {
             times.extend([span.start, span.start + works]);
-            // A place may have a rent, which a machine also pays during its boot. Only then can the cost of a boot
-            // change here.
+            // A booting machine already pays rent for the capacity that it occupies. So if there are rents, the cost of
+            // a boot can change where a span begins.
             times.extend(has_rents.then_some(span.start + least));
         }
         for step in pool.price.changes() {
@@ -119,8 +120,8 @@ impl Sketch<'_> {
         times
     }
 
-    /// Adds the gain of machines that are already paid for: they process photos whenever these are worth more than the
-    /// machine's place, volume and address cost.
+    /// Adds the gain of prepaid machines to the program. They process photos whenever the photos' value exceeds the
+    /// rent for the machine's capacity plus the cost of its volume and address.
     fn paid(&mut self, at: usize, photos: &[u32], machines: f64) {
         let pool = &self.steps.pools[at];
         for span in self.spans.clone() {
@@ -131,8 +132,8 @@ impl Sketch<'_> {
         }
     }
 
-    /// The value of photos that a machine processes in the steps `works`, minus the rent of its places in the steps
-    /// `stays`.
+    /// What a machine earns, as terms of a row: the value of the photos that it processes in the steps `works`, minus
+    /// the rent for the capacity that it occupies in the steps `stays`.
     fn earns(&self, at: usize, photos: &[u32], works: Range<usize>, stays: Range<usize>) -> Vec<(u32, f64)> {
         let worth = self.touched(works).map(|(span, minutes)| (photos[span], minutes));
         let mut all: Vec<(u32, f64)> = worth.collect();
