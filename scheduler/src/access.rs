@@ -20,7 +20,7 @@ const NO_TOKEN: &str = "the token is not valid (any more); ask an admin for a ne
 
 /// Shortest pause between two checks of an open stream's certificate.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A further use of a token is recorded only if the last recorded one is at least this old.
+/// Shortest interval between two recorded uses of one token. Uses in between are not recorded.
 const USED_EVERY: Duration = Duration::from_secs(3600);
 
 /// The users, workers and secrets in the state that this server has applied. Clones share one copy.
@@ -36,7 +36,7 @@ struct Shared {
 
 #[derive(Default)]
 struct Applied {
-    /// Log index of the entry that changed the tables last.
+    /// Log index of the last entry that changed `holders` or `secrets`.
     changed: Index,
     holders: BTreeMap<Subject, Holder>,
     secrets: BTreeMap<[u8; 32], Secret>,
@@ -79,7 +79,7 @@ impl Known {
                 () = tokio::time::sleep(left + LOOK_EVERY) => {}
                 Ok(()) = changes.changed() => {
                     // Thousands of agents may get certificates at the same time, and each certificate changes the
-                    // state. So pause, and check once for many changes.
+                    // state. Pause, so that one check covers many changes.
                     tokio::time::sleep(LOOK_EVERY).await;
                 }
             }
@@ -100,15 +100,16 @@ impl Known {
             return Ok(());
         };
         let known = self.read();
-        // Accept holders that the state does not know: another authority may sign certificates too.
+        // Accept a certificate whose holder is not in the cluster's state: another certificate authority may have
+        // signed it.
         let Some(holder) = known.holders.get(&subject) else {
             return Ok(());
         };
         if holder.revoked {
             return Err("the access of this user was revoked; ask an admin".to_owned());
         }
-        // The serial number is the id of the log entry that ordered the certificate, or 0 if none did. With 0, the
-        // certificate must be newer than the holder's record.
+        // A certificate's serial number is the id of the log entry that ordered it, or 0 if no entry did. A certificate
+        // with serial 0 counts only if its validity begins after the holder's record was created.
         let is_current = match certificate.serial {
             0 => certificate.from > time(holder.made),
             serial => serial >= holder.since,
@@ -127,8 +128,8 @@ impl Known {
         }
     }
 
-    /// The holder of a bearer token. Notes the token's use for the cluster's log, unless the last recorded use is less
-    /// than an hour old.
+    /// Authenticates a bearer token and returns its holder. Queues a record of this use for the cluster's log, unless
+    /// the last recorded use is less than an hour old.
     pub fn bearer(&self, token: &str, notes: &Notes) -> Result<Who, String> {
         let known = self.read();
         let hash = hash(token);

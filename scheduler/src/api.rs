@@ -47,7 +47,7 @@ mod write;
 pub const CLIENT_REQUEST_BYTES_MAX: usize = rebound_core::limits::ENTRY_BYTES_MAX + 64 * 1024;
 /// Longest request to the `Access` service, in bytes. The limit is low, because anybody may call `Enrol`.
 const ENROL_BYTES_MAX: usize = 64 * 1024;
-/// Maximum number of bytes of incomplete requests to the `Access` service, of all callers together.
+/// Maximum number of bytes in partly received requests to the `Access` service, summed over all callers.
 const ENROL_BYTES_COMING_MAX: u64 = 4 * 1024 * 1024;
 /// Longest message from an agent to this server, in bytes.
 pub const AGENT_MESSAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -56,11 +56,11 @@ pub const AGENT_MESSAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
 pub const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The environment of workers, and of callers for whom neither the request nor their credentials name one.
 pub(crate) const ENVIRONMENT: &str = "default";
-/// The header with the caller's IP address, and with an admin's own environment if the call names another one. The gate
-/// sets it, and replaces what the caller has sent.
+/// The header with the caller's IP address. If an admin calls in another environment, a space and the admin's own
+/// environment follow. The gate sets this header, and overwrites any value that the caller sent.
 pub(crate) const FROM_KEY: &str = "rebound-from";
-/// The environment of `ping` requests, which only increment a counter to test whether the cluster commits. Pings of
-/// callers who see only their own environment count there.
+/// The environment of `ping` requests, which only increment a counter to test whether the cluster commits. A caller who
+/// sees only its own environment pings in that environment instead.
 const PROBE_ENVIRONMENT: &str = "_probe";
 
 /// What the gRPC services for clients and agents share.
@@ -128,7 +128,8 @@ impl Api {
         Api { known, notes, ..self }
     }
 
-    /// Notes a call for the audit log. `why` is empty if the call was answered.
+    /// Records a call in the audit log. `why` is the reason why the call was refused; it is empty if the call was
+    /// answered.
     fn note_call(&self, from: &From, call: String, why: &str) {
         let caller = from.caller.clone();
         // If an admin acts in another environment, `from` has the address and the admin's own environment.
@@ -169,8 +170,8 @@ impl Api {
         answered.map_err(|refused| self.status(&from.refusal(refused)))
     }
 
-    /// Reads the cluster's state. Only the leader answers, unless the caller accepts a stale answer: then any server
-    /// does, and the answer's metadata says how old it is, if that server knows.
+    /// Reads the cluster's state. Only the leader answers, unless the caller accepts a stale answer. In that case any
+    /// server answers, and puts the answer's age into the metadata if it knows the age.
     async fn look<A>(
         &self,
         from: &From,
@@ -214,8 +215,8 @@ impl Api {
         }
     }
 
-    /// Converts the result of a read that follows a successful command. If the read is refused, the caller gets
-    /// "unknown": with the read's own error it would conclude that the command had no effect.
+    /// Converts the result of a read that follows a successful command. If the read is refused, the caller is told that
+    /// the outcome is unknown. The read's own error would wrongly suggest that the command had no effect.
     fn after<A>(&self, seen: Result<Response<A>, Status>) -> Result<Response<A>, Status> {
         use Code::{DeadlineExceeded, FailedPrecondition, ResourceExhausted};
         seen.map_err(|status| match status.code() {
@@ -302,7 +303,8 @@ impl From {
     fn read(metadata: &MetadataMap) -> From {
         let text = |key| metadata.get(key).and_then(|value| value.to_str().ok());
         let actor = text(ACTOR_KEY).filter(|name| is_name(name));
-        // An environment name that is not visible ASCII becomes empty here, and the call itself is then refused for it.
+        // An environment name that is not visible ASCII becomes empty here. The call is refused later, because an empty
+        // name is invalid.
         let environment = metadata.get(ENVIRONMENT_KEY).map(|value| value.to_str());
         let caller = Caller {
             environment: environment
@@ -338,7 +340,8 @@ impl From {
         }
     }
 
-    /// The caller of a ping. Callers who see only their own environment have a counter of their own there.
+    /// Moves the caller of a ping into the probe environment. A caller who sees only its own environment stays in it,
+    /// and so increments that environment's ping counter.
     fn into_probe(mut self) -> From {
         if self.scope == Scope::All {
             self.caller.environment = PROBE_ENVIRONMENT.to_owned();

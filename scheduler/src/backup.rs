@@ -254,7 +254,7 @@ impl BackupReader {
         Ok(frame.body)
     }
 
-    /// Reads exactly as many bytes of the file as fit into `bytes`. False if the file ends first.
+    /// Fills `bytes` completely from the file. False if the file ends first.
     fn fill(&mut self, bytes: &mut [u8]) -> Result<bool, BackupError> {
         match self.file.read_exact(bytes) {
             Ok(()) => {

@@ -12,7 +12,7 @@ use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
 use crate::till::Run;
 
-/// Opens a job. A job without photos stays open.
+/// A request that opens a job with `count` photos and closes it. If `count` is 0, the job stays open.
 fn photos(count: usize, deadline: Deadline) -> Request {
     job(|open| {
         open.photos = std::iter::repeat_n("s3://shelf/1.jpg", count).collect();
@@ -32,7 +32,8 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
     else {
         panic!("the job is opened")
     };
-    // Ask in both cases: the wait in a refusal is spread by the number of the question.
+    // `south` sends a request even if it is not busy, so that both cases make equally many requests: the jitter in a
+    // refusal's retry delay depends on the request's number.
     let count = if south_is_busy { 100 } else { 0 };
     taken(ask_as(&mut stage, "south", photos(count, Deadline::None)));
     let get = || Request::Read(Read::Job { job, seen: 0 });

@@ -21,8 +21,8 @@ use crate::till::*;
 
 #[test]
 fn photos_that_cost_many_times_what_they_did_stop_launches_until_a_person_says_otherwise() {
-    // These machines still run at a constant price, so their cost is not in the books yet. The brake must count it
-    // anyway.
+    // The machines of this test keep running at a constant price, so their cost is not recorded yet. The brake on the
+    // cost per photo must count it anyway.
     let mut run = Run::new(|scaling| scaling.brakes.photo_cost = 5);
     let ids = run.machines(4);
     for _ in 0..20 {
@@ -94,8 +94,8 @@ fn prices_that_are_noted_late_are_paid_from_when_they_were_in_force() {
     let from = run.at.0;
     run.pass(HOUR);
     // No server led for a quarter of an hour. In the first half of that time, the machine's price was half of `PRICE`.
-    // In the second half it was three times `PRICE`, but only twice `PRICE` is booked: the most that a machine may
-    // cost.
+    // In the second half it was three times `PRICE`, but the cluster records only twice `PRICE`: the most that a
+    // machine may cost.
     let quarter = HOUR / 4;
     let at = |part: u64| Time(from + HOUR - quarter + part);
     let told = vec![
@@ -210,8 +210,8 @@ fn a_pool_that_takes_many_back_rests_and_is_then_asked_for_one() {
         "a probe of one is next"
     );
 
-    // The pool stays open if three of twenty machines are taken back, which is less than a quarter, or if three are
-    // taken back within an hour, but not within half an hour.
+    // Two cases in which the pool stays open. First, the cloud takes back three of twenty machines: less than a
+    // quarter. Second, it takes back three machines 20 minutes apart: never three within half an hour.
     let mut run = Run::new(|scaling| scaling.caps.hour = scaling.caps.day);
     let ids = run.machines(20);
     ids.iter().take(3).for_each(|id| run.notice(id));
@@ -243,7 +243,8 @@ fn an_hour_that_is_in_no_book_is_held_against_its_bill_too() {
         !news(&run, this - 30, PRICE),
         "of a time that nobody asks for any more"
     );
-    // Five hours ago the cluster had no machine. So a bill of 0 for that hour is nothing new, but any other bill is.
+    // Five hours ago the cluster had no machine. So a bill of 0 for that hour need not be recorded, but any other
+    // amount must be.
     assert!(!news(&run, this - 5, 0) && news(&run, this - 5, PRICE));
     run.apply(Command::Billed(vec![(this - 5, PRICE)]));
     assert!(!news(&run, this - 5, PRICE));
@@ -376,8 +377,8 @@ fn a_machine_that_the_cloud_will_take_back_for_free_is_left_to_it() {
     run.pass(20 * MINUTE);
     let young = run.machines(2);
     run.pass(39 * MINUTE);
-    // The cloud will take all three back in two minutes. By then the first one is 61 minutes old, the others 41
-    // minutes.
+    // The cloud warns that it will take back all three machines in two minutes. By then `old` is 61 minutes old, and
+    // the other two are 41 minutes old.
     run.notice(&old);
     young.iter().for_each(|id| run.notice(id));
     let standing = |run: &Run, id: &InstanceId| {

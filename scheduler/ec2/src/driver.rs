@@ -20,7 +20,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The server's first message: what the helper program needs to start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
-    /// The cluster id in the tag of the cluster's machines.
+    /// The cluster's id, with which its machines are tagged.
     pub cluster: String,
     /// The regions that were set up for the cluster.
     pub regions: Vec<Region>,
@@ -72,7 +72,7 @@ pub struct Needs {
     /// True if burstable types other than T2 may be bought. Then the account must start them in credit mode `standard`,
     /// in which CPU time never costs extra.
     pub burstable: bool,
-    /// What workers need to join; `None`: the cluster does not use TLS, or no server has told this.
+    /// What workers need to join. `None` if the cluster does not use TLS, or if no server has supplied these details.
     #[serde(default)]
     pub joining: Option<Joining>,
 }

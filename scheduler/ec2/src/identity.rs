@@ -68,7 +68,7 @@ impl Certificates {
         let signature = STANDARD
             .decode(signature)
             .map_err(|error| format!("its signature is no base64: {error}"))?;
-        // Amazon's keys have 1024 bits, which the algorithm for newer keys refuses.
+        // Amazon's keys have only 1024 bits. The usual RSA algorithm rejects such short keys, so use the legacy one.
         let algorithm = &RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY;
         let by = |key: &Vec<u8>| {
             let key = UnparsedPublicKey::new(algorithm, key);

@@ -10,8 +10,9 @@ pub mod region;
 pub const CLUSTER_TAG: &str = "rebound-cluster";
 /// Name of the machine tag that holds the launch's id.
 pub const LAUNCH_TAG: &str = "rebound-launch";
-/// Name of the machine tag that holds the environment for which the machine was bought; empty: for no single one.
+/// Name of the machine tag that holds the environment for which the machine was bought. The tag's value is empty if the
+/// machine was not bought for one particular environment.
 pub const ENVIRONMENT_TAG: &str = "rebound-environment";
-/// Name of the machine tag that tells the buying policy in force at the launch: the index of the log entry that set it;
-/// 0: the built-in policy, or not known.
+/// Name of the machine tag that identifies the buying policy in force at the launch. Its value is the index of the log
+/// entry that set the policy, or 0 if the policy is the built-in one or unknown.
 pub const POLICY_TAG: &str = "rebound-policy";

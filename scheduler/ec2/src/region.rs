@@ -11,8 +11,8 @@ pub const REGIONS_MAX: usize = 32;
 /// Maximum number of zones of one AWS region.
 pub const ZONES_MAX: usize = 16;
 
-/// The launch template version and images from before the last change. Launches use them as long as the policy's
-/// `template` is the number in `generation`.
+/// A region's previous launch template version and machine images. Launches use them as long as the `template` number
+/// in the buying policy equals `generation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Before {
@@ -24,8 +24,8 @@ pub struct Before {
     pub images: BTreeMap<Arch, String>,
 }
 
-/// A region where machines are bought, and the resources that launches use there. Calls to EC2 name them explicitly, so
-/// that later changes in the account cannot alter a launch that was already decided.
+/// A region where machines are bought, and the resources that launches use there. Calls to EC2 name these resources
+/// explicitly, so that later changes in the account cannot alter a launch that was already decided.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Region {
@@ -38,11 +38,13 @@ pub struct Region {
     /// The machine image for each architecture (`x86_64`, `arm64`). Without an image, no machines of that architecture
     /// are bought.
     pub images: BTreeMap<Arch, String>,
-    /// `version` and `images` are used while the policy's `template` is this number or 0; `None`: whatever its number.
-    /// After the policy changes to a new number, one machine must join before many are bought.
+    /// Launches use `version` and `images` while the `template` number in the buying policy is this number or 0. With
+    /// `None` they always use them. After the policy's number changes, one new machine must join before the cluster
+    /// buys many.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u32>,
-    /// The previous template version and images, for launches while the policy still has their `template` number.
+    /// The previous launch template version and images. Launches use them while the `template` number in the buying
+    /// policy equals their `generation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Before>,
     /// The subnet of each zone, by the zone's **id**, such as `euw1-az1`. No machines are bought in other zones.
@@ -238,7 +240,8 @@ mod tests {
         });
         wrong("before", |one| {
             let (generation, images) = (1, one.images.clone());
-            // Without a generation it is unclear when to use the previous version and images.
+            // `before` is invalid unless the region has a `generation`: nothing would say when to use the previous
+            // launch template version and images.
             one.before = Some(Before {
                 generation,
                 version: 1,

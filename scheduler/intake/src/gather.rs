@@ -20,29 +20,28 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::names::Pattern;
 use crate::notice::{Notice, Photo};
 
-/// Maximum number of visits and photos in memory, counted together. When there are more, visits that need no request
-/// are dropped from memory, first those whose last notice is oldest. If a new photo of such a visit arrives, the visit
-/// is read again from the cluster.
+/// Maximum number of visits and photos in memory, counted together. Above this limit, visits that need no request to
+/// the cluster are evicted, beginning with the one whose last notice is oldest. If a new photo of an evicted visit
+/// arrives, the visit is read again from the cluster.
 const REMEMBERED_MAX: usize = 1_000_000;
-/// Maximum number of photos per visit that are in memory although they are already in a job. When there are more, all
-/// of them are dropped from memory. Without this limit, a folder that keeps receiving photos would take more and more
-/// memory.
+/// Maximum number of one visit's photos that stay in memory after they were added to a job. Above this limit, all such
+/// photos of the visit are evicted. Otherwise a folder that keeps receiving photos would take more and more memory.
 const VISIT_REMEMBERED_MAX: u64 = REMEMBERED_MAX as u64 / 2;
 /// Pause after the first refusal of a visit's request, in µs; doubled after each further refusal in a row (exponential
 /// backoff). Some refusals need no pause.
 const RETRY_MIN: u64 = 200 * MILLISECOND;
 /// Longest pause after a refusal, in µs, unless the refusal states a longer `retry_after`.
 const RETRY_MAX: u64 = 10 * SECOND;
-/// If a refusal asks for a longer pause (`retry_after`) than this, in µs, the reader waits only this long: the reason
-/// for the refusal may disappear earlier.
+/// Upper limit, in µs, on the pause that a refusal can ask for with `retry_after`. The reason for the refusal may
+/// disappear earlier than the refusal says.
 const RETRY_ASKED_MAX: u64 = 60 * SECOND;
 
-/// Maximum number of "complete" notices that are held for visits whose photos have not arrived yet, so that the reader
-/// has room left for messages with photos. Further such notices are ignored: their visits are complete after
-/// [`Rules::idle`].
+/// Maximum number of "complete" notices that are held for visits whose photos have not arrived yet. The limit leaves
+/// the reader room for messages with photos. Notices above the limit are ignored; their visits count as complete after
+/// [`Rules::idle`] without a message.
 const EARLY_MAX: usize = 2_000;
 
-/// Identifies a queue message until it may be deleted.
+/// Identifies a queue message from its arrival until it may be deleted from the queue.
 pub type Ticket = u64;
 
 /// The settings of the jobs that are made from visits.
@@ -56,7 +55,7 @@ pub struct Rules {
     pub deadline: Deadline,
     /// The recogniser that processes the photos, and its settings.
     pub spec: Spec,
-    /// Where the names of folders contain the store and the visit, for reports.
+    /// The pattern that extracts the store and the visit from a folder's path, for reports.
     pub names: Pattern,
 }
 
@@ -65,7 +64,7 @@ pub struct Rules {
 pub enum Ask {
     /// Create a job, or find the existing one with the same key.
     Open(Box<Open>),
-    /// Read a part of a job's list of photos: the photos that were added together with the photo of `task`.
+    /// Read a part of a job's list of photos: the batch of photos that contains task number `task`.
     List { job: JobId, task: u64 },
     /// Add photos to a job.
     Append { job: JobId, offset: u64, photos: Photos },
@@ -130,8 +129,8 @@ struct Visit {
     early: usize,
     /// The visit's number of photos, if a message states it.
     total: Option<u64>,
-    /// Messages with the visit's last photos. They stay in the queue until the job is closed: if this reader crashes
-    /// before, the next reader learns of the visit from them and closes the job.
+    /// Messages with the visit's last photos. They stay in the queue until the job is closed. If this reader crashes
+    /// before that, the next reader learns of the visit from these messages and closes the job.
     keeps: Vec<Ticket>,
     /// Maximum number of photos in the next append. It falls when an append is refused for its size or for overload,
     /// and rises after a success.
@@ -164,9 +163,9 @@ enum Asked {
 /// What to do next for a visit.
 enum Next {
     Ask(Asked, Ask),
-    /// Send no request for this visit before this time, in µs, unless there is news of it.
+    /// Send no request for this visit before this time, in µs, unless a message about the visit arrives.
     At(u64),
-    /// Send no request for this visit until there is news of it.
+    /// Send no request for this visit until a message about it arrives.
     Nothing,
 }
 
@@ -222,8 +221,9 @@ impl Gather {
             };
             let waits = visit.refused > 0 && visit.due.is_some();
             match is_known {
-                // The photo is already in a job, and the visit has an open job. Keep the message until that is closed:
-                // it may be a second delivery of a message in `keeps`, and deleting one delivery deletes the message.
+                // The photo is already in a job, and the visit has an open job. Keep the message until that job is
+                // closed. It may be a second delivery of a message in `keeps`, and deleting either delivery deletes the
+                // message.
                 true if visit.job.as_ref().is_some_and(|job| job.is_open) => visit.keeps.push(ticket),
                 true => self.release(ticket),
                 false => {}
@@ -232,8 +232,8 @@ impl Gather {
                 self.look_at(&name, now);
             }
         }
-        // While the message was processed, it counted as having one more notice; release that one now. A message
-        // without relevant notices can thus be deleted immediately.
+        // The message's count of pending notices started one too high, so that it could not reach 0 in the loop above.
+        // Subtract that one now. A message without relevant notices can then be deleted immediately.
         self.release(ticket);
     }
 
@@ -341,7 +341,8 @@ impl Gather {
         self.due.insert((at, name.to_owned()));
     }
 
-    /// Records that a visit needs no request. If memory is short, the visits that have been quiet longest are dropped.
+    /// Marks a visit as idle (it needs no request), and releases the messages held for it. If memory is short, evicts
+    /// the idle visits whose last notice is oldest.
     fn rest(&mut self, name: String) {
         let Some(visit) = self.visits.get_mut(&name) else {
             return;
@@ -448,7 +449,8 @@ impl Visit {
             (true, _) => {}
         }
         let is_whole = self.total.is_some_and(|total| self.inside >= total);
-        // Photos may come long after the notice that the visit is complete, so wait longer for the first one.
+        // Photos may arrive long after the notice that the visit is complete. So an open job without photos gets a
+        // longer idle timeout.
         let silence = match job.is_open && job.tasks == 0 {
             true => OPEN_FOR,
             false => rules.idle,
@@ -526,8 +528,8 @@ impl Visit {
             }
             // Closing a job twice is harmless, so repeat the request.
             (Refused::Unknown | Refused::Timeout, Asked::Close, _) => wait,
-            // The key belongs to a job with other settings, because the configuration has changed since: open a further
-            // job, whose key has the next number.
+            // The job's key is taken by a job with other settings: the configuration has changed since that job was
+            // opened. Open a further job for the visit, with the next number in its key.
             (Refused::Rejected(Rejected::Conflict { .. }), Asked::Open, _) => {
                 self.number += 1;
                 0
@@ -566,7 +568,7 @@ fn first_of(waits: &VecDeque<(u128, String)>, most: usize) -> Photos {
 /// The request to open a visit's job. The job's key depends only on the visit's name and on `number`.
 fn open(visit: &str, number: u32, rules: &Rules) -> Ask {
     let key = format!("visit {:032x} {number}", xxh3_128(visit.as_bytes()));
-    // If the visit's name is too long, keep its end, which distinguishes visits better.
+    // If the visit's name is too long, keep its end: names of visits differ more at the end than at the start.
     let mut from = visit.len().saturating_sub(NAME_BYTES_MAX);
     while !visit.is_char_boundary(from) {
         from += 1;

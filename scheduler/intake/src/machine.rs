@@ -13,7 +13,8 @@ use crate::notice;
 pub const HELD_MAX: usize = 10_000;
 /// How long SQS hides a received message from other readers, in µs, unless the time is extended.
 pub const HIDDEN: u64 = 60 * SECOND;
-/// How often to check which messages must stay hidden, in µs. The pause lets one call hide many of them.
+/// How often to check which messages need their SQS visibility timeout extended, in µs. The interval lets one call
+/// extend it for many messages.
 const LOOK_EVERY: u64 = 5 * SECOND;
 
 /// A message received from the queue.
@@ -51,7 +52,7 @@ pub struct Machine {
     marker: Option<String>,
     held: BTreeMap<Ticket, Held>,
     next_ticket: Ticket,
-    /// The time in µs when to check next which messages must stay hidden.
+    /// When to check next which messages need their SQS visibility timeout extended, in µs.
     look_at: u64,
 }
 
@@ -125,7 +126,8 @@ impl Machine {
         self.gather.wake_at().into_iter().chain(look).min()
     }
 
-    /// Returns the messages that must be hidden for longer, early enough for a second attempt if the first one fails.
+    /// Returns the receipts of the messages whose SQS visibility timeout must be extended now. That is early enough to
+    /// retry if the extension fails.
     fn hide(&mut self, now: u64) -> Vec<String> {
         self.look_at = now + LOOK_EVERY;
         let soon = |held: &&mut Held| held.hidden_until < now + HIDDEN / 4 * 3;
@@ -175,7 +177,7 @@ mod tests {
             hidden.extend(todo.hide.into_iter().map(|receipt| (at / SECOND, receipt)));
         }
         let a = "a".to_owned();
-        // The message is hidden again every 20 s. It would show up after 60 s, so one failed attempt does no harm.
+        // The message's visibility timeout of 60 s is renewed every 20 s, so one failed renewal does no harm.
         let at = [20, 40, 60, 80, 100, 120, 140, 160, 180].map(|at| (at, a.clone()));
         assert_eq!(hidden, at);
     }

@@ -6,8 +6,8 @@ use std::str::FromStr;
 use rebound_core::limits::NAME_BYTES_MAX;
 use rebound_core::state::visits::{STORE_LABEL, VISIT_LABEL};
 
-/// What the folders of visits look like, such as `visits/{store}/{visit}`: the path of the folder in its bucket. `*`
-/// stands for any one folder.
+/// A pattern for the path of a visit's folder within its bucket, such as `visits/{store}/{visit}`. `*` matches any one
+/// folder name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pattern(Vec<Part>);
 

@@ -18,8 +18,8 @@ pub(crate) const ETAG: &str = "?etag=";
 pub enum Notice {
     /// A photo was uploaded.
     Photo(Photo),
-    /// Announces that a visit is complete once it has `photos` photos, which may be announced before or after this
-    /// notice. With `None` the visit still ends by silence alone ([`Rules::idle`](crate::gather::Rules::idle)).
+    /// Announces that a visit is complete once it has `photos` photos. These may be announced before or after this
+    /// notice. With `None`, the visit ends only by the idle timeout ([`Rules::idle`](crate::gather::Rules::idle)).
     Whole { visit: String, photos: Option<u64> },
 }
 
@@ -39,14 +39,15 @@ pub struct Photo {
 pub struct Heard {
     /// The message's notices, in order.
     pub notices: Vec<Notice>,
-    /// Number of the message's irrelevant parts, such as deletions and tests.
+    /// Number of the message's irrelevant parts, such as S3's deletion events and test events.
     pub passed_over: usize,
     /// What is wrong with the message's faulty parts. If all parts are faulty, [`read`] fails instead.
     pub wrong: Vec<String>,
 }
 
-/// Name of the objects that tell how many photos a visit has, if there are such objects. The number follows the name,
-/// as in `complete.12`. Without a number, the object is no photo either, but the visit ends by silence alone.
+/// The name of marker objects, if they are used. A marker is an object in a visit's folder whose suffix states the
+/// visit's number of photos, as in `complete.12`. A marker without a number does not count as a photo either, but the
+/// visit then ends only by the idle timeout.
 pub type Marker<'a> = Option<&'a str>;
 
 /// Parses a queue message.
@@ -150,7 +151,7 @@ struct Object {
     version: Option<String>,
 }
 
-/// The format of EventBridge, where keys are not encoded:
+/// The format of S3's events from EventBridge, in which object keys are not URL-encoded:
 /// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/ev-events.html>
 #[derive(Deserialize)]
 struct Event {
@@ -176,7 +177,7 @@ impl Record {
             return Ok(None);
         }
         let About { bucket, object } = self.s3;
-        // Keys are encoded like HTML forms: a plus is a space.
+        // Object keys are URL-encoded as in HTML forms: a plus stands for a space.
         let key = object.key.replace('+', " ");
         let key = percent_decode_str(&key).decode_utf8();
         let key = key

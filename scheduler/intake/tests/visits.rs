@@ -206,7 +206,8 @@ impl World {
 
     fn deliver(&mut self) {
         let now = self.cluster.now.0;
-        // The reader keeps its messages hidden in the queue, but SQS sometimes delivers one again anyway.
+        // The reader keeps extending the visibility timeout of its messages, but SQS sometimes delivers one again
+        // anyway.
         for at in self.taken.values() {
             self.queue[*at].shown_at = now + HIDDEN;
         }

@@ -18,7 +18,7 @@ pub const BATCH_MAX: usize = 10;
 const WAIT: Duration = Duration::from_secs(20);
 /// How long SQS hides a received message: [`HIDDEN`] in seconds.
 const HIDDEN_S: i32 = (HIDDEN / SECOND) as i32;
-/// Longest reason that goes to the dead-letter queue with a message that cannot be understood, in characters.
+/// Maximum length, in characters, of the reason that is attached to a message in the dead-letter queue.
 const WHY_MAX: usize = 1_000;
 
 /// One SQS queue, and its dead-letter queue, if there is one.

@@ -14,12 +14,12 @@ use crate::queue::{BATCH_MAX, Queue};
 
 /// Maximum number of concurrent calls that receive messages. While no messages come, there is only one such call.
 const TAKES_MAX: usize = 16;
-/// While this many rounds are in progress, no new call for messages starts. A round is a group of calls that delete,
-/// hide, move or copy messages.
+/// While this many rounds are in progress, the reader starts no new call to receive messages. A round is a group of
+/// calls that delete, hide, move or copy messages.
 const ROUNDS_MAX: usize = 16;
 /// Maximum number of concurrent calls in one round; see [`ROUNDS_MAX`].
 const ROUND_CALLS_MAX: usize = 4;
-/// Pause before the next call for messages, after one has failed.
+/// Pause after a failed call to receive messages, before the next such call.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// An event that the reader counts for the metrics.
@@ -31,7 +31,7 @@ pub enum Figure {
     Done,
     /// Messages that cannot be understood, as a whole or in part.
     NotUnderstood,
-    /// Irrelevant parts of messages, such as deletions and tests.
+    /// Irrelevant parts of messages, such as S3's deletion events and test events.
     PassedOver,
 }
 
@@ -70,7 +70,7 @@ pub struct Reader<'a> {
     rounds: usize,
     /// Receipts of messages that must not be deleted: their faulty parts could not be copied to the dead-letter queue.
     stay: BTreeSet<String>,
-    /// The last error of each kind of call that fails at present, so that each failure is logged once.
+    /// The last error of each kind of call that currently fails, so that a repeated error is logged only once.
     fails: BTreeMap<&'static str, String>,
 }
 
@@ -214,8 +214,9 @@ impl<'a> Reader<'a> {
         }));
     }
 
-    /// Processes the usable parts of a message, after its faulty parts were copied to the dead-letter queue (without
-    /// such a queue they are only in the log). If the copy failed, the message will be delivered again.
+    /// Processes the usable parts of a partly faulty message, after the attempt to copy it to the dead-letter queue.
+    /// Without such a queue, the faults are only logged. If the copy failed, the message is not deleted, so SQS
+    /// delivers it again.
     fn copied(&mut self, copied: Result<(), String>, message: Message) {
         if copied.is_err() {
             self.stay.insert(message.receipt.clone());

@@ -26,8 +26,9 @@ type Answers<A> = Result<Response<A>, Status>;
 /// How long a worker's certificate is valid if the worker has sent the document that EC2 signed for its machine. With
 /// the document it can get a new certificate at any time.
 const EC2_WORKER_LASTS: Duration = Duration::from_secs(3600);
-/// How long the certificate of any other worker is valid. A worker renews it after half of that time. The other half is
-/// enough for a weekend during which the machine is off or no server leads.
+/// How long a worker's certificate is valid if the worker has no EC2 identity document. The worker renews the
+/// certificate after half of that time. The other half is enough for a weekend during which the machine is off or no
+/// server leads.
 const WORKER_LASTS: Duration = Duration::from_secs(7 * 86_400);
 /// How long a user's certificate is valid. `rebound` renews it when the user runs a command after half of that time.
 const USER_LASTS: Duration = Duration::from_secs(30 * 86_400);
@@ -113,8 +114,9 @@ impl Api {
         })
     }
 
-    /// Signs the certificate of a joining server. A server's secret needs no log entry, because the first servers of a
-    /// cluster join before there is a leader. The secret works here only until its server has connected to this one.
+    /// Signs the certificate of a joining server. That server's invitation needs no log entry, because the first
+    /// servers of a cluster join before there is a leader. This server accepts the invitation only until the invited
+    /// server has connected to it.
     fn enrol_server(&self, request: &[u8], id: u64) -> Result<v1::EnrolReply, Status> {
         if secure::has_joined(&self.config.tls.folder(&self.config.data_dir), id) {
             let why = format!("server {id} has its certificate already; an invitation works once");
@@ -123,8 +125,8 @@ impl Api {
         self.signed(request, Who::Server(id), 0, secure::LASTS)
     }
 
-    /// Who asks for a certificate without a secret: the holder of a valid certificate, or a machine for which EC2
-    /// vouches.
+    /// Identifies a caller who asks for a certificate without a login code or joining token. The caller must have a
+    /// valid certificate, or an identity document that EC2 signed for its machine.
     fn proven(&self, principal: Option<Principal>, wire: &v1::EnrolRequest) -> Result<Subject, Status> {
         if let Some(Principal::Holder(who)) = principal
             && let Some(subject) = subject(&who)
@@ -257,8 +259,8 @@ impl Access for Api {
             name,
         } = request.into_inner();
         if (name.as_str(), environment.as_str()) == secure::FIRST_ADMIN {
-            // The first admin got a certificate before the cluster had a log, so the state may not know this user. It
-            // can only revoke users that it knows, so create the user first.
+            // The first admin got a certificate before the cluster had a log, so the state may not know this user. Only
+            // known users can be revoked, so create the user first.
             let set = Command::UserSet {
                 environment: environment.clone(),
                 name: name.clone(),
@@ -333,7 +335,8 @@ impl Access for Api {
 
 impl Api {
     async fn enrolled(&self, from: &From, request: Request<v1::EnrolRequest>) -> Answers<v1::EnrolReply> {
-        // A token for calls must not become a certificate, which could be renewed after the token has expired.
+        // Use the caller's identity only if a certificate proved it. A bearer token must not be exchanged for a
+        // certificate, which could still be renewed after the token has expired.
         let place = request.extensions().get::<Place>().map(Place::remote);
         let is_certified = place.is_some_and(|remote| matches!(*remote.proof, Proof::Certificate(_)));
         let principal = request.extensions().get::<Principal>();
@@ -384,8 +387,8 @@ impl Api {
         self.signed(&wire.request, who, serial, lasts).map(Response::new)
     }
 
-    /// The caller to whom the audit log ascribes a certificate. A caller who redeems a secret has no name yet, so the
-    /// log names the user or the machine that the certificate is for.
+    /// The caller that the audit log names for a certificate request. A caller who redeems a login code or joining
+    /// token has no name yet, so the log names the user or the machine that the certificate is for.
     fn redeemer(&self, from: &From, hash: Option<&[u8; 32]>, subject: Option<&Subject>) -> From {
         let mut caller = from.caller.clone();
         let invited = hash.and_then(|hash| self.known.invited(hash));

@@ -22,12 +22,13 @@ use crate::relay::{Outgoing, RELAY_KEY};
 
 /// Longest wait for an agent's first message.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest wait for the replica to let an agent in, in µs.
+/// Longest wait for the replica to accept an agent's stream, in µs.
 const WELCOME_TIMEOUT: u64 = 5_000_000;
 
 impl Api {
     /// Serves an agent's stream as the leader, from the first message on. The stream comes from the agent itself or
-    /// through another server. `machine` is the machine that the agent's certificate names; empty: it has none.
+    /// through another server. `machine` is the machine that the agent's certificate names; it is empty if no
+    /// certificate names one.
     pub(crate) async fn attend<S>(
         &self,
         from: &From,
@@ -83,8 +84,9 @@ where
 }
 
 impl Api {
-    /// Relays an agent's stream to the leader if the agent asks for that because it cannot reach the leader itself.
-    /// Otherwise the leader serves the stream; any other server refuses it and names the leader.
+    /// Handles a new stream of an agent. If the agent cannot reach the leader and asks for a relay, this server relays
+    /// the stream to the leader. Otherwise this server serves the stream if it leads, or else refuses it and names the
+    /// leader.
     pub(super) async fn session(
         &self,
         request: Request<Streaming<Bytes>>,
@@ -106,8 +108,8 @@ impl Api {
             };
             let relayed = self.relays.open(leader, head, first, incoming).await?;
             let mut response = Response::new(self.while_valid(remote, relayed));
-            // Tell the agent that its stream is relayed. If this server has become the leader meanwhile, it serves the
-            // agent itself, without this header.
+            // This header tells the agent that its stream is relayed. An agent that asked for a relay gets no such
+            // header if this server has become the leader meanwhile and serves the stream itself.
             let yes = MetadataValue::from_static("1");
             response.metadata_mut().insert(RELAY_KEY, yes);
             return Ok(response);

@@ -18,13 +18,14 @@ impl From {
         }
     }
 
-    /// Like [`position`](Self::position), for the fence of an attempt. It is 1 in place of 0, which means that there is no
-    /// attempt.
+    /// The fence of an attempt as the caller may see it. Callers for whom [`position`](Self::position) hides log
+    /// positions get 1 for every attempt, because 0 means that there is no attempt.
     pub(super) fn fence(&self, given: Index) -> Index {
         self.position(given).max(given.min(1))
     }
 
-    /// A job as the caller may see it. Its estimate and its reason to wait could show the work of other environments.
+    /// A job as the caller may see it. For a tenant, the job's estimated end and its reason for waiting are filtered,
+    /// because they could reveal the work of other environments.
     pub(super) fn job(&self, view: JobView) -> JobView {
         match self.scope {
             Scope::All => view,
@@ -40,7 +41,8 @@ impl From {
         }
     }
 
-    /// A refusal as the caller may see it: only callers who see all environments learn how much work all have together.
+    /// A refusal as the caller may see it. If the cluster is full, a tenant is not told how much work the whole cluster
+    /// holds.
     pub(super) fn refusal(&self, refused: Refused) -> Refused {
         match refused {
             Refused::Rejected(Rejected::Full { retry_after, .. }) if self.scope == Scope::Own => {

@@ -1,6 +1,5 @@
-//! Commands that a server takes even if it does not lead: it passes them on to the leader. These are orders for
-//! certificates, because the caller may be unable to reach the leader, and the server's own notes ([`crate::notes`]).
-//! Start with `Api::write`.
+//! Commands that a follower accepts and forwards to the leader. There are two kinds: orders for certificates, whose
+//! caller may be unable to reach the leader, and the server's own notes ([`crate::notes`]). Start with `Api::write`.
 
 use rebound_core::command::Command;
 use rebound_core::records::table::{decode, encode};
@@ -38,7 +37,8 @@ impl Api {
             && let Ok(_permit) = PASSED_ON.try_acquire()
         {
             let written = self.write_there(leader, &from.caller, &command).await;
-            // An older build does not know this call. The caller can still ask the leader itself.
+            // If the leader is unreachable, or runs an older build without this call, answer "not leader". The caller
+            // can then ask the leader directly.
             let failed = |status: &Status| matches!(status.code(), Code::Unimplemented | Code::Unavailable);
             if !written.as_ref().is_err_and(failed) {
                 return written;
@@ -129,8 +129,8 @@ impl Api {
         };
         match self.write(&from, 0, command.clone()).await {
             Ok(_) => true,
-            // A cluster at an older version has no audit log and rejects the note. It would reject it again, so count
-            // the note as written.
+            // A cluster at an older version has no audit log and rejects the note. A retry would be rejected too, so
+            // count the note as written.
             Err(status) => matches!(status.code(), Code::InvalidArgument),
         }
     }

@@ -55,7 +55,8 @@ impl Sink {
                 mut into,
                 mut age,
             } => {
-                // If `age` has failed, its own message says more than the error of the flush. So report that first.
+                // If `age` has failed, its failure explains more than the error of this flush. So check `age` before
+                // returning the flush's error.
                 let flushed = into.flush();
                 drop(into);
                 ended(&mut age)?;

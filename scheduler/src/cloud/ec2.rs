@@ -112,8 +112,8 @@ impl Ec2 {
         }
     }
 
-    /// Kills the helper that gave no answer, unless another one has replaced it. If it ran on, it could later make
-    /// calls that are outdated by then.
+    /// Kills the helper process that did not answer in time, unless a new one has already replaced it. If it kept
+    /// running, it could later make outdated calls to EC2.
     async fn end(&self, asked: &Waiting) {
         let mut running = self.running.lock().await;
         if Arc::ptr_eq(&running.waiting, asked) {
@@ -212,7 +212,8 @@ impl Cloud for Ec2 {
             Ok(_) => CloudOutcome::Unknown,
             Err(Failed::Unsent(why)) => {
                 tracing::warn!(why, "a call of EC2 was not made");
-                // With 0 the core decides how long to wait. Another value would mean that EC2 throttles calls.
+                // `after: 0` lets the core choose the backoff. The core would take any other value to mean that EC2
+                // throttles calls.
                 CloudOutcome::Retry { after: 0 }
             }
             Err(Failed::Unknown(why)) => {

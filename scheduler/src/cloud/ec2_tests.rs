@@ -1,4 +1,5 @@
-//! Tests with a shell script in place of the helper program: its answers, and what happens when it ends.
+//! Tests with a shell script in place of the helper program `rebound-ec2`: how its answers arrive, and what happens
+//! when it exits.
 
 use std::os::unix::fs::PermissionsExt as _;
 

@@ -211,7 +211,7 @@ impl Run {
         job
     }
 
-    /// Gives this number of photos to a machine's worker; they are not done yet.
+    /// Assigns this number of photos to a machine's worker, without completing them.
     pub fn give(&mut self, machine: &InstanceId, photos: u64) -> (JobId, WorkerId, Given) {
         let urls = (0..photos).map(|at| format!("file:///{at}.jpg"));
         let job = self.open(urls.collect(), Deadline::None, true);

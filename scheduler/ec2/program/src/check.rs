@@ -58,8 +58,8 @@ impl Ec2 {
             let who = own.identity().await;
             match own.history.zone_names().await {
                 Ok(zones) => {
-                    // The identity comes from another service of AWS (STS), which is not needed to buy machines. So the
-                    // check does not fail if that request does.
+                    // The caller's identity comes from STS, an AWS service that is not needed to buy machines. So a
+                    // failed request to STS does not fail the check.
                     let who = who.unwrap_or_else(|why| format!("not known: {why}"));
                     report.add("identity", Ok(who));
                     report.add("access", Ok(format!("{} zones", zones.len())));
@@ -69,7 +69,8 @@ impl Ec2 {
                     let remedy = way_in(&failed.why);
                     let why = match who {
                         Ok(who) => format!("{} for {who}{remedy}", failed.why),
-                        // The SDK reports a faulty profile only in its first error, which is the one in `who`.
+                        // The SDK explains a faulty AWS profile only in the error of its first request. That was the
+                        // request for the caller's identity, so report its error.
                         Err(why) if why.starts_with(CREDENTIALS) => why,
                         Err(_) => format!("{}{remedy}", failed.why),
                     };
@@ -141,14 +142,16 @@ impl Ec2 {
                 Err(failed) => Err(failed.why),
             };
             report.add(&of, asked);
-            // EC2 starts the machines of a fleet in the name of the caller, who therefore needs this permission too.
+            // EC2 starts a fleet's machines on behalf of the caller, so the caller also needs the permission
+            // `ec2:RunInstances`.
             let asked = match self.machine(own, &wanted) {
                 Ok(request) => dry_run_of_one(request.dry_run(true).send().await),
                 Err(failed) => Err(failed.why),
             };
             report.add(&format!("ec2:RunInstances ({})", market_text(market)), asked);
         }
-        // Permissions to change a machine depend on its tags, so use one of the cluster's own machines.
+        // The permission to stop, start or terminate a machine depends on the machine's tags. So make these dry runs
+        // with one of the cluster's own machines.
         let own_machine = match own.list(&self.cluster).await {
             Ok(CloudOutcome::Listed(found)) => {
                 let live = found.into_iter().find(|one| one.ended.is_none());
@@ -200,7 +203,7 @@ fn way_in(why: &str) -> &'static str {
         "UnauthorizedOperation" | "AccessDenied" => {
             ": allow this machine's role ec2:DescribeAvailabilityZones, as deploy/aws does"
         }
-        // EC2's error codes are single words, so this is another kind of error.
+        // EC2's error codes are single words, so a text with a space is not an error code from EC2.
         code if code.contains(' ') => ": is there such a region, and a way to it from here?",
         _ => "",
     }
@@ -225,8 +228,9 @@ where
     }
 }
 
-/// Interprets EC2's answer to a dry run of `RunInstances`. Only a missing permission is a fault. EC2 may refuse this
-/// request for other reasons that do not concern a fleet's request, such as a network interface in the template.
+/// Interprets EC2's answer to a dry run of `RunInstances`. Of EC2's refusals, only a missing permission fails the
+/// check. Other reasons, such as a network interface in the launch template, need not apply to real launches, which use
+/// fleets.
 fn dry_run_of_one<T, E>(answer: Result<T, SdkError<E, HttpResponse>>) -> Result<String, String>
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
@@ -382,7 +386,8 @@ impl Own {
         vpc
     }
 
-    /// Checks how photos in S3 reach the VPC. It must have a gateway endpoint for S3, unless `nat` names another way.
+    /// Checks how photos get from S3 into the VPC. The VPC needs a gateway endpoint for S3, unless `nat` says that
+    /// photos come over public addresses or always through a NAT gateway.
     async fn check_way(&self, vpc: &str, nat: Nat, report: &mut Report<'_>) {
         let service = format!("com.amazonaws.{}.s3", self.region.name);
         let filter = |name: &str, value: &str| Filter::builder().name(name).values(value).build();

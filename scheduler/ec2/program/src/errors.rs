@@ -58,7 +58,7 @@ const CODES: [(&str, Meaning); 37] = [
     ("ThrottlingException", Meaning::Throttled),
     ("RequestThrottled", Meaning::Throttled),
     ("SlowDown", Meaning::Throttled),
-    // Some parts of EC2 do not know a recently started machine yet.
+    // A recently started machine may not be visible in all of EC2 yet (eventual consistency).
     ("InvalidInstanceID.NotFound", Meaning::OfOne),
     ("IncorrectInstanceState", Meaning::OfOne),
     // Somebody has turned on the machine's termination protection.
@@ -66,10 +66,11 @@ const CODES: [(&str, Meaning); 37] = [
     // This server's clock is wrong, or its credentials have just changed.
     ("RequestExpired", Meaning::Later),
     ("ExpiredToken", Meaning::Later),
-    // An earlier call with this idempotency token started machines that have ended; a list of machines shows which.
+    // An earlier call with this idempotency token started machines, and they have ended since. Only listing the
+    // machines shows which ones they were.
     ("IdempotentInstanceTerminated", Meaning::Unknown),
-    // EC2 has already answered another request with this idempotency token. It came from a server whose regions are
-    // configured differently.
+    // EC2 has already answered a different request with the same idempotency token. That request came from a server
+    // whose regions are configured differently.
     ("IdempotentParameterMismatch", Meaning::Unknown),
     ("InternalError", Meaning::Unknown),
     ("InternalFailure", Meaning::Unknown),
@@ -77,8 +78,8 @@ const CODES: [(&str, Meaning); 37] = [
     ("Unavailable", Meaning::Unknown),
 ];
 
-/// The meaning of an error with this code and HTTP status. Use status 0 for errors inside a fleet's answer, which have
-/// none.
+/// The meaning of an error with this code and HTTP status. Errors inside a fleet's answer have no HTTP status: pass 0
+/// for them.
 pub fn meaning(code: &str, status: u16) -> Meaning {
     let known = CODES.iter().find(|(known, _)| *known == code);
     known.map_or_else(

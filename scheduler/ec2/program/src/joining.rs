@@ -48,7 +48,8 @@ const GZIP: &[u8] = &[0x1f, 0x8b];
 /// The suffix of an invitation for machines that authenticate with their EC2 instance identity document.
 const EC2: &str = "ec2";
 
-/// Whether user data invites workers to this cluster. Compressed user data is not checked.
+/// Checks that a launch template's user data contains an invitation for workers to join this cluster. Compressed user
+/// data passes unchecked.
 fn invited(user_data: &str, joining: &Joining) -> Result<String, String> {
     const REMEDY: &str =
         "write the output of `rebound worker token create --ec2` into it (`invitation` in Terraform)";
@@ -71,7 +72,8 @@ fn invited(user_data: &str, joining: &Joining) -> Result<String, String> {
     }
 }
 
-/// Whether workers may open connections to the servers. Host names are not checked.
+/// Checks that the outbound rules in `allowed` let workers connect to the servers. Servers that are given by host name,
+/// not by IP address, are skipped.
 fn reaches(allowed: &[&IpPermission], servers: &[String]) -> Result<String, String> {
     let addresses = servers
         .iter()
@@ -101,8 +103,8 @@ fn covers(rule: &IpPermission, to: SocketAddr) -> bool {
     };
     let four = rule.ip_ranges().iter().filter_map(|range| range.cidr_ip());
     let six = rule.ipv6_ranges().iter().filter_map(|range| range.cidr_ipv6());
-    // A rule may name another security group or a prefix list. Their addresses are not known here, so such a rule
-    // counts as one for all addresses.
+    // A rule may name another security group or a prefix list. Their addresses are not known here, so assume that such
+    // a rule matches every address.
     let other = !rule.user_id_group_pairs().is_empty() || !rule.prefix_list_ids().is_empty();
     fits && (other || four.chain(six).any(|network| is_in(network, to.ip())))
 }

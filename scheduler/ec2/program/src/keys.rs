@@ -30,7 +30,8 @@ const OPERATIONS: &str = "CreateGrant Decrypt DescribeKey Encrypt GenerateDataKe
 struct Volume {
     /// The KMS key that the launch template names for the volume.
     key: Option<String>,
-    /// The snapshot from which the volume is created. An unencrypted snapshot that only the image names is left out.
+    /// The snapshot from which the volume is created: the one that the launch template names, or else the image's
+    /// snapshot if that is encrypted.
     snapshot: Option<String>,
     /// True if the launch template asks for encryption. If `key` is not set and the snapshot has no key, the account's
     /// default key is used.
@@ -207,8 +208,8 @@ fn spot_role(somebody: &str) -> Option<String> {
 const TO_ROLE: &str = "its policy allows it to the role that starts spot machines";
 const TO_ALL: &str = "its policy allows every caller that uses it through EC2";
 
-/// How the KMS key's own policy allows EC2 to use the key when it starts machines; `None` if the policy's text does not
-/// show that.
+/// If a KMS key's policy lets EC2 use the key to start machines, returns a text that says how. `None` if the policy
+/// does not show such a permission.
 fn opens(policy: &str) -> Option<&'static str> {
     let policy: Value = serde_json::from_str(policy).ok()?;
     let statements = policy["Statement"].as_array()?;

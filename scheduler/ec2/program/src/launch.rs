@@ -37,7 +37,8 @@ impl Ec2 {
         let request = self.fleet(own, launch, token, wanted, labels)?;
         let answer = match request.send().await.map_err(|error| Failed::of(&error)) {
             Ok(answer) => answer,
-            // This error applies to every zone and instance type in the request.
+            // EC2 rejected the whole request for lack of machines, so report that lack for every requested zone and
+            // instance type.
             Err(Failed {
                 meaning: Meaning::Lacks(lack),
                 ..
@@ -68,14 +69,14 @@ impl Ec2 {
             let code = error.error_code().unwrap_or_default();
             let lack = match meaning(code, 0) {
                 Meaning::Lacks(lack) => lack,
-                // There were too many calls, so do not report missing capacity: the pool may have machines. Do not
-                // retry either: a repeated request gets the same answer.
+                // EC2 throttled this part of the launch. Do not report missing capacity, because the pool may have
+                // machines. Do not retry either: a request with the same idempotency token gets the same answer.
                 Meaning::Throttled => {
                     is_throttled = true;
                     continue;
                 }
-                // Repeating the request would return the same answer, so report missing capacity: the pool is then
-                // avoided for a while.
+                // Report any other error as missing capacity, so that the cluster avoids the pool for a while. A retry
+                // would only get the same answer.
                 meaning => {
                     let why = format!("{code}: {}", error.error_message().unwrap_or_default());
                     tracing::warn!(why, "a part of a launch failed");
@@ -114,9 +115,9 @@ impl Ec2 {
         wanted: &Wanted,
         labels: &Labels,
     ) -> Result<CreateFleetFluentBuilder, Failed> {
-        // If the region's configuration does not know the launch's `template` number, refuse the launch: the leader
-        // then tries other regions, and shows the reason. An earlier leader with another configuration may already have
-        // started machines for this launch. These are released when they are idle.
+        // Refuse the launch if the region's configuration does not know its `template` number. The leader then tries
+        // other regions, and shows the reason. An earlier leader with another configuration may already have started
+        // machines for this launch; the cluster releases those machines when they are idle.
         let made = own.region.made(wanted.template).map_err(|why| Failed {
             meaning: Meaning::Refused,
             why,
@@ -163,9 +164,9 @@ impl Ec2 {
         })
     }
 
-    /// Builds a `RunInstances` request that is only sent as a dry run, to check permissions. When EC2 launches a fleet,
-    /// it makes such a request for each machine in this server's name. This one has the same template, image, subnet
-    /// and tags.
+    /// Builds a `RunInstances` request for a dry run that checks permissions. When EC2 launches a fleet, it calls
+    /// `RunInstances` for each machine on this server's behalf. So the dry run uses the same template, image, subnet
+    /// and tags as the fleet.
     pub(super) fn machine(&self, own: &Own, wanted: &Wanted) -> Result<RunInstancesFluentBuilder, Failed> {
         let made = own.region.made(wanted.template).map_err(|why| Failed {
             meaning: Meaning::Refused,
@@ -201,8 +202,8 @@ impl Ec2 {
         choice: &Choice,
         place: usize,
     ) -> Result<FleetLaunchTemplateOverridesRequest, Failed> {
-        // An earlier leader with another configuration may have made this call already. Only a list of machines can
-        // tell, so the outcome is unknown.
+        // If this server's configuration cannot build the request, report an unknown outcome: an earlier leader with
+        // another configuration may already have made this launch. Only listing the machines can tell.
         let refused = |why: String| Failed {
             meaning: Meaning::Unknown,
             why,
@@ -256,9 +257,9 @@ fn plain(text: &str) -> String {
 }
 
 impl Own {
-    /// The zone id and instance type that a part of EC2's answer is about: those of the started machine if EC2 names
-    /// them, else those that were requested. If EC2 names neither for a started machine, the launch's outcome counts as
-    /// unknown, and the next list of machines settles it.
+    /// The zone id and instance type of one entry in EC2's answer to a launch. Prefers what EC2 reports for the started
+    /// machine, and falls back on what was requested. If the answer has neither for a started machine, the launch's
+    /// outcome is unknown until the machines are next listed.
     fn place(
         &self,
         subnet: Option<&str>,

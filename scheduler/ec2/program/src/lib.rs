@@ -96,7 +96,8 @@ impl Failed {
             Meaning::Throttled => CloudOutcome::Retry { after: THROTTLED_FOR },
             Meaning::Later | Meaning::OfOne => CloudOutcome::Retry { after: 0 },
             Meaning::Refused => CloudOutcome::Refused { why: self.why },
-            // Only the caller knows which machines were requested, so it must report missing capacity itself.
+            // A report of missing capacity must name the requested machines, which only the caller knows. So the caller
+            // must handle `Lacks` itself; here it counts as an unknown outcome.
             Meaning::Lacks(_) | Meaning::Unknown => CloudOutcome::Unknown,
         }
     }
@@ -155,8 +156,8 @@ impl Ec2 {
                 format!("{region} is no region of this server's configuration: add it to [[cloud.region]]");
             tracing::warn!(why, "a call was not made");
             return match call {
-                // An earlier leader may have had this region in its configuration, and may have made the call. So the
-                // outcome is unknown.
+                // An earlier leader may have had this region in its configuration, and may already have made this
+                // launch. So the outcome is unknown.
                 CloudCall::Launch { .. } => CloudOutcome::Unknown,
                 _ => CloudOutcome::Refused { why },
             };

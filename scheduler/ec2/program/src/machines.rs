@@ -15,13 +15,13 @@ use crate::{Failed, Own};
 
 /// Maximum number of machines that one request stops or terminates.
 const PART: usize = 100;
-/// Limit on consecutive refusals by EC2 whose error does not point to a single machine. Up to this limit, the machines
-/// of a refused request are split in halves, and each half is tried. This is enough to find one faulty machine among
-/// [`PART`].
+/// When EC2 refuses a batch of machines, the batch is split in halves and each half is tried. Splitting stops after
+/// this many refusals in a row; errors that blame a single machine do not count. The limit is enough to find one faulty
+/// machine among [`PART`].
 const REFUSED_MAX: usize = 7;
 /// Maximum number of machines in one page of a list.
 const PAGE: i32 = 1_000;
-/// Maximum number of machines in a list; more cannot belong to one cluster.
+/// Maximum number of machines in a listing. No cluster can have more.
 const LISTED_MAX: usize = 100_000;
 /// EC2's state reasons for a machine that it took back or could not start. Such a machine counts as taken back, not as
 /// a fault of the machine image.
@@ -51,8 +51,9 @@ impl Own {
     }
 
     /// Stops or terminates machines in batches. If EC2 does not know one machine of a batch, or refuses to change it,
-    /// the whole batch stays unchanged. Then each half is tried separately, up to [`REFUSED_MAX`]. Returns the last
-    /// failure. A throttled call or an unknown outcome ends the work at once.
+    /// the whole batch stays unchanged. The batch is then split in halves, and each half is tried; [`REFUSED_MAX`]
+    /// limits the splitting. Returns the last failure. Returns at once if a call is throttled or has an unknown
+    /// outcome.
     async fn change(&self, change: Change, machines: &[InstanceId]) -> Result<(), Failed> {
         let mut parts: Vec<&[InstanceId]> = machines.chunks(PART).collect();
         let (mut last, mut refused) = (Ok(()), 0);

@@ -105,9 +105,9 @@ impl Own {
         Ok(used)
     }
 
-    /// Describes, for each market, the vCPU quotas of the classes that these types belong to. It is an error if even
-    /// the largest quota is below `vcpus` (the most that the policy allows), if all quotas are used up, or if the vCPUs
-    /// in use or the account's own quotas cannot be read.
+    /// Describes, for each market, the vCPU quotas that apply to these instance types. `vcpus` is the most that the
+    /// policy allows. A market's result is an error if its largest quota is below `vcpus`, if all its quotas are used
+    /// up, or if the vCPUs in use or the account's own quotas cannot be read.
     pub(crate) async fn quotas(
         &self,
         types: &BTreeSet<String>,
@@ -143,7 +143,7 @@ impl Own {
 
 /// A quota of the account.
 struct Quota {
-    /// The name of the class that the quota is for.
+    /// The name of the class of instance types that share this quota.
     name: &'static str,
     /// The quota's code in Service Quotas.
     code: &'static str,
@@ -210,7 +210,8 @@ fn judge(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String> {
     let Some(known) = known.collect::<Option<Vec<(u64, &Quota)>>>() else {
         return Ok(parts);
     };
-    // Only the largest quota must cover what the policy allows: all machines can then be of that class.
+    // It is enough if the largest quota covers all vCPUs that the policy allows: the cluster can then buy all its
+    // machines in that quota's class.
     let Some((most, one)) = known.iter().max_by_key(|(most, _)| *most) else {
         return Ok(parts);
     };

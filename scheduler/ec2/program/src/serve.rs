@@ -52,8 +52,8 @@ pub async fn serve(
         }
         Ok(())
     };
-    // When the input or the output ends, calls in progress are abandoned. The leader repeats open launches with the
-    // same token.
+    // When the input or the output ends, calls in progress are abandoned. That is safe: the leader retries unfinished
+    // launches with the same idempotency token.
     tokio::select! {
         done = read => done,
         done = write => done,

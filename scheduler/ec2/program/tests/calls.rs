@@ -132,8 +132,8 @@ async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
             fleet(&lacks("UnauthorizedOperation", "subnet-0a"), ""),
             "Refused { why: \"UnauthorizedOperation: none\" }",
         ),
-        // There were too many calls, so the pool does not count as lacking machines. The launch ends here, because a
-        // repeated request would get the same answer.
+        // EC2 throttled the launch, which does not mean that the pool lacks machines. The launch is not retried,
+        // because a repeated request would get the same answer.
         (
             fleet(&lacks("RequestLimitExceeded", "subnet-0a"), ""),
             "Launched { started: [], lacked: [] }",
@@ -177,8 +177,8 @@ async fn what_is_not_in_the_table_is_never_asked_for() {
     if let CloudCall::Launch { wanted, .. } = &mut arm {
         wanted.choices[0].instance_type = "c7g.large".to_owned();
     }
-    // An earlier leader with another configuration may have made the call. Only a list of machines can tell, so the
-    // outcome is unknown.
+    // This server's configuration has no subnet for this zone. The outcome is still unknown, because an earlier leader
+    // with another configuration may already have made the launch.
     assert_eq!(ec2.call(&launch(&["euw1-az3"])).await, CloudOutcome::Unknown);
     assert_eq!(ec2.call(&arm).await, CloudOutcome::Unknown);
     let elsewhere = CloudCall::List {
@@ -290,8 +290,8 @@ async fn what_is_refused_of_all_machines_is_not_asked_of_each() {
 
 #[tokio::test]
 async fn one_machine_that_may_not_be_ended_keeps_no_others_running() {
-    // The last of a hundred machines is protected. EC2 refuses each half that contains it, and terminates the halves
-    // that do not.
+    // The last of a hundred machines has termination protection. The driver keeps splitting the batch in halves. EC2
+    // refuses each half that contains this machine, and terminates the other halves.
     let (mut answers, mut part) = (Vec::new(), 100);
     while part > 1 {
         answers.push(refuses(403, "UnauthorizedOperation"));

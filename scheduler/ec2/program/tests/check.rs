@@ -1,4 +1,4 @@
-//! Tests the check of an AWS account: of a complete account, and of accounts that each lack one thing.
+//! Tests the readiness check of an AWS account, on a fully set-up account and on accounts that each lack one thing.
 
 use crate::wire::{Answer, Fields, Wire, caller, ec2, refuses, said};
 use rebound_ec2::driver::{Finding, Needs};
@@ -55,7 +55,7 @@ fn types(second: &str) -> Answer {
     )
 }
 
-/// All answers of AWS for a complete account, in the order of the requests.
+/// All answers that AWS gives for a fully set-up account, in the order of the check's requests.
 fn whole() -> Vec<Answer> {
     vec![
         caller(),
@@ -81,7 +81,7 @@ fn whole() -> Vec<Answer> {
     ]
 }
 
-/// AWS's answer that lists one on-demand machine of the account, which may not belong to the cluster.
+/// AWS's answer that lists one running on-demand machine of the account. The machine need not belong to the cluster.
 fn running(kind: &str, cores: u32) -> Answer {
     let cpu =
         format!("<cpuOptions><coreCount>{cores}</coreCount><threadsPerCore>2</threadsPerCore></cpuOptions>");

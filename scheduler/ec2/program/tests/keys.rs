@@ -16,8 +16,8 @@ fn zones() -> Answer {
     )
 }
 
-/// A launch template with one encrypted volume. `key` names its KMS key or its snapshot, in EC2's format; if it is
-/// empty, the image's snapshot or the account's default decides the key.
+/// A launch template with one encrypted volume. `key` is the XML that names the volume's KMS key or snapshot. If `key`
+/// is empty, the volume gets the key of the image's snapshot, or the account's default key.
 fn template(key: &str) -> Answer {
     let disk =
         format!("<item><deviceName>/dev/xvda</deviceName><ebs><encrypted>true</encrypted>{key}</ebs></item>");
@@ -88,7 +88,7 @@ fn grant() -> Answer {
 async fn keys(first: Vec<Answer>, then: Vec<Answer>) -> (Vec<Finding>, String) {
     let prices = said("DescribeSpotPriceHistory", "<spotPriceHistorySet/>");
     let answers = [caller(), zones(), prices].into_iter().chain(first).chain(then);
-    // All checks after those of the keys fail for lack of answers, which does not matter here.
+    // The prepared answers end with the checks of the keys. So all later checks fail, which does not matter here.
     let wire = Wire::start(answers).await;
     let found = ec2(&wire).await.check(None, &Needs::default()).await;
     let of_keys = found

@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, oneshot};
 const HOUR: u64 = 3_600 * SECOND;
 /// How many hours of virtual time the test runs: enough for a thousand launches.
 const HOURS: u64 = 56;
-/// How many of a million launch calls are refused, and with which error.
+/// The errors with which the mock of EC2 refuses launch calls, each with its rate per million calls.
 const REFUSALS: [(u64, StatusCode, &str); 5] = [
     (50_000, StatusCode::SERVICE_UNAVAILABLE, "RequestLimitExceeded"),
     (30_000, StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
@@ -41,10 +41,10 @@ const REFUSALS: [(u64, StatusCode, &str); 5] = [
     ),
     (5_000, StatusCode::FORBIDDEN, "UnauthorizedOperation"),
 ];
-/// How many of a million launch calls that are not refused lose their answer.
+/// How often the answer to a launch call is lost, per million calls that are not refused.
 const LOST: u64 = 40_000;
 
-/// What the server recorded about launch calls.
+/// What the mock of EC2 recorded about launch calls.
 #[derive(Default)]
 struct Seen {
     met: BTreeMap<&'static str, u64>,
