@@ -45,7 +45,7 @@ pub struct Client {
     pub closed: bool,
     /// A server has acknowledged the client's cancel.
     pub cancelled: bool,
-    /// The id of the client's last question; `None` once a useful answer has arrived.
+    /// The id of the client's last request; `None` once a useful answer has arrived.
     pub ask: Option<u64>,
     /// The server that the client asks.
     pub server: u64,
@@ -55,13 +55,14 @@ pub struct Client {
     pub call: Option<usize>,
     /// Number of tries in a row that got no useful answer.
     pub unanswered: u32,
-    /// When the client first asked its current question, in µs.
+    /// When the client first sent its current request, in µs.
     pub asks_since: Option<u64>,
-    /// The client has asked its current question before, and got no answer.
+    /// The client has sent its current request before, and got no answer.
     pub tried: bool,
-    /// The client never asks to close its job. This applies only if open jobs soon close by themselves.
+    /// The client never asks to close its job. Takes effect only in simulations in which open jobs close by themselves
+    /// after a short timeout.
     pub abandons: bool,
-    /// If the client's job would have no deadline, it gets one of a few seconds.
+    /// The client gives its job a deadline of a few seconds, unless the job has a deadline anyway.
     pub hurries: bool,
     /// A client of another environment may use the same idempotency key.
     pub shares_key: bool,
@@ -69,7 +70,7 @@ pub struct Client {
     pub refused: bool,
 }
 
-/// The shortest deadline of photos, in µs: some photos miss it.
+/// The shortest deadline that a client gives its job, in µs. It is so short that some photos miss it.
 const HURRY: u64 = 2 * SECOND;
 
 /// Maximum number of photos in one append.
@@ -182,7 +183,7 @@ impl Client {
         }
     }
 
-    /// The client's current question in the form in which the history of calls records it.
+    /// The client's current request, in the form that the linearizability check uses.
     pub fn ask(&self) -> Option<Ask> {
         Some(match self.step {
             Step::Open => Ask::Open {

@@ -57,15 +57,15 @@ impl Disk {
         &self.durable
     }
 
-    /// Writes the first batch of an order (what the replica wants persisted), the only one that may have to be synced.
-    /// Returns the order's number. `received` is the snapshot that the order installs, if any.
+    /// Writes the first of the two batches of `order`, a replica's request to persist data. Only this batch may need a
+    /// sync. Returns a sequence number for the request. `received` is the snapshot to install, if any.
     pub fn write_first(&mut self, order: &mut Persist, received: Option<Image>) -> u64 {
         self.orders += 1;
         self.push(2 * self.orders, Batch::first(order, received));
         self.orders
     }
 
-    /// Writes the second batch of an order, which need not be synced.
+    /// Writes the second of the two batches of a replica's request to persist data. This batch needs no sync.
     pub fn write_second(&mut self, order: &mut Persist) {
         self.push(2 * self.orders + 1, Batch::second(order));
     }
@@ -75,7 +75,8 @@ impl Disk {
         self.tail.push_back((number, batch));
     }
 
-    /// Notes that the order's first batch is durable, and so is everything written before it.
+    /// Notes a finished sync. `order` is the number that `write_first` returned for a batch: that batch and all earlier
+    /// writes are now durable.
     pub fn synced(&mut self, order: u64) {
         while self.tail.front().is_some_and(|(number, _)| *number <= 2 * order) {
             let (_, batch) = self.tail.pop_front().expect("just seen");
@@ -137,7 +138,7 @@ impl Disk {
         Some(place)
     }
 
-    /// Restores damaged records from their good copies.
+    /// Gives all damaged records their original bytes back.
     pub fn restore(&mut self) {
         self.durable.restore();
         self.current.restore();

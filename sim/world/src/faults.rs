@@ -2,8 +2,7 @@
 //! `world/storm.rs` makes the faults happen.
 //!
 //! This is swarm testing: some simulations have a single strong kind of fault, some a few kinds, some nearly all. Each
-//! kind draws from its own branch of randomness. So if some kinds are switched off, the others are still drawn as
-//! before.
+//! kind has its own random generator, so switching some kinds off does not change what is drawn for the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -35,8 +34,8 @@ const WITH_TROUBLE: u64 = 750_000;
 /// Number of applied log entries that a server with a short log keeps.
 const SHORT_LOG: u64 = 40;
 
-/// Which kinds of faults may occur. A person chooses them, or the shrinker, which looks for the kinds that a failure
-/// needs.
+/// Which kinds of faults may occur. Set by a person, or by the shrinker while it searches for the kinds that are needed
+/// to reproduce a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Choice {
     /// Only these kinds of faults are allowed; `None`: all kinds.
@@ -72,7 +71,7 @@ impl Faults {
         Faults::draw(&mut root.branch("faults"), choice)
     }
 
-    /// Draws everything from `rng`, the seed's branch of randomness for faults.
+    /// Draws faults, load and limits. `rng` is the random generator that was derived from the seed for this purpose.
     fn draw(rng: &mut Rng, choice: &Choice) -> Faults {
         let style = rng.within(0, 99);
         // Leave out the fault of the queue that announces photos. It is drawn below, together with the queue itself.
@@ -91,14 +90,14 @@ impl Faults {
         let mut cloud = Cloud::draw(&mut rng.branch("cloud"), needed);
         let mut load = Load::draw(&mut rng.branch("load"));
         if let Some(cloud) = &cloud {
-            // Few machines exist beforehand, so that the cluster must buy some. A cluster that keeps spares for a burst
-            // needs less work, so that it is sometimes idle.
+            // Start with one agent of one slot, so that the cluster must buy machines. If the cluster keeps spare
+            // machines for bursts of photos, submit fewer jobs, so that it is sometimes idle.
             (load.agents, load.slots) = (1, 1);
             load.jobs = match cloud.spares {
                 None => load.jobs * 3,
                 Some(_) => load.jobs.div_ceil(4),
             };
-            // Leave machines enough time to stop between two bursts.
+            // Put the bursts of jobs so far apart that idle machines can be stopped as spares between them.
             if cloud.spares.is_some() {
                 (load.bursts, load.storm) = (2, load.storm.max(BURSTS_APART * 2));
             }
@@ -136,13 +135,13 @@ impl Faults {
         self.kinds.get(&kind).copied()
     }
 
-    /// The `ppm` of this kind's strength; 0 if the kind does not occur in the simulation.
+    /// The field `ppm` of the `Strength` that was drawn for this kind of fault; 0 if the kind does not occur.
     pub fn ppm(&self, kind: Kind) -> u64 {
         self.of(kind).map_or(0, |strength| strength.ppm)
     }
 
-    /// How many times as long a photo takes during the storm, which is the time in which faults occur. 1 without a
-    /// cloud.
+    /// The factor by which photos take longer during the storm (the time in which faults occur). It is 1 if the
+    /// simulation has no cloud.
     pub fn photo_times(&self) -> u64 {
         self.cloud.as_ref().map_or(1, |cloud| cloud.photo_times)
     }
@@ -160,7 +159,7 @@ impl Faults {
     }
 
     /// The limits that are part of the cluster's replicated state. They change the outcomes of commands, so all servers
-    /// must have the same.
+    /// must use the same values.
     pub fn settings(&self) -> Settings {
         let extremes = self.extremes.as_ref();
         let plain = extremes

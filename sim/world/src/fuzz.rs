@@ -33,7 +33,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// What should have happened at least once in all seeds together, but did not.
+    /// Names of the counted events that must occur in at least one seed, but occurred in none.
     pub fn missing(&self) -> Vec<&'static str> {
         tally::missing(&self.counters)
     }
@@ -59,7 +59,8 @@ thread_local! {
     static PLACE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Silences panics of this process. A panic in a seed becomes a violation, which contains its place in the code.
+/// Stops this process from printing panics. A panic in a simulation is reported as a violation instead, with the file
+/// and line of the panic.
 pub fn keep_panics_quiet() {
     std::panic::set_hook(Box::new(|panic| {
         let place = panic
@@ -207,7 +208,7 @@ mod tests {
         }
     }
 
-    /// A short run for every test run; `make fuzz` does more.
+    /// Runs only a few seeds, so that it can be part of the normal tests. `make fuzz` runs more.
     #[test]
     fn seeds_hold_the_invariants_and_repeat() {
         let seeds = Run {

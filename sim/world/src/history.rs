@@ -35,7 +35,7 @@ pub trait Sequential {
     ) -> Option<Self::State>;
 }
 
-/// One call of a client. Its times `from` and `end` are values of a counter that all calls share.
+/// One call of a client. `from` and `end` are logical times: values of one counter that all calls share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<Ask, Answer> {
     /// When the call began.
@@ -120,7 +120,8 @@ struct Search<'a, M: Sequential> {
     steps: u64,
 }
 
-/// A position in the order: the state before it, and the next candidate to try.
+/// One level of the backtracking search: the model's state so far, the calls that may come next, and which of them to
+/// try next.
 struct Place<S> {
     state: S,
     candidates: Vec<usize>,

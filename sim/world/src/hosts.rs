@@ -10,8 +10,7 @@ use rebound_core::types::{Index, Mono, Now, ReplicaId, Time};
 use crate::disk::{Damage, Disk, Image};
 
 /// Wall clocks begin at this time, in µs: on 2026-01-01, two and a half minutes before the end of an hour. In most
-/// seeds, faults strike for longer than that. So these seeds also cover the beginning of a new hour, in which the
-/// cluster may spend money anew.
+/// seeds, faults strike for longer than that, so these seeds also test the reset of the hourly spending cap.
 pub(crate) const EPOCH: i64 = 1_767_225_600_000_000 + 3_450_000_000;
 /// One million: a whole, in ppm.
 const MILLION: i128 = 1_000_000;
@@ -61,7 +60,8 @@ pub struct Server {
     pub config: Config,
     /// The server's replica; `None` while the server is down.
     pub replica: Option<Replica>,
-    /// Rises whenever the server starts, stops or crashes, so that events for an earlier life can be ignored.
+    /// Rises whenever the server starts, stops or crashes. Events that were scheduled with an earlier value are
+    /// ignored.
     pub life: u64,
     /// Inputs for the replica, which gather until they are handled together.
     pub inbox: Vec<Input>,
@@ -91,8 +91,8 @@ pub struct Server {
     pub received_at: Option<u64>,
     /// When the replica's timer fires next, in µs; `u64::MAX`: it is not set.
     pub wake_at: u64,
-    /// Number of unfinished photos plus number of unapplied log entries, counted before the replica's last call. The
-    /// check of submits that are refused for their deadline (O5) needs it.
+    /// Number of unfinished photos plus number of unapplied log entries, counted before the last call of the replica.
+    /// The check of invariant O5 needs it when the server refuses a job because of the job's deadline.
     pub waited: u64,
     /// The voters that the replica knew after its last call, and the log entry that set them.
     pub voters: (Index, Voters),

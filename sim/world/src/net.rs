@@ -56,8 +56,8 @@ pub struct Net {
     /// How bad the network is now.
     pub weather: Weather,
     rng: Rng,
-    /// Directed links `(from, to)` that are cut. Cuts may overlap, so each link has a count: the calls of the method
-    /// `cut` that named the link and are not yet undone.
+    /// The directed links `(from, to)` that are cut. Several cuts may cover one link, so the value counts the cuts that
+    /// cover it now.
     cut: BTreeMap<(Node, Node), u32>,
     /// The links that each reason cut.
     reasons: BTreeMap<u64, Vec<(Node, Node)>>,
@@ -132,7 +132,7 @@ impl Net {
         mild && self.cut.is_empty() && self.clogged.values().all(|until| *until <= now)
     }
 
-    /// Cuts directed links. Returns the id of this cut (its `reason`), with which [`Self::mend`] can undo the cut.
+    /// Cuts directed links. Returns an id; pass it to [`Self::mend`] to undo this cut.
     pub fn cut(&mut self, links: Vec<(Node, Node)>) -> u64 {
         for link in &links {
             *self.cut.entry(*link).or_default() += 1;

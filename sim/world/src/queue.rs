@@ -33,8 +33,8 @@ struct Waiting {
 pub struct Taken {
     /// The message as the reader receives it.
     pub message: Message,
-    /// The reader that held the message exclusively until now, if any. If that reader still runs, the queue has shown
-    /// the message too early.
+    /// The reader that held the message exclusively until now, if any. If that reader still runs, the message became
+    /// visible again too early.
     pub was_with: Option<u64>,
     /// True when the message was taken before.
     pub again: bool,
@@ -108,7 +108,7 @@ impl Queue {
         }
     }
 
-    /// Hides a message again, for [`HIDDEN`] µs from now, unless it is already visible to all readers.
+    /// Keeps a hidden message hidden for [`HIDDEN`] µs from now. Does nothing if the message is visible again already.
     pub fn hide(&mut self, now: u64, receipt: &str) {
         if let Some((_, one)) = self.of(receipt)
             && one.shown_at > now
@@ -136,7 +136,7 @@ impl Queue {
         }
     }
 
-    /// Notes that a reader was paused, so that other readers may get all its messages.
+    /// Notes that a reader was paused. From now on, other readers are allowed to get the messages that it holds.
     pub fn may_lose_all(&mut self, reader: u64) {
         let own = |one: &&mut Waiting| one.reader == Some(reader);
         self.messages

@@ -1,5 +1,5 @@
-//! Finds the kinds of faults that a failing seed needs to fail: switches off one kind after another, and leaves it off
-//! if the same invariant still breaks.
+//! Finds the kinds of faults that are needed to reproduce a seed's failure. Switches off one kind after another, and
+//! leaves a kind off if the same invariant still breaks without it.
 
 use std::collections::BTreeSet;
 

@@ -5,7 +5,7 @@ use crate::faults::Kind;
 use crate::points::Point;
 use crate::world::Counters;
 
-/// Names of counters for rare branches: a run of many seeds must reach each of them.
+/// Names of the counters for rare code paths. A run of many seeds must reach each of these paths.
 pub const BRANCHES: &[&str] = &[
     "leader changes",
     "leaders that stepped down",

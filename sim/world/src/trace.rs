@@ -34,7 +34,7 @@ impl Trace {
         }
     }
 
-    /// Writes a line about something that is counted.
+    /// Writes a line that says that the counter named `what` has risen.
     pub(crate) fn note(&mut self, now: u64, what: &str) {
         self.line(now, "-", "*", what);
     }

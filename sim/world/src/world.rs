@@ -97,7 +97,7 @@ pub(crate) enum Happening {
         life: u64,
         plan: Plan,
     },
-    /// A server sends a report again, unless the log says by now that the report was sent.
+    /// A server sends a visit's report again, unless the log says by now that the report was sent.
     Resend(reports::Resend),
     /// A server has sent half of a snapshot. It may crash at this point.
     SnapshotHalf {
@@ -164,12 +164,12 @@ pub(crate) enum Happening {
         life: u64,
         input: Box<AgentInput>,
     },
-    /// A client asks a question, for the first time or again.
+    /// A client sends a request, for the first time or as a retry.
     Ask {
         client: usize,
         tries: u64,
     },
-    /// A paused server resumes and reads a question that arrived meanwhile.
+    /// A paused server resumes and reads a request that arrived during the pause.
     Asked {
         server: u64,
         life: u64,
@@ -219,7 +219,7 @@ pub(crate) enum Happening {
     Buying(buying::Step),
     /// Something happens in the queue that announces photos, or to its readers.
     Intake(intake::Step),
-    /// Links that were cut for this reason work again.
+    /// Undoes the network cut whose id is `reason`.
     Mend {
         reason: u64,
     },
@@ -259,8 +259,8 @@ pub struct World {
     moment: u64,
     net: Net,
     asks: BTreeMap<(u64, AskId), Asker>,
-    /// Open reads, each with the highest log index that any server knew to be committed when the read was asked. The
-    /// answer must include that entry.
+    /// Unanswered reads, each with the highest log index that any server knew to be committed when the read was sent.
+    /// The answer must reflect the log at least up to that index.
     reads: BTreeMap<(u64, AskId), Index>,
     next_ask: u64,
     next_stream: u64,
@@ -270,8 +270,8 @@ pub struct World {
     torn: BTreeSet<u64>,
     /// Job specs that servers have already sent on each stream.
     said: BTreeMap<u64, rebound_core::codec::agent::Said>,
-    /// Suspect photos that recognisers are working on, by job and task: the agent, the agent's life, and since when, in
-    /// µs.
+    /// Suspect photos that recognisers are working on, by job and task. Each value holds the agent, the agent's `life`
+    /// counter, and when the work began, in µs.
     suspects: BTreeMap<(u64, u64), (usize, u64, u64)>,
     /// When the last message of each stream arrives, for each direction, so that messages keep their order.
     busy: BTreeMap<(u64, bool), u64>,
@@ -295,7 +295,7 @@ pub struct World {
     /// A random generator for each kind of fault, so that switching one kind off does not change how the others strike.
     dice: BTreeMap<Kind, Rng>,
     people_rng: Rng,
-    /// Number of replica calls that reported events since the state was last checked in full.
+    /// How many calls of replicas have reported events since the last full check of the replicated state.
     unchecked: u64,
     buying: Option<buying::Buying>,
     intake: Option<intake::Intake>,

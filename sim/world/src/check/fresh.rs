@@ -1,5 +1,5 @@
 //! Checks invariant C5 for stale reads, which a server answers from its own state without asking the other servers.
-//! Each answer states the age and the log index of this state, and both must be true.
+//! Each answer says how old that state is and which log index it has reached. Both claims must be true.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +33,9 @@ impl Fresh {
         }
     }
 
-    /// The lowest log index that a server may have announced as committed in this period while it believed that it was
-    /// the leader. `None` if no server believed that.
+    /// The lowest commit index that any server had between `since` and `until` while it believed that it was the
+    /// leader. No leader can have announced a lower one in this period. `None` if no server believed that it was the
+    /// leader.
     pub fn least_said(&self, since: u64, until: u64) -> Option<Index> {
         let of_one = |stands: &Vec<Stand>| {
             // What the server knew at `since`, and all that it knew later until `until`.

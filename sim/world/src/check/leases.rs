@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use rebound_core::types::{SECOND, WorkerId};
 
-/// A worker that speaks again after a long silence may still lose its session within this time, in µs: the entry that
-/// ends the session may have been committed late.
+/// After a worker has ended a long silence, it may still lose its session for this many µs, because the entry that ends
+/// the session may be committed late.
 const OLD: u64 = 300 * SECOND;
 
 /// A leader that hears no majority of the servers steps down within this time, in µs.
 const TWO_LEADERS: u64 = 3 * SECOND;
 
-/// Checks that only silent workers lose their session. For each worker it keeps when a leader last heard it, and when
-/// its last silence of about a lease or longer ended.
+/// Checks that only silent workers lose their session. Stores two times for each worker: when a leader last heard it,
+/// and when it last spoke again after a gap of about a lease or longer.
 pub struct Leases {
     silence: u64,
     spoke: BTreeMap<WorkerId, (u64, Option<u64>)>,
@@ -21,9 +21,10 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Computes the silence, in µs of simulated time, after which a worker may lose its session. It is a little shorter
-    /// than `lease`, because the leader's clock may run 5 % fast. With a grace below 3 s it is shorter still: after a
-    /// change of leader, a worker may still send to the old one while the new one already counts lease and grace.
+    /// Creates the checker, and computes how long a worker must be silent before it may lose its session, in µs of
+    /// simulated time. That is a little less than `lease`, because the leader's clock may run 5 % fast. With a grace
+    /// below 3 s it is less still: a worker may keep sending to a deposed leader for 3 s, while lease and grace already
+    /// run at the new leader.
     pub fn new(lease: u64, grace: u64) -> Leases {
         let silence = lease.min((lease + grace).saturating_sub(TWO_LEADERS));
         Leases {
@@ -39,7 +40,7 @@ impl Leases {
         self.still.push((from, until));
     }
 
-    /// Notes that the pause of the only server is over early, because the server ended.
+    /// Notes that the cluster's only server has crashed or stopped. If it was paused, the pause ends at `at`.
     pub fn goes_on(&mut self, at: u64) {
         self.still
             .iter_mut()
@@ -57,8 +58,8 @@ impl Leases {
         silent
     }
 
-    /// Notes that a worker's session begins. Silence is counted from this moment, because the agent that asked for the
-    /// session may be gone already.
+    /// Notes that a worker's session begins. The worker's silence counts from now, not from its first message, because
+    /// its agent may have crashed already and never send one.
     pub fn joined(&mut self, worker: WorkerId, at: u64) {
         self.spoke.entry(worker).or_insert((at, None));
     }
@@ -71,8 +72,8 @@ impl Leases {
         self.spoke.insert(worker, (at, silent));
     }
 
-    /// Checks a worker that lost its session because of silence. If it was not silent long enough for that, this
-    /// returns how long ago its last message arrived, in µs.
+    /// Checks a worker whose lease the cluster declared expired. Returns `None` if the worker was silent long enough
+    /// for that. Otherwise returns how long ago its last message arrived, in µs.
     pub fn was_never_silent(&self, worker: WorkerId, at: u64) -> Option<u64> {
         let (spoke, silent) = self.spoke.get(&worker)?;
         let lately = silent.is_some_and(|silent| at - silent <= OLD);

@@ -13,7 +13,8 @@ pub struct Quorums {
 }
 
 impl Quorums {
-    /// Notes the voters from the log entry `changed` on. Before the cluster has begun there are none.
+    /// Notes which servers vote from the log index `changed` on. Ignores an empty list, which means that the cluster is
+    /// not initialised yet.
     pub fn note(&mut self, changed: Index, voters: &Voters) {
         if !voters.incoming.is_empty() {
             self.seen.entry(changed).or_insert_with(|| voters.clone());
@@ -21,8 +22,8 @@ impl Quorums {
     }
 
     /// Describes the first change of voters after which some majority shares no server with a majority from before.
-    /// `changes` tells whether a log entry may have changed the voters: if there is such an entry between two known
-    /// lists of voters, these are not compared.
+    /// Compares each noted list of voters with the next one, unless a list between them may be missing. To detect that,
+    /// `changes` must tell whether the log entry at an index may have changed the voters.
     pub fn broken(&self, changes: impl Fn(Index) -> bool) -> Option<String> {
         let pairs = self.seen.iter().zip(self.seen.iter().skip(1));
         let mut next_to = pairs.filter(|((from, _), (to, _))| !(*from + 1..**to).any(&changes));

@@ -1,5 +1,5 @@
-//! Runs the checks that the state has for itself, one for each type of record. The module remembers which check failed.
-//! With this, planted bugs can prove that each check finds something.
+//! Runs the replicated state's own consistency checks, one for each type of record, and remembers which check failed.
+//! Tests with planted bugs use that to prove that each check can find a bug.
 
 use std::cell::Cell;
 
@@ -19,8 +19,8 @@ pub fn check(state: &State) {
     RECORD.set(None);
 }
 
-/// The type of record whose check failed and so ended this thread's simulation; `None` if no check failed. The next
-/// call returns `None`.
+/// The type of record whose check failed and so ended this thread's simulation; `None` if no check failed. Reading the
+/// value clears it.
 pub fn tripped() -> Option<&'static str> {
     RECORD.take()
 }

@@ -16,7 +16,7 @@ pub struct Batch {
     pub(super) install: Option<Box<Image>>,
     pub(super) state: Vec<Change>,
     pub(super) kept: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Ranges of kept records to delete. Each goes from its first key up to its second, which is not included.
+    /// Key ranges of kept records to delete, each as (inclusive start, exclusive end).
     pub(super) kept_gone: Vec<(Vec<u8>, Vec<u8>)>,
     pub(super) compacted: Option<(Index, Term)>,
 }
@@ -25,7 +25,7 @@ pub struct Batch {
 const HEAD: usize = 12;
 
 impl Batch {
-    /// The part of an order (what the replica wants persisted) that may have to be synced: entries, hard state, and a
+    /// Takes from a replica's request to persist data the part that may need a sync: log entries, hard state, and a
     /// received snapshot.
     pub(super) fn first(order: &mut Persist, received: Option<Image>) -> Batch {
         let install = order.install.map(|at| {
@@ -43,8 +43,8 @@ impl Batch {
         }
     }
 
-    /// The part of an order that need not be synced: changes of the state and of kept records, and up to which entry
-    /// the log was compacted.
+    /// Takes from a replica's request to persist data the part that needs no sync: changes of the state and of kept
+    /// records, and the index up to which the log was compacted.
     pub(super) fn second(order: &mut Persist) -> Batch {
         Batch {
             state: std::mem::take(&mut order.state),

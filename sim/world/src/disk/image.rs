@@ -61,7 +61,7 @@ impl Image {
         }
     }
 
-    /// Forgets the damage of records that were written again or removed; `written` tells which.
+    /// Stops counting records as damaged once they are overwritten or deleted. `written` returns true for such records.
     fn heal(&mut self, written: impl Fn(&Place) -> bool) {
         if !self.damaged.is_empty() {
             self.damaged.retain(|place, _| !written(place));
@@ -112,8 +112,8 @@ impl Image {
         self.state.get(key).map(Vec::as_slice)
     }
 
-    /// The last kept record whose key is not greater than `key`. A record of several photos or results has the key of
-    /// its first task, so this is the record that may contain the task of `key`.
+    /// The last kept record whose key is not greater than `key`. Use it to find the record that may contain a task: a
+    /// record of several photos or results is stored under the key of its first task.
     pub fn at_or_before(&self, key: &[u8]) -> Option<(&Vec<u8>, &Vec<u8>)> {
         self.kept.range(..=key.to_vec()).next_back()
     }

@@ -104,7 +104,7 @@ impl Image {
         self.damaged.entry(place.clone()).or_insert(original);
     }
 
-    /// Restores all damaged records from their good copies.
+    /// Gives all damaged records their original bytes back.
     pub(super) fn restore(&mut self) {
         for (place, original) in std::mem::take(&mut self.damaged) {
             self.set(&place, original.bytes);

@@ -19,19 +19,20 @@ const PLENTY: (u32, u32) = (1_000, 10_000);
 /// Hourly price of the most expensive machine, in millionths of USD.
 const DEAREST: MicroUsd = MicroUsd(170_000);
 
-/// Caps on money, and the time whose cost is reserved against them for each machine.
+/// Spending caps, and how much of them each machine reserves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Money {
     /// Cap on money for one hour, in millionths of USD.
     pub hour: u64,
     /// Cap on money for one day, in millionths of USD.
     pub day: u64,
-    /// Each running or requested machine reserves its cost for this many µs: see [`Caps`](rebound_core::policy::Caps).
+    /// Each running or requested machine counts against the spending caps with what it would cost in this many µs: see
+    /// [`Caps`](rebound_core::policy::Caps).
     pub committed: u64,
 }
 
 impl Money {
-    /// Draws caps that are enough for at least one machine, and soon used up by several.
+    /// Draws spending caps that pay for at least one machine, but that several machines soon use up.
     fn draw(rng: &mut Rng) -> Money {
         let committed = rng.within(100, 300) * SECOND;
         let hour = cost(DEAREST, committed) * rng.scaled(2, 24);
@@ -57,17 +58,17 @@ pub struct Cloud {
     pub photo_times: u64,
     /// The policy's caps on machines and on vCPUs.
     pub caps: (u32, u32),
-    /// The policy's target time for photos that have no deadline or are late already.
+    /// The time within which the buying policy tries to finish photos that have no deadline or are late already.
     pub hurry: u64,
     /// Whether spot machines may be bought.
     pub spot: bool,
-    /// Whether the policy has a price threshold above which it leaves spot.
+    /// Whether the buying policy has a price threshold above which a spot pool counts as dear.
     pub threshold: bool,
-    /// Minimum number of machines that the policy's schedule keeps, in every second minute; 0: there is no schedule.
+    /// During every other minute, the buying policy's schedule keeps at least this many machines; 0: no schedule.
     pub floor: u32,
-    /// Time between two changes of the policy's caps. They change from full to half and back.
+    /// The operator switches the buying policy's caps between their full values and half of them at this interval.
     pub recap: u64,
-    /// The burst for which the policy keeps spare machines: its photos, and the time to finish them.
+    /// The burst of photos for which the policy keeps spare machines: number of photos, and time to finish them.
     pub spares: Option<(u32, u64)>,
     /// Small caps on money; `None` if the simulation has none.
     pub money: Option<Money>,
@@ -130,7 +131,7 @@ impl Cloud {
             },
         };
         if drawn.spares.is_some() {
-            // Photos must be urgent, or the policy never starts the stopped spares.
+            // Allow photos little time. Otherwise the policy never needs to start its stopped spare machines.
             drawn.hurry = drawn.hurry.min(4 * SECOND);
             drawn.boot.1 = drawn.boot.1.min(30 * SECOND);
         }

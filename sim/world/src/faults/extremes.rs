@@ -24,7 +24,7 @@ pub struct Extremes {
 }
 
 impl Extremes {
-    /// Draws limits: for each, production's value, a very small one or, if that may matter, a very large one. A few
+    /// Draws each limit from production's value, a very small value and, for some limits, a very large one. A few
     /// settings always keep production's value.
     pub fn draw(rng: &mut Rng) -> Extremes {
         let plain = (Limits::default(), PlacementLimits::default(), Settings::default());
@@ -63,8 +63,8 @@ impl Extremes {
             tails_max: pick(&mut more, plain.1.tails_max, &[1, 2]),
             regives_max: pick(&mut more, plain.1.regives_max, &[1, 2]),
         };
-        // Whether the cluster forgets idempotency keys and ended jobs after only a minute. Clients that get no answer
-        // give up before that. Nobody closes the jobs that they left open, so these must soon close by themselves.
+        // Whether the cluster deletes idempotency keys and ended jobs after only a minute. If so, clients stop retrying
+        // within that minute. They may leave jobs open, so open jobs must then close by themselves soon.
         let forgets = rng.chance(300_000);
         let settings = Settings {
             key_for: if forgets { MINUTE } else { plain.2.key_for },

@@ -136,8 +136,8 @@ impl Kind {
         self >= Kind::NeverJoin
     }
 
-    /// The trouble that the simulated cloud has while this kind of fault occurs; `None` for other faults, which include
-    /// some of the cloud.
+    /// The `Trouble` that this kind of fault causes in the simulated cloud. `None` for kinds that are simulated in
+    /// another way; these include some faults of the cloud.
     pub fn trouble(self) -> Option<Trouble> {
         match self {
             Kind::NeverJoin => Some(Trouble::NeverJoin),

@@ -43,8 +43,8 @@ pub struct Load {
     pub log_keep: u64,
     /// Maximum number of results in an agent's spool.
     pub spool: u64,
-    /// Whether all servers keep only a short log if faults make servers crash or lose records. Some servers then need
-    /// snapshots, so that snapshots are tested as well.
+    /// If true, and faults make servers crash or lose records, all servers keep only a short log. Some servers then
+    /// need snapshots to catch up, which tests snapshots as well.
     pub short_log: bool,
     /// The environments that submit the jobs.
     pub tenants: Vec<Tenant>,

@@ -1,5 +1,5 @@
 //! Whether a simulation has a queue that announces photos, and which visits (groups of photos that become one job) the
-//! queue announces. Drawn from its own branch of randomness.
+//! queue announces. Both are drawn with a random generator of their own.
 
 use std::fmt;
 

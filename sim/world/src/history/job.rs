@@ -54,8 +54,8 @@ pub enum Stage {
     Unknown,
     Open,
     Closed,
-    /// A cancel took effect while the job was closed or possibly closed. If all its photos had ended before, the job is
-    /// done, otherwise it is cancelled. No call has shown yet which of the two is true.
+    /// A cancel took effect when the job was closed, or may have been. The job is now either done (if all its photos
+    /// had ended before the cancel) or cancelled. No answer has shown yet which.
     Over,
     Done,
     Cancelled,
@@ -74,7 +74,8 @@ pub struct State {
     changed: Index,
 }
 
-/// The model of one job. `closes_itself`: an open job may close at any time. `forgets`: an ended job may be deleted.
+/// The model of one job. If `closes_itself` is true, an open job may close at any time. If `forgets` is true, an ended
+/// job may be deleted.
 pub struct Job {
     pub closes_itself: bool,
     pub forgets: bool,

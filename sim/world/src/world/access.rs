@@ -10,8 +10,8 @@ use super::World;
 /// Each time the operator acts: the chance that somebody asks for a change of users or secrets or for a certificate, in
 /// ppm.
 const CHANGES_PPM: u64 = 600_000;
-/// Number of different users in each environment, of machines and of secrets. There are few, so that requests often
-/// concern the same one.
+/// How many different names there are for users in each environment, for machines and for secrets. The number is small,
+/// so that requests often concern the same user, machine or secret.
 const NAMES: u64 = 2;
 /// Environments with users.
 const ENVIRONMENTS: [&str; 2] = ["default", "night"];

@@ -160,7 +160,7 @@ impl World {
             let live = state.workers.live_count();
             return Err(format!("{live} sessions of {} go on", state.meta().cluster));
         }
-        // The restore may reduce the number of waiting photos: it ends late photos of jobs that drop such photos.
+        // Fewer photos may wait after the restore: it ends overdue photos if their job's spec says to drop late photos.
         let now = (state.environments.waiting(), state.environments.given());
         if now.0 > waiting + given || now.1 > 0 {
             return Err(format!(
@@ -174,8 +174,8 @@ impl World {
     }
 }
 
-/// Assigns a photo that a worker of the old cluster held to a new worker. The new fence must be greater, and the old
-/// worker's result must still not count.
+/// Takes a photo that a worker of the old cluster held, and assigns it to a new worker. The new fence must be greater
+/// than the old one, and the old worker's result must still not count.
 fn given_again(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(), String> {
     let old = restored.state.workers.get(before.worker).expect("it held a run");
     let join = Join {

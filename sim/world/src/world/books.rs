@@ -33,8 +33,9 @@ impl World {
         self.buys_again(BILLS_EVERY, Step::Bill);
     }
 
-    /// Sends each running server the cloud's bill for all completed hours: the costs that the server has recorded, or
-    /// twice as much. Sometimes the operator also starts or ends a shadow policy, which decides but buys nothing.
+    /// Sends each running server the cloud's bill for all completed hours. The bill equals the costs that the server
+    /// has recorded or, to simulate a mismatch, twice as much. Sometimes the operator also starts or ends a shadow
+    /// policy, which decides but buys nothing.
     pub(super) fn tells_bill(&mut self) {
         let Some(buying) = &mut self.buying else { return };
         let times = if buying.rng.chance(WRONG) { 2 } else { 1 };

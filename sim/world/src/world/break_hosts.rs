@@ -70,8 +70,8 @@ impl World {
     }
 
     /// Damages a record on a server's disk, unless half of the servers or more would then have a damaged or a lost
-    /// disk. In 30 % of cases the server also crashes, and finds the damage when it restarts. The exception is a kept
-    /// record (one that is only on disk), which no restart reads.
+    /// disk. In 30 % of cases the server also crashes. Its restart then finds the damage, unless the damaged record is
+    /// a kept record: a restart does not read those.
     pub(super) fn rot(&mut self) {
         let kind = Kind::Rot;
         let id = self.leader_or_any(kind);
@@ -180,9 +180,9 @@ impl World {
         }
     }
 
-    /// An agent is asked to shut down: it hands back photos that it has not started, and says good-bye. Sometimes the
-    /// operator drains the agent instead and resumes it at once. The agent may then hear of both changes, or only of
-    /// the final state.
+    /// An agent is asked to shut down: it hands back photos that it has not started, and ends its session. Sometimes
+    /// the operator instead drains the agent and resumes it at once. The agent may then see both the drain and the
+    /// resume, or only the final state.
     pub(super) fn agent_leaves(&mut self) {
         let agent = self.any_agent(Kind::AgentLeave);
         if self.dice(Kind::AgentLeave).chance(DRAINED) {

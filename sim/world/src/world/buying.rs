@@ -50,8 +50,8 @@ const THRESHOLD: Threshold = Threshold {
     low_for: 5 * SECOND,
     hold: 10 * SECOND,
 };
-/// Spending caps so high that no run reaches them, in millionths of USD. `committed` is how long a machine is assumed
-/// to cost money after its release, in µs.
+/// Spending caps so high that no simulation reaches them, in millionths of USD. Each machine counts against the caps
+/// with what it would cost in `committed` µs.
 const PLENTY: Money = Money {
     hour: 10_000_000,
     day: 50_000_000,
@@ -92,7 +92,7 @@ pub(crate) enum Step {
     Dies(InstanceId),
     /// The machine's agent receives the notice that the cloud will take the machine back in this many µs.
     Noticed(InstanceId, u64),
-    /// An agent that started after the cloud's notice to its machine reads that notice.
+    /// An agent reads an interruption notice that its machine got before the agent started.
     Reads(InstanceId),
     /// The cloud takes the machine back.
     Taken(InstanceId),
@@ -154,8 +154,8 @@ pub(crate) struct Buying {
     /// True if an outage begins with the next launch: the cloud then answers neither the call for this launch nor later
     /// calls for a while.
     cut_at_launch: bool,
-    /// An outage that begins with a launch may last until the call for that launch can no longer be repeated. This is
-    /// the end of the last such outage, in µs; 0 if there was none.
+    /// The end of the last long outage of the cloud, in µs; 0 if there was none. A long outage begins with a launch,
+    /// and lasts until the cluster may no longer retry the call for that launch.
     cut_until: u64,
     watch: Watch,
     purse: Purse,
@@ -295,7 +295,8 @@ impl World {
         }
     }
 
-    /// The operator puts the seed's policy in force, releases the launch brake, and sometimes freezes launches.
+    /// The operator sets the buying policy that was drawn from the seed, releases the brake, and sometimes freezes
+    /// launches.
     pub(super) fn steers(&mut self) {
         let (calm, now) = (self.calm, self.now);
         let Some(wanted) = self.buying.as_ref().map(|buying| buying.policy(calm, now)) else {
@@ -327,8 +328,8 @@ impl World {
             if launches && self.strikes(server, Point::LaunchUncalled) {
                 return false;
             }
-            // Check the call now, not when it reaches the cloud. By then, the server whose state explains the call may
-            // have crashed.
+            // Check the call now, not when it reaches the cloud: the check needs the calling server's state, and that
+            // server may have crashed by then.
             self.check_call(&call);
             self.check_manners((server, term), &call);
             let Some(buying) = &mut self.buying else {
@@ -398,8 +399,8 @@ impl World {
         let cut = matches!(call, CloudCall::Launch { .. }) && self.is_cut_at_launch();
         let Some(buying) = &mut self.buying else { return };
         let (lost, way) = (buying.cloud.meets(Trouble::LostAnswer, now), buying.cloud.way());
-        // The server cannot distinguish a call that never reached the cloud from one whose answer was lost. So half of
-        // the calls without an answer still take effect.
+        // The server cannot tell a call that never reached the cloud from one whose answer was lost. Simulate both:
+        // half of the calls without an answer still take effect.
         let reached = !lost || cut || buying.rng.chance(500_000);
         let at_once = lost && buying.rng.chance(FAILS_AT_ONCE);
         let before: Vec<InstanceId> = buying.cloud.instances.keys().cloned().collect();

@@ -65,9 +65,9 @@ impl World {
     }
 
     /// How long everything may take to converge after faults have stopped (invariant J7), in µs. The sum contains a
-    /// lease, the grace after a failover, the work divided by the usable slots, and the longest silence of the queue
-    /// that announces photos. The limits may let clients submit only a few jobs at once. Each such round of jobs adds
-    /// all waits between attempts, the time until abandoned jobs close, and a minute.
+    /// lease, the grace after a failover, the work divided by the usable slots, and the longest time that a visit takes
+    /// to end after its last message. If the limits admit only a few jobs at once, the jobs run in rounds. Each round
+    /// adds all backoffs between attempts, the time until abandoned jobs close, and a minute.
     fn converge_within(&self) -> u64 {
         let settings = self.faults.settings();
         let waits: u64 = (1..=settings.max_attempts as u32)
@@ -106,8 +106,9 @@ impl World {
         settings.lease + settings.grace + work + silence + turns * (waits + abandoned + MINUTE)
     }
 
-    /// Additional time that a job may stay open, in µs. A client may give up before it knows whether its job exists. If
-    /// that job was opened before this seed's settings were in force, it closes only after the default time.
+    /// Extra time to wait for an open job to close by itself, in µs. A client may give up without knowing that its job
+    /// was opened. If that happened before this seed's settings took effect, the job closes only after the default
+    /// timeout.
     fn left_open(&self) -> u64 {
         let states = self.servers.iter().filter_map(|server| server.replica.as_ref());
         let waits = states.map(|replica| replica.state()).any(|state| {
@@ -301,9 +302,9 @@ impl World {
         }
     }
 
-    /// Checks invariant J2: the model, a second implementation of the state machine, reads the committed log. It must
-    /// allow exactly the outcomes that the servers recorded. On the way, checks acknowledged photos (C1), majorities
-    /// (C4), answers (C5), counts (J6), versions (O1) and certificates (T2).
+    /// Checks invariant J2: the model, a second implementation of the state machine, replays the committed log and must
+    /// allow exactly the outcomes that the servers recorded. Also checks acknowledged photos (C1), majorities (C4),
+    /// answers (C5), counts (J6), versions (O1) and certificates (T2).
     fn check_model(&mut self) {
         let mut model = Model::default();
         let mut log = Versions::default();

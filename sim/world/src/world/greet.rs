@@ -15,15 +15,15 @@ const LINGERS: u64 = 3 * SECOND;
 /// A broken connection between servers is renewed within this time, in µs.
 const AGAIN: u64 = SECOND;
 
-/// A greeting from the first server to the second. Each server is named by its id and by the number of its life, which
-/// rises with each start and crash.
+/// Identifies a greeting as (sender, receiver). Each server is a pair of its id and its `life`, a counter that rises
+/// with each start and crash.
 pub(super) type Met = ((u64, u64), (u64, u64));
 
 /// Why one server does not listen to another.
 enum Refusal {
-    /// The sender was removed, or its disk is not the one that the receiver knows it by.
+    /// The sender was removed from the cluster, or has another disk than the receiver has recorded for it.
     Sender(Stranger),
-    /// The receiver's disk is not the one that the sender knows it by.
+    /// The receiver has another disk than the sender has recorded for it.
     Receiver,
     /// The sender's build is too old for the version at which the receiver runs.
     SenderTooOld,
@@ -47,8 +47,8 @@ impl World {
             return false;
         }
         if one.replica.is_none() {
-            // The sender has crashed, which raised the number of its life by one. Look for the life that sent the
-            // message.
+            // The sender has crashed since it sent the message, which raised its `life` counter by one. Look for a
+            // greeting from before the crash.
             return self
                 .met
                 .contains_key(&((from, one.life.saturating_sub(1)), key.1));
@@ -156,8 +156,8 @@ impl World {
         self.after(AGAIN, Happening::Greet);
     }
 
-    /// Checks invariants C3 and C4 for a received message. If a server listens to a sender that lost its disk, the
-    /// votes and acknowledgements in the message must be on the sender's new disk.
+    /// Checks invariants C3 and C4 for a message that a server has accepted. If the sender once lost its disk, the
+    /// votes and acknowledgements in the message must be durable on its new disk.
     pub(super) fn check_heard(&mut self, from: u64, bytes: &[u8]) {
         if self.host(from).lost.is_some() && self.host(from).replica.is_some() {
             let disk = self.servers[from as usize - 1].disk.durable();

@@ -13,15 +13,17 @@ use crate::faults::Kind;
 const RESIGN_TIMEOUT: u64 = 2 * SECOND;
 /// How often a stopping server checks whether another server has taken over: the interval, in µs.
 const LOOKS: u64 = 10 * MILLISECOND;
-/// Timeout of an operator's request for a transfer, in µs. It is longer than a leader tries to hand over, so that the
-/// leader can report the outcome.
+/// Timeout of an operator's request for a leadership transfer, in µs. It is longer than the leader's own timeout for
+/// the transfer, so that the leader can report the outcome.
 const ANSWERED_IN: u64 = 10 * SECOND;
-/// Half of the crashes come within this time after the start of a transfer, in µs: mostly while it is under way.
+/// Half of the crashes that accompany a leadership transfer come within this many µs of its start. Most of these hit
+/// while the transfer is under way.
 const ENDS_WITHIN: u64 = 400 * MILLISECOND;
-/// The other crashes come after `ENDS_WITHIN`, and at most this long after the start of a transfer, in µs.
+/// Crashes that accompany a leadership transfer come at most this long after its start, in µs. Half of them come after
+/// `ENDS_WITHIN`.
 const ENDS_LATER: u64 = 2 * SECOND;
-/// How long the old or the new leader is cut off, in µs. This is longer than a leader tries to hand over, so the old
-/// leader gives up the transfer.
+/// How long the old or the new leader is cut off during a leadership transfer, in µs. This is longer than the timeout
+/// of a transfer, so the old leader gives up.
 const CUT_OFF: u64 = 3 * SECOND;
 
 /// A stop or a crash that follows the start of a leadership transfer.

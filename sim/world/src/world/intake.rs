@@ -27,8 +27,8 @@ const LOOK_EVERY: u64 = 100 * MILLISECOND;
 const CALL_MAX: u64 = 50 * MILLISECOND;
 /// Share of announced photos that are overwritten by another version, in ppm.
 const OVERWRITTEN_PPM: u64 = 50_000;
-/// A time in µs. If the cluster remembers idempotency keys for less than this time, a photo that is announced twice may
-/// be recognised twice.
+/// The cluster must keep idempotency keys for at least this many µs. Otherwise a photo that is announced twice may be
+/// recognised twice.
 const REMEMBERED: u64 = 3_600 * SECOND;
 
 /// An event of the queue or of its readers.
@@ -157,10 +157,10 @@ impl Intake {
             .sum()
     }
 
-    /// Longest time from the last message about a visit to the end of the visit, in µs. A reader that is gone may have
-    /// hidden the message for a while, and a visit ends only after it has been idle for a while. If the cluster forgets
-    /// idempotency keys early, a repeated message that a visit is complete may open a job without photos, which closes
-    /// after `OPEN_FOR`.
+    /// Longest time from the last message about a visit to the end of the visit, in µs. It has three parts. The message
+    /// may stay hidden after its reader is gone. Then the visit's idle timeout must pass. And if idempotency keys
+    /// expire early (`key_for`), a duplicate of the message "visit complete" may open an empty job, which closes after
+    /// `OPEN_FOR`.
     pub(super) fn silence(&self, key_for: u64) -> u64 {
         let empty = if key_for < REMEMBERED { OPEN_FOR } else { 0 };
         2 * HIDDEN + self.rules.idle + empty

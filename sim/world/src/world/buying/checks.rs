@@ -7,8 +7,8 @@ use rebound_core::state::Spare;
 use super::*;
 
 impl World {
-    /// Checks invariants M1 and M4: a call that changes something in the cloud follows from a committed entry, and a
-    /// machine that is released as idle or too dear, or stopped as a spare, holds no photos.
+    /// Checks two invariants. M1: each call that changes something in the cloud follows from a committed entry. M4: a
+    /// machine holds no photos when it is released as idle or too dear, or stopped as a spare.
     pub(super) fn check_call(&mut self, call: &CloudCall) {
         let Some(state) = self.newest_state() else { return };
         let mut wrong = None;
@@ -39,8 +39,8 @@ impl World {
         }
     }
 
-    /// Checks invariant M2: a server takes an answer only for the call that caused it. A late answer to a call of an
-    /// earlier term must not match any call of the present term.
+    /// Checks invariant M2: a server matches an answer of the cloud only to the call that caused it. A late answer to a
+    /// call of an earlier term must not match any call of the present term.
     pub(super) fn check_answer(
         &mut self,
         (server, life, term): (u64, u64, Term),
@@ -168,8 +168,8 @@ impl World {
 /// time because it releases machines one after another.
 const KEPT_MORE: u64 = 60 * SECOND;
 
-/// The idle machines, and how long the policy keeps each of them without work, in µs. Empty while any job has work
-/// left, a freeze is on, or another policy is in force.
+/// The idle machines, and how long `policy` keeps each of them without work, in µs. Empty while any job has work left,
+/// a freeze is on, or the cluster uses a policy other than `policy`.
 fn idle(state: &State, policy: &BuyingPolicy) -> BTreeMap<InstanceId, u64> {
     let control = state.control.get();
     let waits = state.jobs.unended_specs().next().is_some();
@@ -211,7 +211,7 @@ fn stops_wrongly(state: &State, id: &InstanceId) -> Option<String> {
         .map_or(0, |(worker, _)| state.runs.held_by(worker));
     match machine.and_then(|one| one.spare) {
         Some(Spare::Stopping(_)) if held > 0 => Some(format!("M4: {id} is stopped and has {held} photos")),
-        // The stop was right: the machine has no photos, or the cloud's list has already shown that it has stopped.
+        // Stopping this machine is allowed: it has no photos, or the cloud has already listed it as stopped.
         Some(_) => None,
         None => Some(format!("M1: {id} is stopped, and nothing committed says so")),
     }

@@ -1,5 +1,5 @@
-//! Checks two invariants. M5: the cluster does not buy and release machines in turn while demand stays the same, and
-//! does not release idle ones too early. M6: the cluster does not flood the cloud with calls or act on old prices.
+//! Checks two invariants. M5: while demand stays the same, the cluster does not alternate between buying and releasing
+//! machines; nor does it release idle ones too early. M6: it does not flood the cloud with calls or act on old prices.
 
 use rebound_core::event::{Event, Fact};
 use rebound_core::limits::{BILLED_MIN, CALL_BACKOFF, CALL_BACKOFF_MAX};
@@ -20,8 +20,8 @@ const TURNS_MAX: u32 = 1;
 const AGAIN_PART: u64 = 10;
 /// This many repeated calls are always allowed, whatever share of all calls they are.
 const AGAIN_LEAST: u64 = 5;
-/// Highest speed of the cluster's clock relative to virtual time, as (numerator, denominator), if the servers' clocks
-/// are right. The cluster's clock runs faster while it catches up, so it may overstate how long a machine has run.
+/// How fast the cluster's clock may run at most, relative to virtual time, as (numerator, denominator). It runs fast
+/// while it catches up with the servers' clocks, even if those are right. So it may overstate how long a machine ran.
 const PAID: (u64, u64) = (21, 20);
 
 /// The trend of the fleet's size while demand stays the same: whether the number of machines last grew or shrank, and
@@ -45,7 +45,8 @@ enum Says {
 }
 
 impl Course {
-    /// Takes a fact into account. Returns how often the direction has changed.
+    /// Updates the trend with what one event says. Returns how often the fleet has switched between growing and
+    /// shrinking since demand last changed.
     fn takes(&mut self, says: Says) -> u32 {
         match says {
             Says::Nothing => {}
@@ -68,8 +69,8 @@ impl Course {
 
 fn says(fact: &Fact) -> Says {
     match fact {
-        // These machines are bought for new demand: for a new period of a schedule, or as spares for a burst of photos.
-        // The number of spares may change with each new measurement of machines.
+        // A launch for a new period of a schedule, or of spares for a burst of photos, counts as a change of demand.
+        // The number of spares that are needed may change whenever the cluster measures its machines again.
         Fact::Launched { because, .. }
             if matches!(because.ahead, Some(Ahead::Schedule { .. } | Ahead::Burst { .. })) =>
         {
@@ -86,9 +87,9 @@ fn says(fact: &Fact) -> Says {
             ..
         }
         | Fact::SpareStopping { .. } => Says::Goes(false),
-        // These facts leave the count as it is: they follow from earlier decisions or from prices, report finished
-        // photos, or do not concern demand. For example, a machine that has become too dear is replaced in another
-        // pool.
+        // These facts count neither as a change of demand nor as growing or shrinking. They follow from earlier
+        // decisions or from prices, report finished photos, or do not concern demand. For example, a machine that has
+        // become too dear is only replaced by one in another pool.
         Fact::RunGiven { .. }
         | Fact::RunRegiven { .. }
         | Fact::PieceDropped { .. }
@@ -154,7 +155,8 @@ pub(super) struct Manners {
     closed: BTreeMap<Pool, Closed>,
     /// Events up to this log index have been checked.
     judged: Index,
-    /// How many times each call to the cloud was answered or timed out, and when its server last learns of that, in µs.
+    /// For each call to the cloud: how many of its tries were answered or timed out, and when the calling server learns
+    /// the outcome of the last one, in µs.
     answered: BTreeMap<Again, (u32, u64)>,
     /// Number of calls made while the cloud answered, and how many of them were repeats.
     calls: (u64, u64),
@@ -212,8 +214,9 @@ impl World {
         }
     }
 
-    /// Returns a violation of invariant M6 if a pool that had no machine is closed for the wrong time. By the default
-    /// policy, that is 30 s at first, twice as long after each further refusal in a row, and 15 minutes at most.
+    /// Returns a violation of invariant M6 if a pool that had no machine is closed for too long or too short a time.
+    /// The default policy closes it for 30 s at first, doubles that with each further refusal in a row, and stops at 15
+    /// minutes.
     fn closes_wrongly(&mut self, event: &Event) -> Option<String> {
         let closed = &mut self.buying.as_mut()?.manners.closed;
         match &event.fact {
@@ -249,9 +252,9 @@ impl World {
     }
 
     /// Returns a violation of invariant M5 if an idle machine is released too early. Two rules apply. First, the
-    /// machine must have been idle for a share (the policy's `keep`) of the time that a new machine takes to be ready.
-    /// This rule lapses once no photos have come for that whole time. Second, the machine must have run for the
-    /// shortest time that the cloud bills.
+    /// machine must have been idle for a share (the policy's `keep`) of a new machine's start-up time. This rule does
+    /// not apply if the cluster has had no photos for longer than that start-up time. Second, the machine must have run
+    /// for the shortest time that the cloud bills.
     fn lets_go_early(&self, now: Time, fleet: &Fleet, machine: &InstanceId) -> Option<String> {
         let unit = fleet
             .units
@@ -284,7 +287,7 @@ impl World {
         self.check_thrift(fleet, scale);
         let old = fleet.prices_are_old(now);
         let Some(buying) = &self.buying else { return };
-        // Consider only pools that were closed when the policy looked.
+        // Consider only pools that were already closed in the state from which the policy made this plan.
         let closed = |pool: &Pool| {
             let closed = buying.manners.closed.get(pool);
             closed.filter(|closed| closed.since <= scale.at)
@@ -338,7 +341,7 @@ impl World {
             again += 1;
             let backoff = (CALL_BACKOFF << (times - 1).min(16)).min(CALL_BACKOFF_MAX);
             let passed = now.saturating_sub(heard);
-            // Accept half of the wait, because the server measures it by its own clock, which may run fast.
+            // Require only half of the backoff, because the server measures it by its own clock, which may run fast.
             if passed < backoff / 2 {
                 wrong = Some(format!(
                     "M6: {:?} came to nothing {times} times and is called again after {passed} µs",

@@ -16,12 +16,12 @@ use super::*;
 
 /// Time between two checks of the cloud's bill, in µs.
 const BILL: u64 = 5 * SECOND;
-/// A bill may exceed its cap by 1/ROUNDS of the cap, because the cluster's books contain rounded amounts.
+/// A bill may exceed its cap by 1/ROUNDS of the cap, because the cluster rounds the costs that it records.
 const ROUNDS: u64 = 100;
-/// The policy may refuse machines for money only once at least 1/FAR_BELOW of the cap is spent or reserved.
+/// The policy may refuse to buy for lack of money only once 1/FAR_BELOW of a spending cap is spent or reserved.
 const FAR_BELOW: u64 = 2;
 
-/// What machines truly cost, computed independently of the cluster's own books.
+/// What machines truly cost, computed independently of the costs that the cluster records.
 pub(super) struct Purse {
     /// True prices of machines. Their times are virtual times.
     market: Played,
@@ -159,9 +159,8 @@ impl World {
         }
     }
 
-    /// Checks the other half of invariant M3: the policy refuses machines for lack of money only once half of a cap is
-    /// spent or reserved. To be on the safe side, the check assumes the highest prices and one machine more than were
-    /// bought.
+    /// Checks a part of invariant M3: the policy refuses machines for lack of money only once half of a cap is spent or
+    /// reserved. To avoid false alarms, the check assumes the highest prices and one machine more than were bought.
     pub(super) fn check_thrift(&mut self, fleet: &Fleet, scale: &Scale) {
         let Some(what) = for_money(fleet, scale) else {
             return;

@@ -15,13 +15,13 @@ const ALL_LOST: u64 = 600_000;
 /// Share of outages that begin with the next launch, in ppm. The cloud starts the machines of this launch, but the
 /// cluster learns nothing of them for a while.
 const AT_LAUNCH: u64 = 800_000;
-/// Of the outages that begin with a launch, the share that lasts until the call for this launch may no longer be
-/// repeated, in ppm.
+/// Of the outages that begin with a launch, the share that lasts until the cluster may no longer retry the call for
+/// this launch, in ppm.
 const OUTLASTS: u64 = 800_000;
 /// Share of [`Kind::Dry`] faults in which a zone's network has no free address, although its pools have machines, in
 /// ppm.
 const NO_ADDRESS: u64 = 400_000;
-/// A new agent learns within this time that its machine has already got an interruption notice, in µs.
+/// If a machine got an interruption notice before its agent started, the agent reads it within this many µs.
 const READS_WITHIN: u64 = 5 * SECOND;
 /// Share of interruption notices that come late, in ppm.
 const LATE: u64 = 300_000;
@@ -45,8 +45,8 @@ impl World {
         }
     }
 
-    /// Ends all faults of the cloud, except an outage that is meant to last until the call for a launch may no longer
-    /// be repeated. If such an outage ended here, its consequences would rarely be seen.
+    /// Ends all faults of the cloud, with one exception: an outage continues if it is meant to last until the cluster
+    /// may no longer retry a launch. If such outages ended here, few simulations would test a launch that expires.
     pub(crate) fn heals_cloud(&mut self) {
         if let Some(buying) = &mut self.buying {
             buying.cloud.heal();
@@ -90,8 +90,8 @@ impl World {
         if cut {
             self.is_cut();
             self.count("clouds cut at a launch");
-            // Usually the outage lasts until the call may no longer be repeated. Then the cluster finds the machines
-            // only in the cloud's list.
+            // Usually the outage lasts until the cluster may no longer retry the launch. The cluster can then find the
+            // launched machines only by listing the cloud's machines.
             if self.dice(Kind::LostAnswer).chance(OUTLASTS) {
                 let until = self.now + LAUNCH_VALID + self.length(Kind::LostAnswer);
                 if let Some(buying) = &mut self.buying {

@@ -1,7 +1,7 @@
-//! Checks invariant P1 twice a second: a machine that will be taken back gets no new work and holds no photos when it
-//! goes, and photos of a machine that went without notice are soon free for other workers.
+//! Checks invariant P1 twice a second. A machine with an interruption notice gets no new work, and holds no photos when
+//! the cloud takes it back. If a machine is taken back without notice, its photos are soon free for other workers.
 //!
-//! Other faults may delay this. So each of these rules is checked only if no other fault interfered in the time that
+//! Other faults cause delays. So each of these rules is checked only if no other fault interfered in the time that
 //! the rule allows.
 
 use rebound_core::limits::{CALL_BACKOFF_MAX, WORKER_LEASE};
@@ -16,9 +16,9 @@ pub(super) const LOOK: u64 = SECOND / 2;
 const HEEDED: u64 = 7 * SECOND;
 /// A machine must hold no photos this long before the cloud takes it back, in µs.
 const EMPTY: u64 = 10 * SECOND;
-/// The check that a machine holds no photos applies only if its agent, the servers and the network had no trouble for
-/// this long, in µs. This period includes the moment when the agent hands back its running photos, `NOTICE_MARGIN_US`
-/// before the cloud takes the machine back.
+/// The check that an interrupted machine holds no photos applies only if its agent, the servers and the network had no
+/// trouble in this many µs before the check. The period is long enough to include the moment when the agent hands back
+/// its running photos: `NOTICE_MARGIN_US` before the cloud takes the machine back.
 const WELL_FOR: u64 = rebound_agent::machine::limits::NOTICE_MARGIN_US + 2 * SECOND - EMPTY;
 /// Photos of a machine that went without notice must be free for other workers within this time after its lease ends,
 /// in µs.
@@ -111,8 +111,8 @@ impl World {
 
     /// True while faults may delay the cluster in seeing what machines cost, or in releasing machines.
     pub(super) fn is_hindered(&self) -> bool {
-        // An outage of the cloud may outlast all other faults. `notes_trouble`, which updates `hindered`, may no longer
-        // run then.
+        // Check separately for a long outage of the cloud. It may outlast all other faults, and by then `notes_trouble`
+        // may have stopped updating `hindered`.
         let cut = |buying: &Buying| {
             buying.cut_until > 0 && self.now < buying.cut_until + CALL_BACKOFF_MAX + RECOVERS
         };
