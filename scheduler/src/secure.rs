@@ -14,7 +14,7 @@ use crate::config::{Config, TlsMode};
 use crate::offline::OfflineStore;
 use crate::server::StartError;
 
-/// Folder with the first admin's credentials, inside the folder with this server's.
+/// Name of the folder with the first admin's credentials. It is a subfolder of this server's credentials folder.
 pub const ADMIN: &str = "admin";
 /// Name and environment of the first admin.
 pub const FIRST_ADMIN: (&str, &str) = ("root", "default");
@@ -26,7 +26,7 @@ const RENEW_BEFORE: Duration = Duration::from_secs(10 * 86_400);
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// How long a server waits for its first certificate.
 const ENROL_WITHIN: Duration = Duration::from_secs(60);
-/// How long the invitations are valid that are written when a new authority is created.
+/// How long a server's invitation is valid if it was written during the creation of the certificate authority.
 const INVITED: Duration = Duration::from_secs(86_400);
 
 /// How this server proves who it is, and how it signs others' certificates.
@@ -159,12 +159,12 @@ fn create(config: &Config, cluster: &str, servers: &[ReplicaId]) -> Result<Vec<P
         tracing::info!(server = %other, invitation = %path.display(), "start this server with --invitation");
         invitations.push(path);
     }
-    // This certificate comes last: with it the folder is complete.
+    // Write this server's own certificate last: its presence marks the credentials folder as complete.
     issue(&authority, &name(Who::Server(config.server)), &folder)?;
     Ok(invitations)
 }
 
-/// Notes on disk that a server has connected with its certificate, so that its invitation does not work again.
+/// Records on disk that a server has connected with its certificate, so that its invitation cannot be used again.
 pub fn joined(folder: &Path, server: u64) {
     if let Err(error) = std::fs::write(folder.join(format!("joined-{server}")), "") {
         tracing::warn!(server, %error, "the server's invitation stays valid until it expires");
@@ -259,7 +259,7 @@ fn look(signer: &Signer, folder: &Path) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Calls [`look`] again and again while the server runs. [`Live::follow`] loads the new certificates.
+/// Calls [`look`] periodically to renew certificates that expire soon. [`Live::follow`] loads the renewed ones.
 async fn keep(signer: Signer, folder: PathBuf) {
     let mut said = String::new();
     loop {

@@ -47,11 +47,11 @@ use crate::store::thread::{Durable, start};
 use crate::store::{Store, StoreError};
 use crate::{figures, http, intake, notices, secure, telemetry};
 
-/// How long a removed server still answers the others before it stops: they may still need its vote.
+/// How long a removed server keeps answering the other servers before it stops, because they may still need its vote.
 const DISMISSED_LINGERS: Duration = Duration::from_secs(3);
-/// When the server stops: how long listeners may take to finish calls in progress, and then the runtime to end.
+/// Timeout of two steps of a shutdown: listeners finish the calls in progress, and the tokio runtime ends.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
-/// When the server stops: how long the node's task may take to finish, and then the database to close.
+/// Timeout of two steps of a shutdown: the task that runs the replica finishes, and the database closes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a server did not start.
@@ -291,7 +291,7 @@ fn receivers(config: &Config, cluster: &str) -> Result<Receivers, StartError> {
 }
 
 impl RunningServer {
-    /// Lets other code in this process ask the server questions.
+    /// The handle through which other code in this process sends requests to the server.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }
@@ -342,7 +342,7 @@ impl RunningServer {
     }
 }
 
-/// On which data directory a server starts.
+/// Whether a server starts on an existing data directory or creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
     /// Start on the server's existing data directory.
@@ -378,8 +378,8 @@ pub fn main(config: Config, start: &Start) -> End {
 pub fn main_as(config: Config, start: &Start, build: Build) -> End {
     telemetry::logging(&config.logging);
     abort_on_panic();
-    // Data, credentials and recordings are for this server's user alone.
-    // SAFETY: it only sets the mask of this process.
+    // Only the user that runs this server may access its data, credentials and recordings.
+    // SAFETY: `umask` only sets the file mode mask of this process.
     unsafe { libc::umask(0o077) };
     raise_open_files();
     telemetry::install();
@@ -565,7 +565,7 @@ fn recover(config: &Config, build: &Build, clock: &Clock) -> Result<(Store, Repl
 
 fn roster(config: &Config, identity: &Identity, replica: &Replica) -> Roster {
     let mut own = config.own();
-    // Use the addresses that the cluster has for this server, even if the file names others.
+    // Prefer this server's addresses in the replicated state to those in the configuration file.
     if let Some(member) = replica.state().members.get(own.id) {
         (own.peer, own.client) = (member.peer.clone(), member.client.clone());
     }
@@ -574,8 +574,8 @@ fn roster(config: &Config, identity: &Identity, replica: &Replica) -> Roster {
     roster.listening(&config.listen.peer)
 }
 
-/// Creates the function that the store's writer calls after it has written an order (and synced it, if the order
-/// requires that). The function sends the raft messages that had to wait for the write, then notifies the replica.
+/// Creates the callback that the store runs after each batch of writes from the replica (after the sync, if the batch
+/// needs one). The callback sends the raft messages that waited for the writes, then notifies the replica.
 fn durable(peers: Arc<Peers>, control: mpsc::UnboundedSender<Control>) -> Durable {
     Box::new(move |id, sends| {
         peers.send(sends);

@@ -80,14 +80,14 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Resolves when the database is closed, by whichever thread drops it last. Wait for this before the process exits:
-    /// otherwise RocksDB's threads use what the process has already torn down, and RocksDB aborts.
+    /// Resolves once the database is closed, which happens when its last reference is dropped. Wait for this before the
+    /// process exits: otherwise RocksDB's threads use what the process has already torn down, and RocksDB aborts.
     pub fn closed(&self) -> impl Future<Output = ()> + use<> {
         let mut open = self.open.subscribe();
         async move { while open.changed().await.is_ok() {} }
     }
 
-    /// The current generation of live and kept records.
+    /// Which of the two sets of column families currently holds the live and kept records.
     pub(crate) fn live(&self) -> Generation {
         self.turn.live()
     }
@@ -196,7 +196,7 @@ impl Store {
             .map_err(|error| failed(dir, error))?;
         let compacted = read_compacted(&db, dir)?;
         let live = live(&db, dir)?;
-        // Remove an incomplete snapshot, or the generation that an installed one replaced.
+        // Clear the unused column families. They may hold an incomplete snapshot, or records that a snapshot replaced.
         live.other().clear(&db).map_err(|error| failed(dir, error))?;
         let disk = Arc::new(Disk {
             db,
@@ -258,8 +258,8 @@ impl Store {
         Ok(entries)
     }
 
-    /// Carries out one order of the replica. If the order installs a snapshot, `received` is that snapshot. Panics when
-    /// the disk fails, because the contents of the disk are then unknown.
+    /// Writes one `Persist`, the replica's order of what to store. If it installs a snapshot, `received` is that
+    /// snapshot. Panics when the disk fails, because the contents of the disk are then unknown.
     pub fn write(&mut self, order: &Persist, received: Option<Aside>) {
         let mut batch = WriteBatch::default();
         let installed = order.install.map(|at| {
@@ -297,8 +297,8 @@ impl Store {
     }
 
     fn commit_synced(&self, batch: WriteBatch) {
-        // `promised` must not store a higher number than that of the last synced write. Other threads may write right
-        // after this batch, so compute the number from the writes before it.
+        // `promised` records the sequence number of the last synced write, and must never be too high. Other threads
+        // may write right after this batch, so read the database's sequence number before the write.
         let (before, len) = (self.disk.db.latest_sequence_number(), batch.len() as u64);
         self.commit(batch, &synced());
         if let Err(error) = self.promised.note(before + len) {
@@ -424,7 +424,7 @@ pub(crate) fn family<'a>(db: &'a DB, name: &str) -> &'a rocksdb::ColumnFamily {
     db.cf_handle(name).expect("all families are opened together")
 }
 
-/// The current generation of live and kept records.
+/// Reads which of the two sets of column families currently holds the live and kept records.
 pub(crate) fn live(db: &DB, dir: &Path) -> Result<Generation, StoreError> {
     Generation::live(db).map_err(|why| StoreError::Corrupt {
         dir: dir.to_owned(),

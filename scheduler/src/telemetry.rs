@@ -21,7 +21,7 @@ const SECONDS: [f64; 12] = [
     0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0,
 ];
 
-/// Returns a metric that is looked up only on first use. Meant for events that happen thousands of times a second.
+/// Looks a metric up once and caches its handle. Meant for events that happen thousands of times a second.
 macro_rules! kept {
     ($kind:ident, $made:expr) => {{
         static KEPT: LazyLock<metrics::$kind> = LazyLock::new(|| $made);
@@ -58,8 +58,8 @@ pub fn install() {
     });
 }
 
-/// Merges new histogram samples every [`UPKEEP`]. It runs as long as the process, because several servers in it may
-/// share the metrics.
+/// Merges new histogram samples every [`UPKEEP`]. Runs until the process ends, because several servers in one process
+/// may share the metrics.
 fn upkeep(handle: &PrometheusHandle) {
     loop {
         std::thread::sleep(UPKEEP);

@@ -77,7 +77,7 @@ impl Drop for Process {
 }
 
 /// Increments the cluster's counter at the current leader; returns the count and the leader's position in `addresses`.
-/// Calls without an answer are repeated, and may have counted too.
+/// Retries calls that fail or time out, so the counter may rise by more than one.
 async fn count(addresses: &[String]) -> (u64, usize) {
     for (at, address) in addresses.iter().enumerate().cycle() {
         let Ok(channel) = channel(address).await else {

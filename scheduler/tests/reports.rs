@@ -1,4 +1,4 @@
-//! Shelf reports from a photo's result to the receiver of the report, with servers that stop and a receiver that fails.
+//! Tests shelf reports end to end, from photo results to the webhook, while servers stop and the webhook fails.
 
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Product};
@@ -142,7 +142,7 @@ fn a_report_reaches_its_receiver_once_it_works_whoever_leads() {
         let mut jobs = cluster.jobs(leader).await;
         jobs.open(visit_of("monday")).await.unwrap();
         let first = within("the first call", calls.recv()).await.unwrap();
-        // The receiver has refused the report. Another server must send it now.
+        // The webhook answered with an error. Stop the leader, so that another server must retry the report.
         cluster.stop(leader).await;
         let mut bodies = vec![first.1];
         for _ in 0..2 {
@@ -161,7 +161,7 @@ fn a_report_reaches_its_receiver_once_it_works_whoever_leads() {
         );
         assert_eq!(body["report"]["photos"]["total"], 3);
 
-        // Photos that come later lead to the next revision.
+        // A photo that is added to the visit later causes a new revision of the report.
         let leader = cluster.leader().await;
         let mut later = visit_of("monday");
         later.photos.truncate(1);

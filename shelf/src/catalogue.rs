@@ -19,8 +19,8 @@ pub const PLACES_MAX: usize = 1_000_000;
 /// Maximum number of targets in a catalogue.
 pub const TARGETS_MAX: usize = 100_000;
 
-/// Everything that one environment's customer files say. Each list is sorted, so equal files give equal catalogues,
-/// whatever the order of their rows.
+/// All data imported from the customer's files for one environment. Each list is sorted, so the order of the rows in
+/// the files does not affect the catalogue.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Catalogue {
     /// The language in which reports are written.
@@ -55,7 +55,7 @@ pub struct Product {
     pub height_mm: u32,
     /// True for the customer's own products, false for competitors'.
     pub own: bool,
-    /// Other texts that identify the pack, for example how it was printed before.
+    /// Other texts that identify the product, such as the name on its earlier packaging.
     pub aliases: Vec<String>,
 }
 
@@ -69,7 +69,7 @@ pub struct Store {
     pub chain: String,
     /// The kind of store, such as `supermarket`; empty: not known.
     pub channel: String,
-    /// Names of the planograms by which the store's shelves are filled. The catalogue may lack some.
+    /// Names of the planograms (shelf layouts) that this store uses. A name may have no planogram in the catalogue.
     pub planograms: Vec<String>,
 }
 
@@ -111,8 +111,8 @@ pub struct MustStock {
 /// What a product should cost.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PriceRule {
-    /// If several rules apply, that of the narrowest scope counts: store, then chain, then channel, then all stores. Of
-    /// equal scopes, the rule that began last counts.
+    /// The stores that the rule applies to. If several rules apply, the narrowest scope wins: store, then chain, then
+    /// channel, then all stores. Among equal scopes, the rule with the latest start date wins.
     pub scope: Scope,
     pub sku: String,
     pub price: Price,
@@ -123,7 +123,7 @@ pub struct PriceRule {
     pub period: Period,
 }
 
-/// The plan of one fixture: which products stand where.
+/// The planned layout of one shelving unit (a fixture): which products stand where.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Planogram {
     pub name: String,
@@ -134,7 +134,7 @@ pub struct Planogram {
 /// The place of one product in a planogram.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Place {
-    /// The bay: a part of the fixture between two uprights, counted from 1 from the left.
+    /// The bay, counted from 1 from the left. A bay is the section of a shelving unit between two vertical posts.
     pub bay: u32,
     /// The shelf, counted from 1 from the top.
     pub shelf: u32,
@@ -159,7 +159,8 @@ pub struct Target {
 /// How many displays, posters and the like each store of a scope has agreed to put up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DisplayRule {
-    /// If several rules apply, that of the narrowest scope counts, as for prices.
+    /// The stores that the rule applies to. If several rules apply, the narrowest scope wins: store, then chain, then
+    /// channel, then all stores.
     pub scope: Scope,
     /// The brand that the displays are for; empty: all brands without agreed displays of their own.
     pub brand: String,

@@ -30,14 +30,14 @@ pub struct Found {
 }
 
 impl Change {
-    /// True if more than half of the list is gone. That happens when a file is incomplete or another customer's, so a
-    /// person must confirm it.
+    /// True if the import removes more than half of the list. The file may then be incomplete or belong to another
+    /// customer, so a person must confirm the import.
     pub fn drops_most(&self) -> bool {
         self.removed.count > self.before / 2
     }
 }
 
-/// Compares the lists of two catalogues. Those without a difference are left out.
+/// Compares two catalogues list by list. Returns one change for each list that differs.
 pub fn between(old: &Catalogue, new: &Catalogue) -> Vec<Change> {
     let changes = [
         compare(Kind::Products, &old.products, &new.products, |product| {

@@ -114,7 +114,7 @@ impl Transform {
         [a * x + b * y + self.shift[0], c * x + d * y + self.shift[1]]
     }
 
-    /// By which factor a level line becomes wider.
+    /// The factor by which this map scales the width of a horizontal line.
     pub fn scale(&self) -> f64 {
         self.linear[0][0]
     }

@@ -47,27 +47,27 @@ pub struct File {
 pub struct Import {
     /// The kinds of tables that the files have.
     pub kinds: BTreeSet<Kind>,
-    /// The lists of these kinds. All others are empty.
+    /// The imported lists. A list is empty unless its kind is in `kinds`.
     pub lists: Catalogue,
     /// How each table was understood, except for tables that explain column names. People should read this, because a
     /// column may be ignored.
     pub tables: Vec<TableReport>,
     /// Which stores use which planograms; empty: no file says it.
     users: BTreeSet<(Scope, String)>,
-    /// The customer's numbers of products, by the barcode numbers that `.psa` files use.
+    /// Maps the barcode numbers in `.psa` planogram files to the customer's product numbers.
     numbers: BTreeMap<String, String>,
 }
 
 /// How a table was understood.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TableReport {
-    /// The file, with the sheet if it has several.
+    /// The file's name, plus the sheet's name if the file has several sheets.
     pub table: String,
     /// `None`: the sheet has no table that we know, and was left out.
     pub kind: Option<Kind>,
     pub rows: usize,
     pub columns: Vec<ColumnReport>,
-    /// What else is worth knowing, in whole sentences.
+    /// Further notes for the user about how the table was read, in whole sentences.
     pub remarks: Vec<String>,
 }
 

@@ -73,9 +73,9 @@ pub struct Texts {
     pub incomplete: &'static str,
     /// The report is complete, and there is nothing to do.
     pub no_actions: &'static str,
-    /// Several photos may show one display, which is counted more than once then.
+    /// Warning that a display may be counted more than once, because several photos may show it.
     pub displays_twice: &'static str,
-    /// Photos may show the same facings, which are counted twice then. So shares are uncertain.
+    /// Warning that shares are uncertain, because facings that appear on two photos may be counted twice.
     pub facings_twice: &'static str,
 
     // Key figures, in the order of `Figures`.
@@ -122,7 +122,7 @@ impl Texts {
         )
     }
 
-    /// A share of 0 to 1 in whole percent. Only a full share is 100 %, and only an empty one 0 %.
+    /// Formats a share from 0 to 1 as a whole percentage. A share strictly between them never rounds to 0 % or 100 %.
     pub fn percent(&self, share: f64) -> String {
         let rounded = (share * 100.0).round();
         let whole = match () {

@@ -25,9 +25,9 @@ const CERTAIN: f64 = 6.0;
 /// Minimum evidence (see `compare.rs`) at which two photos seem to overlap.
 const LIKELY: f64 = 1.0;
 
-/// Finds photos that show parts of the same shelf, and marks what they show twice: `duplicate_of` of each duplicate
-/// names the facing, tag, gap or display that counts. Nothing is deleted. If two photos only seem to overlap, nothing
-/// is marked as a duplicate, and the result says so. `None` stands for a photo that was not read.
+/// Finds photos that overlap, and marks the facings, tags, gaps and displays that they show twice: each duplicate's
+/// `duplicate_of` points to the copy that is counted. Nothing is deleted. An uncertain overlap is returned as not
+/// merged, and marks no duplicates. In `shelves`, `None` stands for a photo that was not read.
 pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     shelves.iter_mut().flatten().for_each(clear);
     let read = shelves
@@ -42,7 +42,8 @@ pub fn merge(shelves: &mut [Option<Shelf>]) -> Vec<Overlap> {
     let mut groups = Groups::default();
     let mut overlaps = Vec::new();
     let mut maps = Maps::new();
-    // The number of each photo's fixture. Photos that were merged, directly or through other photos, share a number.
+    // For each photo, an id of the shelving unit that it shows. Photos that were merged, directly or through other
+    // photos, share an id.
     let mut fixtures: Vec<usize> = (0..views.len()).collect();
     for ([first, second], found) in alignments(&views) {
         let is_certain = found.certainty() >= CERTAIN;
@@ -97,7 +98,8 @@ fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
     found
 }
 
-/// Keeps the item of a group that its photo shows best, and marks the other items as its duplicates.
+/// `group` holds the appearances of one item on several photos. Keeps the one with the best quality, and marks the
+/// others as its duplicates.
 fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], group: &[Member]) {
     let quality = |[photo, item]: &&Member| views[*photo].quality(*item);
     let best = group.iter().max_by_key(quality);

@@ -75,8 +75,8 @@ impl Aside {
         self.bytes
     }
 
-    /// Loads the state from the received live records, and checks that it and the kept records match the snapshot's
-    /// description.
+    /// Loads the state from the received live records. Checks that the state and the received kept records match
+    /// `about`, the snapshot's description.
     pub fn load(&self, about: &About) -> Result<Box<State>, String> {
         let [state, _] = handles(&self.disk.db, self.generation);
         let records = self.disk.db.iterator_cf(state, IteratorMode::Start);

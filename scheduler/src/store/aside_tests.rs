@@ -229,8 +229,8 @@ fn whatever_of_the_log_of_writes_is_lost_the_disk_holds_one_of_both() {
             .open(cut.join(last.file_name().unwrap()))
             .unwrap();
         file.set_len(length * part / 12).unwrap();
-        // This simulates a greater loss than a power failure can cause. So also delete the file with the number of the
-        // last synced write, which would reveal the loss.
+        // Truncating the WAL can lose synced writes, which a power failure never does. The store would detect that from
+        // the file with the number of the last synced write, so delete this file too.
         fs::remove_file(cut.join(crate::store::promised::FILE)).unwrap();
         found.push(holds(&cut, &[&old, &new]));
     }
@@ -252,8 +252,8 @@ fn what_is_not_as_described_is_not_taken_and_leaves_nothing() {
         ..new.clone()
     };
     assert!(refused(&chunks, &about).contains("the live records add up to"));
-    // The chunks are valid by their own checksums, but a kept record differs from the one in the snapshot's
-    // description.
+    // Change one kept record and recompute the chunks' checksums. Only the digest in the snapshot's description can
+    // reveal the change.
     let (mut forged, mut first) = (Vec::new(), true);
     let mut cutter = Cutter::default();
     for pair in chunks.iter().flat_map(|chunk| &chunk.pairs) {

@@ -45,10 +45,10 @@ impl Identity {
         }
     }
 
-    /// The identity of a new directory for one of the cluster's first servers. A single first server gets a random
-    /// cluster id, because it can begin a cluster on its own: if it loses its disk after other servers have joined, and
-    /// is started with `--init` again, it must begin another cluster. Several first servers need each other to begin,
-    /// and the others recognise one that lost its disk.
+    /// The identity of a new data directory for a founder, one of the cluster's first servers. A sole founder gets a
+    /// random cluster id. It could lose its disk after others have joined, and be started with `--init` again; the new
+    /// id then keeps its new cluster apart from the old one. Several founders need no random id: none can start a
+    /// cluster alone, and the others recognise a founder that lost its disk.
     pub fn found(cluster: String, server: u64, founders: Vec<Founder>) -> Identity {
         let mut identity = Identity::draw(cluster, server, founders);
         if identity.founders.len() == 1

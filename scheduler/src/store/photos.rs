@@ -21,10 +21,11 @@ use super::Disk;
 /// Total size of outputs and URIs at which a page of results is complete, in bytes, so that an answer fits into one
 /// message. A page of audit records is at most this large.
 pub const RESULTS_PAGE_BYTES: usize = 2 * 1024 * 1024;
-/// Maximum number of attempts shown for one task. These are the earliest of the attempts that did not end the task.
+/// Maximum number of attempts shown for one task. The limit applies to attempts that did not end the task; the earliest
+/// ones are shown.
 pub const ATTEMPTS_SHOWN_MAX: usize = 64;
 
-/// The kept records that answer a question.
+/// The kept records that were read to answer a caller's request.
 #[derive(Debug)]
 pub enum Fetched {
     /// Results with their tasks and the photos' URIs, and the first task of the next page, if there is one.
@@ -34,7 +35,7 @@ pub enum Fetched {
     },
     /// Photos of consecutive tasks; `first` is the index of the first one.
     Photos { first: u64, photos: Photos },
-    /// The job was deleted after the question was asked.
+    /// The job was deleted between the caller's request and the read from disk.
     Gone(JobId),
     /// Everything that is known about one task.
     Task {
@@ -124,7 +125,7 @@ impl Reader {
         }
     }
 
-    /// Reads the kept records that a question needs.
+    /// Reads the kept records that are needed to answer a caller's request.
     pub fn fetch(&self, fetch: Fetch) -> Result<Fetched, ReadError> {
         self.steady(|| self.fetch_once(fetch.clone()))
     }
@@ -150,7 +151,7 @@ impl Reader {
         }
     }
 
-    /// True if the job has no photo list at all: then it was deleted between the question and this read.
+    /// True if the job has no photo list on disk, which means that it was deleted after the caller's request arrived.
     fn is_gone(&self, env: EnvId, job: JobId) -> bool {
         let prefix = kept_prefix(Kept::Photos, env, job);
         let mode = IteratorMode::From(&prefix, Direction::Forward);
@@ -252,8 +253,8 @@ impl Reader {
         Ok(Fetched::Results { results, next: None })
     }
 
-    /// The key at which to start reading the results from `task` on. A record that begins at an earlier task may
-    /// contain this task's result.
+    /// The key from which to scan for the results of `task` and later tasks. One record can hold the results of several
+    /// tasks, so the scan may have to start at an earlier task's key.
     fn holder(&self, env: EnvId, job: JobId, task: u64) -> Vec<u8> {
         let key = result_key(env, job, task);
         let prefix = kept_prefix(Kept::Results, env, job);
@@ -295,8 +296,8 @@ impl Reader {
         records.collect()
     }
 
-    /// The content of these parts of a document's revision. Parts that were deleted after the question was asked are
-    /// missing: the content then has another length than the revision says.
+    /// Reads and joins these parts of a document's revision. Skips parts that were deleted after the caller's request
+    /// arrived; the content is then shorter than the revision's recorded length.
     fn content(&self, id: Index, parts: Range<u32>) -> Vec<u8> {
         let keys = parts.map(|part| document_key(id, part));
         let read = |key: Vec<u8>| self.intact(self.disk.db.get_cf(self.disk.kept(), key));

@@ -23,7 +23,8 @@ pub(super) struct Promised {
 }
 
 impl Promised {
-    /// Opens or creates the file, and compares it with the database, whose last write has the sequence number `last`.
+    /// Opens or creates the `PROMISED` file. `last` is the sequence number of the database's last write. Fails if the
+    /// file has a higher number, because synced writes were then lost.
     pub fn check(dir: &Path, last: u64) -> Result<Promised, StoreError> {
         let file = OpenOptions::new()
             .read(true)

@@ -3,10 +3,10 @@
 use super::tests::{config, identity, open, raft_entry};
 use super::*;
 
-/// Number of orders that a test writes to the store, each with one log entry.
+/// Number of synced writes that a test makes to the store, each with one log entry.
 const ORDERS: u64 = 40;
 
-/// Creates a data directory with [`ORDERS`] synced orders, and closes it.
+/// Creates a data directory, makes [`ORDERS`] synced writes to it, and closes it.
 fn written() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");

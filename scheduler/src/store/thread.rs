@@ -1,5 +1,5 @@
-//! The threads of the store: one carries out the replica's orders in sequence, two read what was written before, and
-//! one watches RocksDB's background work. [`start`] starts them.
+//! The threads of the store: one writes what the replica wants persisted, in order; two read kept records; and one
+//! watches RocksDB's background work. [`start`] starts them.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
@@ -18,11 +18,11 @@ use super::photos::Reader;
 use super::{Disk, Store};
 use crate::telemetry;
 
-/// Maximum number of orders and reads that wait for the writer thread. When the queue is full, senders of orders wait.
+/// Capacity of the writer thread's queue, which holds both writes and reads. When it is full, senders of writes wait.
 pub const JOBS_MAX: usize = 1_024;
 /// How many places in the writer's queue are reserved for writes. When only these are free, reads are refused.
 pub const JOBS_FOR_WRITES: usize = 128;
-/// Maximum number of reads that wait for one reading thread: enough for a desired set for every possible worker.
+/// Capacity of each reading thread's queue. It has room for one desired set per worker in the largest cluster.
 const READS_MAX: usize = 10_240;
 
 /// How often to check whether RocksDB's background work failed.
@@ -57,8 +57,8 @@ pub enum Job {
 /// A piece of work for the store, and the time when it was queued.
 pub type Queued = (Instant, Job);
 
-/// The writer calls this when an order with an id is written, and synced if the order requires that. It passes the raft
-/// messages that may be sent only then.
+/// The writer calls this callback after it has written a `Persist` that has an id, and synced it if required. The
+/// arguments are that id and the raft messages that had to wait for the write.
 pub type Durable = Box<dyn Fn(PersistId, Vec<(ReplicaId, Bytes)>) + Send>;
 
 /// Starts the store's threads. They end after [`Job::Stop`], or when the channel is dropped.
@@ -191,7 +191,7 @@ fn read_snapshot(disk: Arc<Disk>, out: mpsc::Sender<SnapshotChunk>) {
         }
     };
     match Builder::new().name("store-snapshot".to_owned()).spawn(work) {
-        // Wait until the view is fixed: later jobs must not be in the snapshot.
+        // Wait until the thread has taken its RocksDB snapshot, so that later writes are not included.
         Ok(_) => drop(wait.recv()),
         Err(error) => tracing::warn!(%error, "no thread for a snapshot; the follower will ask again"),
     }

@@ -18,7 +18,7 @@ const HEADER: usize = 7;
 /// The type of a complete WAL record.
 const WHOLE: u8 = 1;
 
-/// Whether only recycled logs use this type of record.
+/// True if RocksDB uses this record type only in recycled WAL files (old files that it overwrites).
 fn is_recycled(kind: u8) -> bool {
     matches!(kind, 5..=8 | 11 | 131)
 }

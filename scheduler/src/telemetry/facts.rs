@@ -8,9 +8,8 @@ use rebound_core::event::{Cause, Event, Fact, Verdict};
 use rebound_core::state::Gone;
 use rebound_core::state::visits::REPORT;
 
-/// Counts facts that follow from applied log entries, such as a job's end; not all have a counter. The leader also logs
-/// them. Every server counts the facts of the entries that it applies, so a sum over all servers counts a fact several
-/// times.
+/// Updates the counters for events from applied log entries, such as a job's end; some events have no counter. The
+/// leader also logs the events. Every server counts each event, so a sum over all servers counts it several times.
 pub fn events(events: &[Event], leads: bool) {
     for event in events {
         count(&event.fact);

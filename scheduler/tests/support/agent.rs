@@ -96,7 +96,8 @@ async fn serve(server: &str, session: &mut (String, u64)) -> Result<(), Box<dyn 
 fn results(desired: v1::Desired, reported: &mut BTreeSet<(u64, u64, u64)>) -> Vec<v1::ResultRun> {
     let mut results = Vec::new();
     for run in desired.runs {
-        // The leader sends the photos of a run only once on a stream. A run without photos was reported earlier.
+        // The leader sends a run's photos only once per stream. If they are missing, this agent has already reported
+        // their results.
         let photos = run.photos.unwrap_or_default();
         let mut at = 0;
         for (task, bytes) in (run.first..).zip(photos.uri_bytes) {

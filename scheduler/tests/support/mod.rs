@@ -173,8 +173,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until all servers have applied the same entry, and returns their conditions. A new leader writes entries
-    /// of its own, so the servers may differ again soon after.
+    /// Waits until all servers have applied the log up to the same index, and returns the status of each. A new leader
+    /// writes entries of its own, so the servers may differ again soon after.
     async fn at_one_entry(&self) -> Vec<Standing> {
         loop {
             let all: Vec<Standing> = (0..3).map(|at| self.standing(at)).collect();
@@ -247,7 +247,7 @@ impl Cluster {
         (opened.job, count)
     }
 
-    /// Like [`Cluster::submit`], but in several appends.
+    /// Like [`Cluster::submit`], but appends the photos in several calls. `parts` has the number of photos in each.
     pub async fn submit_in_parts(&self, parts: &[u64]) -> (u64, u64) {
         let mut jobs = self.jobs(self.leader().await).await;
         let open = v1::OpenRequest {

@@ -13,13 +13,13 @@ use crate::price::Price;
 
 /// Maximum number of characters of the text in a cell.
 const TEXT_MAX: usize = 500;
-/// Maximum number of bytes of a number such as a SKU.
+/// Maximum length of an identifier such as a SKU, in bytes.
 const CODE_MAX: usize = 50;
 /// Maximum number of texts in a cell that holds several.
 const TEXTS_MAX: usize = 100;
 /// Smallest plausible width or height, in mm. Smaller numbers are usually in cm.
 const SIDE_MIN_MM: f64 = 10.0;
-/// The largest width or height that is believed.
+/// Largest plausible width or height of a pack, in mm.
 const SIDE_MAX_MM: f64 = 5000.0;
 
 /// One row of a table whose columns are understood. A column that the table does not have is empty in every row.
@@ -89,7 +89,7 @@ impl Cells<'_> {
         }
     }
 
-    /// A number that identifies something, such as a product or store. It may have letters and leading zeros.
+    /// Reads an identifier, such as a product or store number. It may have letters and leading zeros.
     pub fn code(&self, field: Field) -> Result<String, FileError> {
         let text = self.text(field)?;
         self.check_code(field, &text)?;
@@ -105,7 +105,7 @@ impl Cells<'_> {
         Ok(whole.map(str::to_owned).unwrap_or(text))
     }
 
-    /// Refuses numbers that a spreadsheet has taken for a quantity or a date.
+    /// Refuses an identifier that a spreadsheet has converted to scientific notation or to a date.
     fn check_code(&self, field: Field, text: &str) -> Result<(), FileError> {
         let rounded = text.split_once(['E', 'e']).is_some_and(|(digits, exponent)| {
             let digits = digits.replace([',', '.'], "");
@@ -144,7 +144,7 @@ impl Cells<'_> {
         })
     }
 
-    /// The number of a product: the customer's own, or else that of the barcode.
+    /// The product's identifier: the row's SKU, or its barcode number if it has no SKU.
     pub fn product(&self) -> Result<String, FileError> {
         let (sku, gtin) = (self.code(Field::Sku)?, self.gtin()?);
         match (sku.is_empty(), gtin.is_empty()) {
@@ -236,7 +236,7 @@ impl Cells<'_> {
         column.unwrap_or_default()
     }
 
-    /// A price with the currency that stands beside it or in the column's name; `None`: empty.
+    /// Reads a price and its currency, which may be in the cell or in the column's name; `None` if the cell is empty.
     pub fn price(&self, field: Field) -> Result<Option<(Price, String)>, FileError> {
         let text = self.text(field)?;
         let is_sign = |c: char| c.is_alphabetic() || c == ' ' || "€$£".contains(c);
@@ -373,7 +373,7 @@ const ERRORS: [&str; 11] = [
     "#N/A", "#NV", "#REF!", "#BEZUG!", "#VALUE!", "#WERT!", "#DIV/0!", "#NAME?", "#NUM!", "#ZAHL!", "#NULL!",
 ];
 
-/// The text with normalised spaces and accents, and without control characters. Empty if it stands for "nothing".
+/// Normalises spaces and accents, and removes control characters. A placeholder such as `n/a` becomes empty.
 fn clean(text: &str) -> String {
     let text: String = plain_name(text).chars().filter(|c| !c.is_control()).collect();
     match NOTHING.contains(&text.to_lowercase().as_str()) {
@@ -382,7 +382,7 @@ fn clean(text: &str) -> String {
     }
 }
 
-/// What programs and people write for "nothing".
+/// Placeholders that mean an empty cell.
 const NOTHING: [&str; 4] = ["-", "–", "n/a", "null"];
 
 fn is_digits(text: &str) -> bool {

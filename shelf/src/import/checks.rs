@@ -16,7 +16,7 @@ pub struct Warning {
     /// What is wrong, such as `rules are for a store that is not in the list of stores`.
     pub problem: String,
     pub count: usize,
-    /// The first ones in the alphabet, each once.
+    /// The first few names that have the problem, in alphabetical order and without duplicates.
     pub examples: Vec<String>,
 }
 
@@ -137,7 +137,7 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
     warnings.into_iter().flatten().collect()
 }
 
-/// Counts what was found, and keeps the first examples. `None` if there is nothing.
+/// Builds a warning that counts the names in `found` and lists a few as examples. `None` if `found` is empty.
 pub fn warning<'a>(problem: &str, found: impl Iterator<Item = &'a str>) -> Option<Warning> {
     let mut count = 0;
     let mut examples = BTreeSet::new();

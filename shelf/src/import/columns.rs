@@ -36,7 +36,7 @@ pub struct Column {
 }
 
 impl Columns {
-    /// Understands a header. `None` if it has too few known columns.
+    /// Determines the table's kind and each column's field from a header row. `None` if too few columns are known.
     pub fn of(header: &Row<'_>, names: &Names) -> Option<Columns> {
         let headings: Vec<Heading> = header.cells().map(|cell| Heading::of(cell, names)).collect();
         // Most rows are not headers: reject them before the slow search for similar names.
@@ -112,7 +112,7 @@ impl Columns {
     }
 }
 
-/// The other way to say what a column is.
+/// End of an error's advice. Instead of renaming a column, the user can add a table that maps columns to fields.
 const MAP: &str = "or add a table with the columns `column` and `field` that says so";
 
 /// The name of a column, prepared for comparing.
@@ -125,13 +125,13 @@ struct Heading {
     unit: String,
     /// True if the name belongs to a field of any kind of table, or is in the customer's own table of names.
     is_known: bool,
-    /// What the customer's own table of names says about the column.
+    /// The fields that the customer's own mapping table gives for this column; `None` means to ignore the column.
     named: Vec<Option<Field>>,
 }
 
 impl Heading {
     fn of(text: &str, names: &Names) -> Heading {
-        // What is in brackets explains the name: `Name (as printed)`.
+        // Drop text in brackets, because it only explains the column's name, as in `Name (as printed)`.
         let plain = text.split(['(', '[']).next().unwrap_or_default();
         let mut words = words(plain);
         if words.len() > 1 && words.last().is_some_and(is_unit) {
@@ -198,8 +198,9 @@ fn has_name(names: &str, name: &str) -> bool {
     names.split(' ').any(|known| known == name)
 }
 
-/// Assigns the fields of one kind of table (`plan`) to columns. Columns with only one meaning are assigned first, so
-/// that `Artikel` is the name in a table with an `Artikelnummer`, and the number in a table with a `Bezeichnung`.
+/// Assigns the fields of one kind of table (`plan`) to columns, unambiguous columns first. For example, `Artikel` can
+/// mean a product's name or number: it gets the name if an `Artikelnummer` column took the number, and the number if a
+/// `Bezeichnung` column took the name.
 fn assign(headings: &[Heading], plan: &Plan) -> Columns {
     let meanings: Vec<_> = headings.iter().map(|heading| heading.meanings(plan)).collect();
     let mut fields: Vec<Option<Field>> = vec![None; headings.len()];

@@ -12,11 +12,11 @@ use super::File;
 
 /// Maximum number of bytes that a workbook may have when it is unpacked.
 const WORKBOOK_MAX: u128 = 2 << 30;
-/// Maximum number of columns of a sheet that are read. What stands further to the right is not part of the table.
+/// Maximum number of columns that are read from a sheet. Columns further to the right are ignored.
 const COLUMNS_MAX: usize = 500;
 /// Maximum number of bytes that the cells of a sheet may take in memory.
 const SHEET_MAX: usize = 512 << 20;
-/// From this number on, spreadsheets do not keep all digits.
+/// Spreadsheets lose digits of numbers that are this large or larger.
 const WHOLE_MAX: f64 = 1e15;
 
 /// The MIME type that follows the first 38 bytes of an ODS file.
@@ -91,9 +91,9 @@ pub fn sheets(file: &File) -> Result<Vec<Sheet>, FileError> {
     }
 }
 
-/// Reads text as Windows-1252, as older Windows programs save it in western Europe. `None` if it is in another
-/// encoding, which shows in characters that no text has, and in signs and capital letters within words, such as
-/// `ma³y` and `MŸller`.
+/// Decodes text as Windows-1252, which older Windows programs use in western Europe. Returns `None` if the result
+/// suggests another encoding: it has unexpected control characters, or odd characters inside words, as in `ma³y` and
+/// `MŸller`.
 fn windows(bytes: &[u8]) -> Option<String> {
     let text = WINDOWS_1252.decode_without_bom_handling(bytes).0;
     let is_odd =
@@ -177,8 +177,8 @@ fn cells(workbook: &mut Xlsx<Cursor<&Vec<u8>>>, sheet: &str) -> Result<Option<Ro
     Ok(Some(rows))
 }
 
-/// The text of a cell, as a careful person would type it: dates as `2026-03-01`, and numbers so that nobody can take
-/// their decimals for thousands.
+/// Converts a cell to unambiguous text. Dates become `2026-03-01`. A number with three decimals gets a trailing zero,
+/// so that its decimal point is not read as a thousands separator.
 fn text(value: &DataRef<'_>, format: Option<&str>) -> String {
     match value {
         DataRef::Empty => String::new(),

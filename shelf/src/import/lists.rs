@@ -17,7 +17,8 @@ use crate::price::Price;
 /// Maximum number of bytes of text in all tables of one kind, so that [`crate::pack::unpack`] can limit its memory.
 const TEXT_MAX: usize = 128 << 20;
 
-/// The rows of all tables so far, each with its table and line, because the same thing may stand in several tables.
+/// The rows of all tables read so far. Each row remembers its table and line, so that an error can name both places
+/// when two rows conflict.
 #[derive(Default)]
 pub struct Lists {
     tables: Vec<Source>,
@@ -36,7 +37,7 @@ pub struct Lists {
     text: BTreeMap<Kind, usize>,
 }
 
-/// What errors need to know of a table.
+/// The details of a table that error messages need.
 struct Source {
     name: String,
     /// The names of columns that are ignored.
@@ -49,7 +50,7 @@ struct Listed<T> {
     item: T,
     /// An index into [`Lists::tables`].
     table: usize,
-    /// 0: the thing did not come from a table.
+    /// The item's line in its table; 0 if the item did not come from a table.
     line: u64,
 }
 
@@ -95,7 +96,7 @@ impl Lists {
                     .extend(planograms.into_iter().map(|name| (scope.clone(), name)));
                 push(&mut self.stores, STORES_MAX, table, cells, store)
             }
-            // Some lists have all products, and say which ones must be in stock.
+            // Some tables list all products, with a yes/no column for must-stock. Skip the rows without a yes.
             Kind::MustStock if cells.columns.has(&[Field::MustStock]) && !cells.yes(Field::MustStock)? => {
                 Ok(())
             }
@@ -105,7 +106,7 @@ impl Lists {
                 let users = users(cells)?;
                 let name = match (cells.text(Field::Planogram)?, users.as_slice()) {
                     (name, _) if !name.is_empty() => name,
-                    // The shelves of one store need no other name.
+                    // An unnamed planogram for a single store takes the store's number as its name.
                     (_, [Scope::Store(store)]) => store.clone(),
                     _ => cells.needed(Field::Planogram)?,
                 };
@@ -165,7 +166,7 @@ impl Lists {
         Ok(())
     }
 
-    /// The finished lists, and which stores use which planograms. Rows that say the same are there once.
+    /// Returns the finished lists, without duplicate rows, and which stores use which planograms.
     ///
     /// # Errors
     ///
@@ -256,12 +257,12 @@ fn unique<T: PartialEq>(
     name: impl Fn(&T) -> &str,
     order: impl Fn(&T, &T) -> Ordering,
 ) -> Result<Vec<T>, FileError> {
-    // The sort keeps the order of equal rows, so errors name the first two.
+    // The sort is stable, so an error about conflicting rows names the earliest rows.
     list.sort_by(|a, b| order(&a.item, &b.item));
     for pair in list.windows(2) {
         let [first, second] = pair else { continue };
         let table = &tables[second.table];
-        // Rules that look equal may be for different stores, which an ignored column names.
+        // Two rules that look equal may be for different stores, if the stores are in a column that we ignored.
         let may_differ = table.is_global && !table.ignored.is_empty();
         let is_same = first.item == second.item && !may_differ;
         if order(&first.item, &second.item).is_ne() || is_same {

@@ -10,12 +10,12 @@ use rebound_text::plain_name;
 
 use crate::catalogue::Place;
 
-/// A planogram with what else its file says.
+/// The contents of a `.psa` file: a planogram and its product numbers.
 #[derive(Debug, Default, PartialEq)]
 pub struct Psa {
     /// Empty: the file does not say it.
     pub name: String,
-    /// Products are named by the number under their barcode.
+    /// Where each product stands. Products are identified by their barcode number here.
     pub places: Vec<Place>,
     /// The customer's number of each product, by the number under its barcode.
     pub numbers: BTreeMap<String, String>,
@@ -23,7 +23,7 @@ pub struct Psa {
     pub left_out: usize,
 }
 
-/// True if the text is a file of this kind.
+/// True if the text looks like a `.psa` planogram file.
 pub fn is_psa(text: &str) -> bool {
     let has = |record: &str| text.lines().any(|line| line.starts_with(record));
     has("Fixture,") && has("Position,")

@@ -365,7 +365,7 @@ fn files_may_name_products_and_stores_in_other_ways() {
     let (catalogue, warnings) = import(&[
         PRODUCTS,
         "store,name,chain\n007,Harbour,ACME\n008,Station,Acme\n009,Castle,Acme\n",
-        // A barcode, a number without its zeros, and the name of a store.
+        // These rows refer to products and stores by barcode, by number without leading zeros, and by store name.
         "store,sku,min_facings,listed\n7,4006381333931,2,yes\nstation,12,3,yes\n7,4711,1,no\n",
         "chain,ean,price\nacme,4006381333931,2.99\n",
     ]);
@@ -442,7 +442,7 @@ fn a_planogram_can_come_alone() {
 
 #[test]
 fn a_planogram_of_space_planning_becomes_places_as_people_count_them() {
-    // Two bays of 100, with shelves at 40 and 90. The upper shelf of the second bay is empty.
+    // Two bays, each 100 units wide, with shelves at heights 40 and 90. The second bay's upper shelf is empty.
     let position =
         |upc: &str, x: u32, facings: u32| format!("Position,{upc},,,{x},10,0,20,0,10,0,0,0,0,{facings},2,1");
     let psa = [
@@ -528,7 +528,7 @@ fn the_order_of_files_and_rows_makes_no_difference() {
 
 #[test]
 fn damaged_files_are_errors_and_never_a_crash() {
-    // A small generator of numbers that only look random.
+    // A small pseudo-random number generator with a fixed seed.
     let mut seed = 1_u64;
     let mut next = |below: usize| {
         seed = seed

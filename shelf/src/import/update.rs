@@ -115,8 +115,8 @@ impl Catalogue {
         }
     }
 
-    /// Adds planograms, and returns their names. Each replaces only the earlier planogram of the same name, because
-    /// customers send single fixtures.
+    /// Adds planograms, and returns their names. Each replaces only the existing planogram of the same name, because
+    /// customers may send only some of their planograms.
     fn add_planograms(&mut self, planograms: Vec<Planogram>) -> BTreeSet<String> {
         let names: BTreeSet<String> = planograms
             .iter()
@@ -129,9 +129,10 @@ impl Catalogue {
         names
     }
 
-    /// Gives each store its planograms. `users` says which stores use which; if it is empty, each store keeps the
-    /// planograms that it had in `old`. Otherwise a store also keeps its planograms that were not just imported
-    /// (`renewed`), unless the list of stores is new too.
+    /// Gives each store its planograms. `users` says which stores use which. If `users` is empty, a store without
+    /// planograms gets those that it had in `old`. Otherwise a store gets those from `users`, and keeps its existing
+    /// ones that are not in `renewed` (just imported). It keeps none if the list of stores was imported too
+    /// (`is_new_list`).
     fn assign_planograms(
         &mut self,
         old: &Catalogue,
@@ -271,7 +272,8 @@ impl<'a> Numbers<'a> {
     }
 }
 
-/// A number without leading zeros and in small letters, since spreadsheets and people change these.
+/// Normalises an identifier for matching: strips leading zeros and lowers the case. Spreadsheets and people change
+/// both.
 fn loose(number: &str) -> String {
     number.trim_start_matches('0').to_lowercase()
 }

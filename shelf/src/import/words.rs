@@ -1,6 +1,6 @@
 //! What customers call the columns of their files. Start with [`Field`] and [`Kind`].
 //!
-//! Names are loose names: letters and digits only, without accents. Several names stand in one string, with spaces
+//! The names here are normalised: letters and digits only, without accents. One string holds several names, with spaces
 //! between them.
 
 use std::collections::BTreeSet;
@@ -130,8 +130,8 @@ pub struct Plan {
     pub needed: &'static [&'static [Field]],
 }
 
-/// Rules that identify a table's kind, each with groups of fields. The first rule applies for which the table has a
-/// column from every group.
+/// Rules that identify a table's kind. Each rule lists groups of fields, and matches if the table has a column from
+/// every group. The first matching rule wins.
 pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
     use Field::*;
     const PRODUCT: &[Field] = &[Sku, Gtin];
@@ -353,7 +353,7 @@ const SKU: &str = "sku articlenumber articleno articleid articlecode itemnumber 
      itemsku matnr";
 /// Names for a product's number or name.
 const PRODUCT: &str = "article item product artikel produkt produit articulo producto";
-/// Names for the number of whatever the table is about.
+/// Generic column names for an identifier, such as `id`. They mean the identifier of whatever the table lists.
 const NUMBER: &str = "number no nr num nummer id code numero codigo";
 const GTIN: &str = "gtin ean upc barcode gtin13 gtin14 ean13 ean8 eancode upccode eannummer \
      gtinnummer strichcode codebarres codeean codigodebarras codigobarras codigoean eanupc gtinean";

@@ -8,18 +8,18 @@ use super::compare::{Comparison, compare};
 use super::view::{Beside, Item, Kind, Label, View};
 use crate::geometry::Transform;
 
-/// Maximum number of pairs of items that suggest shifts.
+/// Maximum number of hints. A hint is a pair of items, one on each photo, that suggests an offset between the photos.
 const HINTS_MAX: usize = 64;
-/// Maximum number of items of one product on a photo that suggest shifts.
+/// Maximum number of items per product and photo that are used to guess the offset between two photos.
 const EQUAL_MAX: usize = 32;
 /// Two hints agree if their shifts differ by less than a tolerance: the first number times a facing's width, plus the
 /// second number times the distance between the hints. Perspective shifts distant items differently.
 const AGREEMENT: (f64, f64) = (0.25, 0.08);
-/// How many different shifts are tried.
+/// How many candidate offsets between two photos are tried.
 const TRIES: usize = 10;
 /// Maximum number of comparisons of the photos for one shift. Between two comparisons, a map is fitted to the matches.
 const ROUNDS: usize = 3;
-/// A shift with less evidence is given up at once.
+/// An offset between two photos is not refined further if its evidence for an overlap is below this value.
 const HOPELESS: f64 = -30.0;
 /// How strongly a fitted map keeps its initial scale and rotation, in widths of a facing. See [`Transform::fit`].
 const STIFFNESS: f64 = 4.0;
@@ -97,7 +97,7 @@ pub fn fit(first: &View, second: &View, pairs: &[[usize; 2]]) -> Option<Transfor
 }
 
 fn fit_near(start: &Transform, first: &View, second: &View, pairs: &[[usize; 2]]) -> Transform {
-    // A photo's side may cut off a part of a gap, so the centres of gaps may be different places.
+    // Leave out gaps: a photo's edge may cut off a part of a gap, so its centre may differ between the two photos.
     let is_gap = |&[ours, theirs]: &[usize; 2]| {
         first.items[ours].kind == Kind::Gap || second.items[theirs].kind == Kind::Gap
     };

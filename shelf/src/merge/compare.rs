@@ -33,7 +33,7 @@ impl Comparison {
         self.pairs.binary_search(&pair).is_ok()
     }
 
-    /// True if at most half of the pairs are the same.
+    /// True if the two comparisons share at most half of their pairs, measured by the comparison with fewer pairs.
     pub fn differs(&self, other: &Comparison) -> bool {
         let common = self.pairs.iter().filter(|pair| other.has(**pair)).count();
         2 * common <= self.pairs.len().min(other.pairs.len())
@@ -83,7 +83,7 @@ impl Overlay<'_> {
         ours.is_tags == theirs.is_tags && (y - expected).abs() < rise / 2.0
     }
 
-    /// Goes along a row on both photos at once, from left to right.
+    /// Matches the items of one shelf row on the two photos, from left to right, and adds up the evidence.
     fn walk(&mut self, ours: Range<usize>, theirs: Range<usize>) {
         let (first, second) = (self.first, self.second);
         let (mut i, mut j) = (ours.start, theirs.start);
@@ -107,7 +107,8 @@ impl Overlay<'_> {
                 if is_same == Some(true) && one.kind != Kind::Gap {
                     drift += error / 2.0;
                 }
-                // Where both photos end, they may show neighbours.
+                // Skip the pair if photo edges cut off both items: they may be two neighbouring items, not the same
+                // one.
                 if !(one.is_cut && other.is_cut) {
                     self.found.pairs.push([i, j]);
                     self.found.evidence += place(error / width) + content(one, other, last);
@@ -142,14 +143,14 @@ impl Overlay<'_> {
         }
     }
 
-    /// The second photo does not have this item of the first one.
+    /// Handles an unmatched item of the first photo: it counts against an overlap if the second photo should show it.
     fn miss_theirs(&mut self, item: usize) {
         if shows(self.second, &self.back, &self.first.items[item]) {
             self.found.evidence -= CONTRADICTION;
         }
     }
 
-    /// The first photo does not have this item of the second one.
+    /// Handles an unmatched item of the second photo: it counts against an overlap if the first photo should show it.
     fn miss_ours(&mut self, item: usize) {
         if shows(self.first, self.transform, &self.second.items[item]) {
             self.found.evidence -= CONTRADICTION;
@@ -169,7 +170,7 @@ fn content(one: &Item, other: &Item, before: Label) -> f64 {
     match one.label.agrees(other.label) {
         Some(true) if one.label != before => one.weight,
         Some(false) => -CONTRADICTION,
-        // The product is not known on one of the photos.
+        // The product is unknown on at least one photo, so compare only the brands.
         None if brand.is_some() && brand == other.label.brand() && brand != before.brand() => {
             one.weight.min(other.weight)
         }
