@@ -83,7 +83,7 @@ use waiting::{Waiting, overload};
 /// How election timeouts are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// raft draws each timeout at random, between the shortest and the longest.
+    /// raft draws each election timeout at random, between the minimum and the maximum.
     Random,
     /// The timeouts follow from this seed and differ between servers and terms. Two runs with the same seed elect the
     /// same leaders.
@@ -121,8 +121,8 @@ pub struct Config {
     pub tick: u64,
     /// Accept a worker only on a machine that this cluster launched, and only if it names that machine's pool.
     pub own_machines: bool,
-    /// The state is written to a disk. False for a simulated single replica: it reports no changed records, its digest
-    /// means nothing, and it can make no snapshot.
+    /// True if the state is written to disk. False only for a simulated single replica, which reports no changed
+    /// records, has no valid digest, and cannot make snapshots.
     pub keeps: bool,
     /// The build that runs this replica, and the versions it knows.
     pub build: Build,
@@ -259,8 +259,8 @@ pub struct Replica {
     /// The incarnation (the number of the data directory) with which each other server first connected since this
     /// replica started.
     met: BTreeMap<ReplicaId, u64>,
-    /// Members that came back with another data directory: its incarnation, and when they came, in µs since the replica
-    /// started.
+    /// Members that reconnected with a different data directory. For each: the random id of that directory (its
+    /// incarnation), and the time of the connection in µs since this replica started.
     strangers: BTreeMap<ReplicaId, (u64, u64)>,
     /// The build that each other server reported.
     builds: BTreeMap<ReplicaId, Build>,
@@ -427,8 +427,8 @@ impl Replica {
         self.now = Now { mono, wall: now.wall };
     }
 
-    /// Lets time pass for raft, except while a received snapshot is being written. Meanwhile raft knows the snapshot,
-    /// but not the entries that it covers. If an election began, raft would look for these entries and end the process.
+    /// Advances raft's timers, except while a received snapshot is being written. During that write raft knows the
+    /// snapshot, but not the entries that it covers. If an election began, raft would look for these entries and panic.
     fn tick_raft(&mut self) {
         if !self.is_installing() {
             self.raft.tick();
@@ -477,8 +477,7 @@ impl Replica {
             leader.peers.insert(from, self.elapsed);
         }
         use MessageType::*;
-        // Servers never send each other these kinds, except snapshots, which arrive as an input of their own. So drop
-        // them.
+        // Drop the message types listed here: no server sends them this way. Snapshots arrive as a separate input.
         let of_peers = !matches!(
             message.get_msg_type(),
             MsgPropose | MsgReadIndex | MsgReadIndexResp | MsgTransferLeader | MsgSnapshot | MsgHup | MsgBeat
@@ -486,17 +485,18 @@ impl Replica {
         let campaigns = message.get_msg_type() == MsgTimeoutNow;
         let fits = is_continuous(&message) && self.may_commit(&message);
         if of_peers && fits && !(campaigns && self.is_installing()) {
-            // raft drops a message of the wrong term and returns an error for its own local kinds. Both are harmless.
+            // Ignore the result of `step`: raft drops messages of the wrong term and returns an error for message types
+            // that are only for local use. Both cases are harmless.
             let said = stale::Said::of(&message);
             let _ = self.raft.step(message);
             self.hear_clock(&said);
         }
     }
 
-    /// Returns false for a heartbeat that commits more than this log holds. A leader's heartbeat commits only what its
-    /// receiver is known to have, so this server has lost its disk since then. raft would end the process without an
-    /// explanation. Drop the heartbeat instead. The other servers refuse this server, and their message says what to
-    /// do.
+    /// Returns false for a heartbeat whose commit index is beyond the end of this log. A leader commits only entries
+    /// that the receiver has acknowledged, so this server must have lost its disk. Such a heartbeat must be dropped, or
+    /// raft would panic without an explanation. The other servers refuse this server with an error that tells the
+    /// operator what to do.
     fn may_commit(&self, message: &Message) -> bool {
         message.get_msg_type() != MessageType::MsgHeartbeat
             || message.commit <= self.raft.raft.raft_log.last_index()

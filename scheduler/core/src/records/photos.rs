@@ -3,8 +3,8 @@
 //!
 //! The format is the length of each URI, as an unsigned integer of 4 bytes (little-endian), then all URIs without
 //! separators. So any URI is found without decoding those before it, and the URIs of consecutive photos are one
-//! contiguous slice. Offsets would save adding up lengths. But many lengths are equal, so the store compresses them to
-//! almost nothing.
+//! contiguous slice. Storing offsets instead would make lookups faster. Lengths are used because many of them are
+//! equal, so the store compresses them to almost nothing.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -206,7 +206,7 @@ mod tests {
             prop_assert_eq!(twice, joined(&[part.clone(), part].concat()));
         }
 
-        /// Malformed bytes may end the list early, but never yield too many photos. Each list has only one sound
+        /// Malformed bytes may end the list early, but never yield too many photos. Each list has only one valid
         /// encoding.
         #[test]
         fn other_bytes_are_no_photos(

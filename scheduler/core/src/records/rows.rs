@@ -147,14 +147,14 @@ fn number(from: &mut &[u8]) -> Option<u64> {
         *from = rest;
         value |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
-            // Nine bytes hold 63 bits, so the tenth may add only one.
+            // The first nine bytes hold 63 bits, so a tenth byte may add only one bit.
             return (shift < 63 || byte < 2).then_some(value);
         }
     }
     None
 }
 
-/// Decodes the row at the front of `from`, and removes it there. If there is no valid row, `from` stays as it is.
+/// Decodes the row at the front of `from`, and advances `from` past it. If there is no valid row, `from` is unchanged.
 fn take_row<'a>(from: &mut &'a [u8]) -> Option<Row<'a>> {
     let mut rest = *from;
     let started = number(&mut rest)?;

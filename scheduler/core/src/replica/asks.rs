@@ -1,5 +1,5 @@
-//! Questions to a replica. Each ends within its time limit, with an answer or a typed refusal. Start with
-//! [`Replica::question`].
+//! Handles questions: requests from clients, joining workers and other servers. Each gets an answer or a typed refusal
+//! within its time limit. Start with [`Replica::question`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ struct Reading {
     ask: AskId,
     environment: String,
     read: Read,
-    /// The number under which raft was asked whether this server still leads; 0: not asked yet. raft's answer to this
-    /// question or to a later one confirms the read.
+    /// The number of the read-index request that checks this server's leadership for this read; 0 if none was made yet.
+    /// raft's answer to that request or to a later one confirms the read.
     context: u64,
     /// The index that the state must have reached before the read is answered; `None` until the read is confirmed.
     at: Option<Index>,
 }
 
-/// All questions that have not been answered.
+/// All requests to this replica that have not been answered yet.
 #[derive(Default)]
 pub(super) struct Asks {
     open: BTreeMap<AskId, Mono>,
@@ -42,8 +42,8 @@ pub(super) struct Asks {
 }
 
 impl Asks {
-    /// Notes raft's answer to the question with the number `context`: this replica led when it asked, and `index` was
-    /// committed then.
+    /// Records raft's answer to the read-index request with the number `context`: at the time of that request, this
+    /// replica was the leader and `index` was committed.
     pub(super) fn confirmed(&mut self, context: u64, index: Index) {
         for read in self
             .reads
@@ -84,7 +84,7 @@ impl Asks {
         watched
     }
 
-    /// How long a question still waits for its answer, in µs; `None` if it does not wait any more.
+    /// µs left until a request times out; `None` if it has timed out or was answered.
     pub(super) fn remaining(&self, ask: AskId, now: Mono) -> Option<u64> {
         let deadline = self.open.get(&ask)?;
         deadline.0.checked_sub(now.0).filter(|waits| *waits > 0)
@@ -95,7 +95,7 @@ impl Asks {
         self.proposed.extend(origin.ask());
     }
 
-    /// A new number under which to ask raft whether this server still leads. raft calls it the context.
+    /// A new number for a read-index request, which checks that this server still leads. raft calls it the context.
     pub(super) fn new_context(&mut self) -> u64 {
         self.next_context += 1;
         self.next_context
@@ -135,8 +135,9 @@ impl Replica {
         }
     }
 
-    /// True if this leader knows enough to answer. It must be ready. Some requests also need to know which servers are
-    /// silent, and others the version at which a new cluster begins.
+    /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
+    /// it must also know which servers are unreachable. Others depend on the cluster's version, so they wait until a
+    /// new cluster is initialised.
     fn may_ask(&self, request: &Request) -> bool {
         let needs_version = matches!(
             request,
@@ -146,7 +147,8 @@ impl Replica {
         self.is_ready() && self.knows_who_is_silent(request) && (has_begun || !needs_version)
     }
 
-    /// Keeps a question until this leader knows enough to answer, within a limit of bytes.
+    /// Queues a request until this new leader can answer it. Refuses the request if the queue is over its limit in
+    /// bytes.
     fn hold(&mut self, question: Box<Question>, out: &mut Output) {
         if self.held.bytes() <= self.config.limits.propose_bytes_waiting {
             return self.held.push(question);
@@ -160,7 +162,8 @@ impl Replica {
         self.answer(question.ask, Err(refused), out);
     }
 
-    /// Takes up the questions that were held until this leader was ready. Refuses them if it stopped leading before.
+    /// Processes the requests that were queued while this new leader was not ready. Refuses them if it has lost
+    /// leadership.
     pub(super) fn take_held(&mut self, out: &mut Output) {
         if self.leader.is_some() && !self.is_ready() {
             return;
@@ -281,8 +284,8 @@ impl Replica {
             .ok_or(unknown)
     }
 
-    /// Finds the worker whose drain is to be taken back. Refuses a worker whose agent is about to end for another
-    /// reason than the drain.
+    /// Finds the worker whose drain a request wants to cancel. Refuses the request if the worker's agent is shutting
+    /// down for a reason other than the drain.
     fn resume_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, Rejected> {
         self.must_run_at(RESUME, "a drain can be taken back")?;
         let worker = self.drain_target(worker, name)?;
@@ -559,8 +562,8 @@ impl Replica {
         }
     }
 
-    /// Ends questions whose time is up. A question that waits for a job to change gets the job as it is now. A command
-    /// that is in the log may still be applied, so its outcome is unknown.
+    /// Ends requests that have timed out. A request that waits for a job to change gets the job's current state. A
+    /// request whose command is already in the log gets an unknown outcome, because the command may still be applied.
     pub(super) fn expire_asks(&mut self, out: &mut Output) {
         let now = self.now.mono;
         let due = self

@@ -11,7 +11,7 @@ use crate::types::SECOND;
 /// Tokens for one call: a token stands for a thousandth of a call.
 const CALL: u64 = 1_000;
 
-/// The budget of calls to the cloud in one region, for one kind of call, since EC2 throttles each kind separately.
+/// A token bucket that limits one kind of call to the cloud in one region. EC2 throttles each kind separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
     /// Number of tokens added each second.
@@ -25,7 +25,7 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    /// A full budget, made at the time `elapsed`. It allows `ahead` calls at once, then `rate` calls in 1000 s.
+    /// A full token bucket at the time `elapsed`. It allows a burst of `ahead` calls, then `rate` calls per 1000 s.
     pub fn new(elapsed: u64, (ahead, rate): (u64, u64)) -> Budget {
         Budget {
             rate,

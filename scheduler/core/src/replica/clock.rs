@@ -23,8 +23,8 @@ pub(super) struct Stamps {
 }
 
 impl Stamps {
-    /// The stamps of a server that starts at `now`. `last`: what the cluster's clock showed when the state on disk was
-    /// written.
+    /// The initial value for a server that starts at `now`. `last` is the cluster's clock in the state loaded from
+    /// disk.
     pub fn new(last: Time, now: Mono) -> Stamps {
         Stamps {
             last,
@@ -80,7 +80,8 @@ impl Replica {
         }
     }
 
-    /// The command that only records the time; `None` unless nothing was written for [`TIME_TOLD_EVERY`].
+    /// A command that only writes the current time to the log. Returned only if no entry was written for
+    /// [`TIME_TOLD_EVERY`] µs.
     pub(super) fn time_to_write(&mut self) -> Option<Command> {
         let (last, leader) = (self.state.now(), self.leader.as_mut()?);
         let now = leader.clock.peek(self.now);

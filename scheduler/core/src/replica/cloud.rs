@@ -40,8 +40,8 @@ enum Starts {
     Again,
 }
 
-/// What a leader remembers of its calls for one launch, one machine or one region's list. Times are in µs as
-/// `Replica::elapsed_by_clock` counts them.
+/// The retry state of the cloud calls for one launch, for one machine, or for listing one region's machines. Times are
+/// in µs as `Replica::elapsed_by_clock` counts them.
 #[derive(Clone, Copy, Debug, Default)]
 struct Try {
     under_way: bool,
@@ -78,7 +78,7 @@ pub(crate) struct Calls {
     /// Calls that stop and start spare machines.
     spares: BTreeMap<InstanceId, Try>,
     lists: BTreeMap<String, Try>,
-    /// Regions that this leader has listed.
+    /// Regions whose machines this leader has listed at least once.
     listed: BTreeSet<String>,
     /// The time of the last entry before this leader's term. Machines that are missing from this leader's first list of
     /// their region count as ended at this time.
@@ -97,8 +97,8 @@ pub(crate) struct Calls {
     /// Set while raft checks whether this server still leads: the number of the read-index request, and the applied
     /// index at the time of the request.
     confirming: Option<(u64, Index)>,
-    /// Set from raft's confirmation that this server still leads until calls are ordered with it: the applied index at
-    /// the time of the read-index request.
+    /// Set when raft has confirmed that this server still leads, and cleared when the next calls are issued. The value
+    /// is the applied index at the time of the read-index request.
     confirmed: Option<Index>,
     /// Regions that have machines, and machines that need calls. Cached until any machine changes.
     machines: Known,
@@ -164,8 +164,8 @@ impl Calls {
         budget.or_insert_with(|| Budget::new(elapsed, calls))
     }
 
-    /// Schedules an early list of a region's machines, because something changes there. The list then shows whether a
-    /// call has worked before the call is due again. If the last list failed, its longer backoff stays in force.
+    /// Schedules an early listing of a region's machines, to see whether a call has worked before that call is retried.
+    /// If the last listing failed, its longer backoff stays in force.
     fn look_soon(&mut self, region: String, elapsed: u64) {
         let list = self.lists.entry(region).or_default();
         if list.failed == 0 {
@@ -182,7 +182,8 @@ impl Calls {
         }
     }
 
-    /// Launches whose calls have failed so far: how often, and what hindered the last one.
+    /// Launches whose calls to the cloud have failed so far, each with the number of failures and the cause of the
+    /// last.
     pub(super) fn hindered(&self) -> impl Iterator<Item = (LaunchId, (u32, Met))> {
         let tried = self.launches.iter();
         tried.filter_map(|(id, one)| Some((*id, (one.failed, one.met?))))
@@ -197,8 +198,9 @@ impl Calls {
     }
 }
 
-/// The labels that a launch gives its machines; see [`Labels`]. One label names the buying policy that was in force. So
-/// a repeated call has the same labels as long as that policy is in the cluster's history of policies.
+/// The labels that a launch gives its machines; see [`Labels`]. One label names the buying policy that was in force
+/// when the launch was decided. So a retried call has the same labels, as long as that policy is still in the cluster's
+/// history of policies.
 fn labels(state: &State, id: LaunchId, launch: &Launch) -> Labels {
     let entry = id.0 / LAUNCHES_PER_PLAN_MAX;
     let environment = state.environments.get(launch.because.env);
@@ -241,7 +243,8 @@ impl Replica {
         let now = leader.clock.peek(self.now);
         let calls = &mut leader.calls;
         list(state, calls, elapsed, now, out);
-        // In `observe` mode drop the confirmation: it must not be used once the policy acts again.
+        // `observe` mode changes nothing in the cloud. Still consume the confirmation of leadership, so that an
+        // outdated one is not used when the mode changes back.
         let Some(index) = calls.confirmed.take().filter(|_| !only_observes(state)) else {
             return;
         };
@@ -317,7 +320,7 @@ impl Replica {
         };
         if let Some((starts, region)) = budgeted {
             let budget = leader.calls.budget(starts, region, elapsed);
-            // An answer with neither machines nor pools that lack them means that EC2 throttled the launch.
+            // If the answer lists no started machine and no pool that lacked capacity, EC2 throttled the launch.
             let is_empty = matches!(&outcome, CloudOutcome::Launched { started, lacked } if started.is_empty() && lacked.is_empty());
             match outcome {
                 CloudOutcome::Retry { after: 1.. } => budget.throttled(),
@@ -519,7 +522,7 @@ impl Replica {
 }
 
 /// True in `observe` mode, in which nothing in the cloud may be changed. Calls for earlier decisions wait until the
-/// policy acts again. Then it may be too late for launches.
+/// mode changes back. A launch may have expired by then.
 fn only_observes(state: &State) -> bool {
     let control = state.control.known();
     control.is_some_and(|control| control.scaling.mode == Mode::Observe)

@@ -67,8 +67,8 @@ impl Replica {
             leader.replacing = Some(worker);
             commands.push(Command::WorkerDrain { worker });
         }
-        // A worker that was paused because photos fail on it may get photos again. Look back two ticks: the end of a
-        // pause may be seen twice, but is never missed.
+        // Request a plan if a worker's pause after failed photos has just ended. Check the last two ticks, so that the
+        // end of a pause may be seen twice but is never missed.
         leader.plan_wanted |= leader
             .brakes
             .any_ended(self.elapsed.saturating_sub(2 * self.config.tick), self.elapsed);
@@ -222,8 +222,8 @@ impl Replica {
         }
         let ask = proposal.origin.ask()?;
         let Some(waits) = self.asks.remaining(ask, self.now.mono) else {
-            // The time limit has passed, so nobody waits for the answer any more. Writing abandoned requests would
-            // leave no room for live ones.
+            // The request has timed out, so nobody waits for the answer. Under overload, writing such requests to the
+            // log would crowd out those whose callers still wait.
             return Some(Refused::Timeout);
         };
         let is_client = matches!(proposal.origin, Origin::Ask(_));

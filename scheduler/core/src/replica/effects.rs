@@ -12,8 +12,8 @@ use crate::state::work::runs::{Run, RunKey};
 use crate::state::work::workers::Standing;
 use crate::types::{EnvId, Given, Index, JobId, SpecId, Term, TraceId, WorkerId};
 
-/// Fixed-point unit: [`in_order`] counts a photo as this many units. So it stays at least one unit when it is divided
-/// by an environment's weight.
+/// Fixed-point scale: [`in_order`] counts one photo as this many units, so that dividing by an environment's weight
+/// never rounds a photo down to zero.
 const FINE: u64 = WEIGHT_MAX as u64;
 
 /// The desired set: everything that a worker shall do.
@@ -100,7 +100,8 @@ pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
             done += key.last - run.first + 1;
             let end = (run.given.0.saturating_mul(FINE))
                 .saturating_add(done.saturating_mul(FINE) * lightest / weight(env));
-            // Keep the order of the environment's own queue: no run ends before an earlier one.
+            // A run's sort key must not be below that of the environment's previous run, so that the queue order is
+            // kept.
             ends = end.max(ends);
             (ends, key, run)
         })

@@ -17,8 +17,8 @@ impl Replica {
         };
         let window = (ELECTION_TICKS_MAX - ELECTION_TICKS_MIN) as u64;
         let drawn = xxhash_rust::xxh3::xxh3_64(&(seed ^ self.raft.raft.term << 8).to_be_bytes());
-        // Each member gets its own part of the window for election timeouts, so that no two time out together. The
-        // parts are assigned anew in each term.
+        // Split the range of election timeouts into one part for each member, so that no two members time out together.
+        // The parts are reassigned in each term.
         let part = (place + drawn) % members;
         let ticks = ELECTION_TICKS_MIN as u64 + (part * window / members + drawn % (window / members).max(1));
         self.raft.raft.set_randomized_election_timeout(ticks as usize);

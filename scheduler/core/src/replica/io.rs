@@ -199,8 +199,9 @@ pub enum WorkerReport {
     Noticed { within: u64 },
 }
 
-/// Everything that a replica wants done. The order matters. `send` may go at once. Whatever reads the disk must wait
-/// until `persist` is written. The rest may go once the store has received `persist`.
+/// Everything that the replica's caller must do, in this order. The messages in `send` may be sent at once. Anything
+/// that reads the disk must wait until `persist` is written. Everything else may be done once the store has received
+/// `persist`.
 #[derive(Default)]
 pub struct Output {
     /// Raft messages that may go at once.
@@ -236,20 +237,21 @@ pub struct Output {
     pub halt: Option<OtherVersion>,
 }
 
-/// An order to the store: write entries, hard state and a received snapshot in one batch, then the rest without a sync.
+/// A write request to the store. The store first writes log entries, hard state and any received snapshot in one batch.
+/// Then it writes the other fields without a sync.
 #[derive(Default)]
 pub struct Persist {
     /// The id that comes back in `Input::Persisted` once the order is durable; 0 if nothing waits for it.
     pub id: PersistId,
-    /// True if the first batch must be synced: before that, `sends_after` may not go out and the order is not
-    /// confirmed.
+    /// True if the batch with log entries, hard state and snapshot must be synced to disk. Until that sync is done, the
+    /// store must not send `sends_after` or confirm the write.
     pub sync: bool,
     /// Log entries to write, encoded as raft's own message. They replace everything in the log from the first one's
     /// index on.
     pub entries: Vec<(Index, Bytes)>,
     /// raft's hard state (term, vote and commit index), if it changed.
     pub hard_state: Option<Bytes>,
-    /// Raft messages that may go once the first batch is durable.
+    /// Raft messages to send only after this write's log entries, hard state and snapshot are durable.
     pub sends_after: Vec<(ReplicaId, Bytes)>,
     /// Install the received snapshot of this index and term: it replaces state, kept records and log.
     pub install: Option<(Index, Term)>,
@@ -289,8 +291,8 @@ pub struct SnapshotOrder {
     pub index: Index,
 }
 
-/// Work on documents for the programs around the core, which know what is in them. The orders follow from the state, so
-/// a new leader gives them again. Each must have the same result however often it is carried out.
+/// Work on documents that the server does outside the core, because the core does not interpret their content. Orders
+/// are derived from the state, so a new leader issues them again. Each must therefore be idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// All jobs of the visit have ended: write the next revision of its report.
@@ -434,7 +436,7 @@ pub enum Fetch {
         limit: u32,
         tasks: u64,
     },
-    /// The photos that were appended to a job together with a task. The job has `tasks` tasks in all.
+    /// The list of photos from the append that contained task `task`. The job has `tasks` tasks in all.
     Photos {
         env: EnvId,
         job: JobId,
@@ -479,7 +481,7 @@ pub struct JobView {
     pub spec: crate::command::Spec,
     /// Why no worker has a task of the job; empty if one has, or if no task waits.
     pub waiting_for: &'static str,
-    /// The same for a tenant: without regard to machines that were bought for other environments.
+    /// Like `waiting_for`, but ignores machines that were bought for other environments. Tenants see this text instead.
     pub tenant_waits_for: &'static str,
     /// Number of the job's photos that went back to the queue after a recogniser process had crashed or timed out on
     /// them.
@@ -502,7 +504,7 @@ pub struct TaskView {
     pub state: &'static str,
     /// While the task is assigned: its fence and the worker that holds it.
     pub held: Option<(Given, WorkerId)>,
-    /// Number of attempts that failed. Here and in the next two fields, the attempt that ended the task does not count.
+    /// Number of attempts that failed. The attempt that ended the task is not counted here, in `losses` or in `deaths`.
     pub attempts: u32,
     /// Number of attempts that a worker did not finish, because it was lost or handed the photo back.
     pub losses: u32,
@@ -512,8 +514,8 @@ pub struct TaskView {
     pub not_before: Option<Time>,
 }
 
-/// What a worker last said to this leader. Only answers have `ago` and `failing`: the leader's own record leaves them
-/// empty.
+/// What a worker last reported to this leader. The fields `ago` and `failing` are filled in only when a read is
+/// answered; the leader's own copy leaves them empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
     /// When the worker's last message arrived, in µs since the leader's replica started.

@@ -115,8 +115,8 @@ impl Replica {
         }
     }
 
-    /// All workers. With an environment, only workers that have its photos or run on machines that were bought for it,
-    /// and without what they do for other environments.
+    /// All workers. If `environment` is set, only workers that hold its photos or whose machines were bought for it.
+    /// Counts that could reveal other environments' work are then cleared.
     fn worker_views(&self, environment: Option<&str>) -> Vec<WorkerView> {
         let state = &self.state;
         let own = environment.map(|name| state.environments.find(name));

@@ -103,8 +103,9 @@ fn simple(one: ConfChangeSingle) -> ConfChangeV2 {
 }
 
 impl Replica {
-    /// Records the data directory, build and wall clock that another server reported when it connected. A member whose
-    /// data directory has changed is only noted in `strangers`. Other servers that may not connect are ignored.
+    /// Records the data directory, build and wall clock that another server reported when it connected. If the server
+    /// is not admitted, nothing is recorded, except that a member with a changed data directory is noted in
+    /// `strangers`.
     pub(super) fn met(&mut self, id: ReplicaId, incarnation: u64, build: Build, wall: Time) {
         let admitted = self.state.admits(id, incarnation).is_ok();
         if !admitted {
@@ -165,8 +166,8 @@ impl Replica {
         }
         let mut changes = Vec::new();
         match entry.get_entry_type() {
-            // This entry begins the cluster, but this server was added later and began empty. So add the voters one by
-            // one.
+            // This is the cluster's first entry, which names the founders. This server was added later and started with
+            // no voters, so add the founders to raft one by one.
             EntryType::EntryNormal => {
                 assert_eq!(
                     before,
@@ -242,7 +243,8 @@ impl Replica {
                 .is_some_and(|m| m.replaces == Some(own))
         });
         if own_role == Some(Role::Leaving) || replaced {
-            // A server that leaves should not lead: its successor must finish the change.
+            // This leader is being removed or replaced. It hands over leadership, and the next leader finishes the
+            // change.
             self.resign();
         } else if self.state.members.is_joint() {
             commands.push(Command::MembersSettle);
@@ -252,7 +254,8 @@ impl Replica {
         commands
     }
 
-    /// A learner to make a voter: it has caught up, and a majority of the voters would be alive with it.
+    /// A learner that can be promoted to voter: it has caught up, and a majority of the voters would be alive
+    /// afterwards.
     fn learner_to_promote(&self) -> Option<ReplicaId> {
         let (id, member) = self
             .state
@@ -324,7 +327,8 @@ impl Replica {
         self.must_run_at(MOVE, "the address of a server can change")?;
         has_addresses(&to)?;
         let is_there = self.state.may_move(&to)?;
-        // If the new address is wrong, the other voters must be able to correct it without the moved server.
+        // A majority of the voters must be alive without the moved server, so that they can correct a wrong new
+        // address.
         let voters = self.state.members.voters().incoming;
         let alive = voters
             .iter()
@@ -372,9 +376,9 @@ impl Replica {
         }))
     }
 
-    /// Answers a request to add a server that is a member already. A repetition of the original request succeeds. The
-    /// request is refused if the original one replaced a different server, or no server: otherwise the caller would
-    /// wait for a replacement that does not happen.
+    /// Answers a request to add a server that is already a member. An exact retry of the request that added it
+    /// succeeds. A request is refused if `replaces` differs from that of the original request: otherwise the caller
+    /// would wait for a replacement that never happens.
     fn was_added_so(
         &self,
         id: ReplicaId,
@@ -387,7 +391,8 @@ impl Replica {
         };
         let so = match member.role {
             Role::Learner => member.replaces == replaces,
-            // A voter's record does not say which server it replaced.
+            // A voter's record does not say which server it replaced. So only check that the named server is leaving or
+            // was removed.
             _ => replaces.is_none_or(goes),
         };
         let instead = match (member.replaces, replaces) {

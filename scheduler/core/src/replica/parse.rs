@@ -55,8 +55,8 @@ pub fn entry_version(content: &[u8]) -> Option<u16> {
     version.filter(|_| *format == RECORD_FORMAT)
 }
 
-/// True if an encoded entry of raft's log changes the cluster's membership, except for the one that begins it. For the
-/// fault simulator's checks.
+/// True if an encoded entry of raft's log changes the cluster's membership. False for the entry that initialises the
+/// cluster. Used by the fault simulator's checks.
 pub fn changes_members(bytes: &Bytes) -> bool {
     let entry = RaftEntry::parse_from_carllerche_bytes(bytes);
     entry.is_ok_and(|entry| entry.get_entry_type() != EntryType::EntryNormal)

@@ -50,14 +50,14 @@ impl Pending {
     pub fn remove(&mut self, index: Index, now: u64) -> Option<(Term, Origin)> {
         let entry = self.entries.remove(&index)?;
         self.applied += 1;
-        // If entries are applied faster than measured, use the new speed at once. A slowdown is measured over a longer
-        // time.
+        // If this entry was applied faster than the estimate, lower the estimate at once. Only the longer measurement
+        // in `tick` raises it.
         let took = now.saturating_sub(entry.since) / (entry.ahead + 1);
         self.each = self.each.min(took);
         Some((entry.term, entry.origin))
     }
 
-    /// Removes all entries, and returns where they came from. The next leader measures anew.
+    /// Removes all entries and returns the origin of each. Also resets the measured speed.
     pub fn end(&mut self) -> impl Iterator<Item = Origin> + use<> {
         std::mem::take(self)
             .entries

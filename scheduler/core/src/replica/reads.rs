@@ -76,11 +76,12 @@ pub enum Read {
         revision: u64,
         part: Option<u32>,
     },
-    /// The parts of a new revision that have arrived.
+    /// Which parts of an incomplete upload of a document's revision have arrived.
     Upload { name: String, upload: EntryId },
-    /// Documents whose names begin with `prefix`, are longer than it and come after `after`, each with its newest
-    /// revision. `limit` is at most [`LIST_MAX`](crate::limits::LIST_MAX); 0 means that maximum. `unsent`: only
-    /// documents whose newest revision was to be sent and was not delivered, even if that was given up.
+    /// Documents whose names begin with `prefix`, are longer than it and sort after `after`, each with its newest
+    /// revision. `limit` is at most [`LIST_MAX`](crate::limits::LIST_MAX); 0 means that maximum. With `unsent`, only
+    /// documents whose newest revision should have been sent but was not delivered, including those for which retries
+    /// have stopped.
     Documents {
         prefix: String,
         after: String,

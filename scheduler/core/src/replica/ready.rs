@@ -18,18 +18,19 @@ use crate::types::{Index, PersistId, ReplicaId, Term};
 /// A [`Persist`] that the store still has to confirm.
 pub(super) struct InFlight {
     id: PersistId,
-    /// When the order was given, in µs since the replica started.
+    /// When the write was handed to the store, in µs since the replica started.
     since: u64,
-    /// The number of the last raft `Ready` that is durable once this order is.
+    /// The number of the last raft `Ready` that becomes durable with this write.
     number: u64,
-    /// True if the order installs a snapshot. raft must not hear that the snapshot is applied before it is durable.
+    /// True if this write installs a snapshot. raft must not be told that the snapshot is applied before it is durable.
     installs: bool,
-    /// Messages of later `Ready`s that had nothing to write, but must not leave before this order is durable.
+    /// Messages from later `Ready` batches that had nothing to write. They must not be sent before this write is
+    /// durable.
     sends: Vec<(ReplicaId, Bytes)>,
 }
 
 impl Replica {
-    /// Handles the store's message that an order is durable.
+    /// Handles the store's confirmation that a write is durable.
     pub(super) fn persisted(&mut self, id: PersistId, out: &mut Output) {
         let done = self.in_flight.pop_front().expect("an order that was given");
         assert_eq!(done.id, id, "orders come back in order");
@@ -40,9 +41,10 @@ impl Replica {
         out.send.extend(done.sends);
     }
 
-    /// Reports to raft what is durable. A leader may have applied its own removal before its slow disk wrote the last
-    /// entries. raft then has no record of this server's progress, but assumes that a leader has one. So such a leader
-    /// steps down here, even if the other servers do not know of the removal yet.
+    /// Tells raft that all `Ready` batches up to `number` are durable. With a slow disk, a leader may apply its own
+    /// removal before its last entries are written. raft then no longer tracks this server's progress, yet expects to
+    /// find it for a leader. So such a leader first steps down, even if the other servers do not know of the removal
+    /// yet.
     fn wrote(&mut self, number: u64) {
         let raft = &mut self.raft.raft;
         if raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none() {
@@ -51,7 +53,7 @@ impl Replica {
         self.raft.on_persist_ready(number);
     }
 
-    /// Takes one `Ready`, if raft has one and the store has room for another order. Then gives the store its order,
+    /// Takes one `Ready`, if raft has one and the store can accept another write. Then hands the changes to the store,
     /// answers reads that are due, and sends desired sets.
     pub(super) fn ready(&mut self, out: &mut Output) {
         let mut persist = Persist::default();
@@ -71,12 +73,12 @@ impl Replica {
         self.desire(out);
     }
 
-    /// True if raft has a `Ready` and the store has room for its order.
+    /// True if raft has a `Ready` and the store can accept another write.
     pub(super) fn may_take_ready(&self) -> bool {
         self.has_room() && self.raft.has_ready()
     }
 
-    /// True if another order may be given: not too many are in flight, and no snapshot is being installed.
+    /// True if the store can accept another write: not too many are in flight, and no snapshot is being installed.
     pub(super) fn has_room(&self) -> bool {
         let most = if self.is_overdue() {
             self.config.limits.persists_in_flight_max
@@ -86,10 +88,10 @@ impl Replica {
         self.in_flight.len() < most && !self.is_installing()
     }
 
-    /// True if raft could send nothing for a whole heartbeat interval because the store is slow. More orders are
-    /// allowed then: messages leave together with entries, and a slow sync must not make this server look dead. If the
-    /// disk stalls for longer than [`STALL_MAX`], the server does fall silent, since a leader that cannot write cannot
-    /// serve either.
+    /// True if a slow store has kept raft from sending anything for a whole heartbeat interval. More writes may then be
+    /// in flight, because messages are only sent along with a write, and a slow sync must not make this server look
+    /// dead. False again once the disk has stalled for [`STALL_MAX`]: a leader that cannot write cannot serve, so it
+    /// should stop sending heartbeats.
     fn is_overdue(&self) -> bool {
         let silent = self.elapsed.saturating_sub(self.spoke_at) >= HEARTBEAT_TICKS as u64 * self.config.tick;
         let oldest = self.in_flight.front().map_or(self.elapsed, |order| order.since);
@@ -120,7 +122,8 @@ impl Replica {
         if self.halted.is_some() {
             return;
         }
-        // Snapshots are described after applying, since they cover the state as this output leaves it on disk.
+        // Build the snapshots' descriptions only after the entries are applied, because a snapshot contains the state
+        // that this output writes to disk.
         let (snapshots, messages) = messages.into_iter().partition(is_snapshot);
         self.send_snapshots(snapshots, persist, out);
         self.send(messages, &mut out.send);
@@ -147,8 +150,8 @@ impl Replica {
         self.note_number(number, persist, out);
     }
 
-    /// Notes when the `Ready` with this number will be durable: once its own write order is. A `Ready` with nothing to
-    /// write counts as durable together with the previous order, or at once if there is none.
+    /// Records which write makes the `Ready` with this number durable. Normally that is its own write. A `Ready` with
+    /// nothing to write becomes durable with the previous write, or at once if no write is in flight.
     fn note_number(&mut self, number: u64, persist: &mut Persist, out: &mut Output) {
         let nothing = persist.entries.is_empty() && persist.hard_state.is_none() && persist.install.is_none();
         if !nothing {
@@ -174,8 +177,8 @@ impl Replica {
         }
     }
 
-    /// Hands an order to the store. An order with nothing that must be durable is not confirmed, so it does not count
-    /// as in flight.
+    /// Hands a write to the store. If nothing in it must be durable, the store does not confirm it, so it does not
+    /// count as in flight.
     fn give_order(&mut self, mut persist: Persist, out: &mut Output) {
         persist.id = self.next_persist;
         if self.in_flight.back().is_some_and(|last| last.id == persist.id) {
@@ -396,8 +399,8 @@ impl Replica {
         self.answer_origin(origin, reply.map_err(Refused::Rejected), out);
     }
 
-    /// If the log is too long, cuts off its oldest applied entries. Keeps those that followers need after the snapshots
-    /// being sent to them.
+    /// If the log is too long, deletes its oldest applied entries. Keeps the entries that a follower will need once it
+    /// has received the snapshot now being sent to it.
     fn compact(&mut self, persist: &mut Persist) {
         let applied = self.state.applied();
         let keep = self.config.log_keep;

@@ -42,9 +42,9 @@ pub fn reconcile(
     let mut listed: BTreeSet<&InstanceId> = BTreeSet::new();
     for one in found {
         listed.insert(&one.started.id);
-        // Skip a machine whose launch is not applied here yet: another leader made the launch, and its entry will
-        // arrive. For an old machine the entry will never arrive, since the cluster was restored from an earlier
-        // backup: do not skip it.
+        // Skip a new machine whose launch is not applied here yet: another leader made the launch, and its log entry
+        // will arrive. Do not skip an old one: its entry will never arrive, because the cluster was restored from an
+        // earlier backup.
         let since = one.running.or(one.stopped);
         let is_old = since.is_some_and(|since| begun.0 >= since.0.saturating_add(SIGHT_DELAY_MAX));
         if one.launch.0 / LAUNCHES_PER_PLAN_MAX > state.applied() && !is_old {

@@ -165,9 +165,9 @@ impl Replica {
         self.raft.report_snapshot(to.0, status);
     }
 
-    /// The log must be kept after this index, because followers need those entries once their snapshots have arrived;
-    /// `Index::MAX` if no follower does. The log is not kept for a snapshot that takes too long to send, or when the
-    /// log grows too large. The follower then gets another snapshot.
+    /// The index after which log entries must be kept, because followers need them once their snapshots have arrived;
+    /// `Index::MAX` if no follower does. Entries are not kept for a snapshot that takes too long to send, or if the log
+    /// grows too large. The follower then gets another snapshot.
     pub(super) fn log_needed_after(&self) -> Index {
         let limits = &self.config.limits;
         if self.raft.store().bytes() > limits.snapshot_log_bytes {

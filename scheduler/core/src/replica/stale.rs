@@ -16,7 +16,7 @@ use crate::replica::io::{Answer, Output, Read};
 use crate::reply::{Refused, Rejected};
 use crate::types::{AskId, Caller, Index, Mono, ReplicaId, Term};
 
-/// When this replica last had everything that a leader reported as committed.
+/// Tracks how stale this replica's state may be: when it had last applied all that a leader reported as committed.
 #[derive(Default)]
 pub(super) struct Freshness {
     /// A commit index that a leader reported and that is not applied here yet, and a lower bound for the time of that
@@ -31,15 +31,15 @@ pub(super) struct Freshness {
     clocks: BTreeMap<ReplicaId, u64>,
     /// The last leader from which this server heard, with the leader's term and its clock reading.
     leader: Option<(ReplicaId, Term, u64)>,
-    /// The clock readings that this server has sent to leaders, oldest first. A returned reading that is not among them
-    /// is ignored: it is too old, or an earlier process of this server sent it.
+    /// The clock readings that this server has sent to leaders, oldest first. Leaders echo them back. An echoed reading
+    /// that is not in this list is ignored: it is too old, or an earlier process of this server sent it.
     told: VecDeque<u64>,
 }
 
 impl Freshness {
     fn hear(&mut self, commit: Index, now: Mono) {
-        // Under load each message reports a later commit index than is applied. Keep the oldest report until it is
-        // applied.
+        // Keep the oldest commit index that is not applied yet. Under load, the newest one is always ahead of the
+        // applied index, so waiting for it would never end.
         self.heard.get_or_insert((commit, now));
     }
 
@@ -70,9 +70,9 @@ impl Freshness {
 }
 
 impl Replica {
-    /// Adds the real commit index and the clock readings of both servers to a heartbeat, in fields that raft leaves
-    /// empty there. raft's own commit index in a heartbeat is at most what the receiver is known to have: a follower
-    /// that has just returned would believe that it is up to date.
+    /// Adds the leader's commit index and both servers' clock readings to a heartbeat, in fields that raft leaves
+    /// empty. raft caps its own commit field at what the receiver is known to have, so a lagging follower that relied
+    /// on that field would wrongly consider itself up to date.
     pub(super) fn stamp_heartbeat(&self, heartbeat: &mut Message) {
         let heard = self.freshness.clocks.get(&ReplicaId(heartbeat.to));
         heartbeat.reject_hint = self.raft.raft.raft_log.committed;
@@ -88,7 +88,8 @@ impl Replica {
         (answer.log_term, answer.index) = (clock, heard.map_or(0, |(_, _, clock)| clock));
     }
 
-    /// A reading of this server's clock for other servers to return. Never 0, which marks builds that send no readings.
+    /// A reading of this server's clock, which other servers echo back. Never 0, which marks builds that send no
+    /// readings.
     fn stamp(&self) -> u64 {
         self.now.mono.0.max(1)
     }
@@ -131,7 +132,8 @@ impl Replica {
             0 => self.now.mono,
             clock => {
                 self.freshness.clocks.insert(from, clock);
-                // If a follower's answer returns no clock reading of this term, it is unknown when the follower spoke.
+                // If the follower's answer echoes none of this leader's clock readings, it is unknown when the answer
+                // was sent.
                 if said.back == 0 {
                     return;
                 }
@@ -142,8 +144,8 @@ impl Replica {
         *voice = spoke.max(*voice);
     }
 
-    /// The latest time since which a majority of the voters is known to have answered this server as their leader. No
-    /// newer leader was elected before that time.
+    /// The latest time T such that a majority of the voters is known to have acknowledged this leader at or after T. No
+    /// newer leader can have been elected before T.
     fn heard_majority(&self) -> Option<Mono> {
         let voters = self.state.members.voters();
         let of = |voters: &[ReplicaId]| {
@@ -162,8 +164,8 @@ impl Replica {
         }
     }
 
-    /// Updates the freshness after entries were applied. A leader with a slow disk may know of committed entries that
-    /// it has not applied. Until it has, its state is as old as that of a follower that heard of the same entries.
+    /// Updates the bound on the state's age after entries were applied. A leader with a slow disk may know of committed
+    /// entries that it has not applied yet. Until it applies them, its state ages like that of a lagging follower.
     pub(super) fn freshen(&mut self) {
         if self.is_ready()
             && let Some(at) = self.heard_majority()

@@ -14,7 +14,7 @@ use crate::state::fleet::machines::Machine;
 use crate::state::fleet::sightings::by_cloud;
 use crate::types::{MicroUsd, Pool, Time};
 
-/// The prices of one pool that the log lacks.
+/// Describes which prices of one pool still have to be written to the log.
 struct Change {
     /// The log lacks the pool's prices after this time.
     from: Time,
@@ -82,7 +82,7 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
             .iter()
             .filter(|(at, price)| *at > change.from && *at <= by_cloud(now) && price.0 > 0);
         let mut of_pool: Vec<_> = unseen.map(|(at, price)| (pool.clone(), *price, *at)).collect();
-        // The current price may differ from the last one in the pool's history: then log the current price too.
+        // Also log the current price, unless it equals the last price collected from the pool's history.
         if let Some((price, noted)) = change.now
             && of_pool.last().is_none_or(|(_, last, _)| *last != price)
         {
@@ -90,8 +90,8 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
         }
         told.extend(of_pool);
     }
-    // If there are too many new prices for one entry, drop the front of the list. That drops all prices of some pools,
-    // and the oldest prices of one more pool. The pools that lose all prices get them with the next market view.
+    // If there are too many prices for one log entry, drop the front of the list. Some pools then lose all their
+    // prices, and one pool may lose only its oldest. Pools that lose all are logged at the next update of the market.
     let over = told.len().saturating_sub(PRICES_PER_ENTRY_MAX);
     told.drain(..over);
     told

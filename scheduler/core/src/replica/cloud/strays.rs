@@ -7,9 +7,9 @@ use crate::replica::Replica;
 use crate::types::{InstanceId, Time};
 
 impl Replica {
-    /// Terminates machines that are alive according to `found`, although the state recorded their end at least
-    /// [`SIGHT_DELAY_MAX`] ago. An earlier leader that was configured for another account or cluster name did not find
-    /// these machines in its lists, and so recorded their end.
+    /// Terminates machines that the cloud's list (`found`) shows as alive, although the state recorded their end at
+    /// least [`SIGHT_DELAY_MAX`] ago. This happens if an earlier leader was configured with another account or cluster
+    /// name: it could not see the machines, and so recorded them as ended.
     pub(super) fn end_strays(&mut self, region: &str, begun: Time, found: &[Found]) {
         let stray = |one: &&Found| {
             let known = self.state.machines.get(&one.started.id);
