@@ -113,8 +113,8 @@ pub struct Config {
     pub policy: PlacementLimits,
     /// Limits that hold for this server alone.
     pub limits: Limits,
-    /// How fast the wall clock and the cluster's clock go, compared with the monotonic clock. It is 1, except when a
-    /// recorded market is played faster. Leases, elections and agents' measurements use the monotonic clock.
+    /// Speed of the wall clock and the cluster's clock, as a multiple of the monotonic clock's. It is 1 unless recorded
+    /// prices are replayed faster. Leases, elections and agents' measurements use the monotonic clock.
     pub clock_rate: u64,
     /// µs between two ticks: [`TICK`] for servers that talk to each other. A single simulated replica that plays months
     /// in minutes uses longer ticks.

@@ -370,7 +370,7 @@ impl Replica {
             leader.trial.note(of, leader.clock.peek(self.now), &scale, &trial);
         }
         let scale = match control {
-            // Ignore plans made without observing machines: their empty `scale` does not mean that nothing is wanted.
+            // If the plan did not observe machines, its empty `scale` is not a decision, so ignore it.
             Some(control) if scale.is_of_a_look() => match control.scaling.mode {
                 Mode::Act => scale,
                 Mode::Observe => leader.would.keep(control, leader.clock.peek(self.now), scale),
