@@ -151,7 +151,7 @@ mod tests {
     use crate::language::Language;
     use crate::price::Price;
 
-    /// A catalogue in which every field says something.
+    /// A catalogue with a value in every field.
     fn catalogue() -> Catalogue {
         let period = Period {
             from: Some(date(2026, 3, 1)),
@@ -255,7 +255,7 @@ mod tests {
             (bytes(&[lists, displays].concat()), catalogue()),
         ] {
             assert_eq!(unpack(&stored).unwrap(), catalogue);
-            // What is packed today has the same content. Its compression may differ.
+            // The current code must produce the same content as the stored bytes. Only the compression may differ.
             assert_eq!(content(&pack(&catalogue)), content(&stored));
         }
     }
@@ -268,7 +268,8 @@ mod tests {
 
     #[test]
     fn what_is_not_a_catalogue_says_why() {
-        // Leave out the displays, so that there is only one frame. With two, a cut after the first would be no error.
+        // Leave out the displays, so that there is only one frame. With two frames, truncating the bytes after the
+        // first would leave a valid catalogue.
         let packed = pack(&Catalogue {
             displays: Vec::new(),
             ..catalogue()

@@ -24,12 +24,12 @@ const STYLE: &str = include_str!("page/page.css");
 
 const SCRIPT: &str = include_str!("page/ticks.js");
 
-/// What the browser may do: use the styles in the page and run [`SCRIPT`], which it knows by its SHA-256 hash. It may
-/// not run other scripts, load anything or send forms.
+/// The page's Content Security Policy. The browser may use inline styles and run [`SCRIPT`], identified by its SHA-256
+/// hash. It may not run other scripts, load anything or send forms.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; \
     script-src 'sha256-OEU0fL1ZGeIsHTKcXARUUZCa/uy2G9Cg5CUYCvrduSs='; base-uri 'none'; form-action 'none'";
 
-/// Longer names are cut, so that a damaged product list does not push everything else off the screen.
+/// Maximum number of characters shown of a name, so that a damaged product list cannot fill the screen.
 const NAME_CHARS: usize = 160;
 
 /// Writes a report as a page, in the report's language.
@@ -60,7 +60,7 @@ impl Page<'_> {
                     meta charset="utf-8";
                     meta http-equiv="Content-Security-Policy" content=(POLICY);
                     meta name="viewport" content="width=device-width, initial-scale=1";
-                    // Otherwise phones offer to call products' numbers.
+                    // Stops phones from turning product numbers into telephone links.
                     meta name="format-detection" content="telephone=no";
                     title { @if !store.is_empty() { (shortened(store)) " – " } (title) }
                     style { (PreEscaped(STYLE)) }

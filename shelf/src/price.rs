@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 pub struct Price(pub u32);
 
 impl Price {
-    /// The price as a number of its currency, such as `12.9`.
+    /// The price in whole currency units, such as `12.9`.
     pub fn number(self) -> f64 {
         f64::from(self.0) / 100.0
     }
 
-    /// The price nearest to a number of its currency; `None` if the number is negative, too large or not finite.
+    /// Rounds an amount such as `12.9` to hundredths; `None` if it is negative, too large or not finite.
     pub fn from_number(number: f64) -> Option<Price> {
         let hundredths = (number * 100.0).round();
         (0.0..=f64::from(u32::MAX))

@@ -186,7 +186,7 @@ fn add(shelf: &mut Shelf, number: u32, row: &Row<'_>, scene: &Scene<'_>) {
         tag: tag(pack.tag),
         ..facing(pack)
     }));
-    // A gap is as high as all packs of its row together.
+    // Each gap reaches from the top of its row's highest pack to the bottom of the lowest.
     let packs = row.packs.iter().map(|pack| pack.whole(ceiling, floor));
     let packs = packs.reduce(Spot::union).unwrap_or_default();
     shelf.gaps.extend(row.holes.iter().map(|hole| Gap {

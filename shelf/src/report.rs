@@ -105,7 +105,7 @@ pub struct Photos {
     /// Photos that the recogniser has not finished.
     pub waiting: u32,
     pub failed: u32,
-    /// How many more photos were submitted that repeat or replace one of these. No other number includes them.
+    /// Number of submitted photos that repeat or replace another photo of the visit. The other counts exclude them.
     pub repeated: u32,
 }
 
@@ -167,8 +167,8 @@ pub struct Retake {
     pub faults: Vec<Fault>,
     /// The reason in one sentence, in the report's language.
     pub text: String,
-    /// What the rep has answered. Until then, products that may be on this photo are not called missing. An app that
-    /// sends a new photo answers [`Verdict::Done`](crate::visit::Verdict::Done) after it.
+    /// The rep's answer. Until there is one, products that may be on this photo are not reported as missing. An app
+    /// should first send the new photo and then answer [`Verdict::Done`](crate::visit::Verdict::Done).
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub answer: Option<Answer>,
 }
@@ -216,7 +216,7 @@ pub struct Share {
     pub name: String,
     /// The share of facings.
     pub facings: Ratio,
-    /// The share of the summed widths, 0 to 1; `None` if widths are not known.
+    /// The share of the category's shelf by total width of facings, 0 to 1; `None` if widths are not known.
     pub linear: Option<f64>,
     /// The agreed share of facings, 0 to 1.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -15,7 +15,7 @@ use crate::geometry::Area;
 pub struct Seen {
     pub words: Vec<Word>,
     pub objects: Vec<Object>,
-    /// True if the detector knows displays. Then a photo without any shows that none is there.
+    /// True if the detector can recognise displays. Only then does a result without displays mean that there are none.
     pub finds_displays: bool,
     /// How many words and objects did not fit into the result.
     pub dropped: u32,

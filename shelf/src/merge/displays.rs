@@ -23,7 +23,7 @@ pub type Maps = BTreeMap<[usize; 2], Option<Transform>>;
 /// Whether displays on two photos are one display.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Match {
-    /// They are, and share this part of the smaller area.
+    /// Both are the same display. The value is their intersection as a fraction of the smaller area.
     Same(f64),
     Perhaps,
     Different,
@@ -84,7 +84,7 @@ impl Finder<'_> {
         }
     }
 
-    /// The displays that several photos certainly show, in groups.
+    /// Groups the displays on different photos that are certainly the same physical display.
     fn same(&self) -> Groups {
         let mut found: Vec<(f64, [Member; 2])> = Vec::new();
         for [first, second] in self.maps.keys() {
@@ -120,7 +120,7 @@ impl Finder<'_> {
         duplicates
     }
 
-    /// The photos that show each display that counts.
+    /// For each display that is not a duplicate: all photos that show it.
     fn photos_of(&self, duplicates: &BTreeMap<Place, Place>) -> BTreeMap<Place, BTreeSet<u32>> {
         let mut photos: BTreeMap<Place, BTreeSet<u32>> = BTreeMap::new();
         for member in (0..self.photos.len()).flat_map(|photo| self.members(photo)) {
@@ -131,8 +131,8 @@ impl Finder<'_> {
         photos
     }
 
-    /// Maps each display that counts, but may be a duplicate, to its possible original. Two displays on the same photo
-    /// are never duplicates of each other.
+    /// Finds displays that are not certain duplicates but may be, and maps each to its possible original. Two displays
+    /// on the same photo are never duplicates of each other.
     fn doubtful(&self, duplicates: &BTreeMap<Place, Place>) -> BTreeMap<Place, Place> {
         let photos = self.photos_of(duplicates);
         let mut certain: Vec<Member> = Vec::new();
@@ -184,7 +184,7 @@ impl Finder<'_> {
                     false => Match::Different,
                 }
             }
-            // The photos show different parts of one fixture.
+            // The photos belong to one shelving unit but do not overlap, so they show different displays.
             None if self.fixtures[one[0]] == self.fixtures[other[0]] => Match::Different,
             None | Some(None) => Match::Perhaps,
         }

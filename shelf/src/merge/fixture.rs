@@ -91,8 +91,8 @@ fn shared(photos: &[u32], read: &[&Shelf], views: &[View]) -> Shared {
     shared
 }
 
-/// Picks the photo without a frame that shares the most facings with a photo that has one. Returns the picked photo and
-/// its new frame.
+/// Adds one more photo to a fixture. Among the photos without a `Frame`, picks the one that shares the most facings
+/// with a photo that has one. Returns the picked photo's index and its new frame.
 fn attach(views: &[View], shared: &Shared, frames: &[Option<Frame>]) -> Option<(usize, Frame)> {
     let is_open = |[known, new]: &[usize; 2]| frames[*known].is_some() && frames[*new].is_none();
     let open = shared.iter().filter(|(photos, _)| is_open(photos));

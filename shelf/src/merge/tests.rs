@@ -35,7 +35,7 @@ fn photo(rows: &[&str]) -> Option<Shelf> {
     Some(shelf)
 }
 
-/// The same photo, whose right side cuts off the last facing of each row, or whose left side cuts off the first one.
+/// Marks the last facing of each row (the first, if `is_right` is false) as cut off by the photo's edge.
 fn cut(photo: Option<Shelf>, is_right: bool) -> Option<Shelf> {
     let mut shelf = photo?;
     let rows = shelf.facings.chunk_by(|one, next| one.row == next.row);
@@ -215,7 +215,7 @@ fn packs_that_a_side_cuts_off_show_how_photos_overlap() {
 
 #[test]
 fn the_rest_of_a_brand_shows_which_pack_a_side_cuts_off() {
-    // As in the test before, but too little is left of the names to know the products.
+    // The photos' edges cut off some packs. The letters that are left identify only their brands, not their products.
     let brand = |letter: &str| letter.to_uppercase().repeat(5);
     let mut shelves = [
         cut(photo(&["aabbbcddyh", "ffgggknnje"]), true),
@@ -462,16 +462,16 @@ fn any_content_is_merged_without_a_fault() {
     }
 }
 
-/// What merging does to photos of invented fixtures, in percent.
+/// How accurately photos of generated shelves are merged. All values are in percent.
 #[derive(Debug)]
 struct Figures {
     /// Excess of facings over the true number, if the facings of all photos are simply added up.
     sum: f64,
     /// The same after merging.
     merged: f64,
-    /// How many neighbouring photos were merged.
+    /// Percentage of the pairs of neighbouring photos that were merged.
     found: f64,
-    /// Percentage of these merges that were wrongly aligned.
+    /// Percentage of the merged pairs of photos that were wrongly aligned.
     misaligned: f64,
 }
 

@@ -1,4 +1,4 @@
-//! A photo as merging sees it: items in rows. Start with [`View`].
+//! The form of a photo that the merge algorithm works on: facings, gaps and tags in rows. Start with [`View`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,7 +19,7 @@ pub struct View {
     pub size: [f64; 2],
     /// The usual width of a facing.
     pub facing: f64,
-    /// How far the rows fall for each pixel to the right.
+    /// The slope of the shelf rows on the photo; positive if they descend to the right.
     pub slope: f64,
     /// The least distance from a row to the next. If there is one row only, the height of its tallest item.
     pub rise: f64,
@@ -43,7 +43,7 @@ pub struct Item {
     pub centre: [f64; 2],
     /// Width and height.
     pub size: [f64; 2],
-    /// What is to the left and to the right.
+    /// Whether the item's left and right neighbours are the same product as the item.
     pub beside: [Beside; 2],
 }
 
@@ -60,7 +60,7 @@ pub enum Kind {
 pub enum Label {
     /// A product, and its brand if it has one.
     Product(u32, Option<u32>),
-    /// The brand of a product that is not known.
+    /// Only the brand is known, not the product.
     Brand(u32),
     Price(u32),
     Gap,
@@ -184,7 +184,7 @@ impl Item {
         [self.centre[0], self.centre[1] + self.size[1] / 2.0]
     }
 
-    /// Items with the same line are in one [`Row`].
+    /// The key that groups items into a [`Row`]: whether the item is a price tag, and its row number.
     fn line(&self) -> (bool, u32) {
         (self.kind == Kind::Tag, self.row)
     }

@@ -182,7 +182,7 @@ impl Page<'_> {
     }
 }
 
-/// The name of a product, or else the customer's number.
+/// The product's name, or its SKU if it has no name.
 fn product_name(product: &str, sku: &str) -> Markup {
     name(if product.is_empty() { sku } else { product })
 }

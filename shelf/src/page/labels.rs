@@ -1,8 +1,8 @@
-//! What only the page says. Start with [`Labels`].
+//! Translated texts that only the HTML page uses. Start with [`Labels`].
 
 use crate::language::Language;
 
-/// The page's own words in one language.
+/// The texts that only the HTML page uses, in one language.
 pub struct Labels {
     pub preliminary: &'static str,
     /// Names the report's revision.

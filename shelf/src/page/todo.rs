@@ -8,7 +8,7 @@ use crate::visit::Answer;
 
 use super::{Page, name, section};
 
-/// Stands for a product's name until the name is put in.
+/// Placeholder for the product's name in a translated sentence, so that the name can get its own markup.
 const NAME: &str = "\u{fffc}";
 
 impl Page<'_> {
@@ -54,7 +54,7 @@ impl Page<'_> {
         section(self.texts.actions, &list)
     }
 
-    /// Something to tick off. The browser finds the ticks again by the checkboxes' names.
+    /// A to-do item with a checkbox. The checkbox is named `id`, so that the browser can restore its state.
     fn task(&self, id: &str, answer: Option<&Answer>, text: &Markup) -> Markup {
         html! {
             label {
@@ -70,7 +70,7 @@ impl Page<'_> {
         }
     }
 
-    /// What [`Action::text`] says, with the product's name set apart.
+    /// The action's priority and the sentence of [`Action::text`], with the product's name in bold.
     fn sentence(&self, action: &Action) -> Markup {
         let sentence = (self.texts.action)(NAME, &action.task);
         let (before, after) = sentence.split_once(NAME).unwrap_or((&sentence, ""));

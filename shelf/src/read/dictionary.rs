@@ -16,8 +16,8 @@ const GUESSED_MAX: usize = 32;
 
 /// Shortest word, in bytes, that is recognised despite two additional letters before or behind it.
 const WITHIN_MIN: usize = 6;
-/// Longest text that is split into words, and shortest word of such a split, in bytes. Shorter words occur inside too
-/// many longer ones.
+/// Limits for splitting text whose spaces were missed, in bytes: `JOINED_MAX` is the longest such text, and `PART_MIN`
+/// the shortest resulting word. Shorter words occur inside too many longer ones.
 const JOINED_MAX: usize = 48;
 const PART_MIN: usize = 4;
 

@@ -19,7 +19,7 @@ const BETWEEN_ROWS: f64 = 0.3;
 /// The boundaries between the rows of a photo. Row 0 is above the first one.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Edges {
-    /// Heights on the straightened photo, from the top.
+    /// The y coordinate of each shelf edge on the straightened photo, from top to bottom.
     levels: Vec<f64>,
     /// How far above and below its middle an edge reaches.
     reach: f64,
@@ -36,7 +36,7 @@ impl Edges {
             .map(|edge| (edge.len(), edge.iter().sum::<f64>() / edge.len() as f64))
             .collect();
         let usual = usual_distance(&edges.iter().map(|edge| edge.1).collect::<Vec<_>>()).unwrap_or(0.0);
-        // The edges with the most tags first: they decide.
+        // Sort by number of tags, most first: if two edges are too close, the one with more tags is kept.
         edges.sort_by(|one, other| other.0.cmp(&one.0).then(one.1.total_cmp(&other.1)));
         let mut levels: Vec<f64> = Vec::new();
         for (_, level) in edges {
@@ -96,7 +96,7 @@ impl Edges {
         &self.levels
     }
 
-    /// How many rows there are if something is below the last edge.
+    /// The maximum number of rows: one above each shelf edge, and one below the last.
     pub fn most_rows(&self) -> usize {
         self.levels.len() + 1
     }

@@ -6,8 +6,8 @@ use super::scene::Scene;
 use crate::seen::Photo;
 use crate::shelf::Fault;
 
-/// Below this sharpness, few words on packs can be read: of rendered photos that were blurred step by step,
-/// `shelf-text` read 94 % of the words at 0.29, and 46 % at 0.21.
+/// Minimum sharpness of a usable photo. On rendered photos with increasing blur, `shelf-text` read 94 % of the words at
+/// a sharpness of 0.29, but only 46 % at 0.21.
 const SHARPNESS_LEAST: f64 = 0.25;
 /// Below this brightness, dark packs look like the shadows between them.
 const BRIGHTNESS_LEAST: f64 = 0.12;
@@ -144,7 +144,7 @@ mod tests {
                 },
             );
             assert_eq!(faults_of(&seen), [], "seed {seed}");
-            // The photo ends above the feet of the packs in the last row.
+            // Crop the photo so that it cuts off the bottom of the packs in the last row.
             let last = truth
                 .packs
                 .iter()

@@ -17,26 +17,26 @@ const UNSURE_MAX: usize = 3;
 // The surprise (the cost) of each irregularity. A value that is higher by 1 means about three times as rare.
 /// A pack with missing or misread words.
 const MISREAD: f64 = 4.0;
-/// A pack that the photo's side cuts off: its words say little.
+/// Cost of a mismatching pack that the photo's edge cuts off. It is low because such a pack's words are unreliable.
 const CUT: f64 = 0.5;
-/// Two groups of equal packs beside each other.
+/// Cost of splitting adjacent equal packs into two groups.
 const SPLIT: f64 = 3.0;
 /// A group without a price tag.
 const NO_TAG: f64 = 4.0;
-/// A group at the photo's side whose price tag is outside the photo.
+/// Cost of a group without a price tag at the photo's edge, where the tag may be outside the photo.
 const TAG_OUTSIDE: f64 = 1.0;
-/// A price tag without packs: `SOLD_OUT` if the space above the tag is free, `STRAY_TAG` if not.
+/// Cost of a price tag without packs: `SOLD_OUT` if the space above the tag is free, `STRAY_TAG` if not.
 const SOLD_OUT: f64 = 3.5;
 const STRAY_TAG: f64 = 8.0;
 /// One more group.
 const GROUP: f64 = 1.0;
-/// A group whose words name no brand of the catalogue.
+/// Cost of a group whose words name no brand of the catalogue.
 const UNKNOWN: f64 = 4.0;
-/// A tag that is off the middle of its group, per pack width of distance. `OFF_CENTRE_IF_CENTRED` applies instead in
-/// shops that put tags in the middle.
+/// Cost per pack width of distance between a tag and the middle of its group. `OFF_CENTRE_IF_CENTRED` applies instead
+/// in shops that put tags in the middle.
 const OFF_CENTRE: f64 = 1.0;
 const OFF_CENTRE_IF_CENTRED: f64 = 3.0;
-/// A tag outside its group, for each width of a pack.
+/// Extra cost of a tag that lies beyond the ends of its group, per pack width of distance.
 const OUTSIDE: f64 = 5.0;
 
 /// Equal packs beside each other.
@@ -44,13 +44,13 @@ const OUTSIDE: f64 = 5.0;
 pub struct Group {
     /// Indexes into the row's packs. Empty: no pack belongs to the tag.
     pub packs: Range<usize>,
-    /// The pack that says what the group is.
+    /// Index of the pack that gives the group its product: the first whole, reliably recognised one, else the first.
     pub leader: usize,
     /// An index into the row's tags.
     pub tag: Option<usize>,
 }
 
-/// One way to arrange the first packs and tags of a row.
+/// One way to split the leftmost packs and tags of a row into groups: an entry of the dynamic programming table.
 #[derive(Clone, Default)]
 struct Way {
     surprise: f64,
@@ -73,7 +73,7 @@ pub struct Tags<'a> {
 /// Splits the packs of a row into groups, from left to right.
 pub fn groups(packs: &[Pack<'_>], tags: Tags<'_>) -> Vec<Group> {
     let count = tags.places.len();
-    // For each number of packs and of tags: the least surprising way to arrange them.
+    // `ways[p][t]` is the cheapest way to split the first `p` packs and the first `t` tags into groups.
     let mut ways: Vec<Vec<Option<Way>>> = vec![vec![None; count + 1]; packs.len() + 1];
     ways[0][0] = Some(Way::default());
     for from in 0..=packs.len() {
@@ -151,7 +151,7 @@ impl Tags<'_> {
         groups
     }
 
-    /// How surprising it is that a tag serves these packs.
+    /// The cost of assigning the price tag at x position `tag` to these packs. It grows with the tag's distance.
     fn distance(&self, packs: &[Pack<'_>], tag: f64) -> f64 {
         let (Some(first), Some(last)) = (packs.first(), packs.last()) else {
             return f64::INFINITY;
@@ -168,7 +168,7 @@ impl Tags<'_> {
     }
 }
 
-/// The groups that can begin with the pack at index `from`, and how surprising their words are.
+/// The groups that can begin with the pack at index `from`, each with the cost of the irregularities in its words.
 fn members(packs: &[Pack<'_>], from: usize) -> Vec<(Group, f64)> {
     let mut groups = Vec::new();
     for to in from + 1..=packs.len().min(from + GROUP_MAX) {
@@ -200,7 +200,7 @@ fn members(packs: &[Pack<'_>], from: usize) -> Vec<(Group, f64)> {
     groups
 }
 
-/// How surprising the words on a pack are if it is the same product as `leader`; `None` if it cannot be that product.
+/// The cost of assuming that `pack` is the same product as `leader`, judged by its words; `None` if it cannot be.
 fn misread(pack: &Pack<'_>, leader: &Pack<'_>) -> Option<f64> {
     if pack.equals(leader) {
         return Some(0.0);

@@ -15,11 +15,11 @@ use super::tilt::Spot;
 /// `GAP_BETWEEN_PRODUCTS` applies between different products, where shelves are often filled loosely.
 const GAP: f64 = 0.7;
 const GAP_BETWEEN_PRODUCTS: f64 = 0.95;
-/// How often a place of a group is empty.
+/// Assumed probability that a pack is missing within a group of equal packs.
 const EMPTY: f64 = 0.01;
 /// Maximum number of adjacent packs that are assumed to stand where no word was read.
 const UNREAD_MAX: f64 = 3.0;
-/// The prior for the rate of missed words: the count starts with this many words, of which this many were missed.
+/// The prior for the rate of missed words, as pseudo-counts: words in total, and missed words.
 const WORDS_BEFORE: (f64, f64) = (100.0, 1.0);
 
 /// A place where a product is missing.
@@ -65,7 +65,7 @@ impl<'a> Row<'a> {
             }
             unread.extend(packs);
         }
-        // Those that a detector has found are there already.
+        // Skip gaps that overlap one that a detector has already found.
         let is_known = |hole: &Hole| {
             self.holes
                 .iter()
@@ -154,7 +154,7 @@ impl<'a> Row<'a> {
         let hole = |(at, (number, tag)): (usize, &(usize, f64))| {
             let left = at.checked_sub(1).and_then(halfway).or(left);
             let right = halfway(at).or(right);
-            // At the end of a row, the tag is in the middle of its place.
+            // At the end of a row, the gap has no neighbour to bound it. Assume that it is centred on its tag.
             let reach = right
                 .map(|right| right - tag)
                 .or(left.map(|left| tag - left))

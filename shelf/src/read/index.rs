@@ -17,7 +17,7 @@ use crate::catalogue::{Catalogue, PRODUCTS_MAX, Product};
 /// Maximum number of words that are compared with the catalogue, per line of text and per pack.
 const READ_MAX: usize = 64;
 
-/// A catalogue, prepared for finding products by the words on them. Making it takes a moment, so keep it.
+/// A catalogue, indexed to find products by the words on their packs. It is slow to build, so reuse it.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     catalogue: Catalogue,
@@ -25,9 +25,9 @@ pub struct Index {
     marks: Vec<Mark>,
     /// Sorted by mark, then by [`Title::words`].
     titles: Vec<Title>,
-    /// For each term: indexes of the marks whose rarest term it is.
+    /// For each term: indexes of the identifying phrases (`marks`) in which it is the rarest term.
     marks_with: Lists,
-    /// For each term: indexes of the titles that contain it outside their mark.
+    /// For each term: indexes of the titles that contain it outside their identifying phrase (`Mark`).
     titles_with: Lists,
 }
 
@@ -45,7 +45,7 @@ struct Mark {
 struct Title {
     /// An index into [`Catalogue::products`].
     product: u32,
-    /// How many words the title has besides the mark, without amounts.
+    /// Number of words in the title, not counting its identifying phrase (`Mark`) or amounts such as `500 g`.
     words: u32,
 }
 
@@ -158,8 +158,8 @@ impl Index {
         self.dictionary.term(term).is_some_and(|term| !term.is_amount)
     }
 
-    /// How much a read term counts when a pack is named. It counts more if few titles contain it outside their mark,
-    /// and if it was read without a wrong letter.
+    /// The weight of a term from a photo when a pack is identified. It is higher if the term was read exactly, and if
+    /// few titles contain it outside their identifying phrase (`Mark`).
     fn weight(&self, read: &Read) -> u32 {
         let titles = read.ids.iter().map(|id| self.titles_with.of(*id).len());
         let share = self.titles.len() / titles.max().unwrap_or(0).max(1);
@@ -213,7 +213,7 @@ fn draft(product: &Product, number: u32, dictionary: &mut Dictionary, drafts: &m
     drafts.extend(all.filter(|draft| !draft.mark.is_empty()));
 }
 
-/// For each term: the marks whose rarest term it is.
+/// Indexes each identifying phrase in `marks` under its rarest term.
 fn rarest(marks: &[Mark], terms: usize) -> Lists {
     let mut counts = vec![0_u32; terms];
     for term in marks.iter().flat_map(|mark| &mark.terms) {
@@ -268,7 +268,7 @@ impl Lists {
 mod tests {
     use super::*;
 
-    /// Products with the numbers 0, 1, … from `brand / name / size / aliases`.
+    /// Builds an index from products written as `brand / name / size / aliases`. Their SKUs are 0, 1, and so on.
     pub fn index(products: &[&str]) -> Index {
         let product = |(number, text): (usize, &&str)| {
             let mut parts = text.split('/').map(|part| part.trim().to_owned());

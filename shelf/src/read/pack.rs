@@ -5,7 +5,7 @@ use strsim::normalized_levenshtein;
 use super::index::{Name, Read};
 use super::tilt::Spot;
 
-/// Names below this certainty, in percent, may be corrected by equal neighbours.
+/// If a pack is identified with less confidence than this, in percent, it may take its neighbours' product instead.
 const DOUBTFUL: u8 = 80;
 /// A word may be a misread form of another word if their similarity is at least this, 0 to 1.
 const ALIKE: f64 = 0.6;
@@ -15,8 +15,8 @@ const ABOVE_WORDS: f64 = 0.4;
 /// A pack.
 #[derive(Clone, Debug)]
 pub struct Pack<'a> {
-    /// The whole pack if a detector has found it. Otherwise the words on it, which the row widens to the pack's likely
-    /// width.
+    /// The pack's box if a detector has found it. Otherwise the box around its words, which is later widened to the
+    /// pack's likely width.
     pub spot: Spot,
     pub is_boxed: bool,
     /// True if the photo's left or right side may cut off some of the words.
@@ -28,7 +28,8 @@ pub struct Pack<'a> {
 }
 
 impl Pack<'_> {
-    /// Where the pack is in a row between `ceiling` and `floor`. If only its words were found, it stands on the floor.
+    /// The box of the whole pack, in a row between the heights `ceiling` and `floor`. If only the pack's words were
+    /// found, the box is estimated and reaches down to `floor`.
     pub fn whole(&self, ceiling: Option<f64>, floor: Option<f64>) -> Spot {
         if self.is_boxed {
             return self.spot;

@@ -77,7 +77,7 @@ fn join(packs: &mut Vec<Vec<Line>>, line: Line) {
     }
 }
 
-/// The pack with these words, without its name; `None` if they may be noise.
+/// Builds a pack from these lines of text, without identifying its product; `None` if the text may be noise.
 fn pack<'a>(lines: Vec<Line>) -> Option<Pack<'a>> {
     let spot = lines.iter().map(|line| line.spot).reduce(Spot::union)?;
     let is_cut = lines.iter().any(|line| line.is_cut);

@@ -19,8 +19,8 @@ pub const UNREAD: u8 = 50;
 /// The fraction of a pack's width that its words fill. This default applies if the photo has no adjacent equal packs to
 /// measure it on.
 const TEXT_PART: f64 = 0.75;
-/// The estimated width of a pack is at least this fraction of its place. If two packs are further apart than that
-/// allows, another place is between them.
+/// Minimum fraction of a pack's place on the shelf that its words are assumed to fill. If neighbours are too far apart
+/// for that, there must be further places between them.
 const TEXT_PART_LEAST: f64 = 0.62;
 /// A shop counts as putting tags in the middle of their groups if the median offset is at most this many pack widths.
 const CENTRED: f64 = 0.15;
@@ -121,8 +121,8 @@ impl Row<'_> {
         is_whole.then_some((tag - middle) / first.spot.width().max(1.0))
     }
 
-    /// Takes out packs that the photo's sides cut off, and tags near the sides that then have neither pack nor gap: the
-    /// next photo should show them whole.
+    /// Moves packs that the photo's sides cut off to `cut_packs`. Tags near the sides that are left without a pack or
+    /// gap move to `cut_tags`. The next photo should show these packs and tags whole.
     pub fn leave_out_cut(&mut self) {
         let usual = self.usual_width().unwrap_or(0.0);
         self.cut_packs = self.packs.extract_if(.., |pack| pack.is_cut).collect();
@@ -211,7 +211,7 @@ impl Row<'_> {
             .iter()
             .filter(|pack| !pack.is_cut && pack.name.is_same(&leader))
             .count();
-        // It is unlikely that the same words were missed on two packs.
+        // Raise the confidence if two packs were identified as this product: the same misreading on both is unlikely.
         let least = if leader.product.is_some() && same > 1 {
             CONFIRMED
         } else {
@@ -255,7 +255,7 @@ fn group_width(packs: &[Pack<'_>]) -> Option<f64> {
         .map(|pair| pair[1].spot.x() - pair[0].spot.x())
         .min_by(f64::total_cmp)?;
     let widest = packs.iter().map(|pack| pack.spot.width()).fold(0.0, f64::max);
-    // The distance may be that of several places.
+    // There may be empty places between the neighbours, so their distance may span several pack widths.
     let places = (step * TEXT_PART_LEAST / widest.max(1.0)).ceil().max(1.0);
     Some(step / places)
 }

@@ -195,7 +195,7 @@ impl<'a> Thing<'a> {
 
 impl Text<'_> {
     fn label(&self, price: Option<Price>) -> Label {
-        // `2,90` may be what is left of `12,90`.
+        // Ignore a price that the photo's edge may cut off: `2,90` may be what is left of `12,90`.
         let price = price.filter(|_| !self.is_cut);
         Label {
             price,

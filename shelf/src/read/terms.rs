@@ -85,7 +85,7 @@ fn split(text: &str) -> Vec<String> {
         match letter {
             '\'' | '’' | '´' | '`' | '\u{300}'..='\u{36f}' => {}
             '.' | ',' if within_number => word.push('.'),
-            // `6x0,33 l` is an amount of six and one of 0.33 l.
+            // Split multipacks at the `x`: `6x0,33 l` becomes the two amounts `6` and `0.33 l`.
             'x' | 'X' | '×' if within_number => end(&mut word),
             'ß' => word.push_str("ss"),
             letter if letter.is_alphanumeric() => word.extend(letter.to_lowercase()),
@@ -111,7 +111,8 @@ fn plain(word: &str) -> Term {
     }
 }
 
-/// The amount `number` of `unit`; `None` if that is no unit, or if the number is malformed or too long.
+/// Builds the term for an amount such as `500 g`; `None` if the unit is unknown, or the number is malformed or too
+/// long.
 fn amount(number: &str, unit: &str) -> Option<Term> {
     let (_, common, thousandths) = UNITS.iter().find(|(printed, ..)| *printed == unit)?;
     let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));

@@ -22,7 +22,7 @@ pub const USUAL: Noise = Noise {
     turn: 0.06,
 };
 
-/// Products of `brand / name`, numbered from 0.
+/// Builds an index from products written as `brand / name`. Their SKUs are 0, 1, and so on.
 fn index(products: &[&str]) -> Index {
     let product = |(number, text): (usize, &&str)| {
         let (brand, name) = text.split_once(" / ").expect("a brand and a name");

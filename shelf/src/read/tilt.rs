@@ -17,7 +17,8 @@ pub struct Direction {
     pub y: f64,
     /// Height over width: positive if the line falls to the right.
     pub slope: f64,
-    /// How much the direction counts: the square of its length in pixels, because its ends are off by some pixels.
+    /// The direction's weight in the fit: the square of its length in pixels. Ends are off by a few pixels, so longer
+    /// lines give more precise slopes.
     pub weight: f64,
 }
 

@@ -29,12 +29,13 @@ impl Draft {
         }
     }
 
-    /// The action's name. It depends on what is wrong and not on photos, so that answers stay with the action when more
-    /// photos come. The product's number may contain anything, so it comes last.
+    /// The action's id. It depends only on the problem, not on photos, so that answers stay with the action when more
+    /// photos arrive. The SKU may contain any character, so it comes last.
     fn id(&self) -> String {
         let sku = &self.sku;
         match &self.task {
-            // Whether the place of a missing product is visible may change from photo to photo.
+            // Both tasks share an id, because a new photo may show the product's empty place and turn one into the
+            // other.
             Task::Refill | Task::Place => format!("missing:{sku}"),
             Task::MoreFacings { .. } => format!("facings:{sku}"),
             Task::Move {

@@ -11,7 +11,8 @@ impl Fit<'_> {
     pub fn check(&self, scene: &Scene) -> PlanogramCheck {
         let places = self.planogram.places.iter().zip(&self.right);
         let places = places.filter(|(place, _)| self.bays.contains(&place.bay));
-        // Planned facings by product, and by shelf and product; right and planned facings by bay and shelf.
+        // `products` and `on_shelves` count planned facings, by product and by shelf and product. `shelves` counts
+        // correctly placed and planned facings, by bay and shelf.
         let mut products: BTreeMap<&str, u32> = BTreeMap::new();
         let mut on_shelves: BTreeMap<(u32, &str), u32> = BTreeMap::new();
         let mut shelves: BTreeMap<(u32, u32), [u32; 2]> = BTreeMap::new();
@@ -66,7 +67,7 @@ impl Fit<'_> {
     }
 }
 
-/// Adds planned facings, of which a customer's file may have any number.
+/// Adds with saturation, because a customer's file may plan any number of facings.
 fn add(sum: &mut u32, facings: u32) {
     *sum = sum.saturating_add(facings);
 }

@@ -60,7 +60,8 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// The categories of photos that the rep has not taken again yet. A photo of which nothing is known may show anything.
+/// The product categories on photos that still need a retake. `None` if such a photo has no known category, because it
+/// may then show any.
 fn hidden<'a>(scene: &Scene<'a>, retakes: &[Retake]) -> Option<BTreeSet<&'a str>> {
     let mut hidden = BTreeSet::new();
     for retake in retakes.iter().filter(|retake| retake.may_hide()) {
@@ -72,8 +73,8 @@ fn hidden<'a>(scene: &Scene<'a>, retakes: &[Retake]) -> Option<BTreeSet<&'a str>
     Some(hidden)
 }
 
-/// The categories that count as photographed: the photos show at least as many of their products as must-stock products
-/// are missing. If more are missing, the photos more likely show another category, with a stray or misread product.
+/// The categories that count as photographed: those with at least as many different products seen as must-stock
+/// products missing. With fewer seen, the photos more likely show another category plus a stray or misread product.
 fn photographed<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeSet<&'a str> {
     let mut seen: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for pack in scene.counted() {

@@ -34,7 +34,7 @@ pub struct Stand {
 pub struct Spot {
     /// The fixture and the row, as indexes.
     pub row: [usize; 2],
-    /// Facings have odd numbers from the left, and the spaces between them even ones.
+    /// Position in the row, from the left. Facings have the odd numbers, and the spaces between them the even ones.
     pub order: usize,
 }
 

@@ -44,7 +44,7 @@ pub struct Match {
 pub struct Span {
     row: [usize; 2],
     orders: Range<usize>,
-    /// The facings at its ends, as a photo shows them.
+    /// A photo's index, and the area on it that covers the facings at the span's ends (one, if it shows only one).
     pub area: (u32, Area),
 }
 
@@ -113,8 +113,8 @@ impl<'a> Fit<'a> {
 }
 
 impl Match {
-    /// The part of the row where a place should be, and its distance: how many planned places its two ends are from
-    /// that place, in total.
+    /// The part of this row where the planned `place` should be: between the nearest correctly placed facings on either
+    /// side. Also returns the sum of their distances from `place`, counted in places of the planogram.
     fn span(&self, place: usize, layout: &Layout) -> Option<(usize, Span)> {
         let left = self.pairs.iter().rev().find(|(other, _)| *other < place);
         let right = self.pairs.iter().find(|(other, _)| *other > place);
@@ -128,7 +128,7 @@ impl Match {
         let span = Span {
             row: self.row,
             orders: left.map_or(0, |left| order(left) + 1)..right.map_or(usize::MAX, order),
-            // If no photo shows both ends, one is enough.
+            // If the two ends of the span are on different photos, use only the left end.
             area: shown.reduce(|one, other| match one.0 == other.0 {
                 true => (one.0, one.1.union(other.1)),
                 false => one,

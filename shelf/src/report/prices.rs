@@ -76,8 +76,8 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> Vec<PriceCheck> 
     checks.collect()
 }
 
-/// The price of each tag that counts. If photos show the same tag with different prices, one was misread. The agreed
-/// price then wins, because a misreading hardly ever gives exactly that price.
+/// One price reading for each physical tag. If photos show the same tag with different prices, one was misread. The
+/// agreed price then wins, because a misreading hardly ever gives exactly that price.
 fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>> {
     let mut readings: BTreeMap<Place, Reading> = BTreeMap::new();
     for (place, tag) in tags(scene.shelves) {

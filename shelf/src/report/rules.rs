@@ -69,20 +69,19 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// What all kinds of rules have: the scope, what they are about (the product's number, or a brand) and the days.
+/// The fields that all kinds of rules share: scope, subject (a SKU or a brand) and period of validity.
 type Parts<'r> = (&'r Scope, &'r str, &'r Period);
 
 /// The rules of one kind for a store and a day.
 struct Applying<'a, R> {
-    /// The rules of each scope that covers the store, the narrowest scope first. Each list is sorted by what its rules
-    /// are about.
+    /// The rules of each scope that covers the store, the narrowest scope first. Each list is sorted by SKU or brand.
     scopes: [&'a [R]; 4],
     parts: fn(&R) -> Parts<'_>,
     day: Date,
 }
 
 impl<'a, R> Applying<'a, R> {
-    /// `rules` is sorted by scope and then by what they are about, as catalogues are.
+    /// `rules` must be sorted by scope and then by SKU or brand, as in a catalogue.
     fn new(rules: &'a [R], parts: fn(&R) -> Parts<'_>, store: &Store, day: Date) -> Applying<'a, R> {
         let scopes = [
             Scope::Store(store.store.clone()),

@@ -74,7 +74,7 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// The facings that count of a product.
+    /// The facings of a product, without duplicates from overlapping photos.
     pub fn facings(&self, sku: &str) -> &[Place] {
         self.by_sku.get(sku).map_or(&[], Vec::as_slice)
     }
@@ -83,7 +83,7 @@ impl<'a> Scene<'a> {
         self.packs.get(place.photo as usize)?.get(place.index as usize)
     }
 
-    /// The facings that count: those that several photos show are there once.
+    /// All facings on the photos, without duplicates from overlapping photos.
     pub fn counted(&self) -> impl Iterator<Item = &Pack<'a>> {
         self.packs.iter().flatten().filter(|pack| pack.counts())
     }

@@ -17,7 +17,7 @@ struct Part {
     mm: Option<u64>,
 }
 
-/// A category's whole shelf, and the parts of it that belong to somebody or are unknown.
+/// Facing counts and widths of one category: in total, and for each brand, each manufacturer and unrecognised packs.
 struct Category<'a> {
     all: Part,
     owners: BTreeMap<(ShareKind, &'a str), Part>,

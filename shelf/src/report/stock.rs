@@ -12,16 +12,16 @@ use super::{NotChecked, Task, WhyNotChecked};
 /// What was found out about the must-stock products.
 #[derive(Default)]
 pub struct Stock {
-    /// Number of must-stock products that were seen. It counts only those that could have been called missing if no
-    /// photo had shown them; other seen products are counted nowhere.
+    /// Number of must-stock products that were seen. A product counts only if the photos are sufficient to report it as
+    /// missing, had it not been seen.
     pub seen: u32,
     pub missing: u32,
     pub not_checked: Vec<NotChecked>,
     pub drafts: Vec<Draft>,
 }
 
-/// Checks all must-stock products. What is not certain is not claimed: a facing that was not recognised may be a
-/// missing product, or one more facing of a product that has too few.
+/// Finds must-stock products that are missing or have too few facings. Reports neither problem if unrecognised facings
+/// could be the ones that are lacking.
 pub fn check<'a>(
     scene: &Scene<'a>,
     rules: &Rules<'a>,

@@ -134,8 +134,8 @@ fn an_unknown_facing_counts_in_the_category_beside_it() {
     let unknown: Vec<_> = unknown
         .map(|share| (share.category.as_str(), share.facings))
         .collect();
-    // The first unknown facing is as near to oat as to mint, so its left neighbour decides. The unknown facing below is
-    // nearest to oat.
+    // An unknown facing takes the category of the nearest known one. The first is equally near to oat and mint, so its
+    // left neighbour wins. The one on the row below is nearest to oat.
     assert_eq!(
         unknown,
         [("cereals", Ratio::new(2, 4)), ("tea", Ratio::new(2, 4))]
@@ -258,7 +258,7 @@ fn nothing_is_called_missing_that_an_unread_photo_may_show() {
     let visited = Visited::new(catalogue, &["oat"]);
     let why = |visited: &Visited| {
         let report = visited.report();
-        // What was seen so far says nothing about availability.
+        // Availability is reported only when the report can also say that nut is missing.
         let checked = report.figures.availability.is_some();
         assert_eq!(
             checked,
@@ -281,7 +281,7 @@ fn nothing_is_called_missing_that_an_unread_photo_may_show() {
     assert_eq!(why(&failed), Some(WhyNotChecked::RetakeNeeded));
     let retakes = failed.report().retakes;
     assert_eq!(retakes[0].text, "Take photo 2 again: it could not be read.");
-    // The rep moves on without this photo.
+    // The rep answers that the photo cannot be taken again.
     failed.answer(&retakes[0].id, Verdict::NotPossible);
     assert_eq!(why(&failed), None);
 }
@@ -434,7 +434,8 @@ fn a_misread_price_is_not_a_wrong_price() {
 
 #[test]
 fn what_costs_the_most_sales_comes_first() {
-    // Rice is important, corn is of another manufacturer, and too few packs cost more sales than a wrong price.
+    // Expected order: rice has a must-stock priority; nut's lack of facings ranks above oat's wrong price; corn is a
+    // competitor's product; wheat is not must-stock.
     let catalogue = catalogue()
         .must_stock(&[("rice", 2, 1), ("nut", 2, 0), ("oat", 1, 0), ("corn", 1, 0)])
         .prices(&[("oat", 199), ("corn", 149), ("wheat", 99)]);

@@ -59,7 +59,8 @@ impl<'a> Unknown<'a> {
         if self.beside.contains(&product.sku.as_str()) {
             return true;
         }
-        // A price tag is for one product. If the other facings above the tag are another product, so is this facing.
+        // A price tag is for one product. If other facings above this facing's tag are a different product, this facing
+        // is that product too.
         let is_another = self.pack.facing.tag.is_some() && !self.beside.is_empty();
         if self.pack.sku.is_some() || is_another {
             return false;

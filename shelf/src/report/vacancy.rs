@@ -30,7 +30,7 @@ struct Vacancy<'a> {
     price: Option<Price>,
     /// The facings to the left and right.
     beside: [Option<&'a Pack<'a>>; 2],
-    /// The same place, seen from its left and from its right neighbour.
+    /// The empty place's position on the shelving unit, derived once from its left and once from its right neighbour.
     spots: [Option<Spot>; 2],
 }
 
@@ -154,9 +154,9 @@ fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) 
 }
 
 impl Vacancy<'_> {
-    /// True if the place belongs to a neighbouring product, which only has too few facings. A place without a price
-    /// must be between that product's facings. A place with a price must show that product's price, and the neighbour
-    /// must have no tag of its own.
+    /// True if the empty place belongs to a neighbouring product that has too few facings. Without a price, this holds
+    /// if both neighbours are the same product. With a price, it holds if that is the agreed price of a neighbour that
+    /// has no tag of its own.
     fn belongs_to_neighbour(&self, scene: &Scene, rules: &Rules) -> bool {
         let [left, right] = self.beside.map(|pack| pack?.sku);
         let Some(price) = self.price else {
@@ -164,7 +164,7 @@ impl Vacancy<'_> {
         };
         let mut beside = self.beside.iter().flatten();
         beside.any(|pack| {
-            // This photo may end before the neighbour's tag, so also look at the photo on which the neighbour counts.
+            // The neighbour's tag may be outside this photo. If the neighbour is a duplicate, check its original too.
             let counted = pack.facing.duplicate_of.and_then(|place| scene.pack(place));
             let has_tag = pack
                 .facing

@@ -77,7 +77,7 @@ impl Store {
         store
     }
 
-    /// The groups of one row. Some continue a group of the row above, as the blocks of a brand do.
+    /// Generates the groups of equal packs for one row. Some repeat the group above them, as on real shelves.
     fn groups(&mut self, above: &[Group], longest: u32, width: f64) -> Vec<Group> {
         let mut groups = Vec::new();
         let mut left = self.dice.random_range(0.0..4.0);
@@ -190,7 +190,7 @@ impl Store {
     }
 }
 
-/// Numbers the rows from the first one on the photo.
+/// Renumbers the rows so that the topmost row on the photo is 0.
 fn number_rows(shelf: &mut Shelf) {
     let facings = shelf.facings.iter_mut().map(|facing| &mut facing.row);
     let gaps = shelf.gaps.iter_mut().map(|gap| &mut gap.row);

@@ -24,7 +24,7 @@ const RIVAL: u32 = 2;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Name<'a> {
     pub product: Option<&'a Product>,
-    /// Also given if the product is known, unless it has no brand.
+    /// The pack's brand. It is also set when `product` is known, unless that product has no brand.
     pub brand: Option<&'a str>,
     /// In percent.
     pub confidence: u8,
@@ -113,8 +113,8 @@ impl Index {
         best.name(rivals, is_exact)
     }
 
-    /// The products that the pack may be. Of products with the same mark and the same read words, only the two with the
-    /// fewest unread words are returned: more would not change the result.
+    /// The products that the pack may be. If several match the same identifying phrase (`Mark`) and the same other
+    /// words, returns only the two with the fewest unread words: more would not change the result.
     fn candidates(&self, pack: &[Read]) -> Vec<Candidate<'_>> {
         let bits = (0..)
             .zip(pack)
@@ -133,7 +133,8 @@ impl Index {
         found
     }
 
-    /// Adds products whose mark was read. `marked` has the bits of the read terms that belong to the mark.
+    /// Adds the products of `mark`, an identifying phrase that was read on the pack. `marked` has one bit set for each
+    /// term on the pack that belongs to this phrase.
     fn add_candidates<'a>(
         &'a self,
         mark: &Mark,
@@ -141,7 +142,7 @@ impl Index {
         read: &BTreeMap<TermId, u64>,
         found: &mut Vec<Candidate<'a>>,
     ) {
-        // If only the mark was read, the two titles with the fewest words fit best.
+        // Always include the two shortest titles: they fit best if no word besides the brand or other mark was read.
         let mut titles: Vec<(u32, u64, u32)> =
             mark.titles.clone().take(2).map(|title| (title, 0, 0)).collect();
         for (term, bit) in read {

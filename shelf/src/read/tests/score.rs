@@ -7,7 +7,7 @@ use crate::shelf::{Facing, Shelf};
 #[derive(Debug, Default)]
 pub struct Score {
     packs: u32,
-    /// Packs with a facing in their place and row.
+    /// Number of real packs for which a facing was found in the right place and row.
     found: u32,
     /// Packs with the right product, and with the right price.
     products: u32,

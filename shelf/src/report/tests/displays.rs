@@ -80,7 +80,7 @@ fn displays_are_compared_with_what_this_store_agreed_to() {
         found(&report),
         [("", 2, 1, None), ("Greniva", 1, 2, None), ("Holmara", 2, 2, None)]
     );
-    // These displays count: one of the two of other brands, one of Greniva, and two of Holmara.
+    // Found displays count only up to the agreed number: 1 for other brands, 1 for Greniva, 2 for Holmara.
     assert_eq!(report.figures.displays, ratio(4, 5));
     assert_eq!(report.figures.perfect_store, Some(0.8));
 

@@ -53,7 +53,7 @@ pub fn catalogue() -> Catalogue {
 }
 
 impl Catalogue {
-    /// Demands products, each with its least number of facings and its priority.
+    /// Sets the must-stock rules, each as SKU, minimum number of facings and priority.
     pub fn must_stock(mut self, rules: &[(&str, u32, u32)]) -> Catalogue {
         self.must_stock = rules
             .iter()
@@ -68,7 +68,7 @@ impl Catalogue {
         self
     }
 
-    /// Agrees prices in cents, with a tolerance of 5.
+    /// Sets the agreed prices in cents, each with a tolerance of 5 cents.
     pub fn prices(mut self, prices: &[(&str, u32)]) -> Catalogue {
         self.prices = prices
             .iter()
@@ -99,7 +99,7 @@ impl Catalogue {
         self
     }
 
-    /// Agrees shares of facings, in thousandths, with their weights.
+    /// Sets the targets, each as category, brand, share of facings in thousandths, and weight.
     pub fn targets(mut self, targets: &[(&str, &str, u32, u32)]) -> Catalogue {
         self.targets = targets
             .iter()
