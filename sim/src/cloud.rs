@@ -21,7 +21,7 @@ use spells::{Manner, Spells};
 /// Normal behaviour of the simulated cloud.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Nature {
-    /// Longest time for which new machines are missing from lists, in µs.
+    /// Longest delay until a new machine appears in answers to list calls, in µs.
     pub lag: u64,
     /// Maximum number of machines that a pool has at once, unless [`SimCloud::rooms`] has another number for it.
     pub room: u32,
@@ -93,7 +93,7 @@ pub struct Instance {
     pub launch: LaunchId,
     /// When the machine was created.
     pub began: u64,
-    /// The time from which lists show the machine.
+    /// The time from which answers to list calls include the machine.
     pub shown: u64,
     /// The time from which the machine runs; updated at each restart.
     pub runs: u64,
@@ -117,8 +117,8 @@ impl Instance {
     }
 }
 
-/// What was answered for an idempotency token: a hash of the request, and the started machines. A repeated request gets
-/// the same machines, but no reasons for missing ones.
+/// What the cloud remembers for an idempotency token: a hash of the request, and the machines that it started. A retry
+/// gets the same machines, but not the reasons why others could not start.
 struct Answered {
     request: u64,
     started: Vec<Started>,
@@ -147,12 +147,12 @@ pub struct SimCloud {
     pub dry: BTreeMap<Pool, u64>,
     /// Zones whose network has no free address, and until when.
     pub full: BTreeMap<String, u64>,
-    /// Current spot prices. A machine does not start if its price limit is below the price; without a price, any limit
-    /// will do.
+    /// Current spot prices. A machine does not start if its price limit is below its pool's price. In a pool without an
+    /// entry here, any limit is accepted.
     pub prices: BTreeMap<Pool, MicroUsd>,
     /// Capacities of pools that differ from [`Nature::room`].
     pub rooms: BTreeMap<Pool, u32>,
-    /// Cost of a stopped machine, in millionths of USD an hour: its volume.
+    /// Cost of a stopped machine, which pays only for its volume, in millionths of USD an hour.
     pub volume: MicroUsd,
     /// Counters of calls and their outcomes.
     pub calls: BTreeMap<&'static str, u64>,
@@ -231,7 +231,7 @@ impl SimCloud {
         *self.calls.entry(what).or_default() += 1;
     }
 
-    /// Draws how long a call or its answer is on the way, in µs.
+    /// Draws the network latency of a call or its answer, in µs.
     pub fn way(&mut self) -> u64 {
         self.rng.scaled(20 * MILLISECOND, 3 * SECOND)
     }
@@ -247,8 +247,8 @@ impl SimCloud {
         };
         let takes = bucket.spend(now, 1);
         self.count(name);
-        // The cluster must keep to the account's rate, so count each call beyond it. Starts of stopped machines are
-        // exempt: a new leader may repeat those of the previous leader, which may have used up the limit.
+        // The cluster must stay within the account's rate limit, so count each call that exceeds it. Starts of stopped
+        // machines are exempt: a new leader may repeat such calls after the previous leader has used up the limit.
         if !takes && !matches!(call, CloudCall::Start { .. }) {
             self.count(BEYOND);
         }
@@ -339,8 +339,8 @@ impl SimCloud {
                 if !lacked.contains(&why) {
                     lacked.push(why);
                 }
-                // Take the machine from another pool if the zone has no free address, or if the answer is to be
-                // `Manner::Elsewhere`.
+                // Try the launch's other pools if the zone has no free address, or if the fault `Manner::Elsewhere` is
+                // injected.
                 if elsewhere || lack == Lack::Addresses {
                     let mut others = wanted.choices.iter().filter(|other| *other != choice);
                     one = others
@@ -475,8 +475,8 @@ impl SimCloud {
         self.end(now, id, false);
     }
 
-    /// Moves machines that no list shows any more to `past`, once an hour. A simulation of months has thousands of
-    /// them, and each launch looks through all of `instances`.
+    /// Once an hour, moves ended machines that list calls no longer return to `past`. This keeps launches fast: each
+    /// scans all of `instances`, and a simulation of months has thousands of ended machines.
     pub fn forgets(&mut self, now: u64) {
         if now < self.forgot + SHOWN {
             return;

@@ -17,7 +17,7 @@ use crate::rng::Rng;
 const DAY: usize = 24;
 /// Hours in a week.
 const WEEK: usize = 7 * DAY;
-/// How many times the hours are resampled at random, to estimate how good a choice would be in other, similar hours.
+/// Number of random resamples of the recorded use. They estimate how good the advice would be for similar use.
 const DRAWS: u64 = 1_000;
 /// Hours in a month, as AWS counts.
 pub const MONTH: f64 = 730.0;
@@ -54,19 +54,19 @@ pub struct Advice {
     pub kind: Kind,
     /// Region, zone id and instance type of the commitment; empty where it is not bound to them.
     pub of: (String, String, String),
-    /// How much the first unit (one machine, or a cent an hour of a savings plan) must be used to save money, in
-    /// percent of the time.
+    /// Utilisation above which the first unit of the commitment saves money, in percent of the time. A unit is one
+    /// machine, or a cent an hour of a savings plan.
     pub break_even: f64,
-    /// How much the first unit is really used, in percent of the time.
+    /// Actual utilisation of the commitment's first unit (one machine, or a cent an hour), in percent of the time.
     pub used: f64,
     /// Number of machines to reserve, or USD an hour to commit to; 0 means to buy nothing.
     pub units: f64,
-    /// Savings in USD a month if machines are used as in the given hours. [`Kind::Capacity`] has no discount, so this
-    /// is 0 or negative: what one machine costs while it is idle.
+    /// Savings in USD a month if the recorded use continues. [`Kind::Capacity`] has no discount, so for it this is 0 or
+    /// negative: minus the cost of one machine's idle time.
     pub saves: f64,
-    /// How wrong the advice may be if the future differs from these hours, in USD a month: how much more the best
-    /// choice would save. This is the 95th percentile over random resamples of the hours. `None` if there is only a
-    /// single day, which cannot be resampled.
+    /// How much more the best commitment would save than the advised one if future use differs from the recorded use,
+    /// in USD a month. This is the 95th percentile over random resamples of the recorded hours. `None` if they cover
+    /// only a single day, which cannot be resampled.
     pub regret: Option<f64>,
 }
 
@@ -203,7 +203,8 @@ fn covered(hours: &[f64], unit: usize) -> f64 {
     used.sum::<f64>() / hours.len().max(1) as f64
 }
 
-/// The cheapest number of units: each unit that is used for more than the share `break_even` of the time saves money.
+/// The number of units of a commitment that saves the most. A unit saves money if its utilisation is above
+/// `break_even`.
 fn units(hours: &[f64], break_even: f64) -> usize {
     let most = hours.iter().copied().fold(0.0, f64::max).ceil() as usize;
     // Binary search: each further unit is used less than the one before.
@@ -244,7 +245,7 @@ fn best(hours: &[f64], discount: f64, price: f64, mut rng: Rng) -> Best {
     }
 }
 
-/// Resamples the hours in blocks, with repetition: whole weeks, or days if there are fewer than two weeks.
+/// Resamples the hours with replacement, in blocks of whole weeks, or of days if there are fewer than two weeks.
 fn drawn(hours: &[f64], rng: &mut Rng) -> Vec<f64> {
     let whole = if hours.len() >= 2 * WEEK { WEEK } else { DAY };
     let blocks: Vec<&[f64]> = hours.chunks(whole).collect();
@@ -310,8 +311,8 @@ mod tests {
 
     #[test]
     fn bursts_count_with_their_part_of_the_hour() {
-        // 60 machines for a minute each hour equal one machine for the full hour. Half a machine is not worth a
-        // commitment.
+        // 60 machines for a minute each hour equal one machine for the full hour, which is worth reserving. A machine
+        // that runs for a quarter of each hour is not.
         let minutes = advise(&base(vec![HOUR; WEEK]), DISCOUNTS, 1);
         assert_eq!(of(&minutes, Kind::Zonal).units, 1.0);
         let half = advise(&base(vec![HOUR / 4; WEEK]), DISCOUNTS, 1);

@@ -63,7 +63,7 @@ pub struct Model {
     keys: BTreeMap<(String, Vec<u8>), (JobId, Time)>,
     /// Bytes that the cluster keeps for each job and its photos. They count for the limit `open_bytes_max`.
     bytes: BTreeMap<JobId, u64>,
-    /// For each job, the number after its highest task that was ever assigned. First attempts are assigned in order.
+    /// For each job, one more than the highest task index that was ever assigned. First attempts are assigned in order.
     fresh: BTreeMap<JobId, u64>,
     /// The worker that holds each task, and the fence (the log index of the assignment).
     held: BTreeMap<(JobId, u64), (Given, WorkerId)>,
@@ -85,8 +85,8 @@ pub struct Model {
     /// Limits of individual environments; 0 means that the cluster's setting applies.
     own: BTreeMap<String, Allotment>,
     lasts: BTreeMap<JobId, Lasts>,
-    /// Photos that arrived together, in one open or append. The key is the job and the first task, the value the number
-    /// of photos and their deadline.
+    /// Groups of photos that were submitted together, when a job was opened or appended to. The key is the job and the
+    /// group's first task; the value is the number of photos and their deadline.
     appends: BTreeMap<(JobId, u64), (u64, Option<Time>)>,
     /// For each job, the first task that was not marked as late. Photos are marked in groups, once their deadline has
     /// passed.
@@ -343,8 +343,8 @@ impl Model {
     /// and for the cluster) and on kept bytes.
     fn has_room(&self, environment: &str, more: u64, bytes: u64) -> bool {
         let kept: u64 = self.bytes.values().sum();
-        // The total includes ended jobs, which do not count for the limit. Only if the total is above the limit, count
-        // again without them, which is slower.
+        // `kept` includes the bytes of ended jobs, which do not count for the limit. Summing without them is slower, so
+        // do that only if the limit seems to be exceeded.
         if kept + bytes > self.settings.open_bytes_max {
             let live = self.bytes.iter().filter(|(job, _)| !self.is_over(**job));
             if live.map(|(_, bytes)| bytes).sum::<u64>() + bytes > self.settings.open_bytes_max {
@@ -433,8 +433,8 @@ impl Model {
         }
     }
 
-    /// Moves the last tasks of a run to another worker. The current worker must still hold all of them, none may be
-    /// suspect or have been moved too often, and the other worker must not be draining.
+    /// Moves the last tasks of a run to another worker. Does nothing if the current worker no longer holds all of them,
+    /// if one is suspect or was moved too often, or if the other worker is unknown or draining.
     fn take_back(&mut self, index: Index, piece: &Regive) {
         let tasks = || (piece.first..piece.first + piece.count).map(|task| (piece.job, task));
         let holds = |task| self.held.get(&task) == Some(&(piece.given, piece.from));

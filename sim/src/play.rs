@@ -133,14 +133,15 @@ const STEPS_LEAST: u64 = 100;
 /// may be.
 const STEPS_PLAYED: u64 = 30_000;
 
-/// The time step for a simulation of `length` µs with photos due within `deadline` µs. For deadlines from 10 s on, it
-/// is at most a hundredth of the deadline: such steps change the cost less than another seed does.
+/// The time step for a simulation of `length` µs with photos due within `deadline` µs. For deadlines of 10 s or more,
+/// it is at most a hundredth of the deadline. The error that such steps cause in the cost is smaller than the variation
+/// between seeds.
 pub fn step(deadline: u64, length: u64) -> u64 {
     let step = (length / STEPS_PLAYED).clamp(deadline / STEPS, deadline / STEPS_LEAST);
     step.clamp(STEP_MIN, STEP_MAX)
 }
 
-/// The normal behaviour of a cloud that fulfils all requests, up to its capacity and quota.
+/// Settings for a simulated cloud without faults: it fulfils all requests, up to its capacity and quota.
 pub fn kind() -> Nature {
     Nature {
         room: POOL_ROOM,

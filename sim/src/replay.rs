@@ -24,8 +24,8 @@ use crate::play::{Played, PlayedError, Timing, Wave};
 
 /// Maximum number of differences between the decisions of the two policies that a replay keeps.
 const DIFFERENCES_MAX: usize = 10_000;
-/// The number of the policy to compare with. In a live cluster, a policy on trial has a log index as its number. Any
-/// value except 0 will do here.
+/// The id of the policy to compare with. A live cluster identifies a policy on trial by a log index; in a replay, any
+/// value except 0 will do.
 const OTHER: u64 = 1;
 
 /// The state of a replay. Feed it with [`Replay::add`].
@@ -123,9 +123,8 @@ impl Replay {
             since: OTHER,
             scaling: other,
         });
-        // The recorded fleet also contains what the recorded policy remembers: which pools it found too expensive. The
-        // policy to compare with has its own memory, in `book`. If both policies are the same, it uses the recorded
-        // memory.
+        // The recorded fleet includes the spot pools that the recorded policy had marked as dear. The policy to compare
+        // with keeps its own marks in `book`, so use those, unless both policies are the same.
         let seen = self.book.fleet(&fleet).filter(|_| !same).unwrap_or(fleet);
         let scale = capacity(look.at, look.now, &seen);
         let before = self.book.differed;

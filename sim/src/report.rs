@@ -23,8 +23,8 @@ pub struct Page {
     pub about: String,
     /// The page's content, in order.
     pub parts: Vec<Part>,
-    /// How many headings are shown with their content. The content below the other headings appears after a click.
-    /// `None`: everything is shown.
+    /// Number of sections that are expanded at first. The later ones are collapsed until a click. `None`: all are
+    /// expanded.
     pub open: Option<usize>,
 }
 
@@ -151,8 +151,8 @@ impl Part {
     fn write(&self, html: &mut String) {
         // Writing to a string cannot fail.
         let _ = match self {
-            // This case does not occur: `Page::html` writes headings itself, because it knows which headings hide their
-            // content until a click.
+            // This case does not occur: `Page::html` writes headings itself, because it knows which sections are
+            // collapsed.
             Part::Heading(text) => writeln!(html, "<h2>{}</h2>", escaped(text)),
             Part::Text(text) => writeln!(html, "<p>{}</p>", prose(text)),
             Part::Terms(all) => {

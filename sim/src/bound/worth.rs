@@ -1,5 +1,5 @@
-//! Photo values and rents, as `bound.rs` explains them. This module checks that no machine *gains* with them, which
-//! would mean that it earns more than it costs. From such values follows the lower bound.
+//! Derives the lower bound on costs from photo values and rents, which `bound.rs` explains. The bound is valid only if
+//! no machine *gains* with these numbers, that is, earns more than it costs. This module checks that.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,8 +14,8 @@ pub const WORTH_MAX: u64 = 1 << 62;
 /// Highest rent of a place (a pool's capacity for one machine), in millionths of USD an hour. A pool without capacity
 /// also has this rent.
 pub const RENT_MAX: u64 = 1_000_000_000_000;
-/// If machines gain, photo values are lowered by a little more than necessary: by this share in the first round, and by
-/// twice as much in each further round. After thirty rounds the values are 0, so the loop ends.
+/// Margin for lowering photo values where a machine earns more than it costs: they fall by this share more than
+/// necessary. The margin doubles in each round and reaches 100 % after thirty rounds, so the loop ends.
 const LOST: f64 = 1e-9;
 
 /// Candidate photo values and rents. Any numbers are allowed; they give a bound once they are [proven](Worth::proven).
@@ -41,7 +41,7 @@ pub struct Gain {
     pub worth: i128,
 }
 
-/// Photo values and rents with which no machine gains.
+/// Photo values and rents with which no machine earns more than it costs, so that they give a valid lower bound.
 #[derive(Clone, Debug)]
 pub struct Proven<'a> {
     steps: &'a Steps,
@@ -58,7 +58,7 @@ impl Worth {
         }
     }
 
-    /// Lowers photo values where machines gain, until no machine gains.
+    /// Lowers photo values wherever a machine would earn more than it costs, until no machine does.
     pub fn proven(mut self, steps: &Steps) -> Proven<'_> {
         let mut lost = LOST;
         loop {
@@ -76,8 +76,8 @@ impl Worth {
         }
     }
 
-    /// Finds machines that gain; of overlapping ones, the one that gains most. If the result is empty, no machine of
-    /// any pool gains, whenever it starts and ends.
+    /// Finds machines that *gain*: earn more than they cost. Of several that overlap in time, returns only the one that
+    /// gains most. An empty result means that no machine of any pool gains, whenever it starts and ends.
     pub fn gains(&self, steps: &Steps) -> Vec<Gain> {
         let photos = sums(&self.photo);
         let pools = 0..steps.pools.len();
@@ -86,10 +86,10 @@ impl Worth {
             .collect()
     }
 
-    /// Finds the gaining machines of a pool in a single pass. A machine's gain is the difference between sums up to its
-    /// end and up to its start, so the best start for an end is the best of all earlier ones. A machine that ends
-    /// within its minimum billed time pays for all of that time but occupies its place only until it ends, so its best
-    /// end is the best one within that time.
+    /// Finds machines of the pool `at` that earn more than they cost, in a single pass. A machine's gain is a
+    /// difference of prefix sums, so for each end it suffices to know the best earlier start. A machine that ends
+    /// within its minimum billed time pays the price for all of that time, but rent only until it ends. For such
+    /// machines, a sliding-window maximum finds the best end for each start.
     fn gains_in(&self, steps: &Steps, at: usize, photos: &[i128]) -> Vec<Gain> {
         let pool = &steps.pools[at];
         let (mut paid, rent) = self.costs(steps, at);
@@ -144,8 +144,8 @@ impl Worth {
         all.into_iter().chain(most).map(gain).collect()
     }
 
-    /// Price of a pool's machine in each step, and its rent: what its use of scarce limits is worth. Both are in millionths
-    /// of USD an hour.
+    /// Two lists with a value for each step: the price of a pool's machine, and the rent that it pays for scarce
+    /// capacity. Both are in millionths of USD an hour.
     fn costs(&self, steps: &Steps, pool: usize) -> (Vec<u64>, Vec<u64>) {
         let all = steps.count + steps.pools[pool].least;
         let (mut price, mut rent) = (vec![0; all], vec![0; all]);
@@ -185,8 +185,8 @@ impl Proven<'_> {
         u64::try_from(sum / i128::from(HOUR)).unwrap_or(0)
     }
 
-    /// The most that machines of a pool can gain if they run already at the beginning, or if a commitment has paid for
-    /// them. The bound is lowered by this amount.
+    /// The most that a pool's prepaid machines, and those that already run at the beginning, can earn above their cost.
+    /// This amount is subtracted from the bound.
     fn given(&self, at: usize, pool: &Pool) -> i128 {
         if pool.there == 0 && pool.paid == 0 {
             return 0;

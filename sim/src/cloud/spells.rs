@@ -13,14 +13,14 @@ pub enum Trouble {
     Throttle,
     /// Calls or their answers are lost.
     LostAnswer,
-    /// Lists lack new machines and show ended ones as running.
+    /// Answers to list calls omit new machines, and show ended ones as running.
     StaleList,
     /// Launches get too few machines, or one from another pool.
     Dry,
 }
 
 impl Trouble {
-    /// Name of this kind of trouble. The kind draws its random numbers from the generator's branch of the same name.
+    /// Name of this kind of trouble. It also names the branch of the random generator that this kind uses.
     fn name(self) -> &'static str {
         match self {
             Trouble::NeverJoin => "never-join",
@@ -61,8 +61,8 @@ pub struct Spells {
 }
 
 impl Spells {
-    /// Creates a cloud's spells; at first it has none. Each kind of trouble draws from its own branch of the generator,
-    /// so that one kind does not change what happens with the others.
+    /// Creates the state for a cloud without trouble. Each kind of trouble has its own random generator, so that
+    /// injecting one kind does not change the random choices of the others.
     pub fn new(root: &Rng) -> Spells {
         Spells {
             of: BTreeMap::new(),

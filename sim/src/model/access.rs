@@ -8,9 +8,9 @@ use rebound_core::state::State;
 use rebound_core::state::access::{Purpose, Role, Subject};
 use rebound_core::types::{EntryId, Time};
 
-/// A user's role (`None` for a worker); the lowest serial number of a valid certificate (`None` for a revoked user);
-/// and since when the user has the role, or when the worker's last certificate was ordered. Serial numbers are ids of
-/// entries.
+/// What is known of a user or worker. First, the user's role (`None` for a worker). Second, the lowest valid serial
+/// number of a certificate, which is the id of a log entry (`None` for a revoked user). Third, when the user got the
+/// role, or when the worker's last certificate was ordered.
 type Held = (Option<Role>, Option<EntryId>, Time);
 
 /// What a secret is for, when it expires, and how many times it can still be redeemed.
@@ -29,8 +29,8 @@ fn is_usable((purpose, expires, left): &Kept, now: Time) -> bool {
     *expires > now && (*left > 0 || matches!(purpose, Purpose::Bearer(_)))
 }
 
-/// Whether the state must still contain this user or worker. Workers without a new certificate are forgotten after a
-/// while.
+/// Whether the cluster's state must still contain this user or worker. Users never expire. A worker expires
+/// `WORKER_KNOWN_FOR` after its last certificate was ordered.
 fn is_known((role, _, at): &Held, now: Time) -> bool {
     role.is_some() || at.0 + WORKER_KNOWN_FOR > now.0
 }

@@ -4,7 +4,7 @@ use rebound_core::command::{Command, Entry};
 use rebound_core::types::{EntryId, Index, Time};
 use rebound_core::version::IDS;
 
-/// What the cluster's clock shows, and where ids come from.
+/// The model of the cluster's clock, from which the ids of log entries are derived.
 #[derive(Default)]
 pub(super) struct Clock {
     /// What the clock shows after the last entry.

@@ -18,7 +18,7 @@ const DAY: u64 = 24 * HOUR;
 const TIMES: [&str; 2] = ["time", "timestamp"];
 /// Accepted names of the column with the count. Without such a column, each row with a date is one photo.
 const COUNTS: [&str; 3] = ["photos", "requests", "count"];
-/// Maximum number of photos that one row of the recording may stand for, after its number was multiplied by `each`.
+/// Maximum number of photos in one row of the recording, after scaling.
 const PHOTOS_MAX: f64 = 1e9;
 
 /// Recorded arrivals of photos.
@@ -174,8 +174,8 @@ impl Arrivals {
             true if same_day_time < until.0 => (same_day_time, true),
             _ => (from.0, false),
         };
-        // If photos keep their time of day, the recording counts as complete to the end of its last day: no more photos
-        // came on that day.
+        // If the photos keep their recorded date or time of day, extend the recording to the end of its last day.
+        // Assume that no more photos came on that day.
         let end = begin + self.length;
         let end = if is_kept { end.div_ceil(DAY) * DAY } else { end };
         if end < until.0 {

@@ -174,7 +174,8 @@ fn but_for(free: &[(Time, Time)], runs: &[(Time, Time)], price: Step) -> Vec<Ste
     };
     for (from, to) in free {
         step(*from, MicroUsd(0));
-        // If the machine ends here, the rest of its minimum minute is covered as well. So leave the price at 0.
+        // If the machine ends when the coverage ends, leave the price at 0: the commitment also covers what is left of
+        // the minimum billed minute.
         if !runs.iter().any(|(_, end)| end == to) {
             step(*to, price.price);
         }

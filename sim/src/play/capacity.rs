@@ -2,8 +2,8 @@
 //! these recordings decide when machines are taken back.
 //!
 //! A recording's date and instance type do not matter. It starts at the market's first price and repeats when it ends.
-//! It is assigned to a pool in the zone at the beginning of its file name, or else to the next pool without a
-//! recording.
+//! If its file name begins with a zone, it is assigned to a pool in that zone. Recordings that are left over go to the
+//! pools that still have none.
 
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
@@ -15,8 +15,8 @@ use super::{Era, Played, PlayedError};
 
 /// Shortest recording that is accepted, in µs. Recordings repeat for as long as the market lasts.
 const SHORTEST: u64 = 3_600 * SECOND;
-/// Spot price for recordings without prices, in thousandths of the on-demand price. Recordings that have prices show
-/// this ratio.
+/// Spot price to assume if a capacity recording has no prices, in thousandths of the on-demand price. The ratio is
+/// taken from recordings that do have prices.
 pub const SPOT_PERMILLE: u64 = 300;
 
 /// Zones for recordings whose file names do not begin with one.
@@ -96,8 +96,9 @@ impl Recording {
     }
 }
 
-/// Assigns recordings to the pools of a market for the given period. If a recording covers only a single machine, the
-/// pool has either `machines` machines or none; other recordings are used with their own numbers.
+/// Assigns capacity recordings to the pools of a market for the given period. Some recordings say only whether a single
+/// machine was available. With these, a pool's capacity is either `machines` or 0. Other recordings give the capacity
+/// directly.
 pub fn place(
     played: &mut Played,
     recordings: &[Recording],

@@ -15,10 +15,10 @@ use rebound_core::types::*;
 use super::Scenario;
 use crate::rng::Rng;
 
-/// How long the simulated worker says that the cluster takes to answer, in µs. The worker adds a part of the time for
-/// which it collects results.
+/// The cluster's response time, as the simulated worker reports it, in µs. The worker adds an allowance for the time in
+/// which it batches results.
 const ANSWER: u64 = 20 * MILLISECOND;
-/// The time for fetching a photo that the simulated worker reports, in µs. No simulated time passes for it.
+/// The time to fetch a photo, as the simulated worker reports it, in µs. The simulated fetch itself takes no time.
 const FETCH: u64 = 50 * MILLISECOND;
 /// A machine with an interruption notice returns its running photos this long before its end, in µs. Real agents keep
 /// the same margin.
@@ -50,7 +50,7 @@ pub struct Hand {
     /// Machine time spent on finished photos, in µs. On a machine with n slots, a photo counts with an n-th of its
     /// time.
     pub worked: u64,
-    /// Machine time spent on photos that were cut off, in µs. They count like finished ones, see `worked`.
+    /// Machine time spent on photos that were aborted, in µs. It is measured in the same way as `worked`.
     pub lost: u64,
     slots: u32,
     photo: u64,
@@ -106,8 +106,8 @@ impl Hand {
     /// Replaces the worker's assigned runs by the desired set. Runs that stay keep their progress.
     pub fn told(&mut self, desired: Desired, now: u64) {
         self.advance(now);
-        // Job and fence do not identify a run, so compare the last task as well. A plan may assign several parts of a
-        // job under one fence, and a run whose middle is done becomes two.
+        // Job and fence do not identify a run, so compare the last task as well. The leader may assign several parts of
+        // a job under one fence, and it splits a run in two when tasks in its middle have ended.
         let before = self.runs.drain(..);
         let before = before.map(|held| ((held.run.job, held.run.given, held.run.last), held.next));
         let before: BTreeMap<(JobId, Given, u64), u64> = before.collect();
@@ -271,8 +271,8 @@ impl Hand {
             spooled: 0,
             spool_full: false,
             pace: Pace {
-                // The leader gives a worker enough tasks to last until its results are answered. So this time must
-                // include the time for which results are collected.
+                // The leader assigns enough tasks to keep a worker busy until its results are answered. So the reported
+                // response time must include the time in which the worker batches results.
                 answer: ANSWER + self.gather / self.rate / TURN_ANSWERS,
                 fetch: FETCH,
                 service: self

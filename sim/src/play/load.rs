@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use crate::rng::Rng;
 
-/// Photos in a wave: the smallest and the largest number. Waves of 200 to 400 photos are about as likely as those of 400
-/// to 800, and so on.
+/// Smallest and largest number of photos in a wave. Sizes are roughly log-uniform: 200 to 400 photos are about as
+/// likely as 400 to 800.
 const WAVE: (u64, u64) = (200, 20_000);
 /// Time within which a wave's photos arrive, in µs: the shortest and the longest.
 const WAVE_OVER: (u64, u64) = (5 * SECOND, 60 * SECOND);

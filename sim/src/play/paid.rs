@@ -8,8 +8,8 @@ use rebound_core::types::{Pool, Time};
 /// A period in which a machine runs, or is covered by a commitment.
 type Span = (Time, Time);
 
-/// The periods in which each machine is covered. At any time, a commitment covers as many machines as it pays for,
-/// those that started earliest first. Zonal reservations are used before regional ones.
+/// For each machine, the periods in which a commitment covers it. If more machines run than a commitment pays for, it
+/// covers those that started earliest. Zonal reservations are used before regional ones.
 pub(super) fn free(commitments: &[Commitment], machines: &[(&Pool, Vec<Span>)]) -> Vec<Vec<Span>> {
     let mut all = vec![Vec::new(); machines.len()];
     let (of_zones, of_regions): (Vec<_>, Vec<_>) =

@@ -76,7 +76,7 @@ impl Played {
         for told in wanted() {
             let price = u64::try_from(told.micros).ok().filter(|price| *price > 0);
             let price = price.ok_or_else(|| {
-                // Output of EC2 has no line numbers, so name the pool and the time.
+                // Prices from EC2's own output have no line number, so the error names the pool and the time instead.
                 let (place, what) = match told.line {
                     0 => (
                         name.clone(),

@@ -84,7 +84,7 @@ pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a Told>) -> V
             });
         }
     }
-    // Output of EC2 has the newest price first, so its reverse order is no irregularity.
+    // EC2's output lists the newest price first. So do not report a file that is entirely in reverse order.
     let unsorted = if ordered == 0 { Oddity::default() } else { unsorted };
     [holes, again, other, unsorted, leaps]
         .into_iter()
@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// Remarks on a file whose lines, from 2 on, have these hours and prices.
+    /// The remarks for a file with these pairs of hour and price, one on each line from line 2 on.
     fn of(lines: &[(u64, i64)]) -> Vec<String> {
         let pool = spot("c5.large", "use1-az1", &ZoneNames::new()).unwrap();
         let one = |(line, (hour, micros)): (u64, &(u64, i64))| Told {

@@ -51,12 +51,13 @@ const KEPT: u64 = 600 * SECOND;
 /// Minimum number of time steps without new photos after which the policy may assume that a burst has ended; see
 /// `steer`.
 const PAUSE: u64 = 2;
-/// Maximum number of calls of the replica at one moment of simulated time. If it takes more, it is in an endless loop.
+/// Maximum number of calls to the replica at one moment of simulated time. More calls indicate an endless loop.
 const ROUNDS_MAX: usize = 100_000;
 
 /// An event of the simulation.
 enum Happening {
-    /// A batch of photos is submitted. If it was rejected before, the time is that of its first submission.
+    /// A batch of photos is submitted. For a retry after a rejection, the second field is the time of the first
+    /// attempt.
     Submit(Batch, Option<u64>),
     Prices,
     Room(Pool, u32),
@@ -216,8 +217,8 @@ impl<'a> Play<'a> {
                 self.happens(what);
             }
             if idle && self.looks_ahead() {
-                // An idle replica skips most ticks, in which it would plan. Report new prices here, which make it plan:
-                // some policies buy machines before photos arrive.
+                // The simulation skips most ticks of an idle replica, so it would rarely plan. Report prices to make it
+                // plan, because this policy may buy machines before photos arrive.
                 self.tell_prices();
             }
             self.handle();
@@ -244,8 +245,8 @@ impl<'a> Play<'a> {
     }
 
     fn steer(&mut self, scaling: BuyingPolicy) {
-        // All photos of a time step arrive together, followed by silence until the next step. So only a longer silence
-        // may count as a pause.
+        // Photos arrive only once per time step. The policy must not mistake the gap between two steps for the end of a
+        // burst, so make it wait for at least `PAUSE` steps.
         let scaling = BuyingPolicy {
             again: scaling.again.max(PAUSE * self.scenario.step),
             ..scaling
@@ -318,7 +319,8 @@ impl<'a> Play<'a> {
         for event in out.events {
             self.note(event);
         }
-        // A policy may need a newer version than that of a cluster that has not begun.
+        // Set the policy only after the cluster is initialised: the policy may need a newer cluster version than an
+        // uninitialised cluster has.
         let has_begun = self.replica.state().meta().cluster != ClusterId::default();
         if !self.steered && has_begun && self.replica.status().ready {
             self.steered = true;
@@ -455,7 +457,7 @@ impl<'a> Play<'a> {
             Happening::Hand(at) => {
                 self.hands[at].queued = u64::MAX;
                 let wake = self.hands[at].wake;
-                // Since this event was queued, the worker may have got another wake time, which is later.
+                // The worker's wake time may have been postponed since this event was queued. If so, queue a new event.
                 match wake <= self.now {
                     true => self.hand_works(at),
                     false => self.wakes(at, wake),

@@ -389,9 +389,9 @@ fn a_wave_each_morning_is_in_time_from_the_third_week_on_and_a_holiday_costs_one
     );
     // The forecast learns from the first ten waves, which came in two weeks.
     assert_eq!(sees.late_by_wave[10..], [0; 9], "late from the third week on");
-    // No photos come on the holiday, so only the machines are paid for that the forecast ordered. They must be as many
-    // as on the day before, end in the same minutes, and cost the same for each billed second. The billed times differ
-    // a little, because boot times are random.
+    // No photos come on the holiday, so the only machines are those that the forecast ordered. Compared with the day
+    // before, they must be equal in number, end in the same minutes, and cost no more per billed second. The billed
+    // times differ a little, because boot times are random.
     let floor = |day: u64| {
         let begins = from.0 + day * DAY;
         let lines = sees.bill.lines.iter();

@@ -11,8 +11,8 @@ use super::{escaped, grouped};
 const SIZE: f64 = 2_000.0;
 /// A linear axis has about this many labels.
 const LABELS: f64 = 6.0;
-/// An axis of points is logarithmic if the largest value is more than this many times the median. On a linear axis,
-/// that value would squeeze the others into a corner.
+/// An axis of a scatter plot is logarithmic if the largest value is more than this many times the median. On a linear
+/// axis, that value would squeeze the others into a corner.
 const SQUEEZED: f64 = 5.0;
 /// Colours that are distinguishable with any kind of colour vision, on light and dark backgrounds (Okabe and Ito,
 /// 2008).

@@ -16,10 +16,10 @@ pub struct Stream {
     pub number: u64,
     /// The server at the stream's end.
     pub server: u64,
-    /// Which life of the server the stream belongs to. A server begins a new life whenever it starts, stops or crashes,
-    /// and its streams end.
+    /// The incarnation of the server to which the stream belongs. The number changes whenever the server starts, stops
+    /// or crashes, which ends its streams.
     pub life: u64,
-    /// The server that relays the stream, and that server's life; `None` if the stream is direct.
+    /// The server that relays the stream, and its incarnation number (see `life`); `None` if the stream is direct.
     pub via: Option<(u64, u64)>,
 }
 
@@ -29,7 +29,8 @@ pub struct Agent {
     pub node: u64,
     /// The state machine of a real agent; `None` while the agent is down.
     pub machine: Option<Machine>,
-    /// Rises whenever the agent starts, stops or crashes, so that events for an earlier life can be ignored.
+    /// The agent's incarnation number. It rises whenever the agent starts, stops or crashes, so that events for an
+    /// earlier incarnation can be ignored.
     pub life: u64,
     /// Results on the agent's disk: they survive the agent's process.
     pub spool: BTreeMap<TaskKey, Spooled>,
@@ -145,9 +146,9 @@ impl Agent {
         true
     }
 
-    /// Draws how long one photo takes, in µs, and its outcome. Of a million photos, `poison_ppm` are bad: three
-    /// quarters of these always fail in the same way, the others in half of their attempts. `times` multiplies the
-    /// duration, except that of a photo that hangs.
+    /// Draws how long one photo takes, in µs, and its outcome. Of a million photos, `poison_ppm` are bad. Three
+    /// quarters of the bad photos always fail in the same way; the rest fail in half of their attempts. The duration is
+    /// multiplied by `times`, unless the recogniser hangs.
     pub fn recognise(&mut self, uri: &str, poison_ppm: u64, times: u64) -> (u64, Result<Vec<u8>, Failure>) {
         let took = self.rng.within(5 * MILLISECOND, 120 * MILLISECOND) * times;
         let nature = xxh3_64(uri.as_bytes());

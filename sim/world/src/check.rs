@@ -45,12 +45,12 @@ pub struct Checks {
     holders: BTreeMap<(JobId, u64), (Index, Given, WorkerId)>,
     /// How many times each task was assigned.
     given: BTreeMap<(JobId, u64), u32>,
-    /// For each suspect photo: when it may be assigned again. If the photo's worker was lost, that is when this worker
-    /// must have stopped processing the photo.
+    /// For each suspect photo: the earliest time at which it may be assigned again. If its worker was lost, this is the
+    /// time by which that worker must have stopped processing it.
     suspects: BTreeMap<(JobId, u64), Time>,
     /// When workers were silent, to check that only silent workers lose their sessions.
     pub leases: Leases,
-    /// Which servers vote, from each change of members on.
+    /// The voting servers after each membership change.
     pub quorums: Quorums,
     /// What servers answered to stale reads, and what each server knew to be committed, and when.
     pub fresh: Fresh,
@@ -69,8 +69,8 @@ pub struct Checks {
     /// The most that any server's wall clock was ahead of the correct time, in µs. After a stop of all servers, the
     /// cluster's clock may jump to that wall clock.
     wall_ahead: u64,
-    /// The facts (events) of log entries up to this index were checked. Replicas apply the same entries, so most facts
-    /// are checked only once. Only recorded outcomes are compared on all replicas.
+    /// The events of log entries up to this index have been checked. All replicas apply the same entries, so events are
+    /// checked only once. The exception is recorded outcomes, which are compared on every replica.
     facts_to: Index,
     /// Violated invariants, in words.
     pub violations: Vec<String>,
@@ -78,9 +78,8 @@ pub struct Checks {
 
 /// [`Checks::violated`] keeps no more violations once there are this many.
 const VIOLATIONS_KEPT: usize = 20;
-/// No task may be assigned more often than this, whatever settings a simulation draws. It is at least the highest
-/// number of failed attempts and lost workers that such settings allow, plus the number of times that a task may be
-/// taken back.
+/// Maximum number of times that a task may be assigned, under any settings that a simulation draws. It covers the most
+/// failed attempts and lost workers that such settings allow, plus the allowed moves to another worker.
 const GIVEN_MAX: u32 = 10 + 11 + 1 + REGIVES_MAX;
 
 impl Checks {
@@ -229,7 +228,8 @@ impl Checks {
     }
 
     /// Checks that the cluster's clock runs no faster than [`FASTEST`], apart from a jump to a server's wall clock. The
-    /// first value of the clock may come from an old entry. So the limit covers all time since the simulation began.
+    /// first value that was seen may come from an old log entry. So the allowed advance is computed from the start of
+    /// the simulation, not from when that value was seen.
     fn see_clock(&mut self, at: u64, now: Time) {
         if now == Time(0) {
             return;
@@ -269,9 +269,9 @@ impl Checks {
             .hard_state()
             .and_then(|bytes| parse_hard_state(bytes).ok());
         match promise {
-            // The disk is already at a later term than this acknowledgement, and a new leader may have replaced the
-            // entries since. That is no fault: the message counts as delayed, and any vote of this server in the later
-            // term took the entries into account.
+            // The server's disk is already at a later term than this acknowledgement, so a new leader may have replaced
+            // the acknowledged entries. That is no violation: it is the same as a delayed message, and any vote of this
+            // server in the later term took these entries into account.
             Promise::Has { term, .. } if hard.is_some_and(|(at, ..)| at > term) => {}
             Promise::Has { index, .. } if durable.last_index() < index => {
                 let last = durable.last_index();

@@ -1,5 +1,5 @@
-//! Random plans: machines run at arbitrary times, and photos arrive so that exactly these machines can process them.
-//! The bound of such a case must not exceed the cost of its plan.
+//! Tests the lower bound against random plans. A plan's machines run at arbitrary times, and photos are generated so
+//! that exactly these machines can process them. The bound for these photos must not exceed the plan's cost.
 
 use std::ops::Range;
 
@@ -22,8 +22,8 @@ struct Machine {
 struct Plan {
     pools: Vec<PoolCase>,
     machines: Vec<Machine>,
-    /// Arrival times of photos, on a scale from the earliest possible time (0) to the beginning of their processing (1
-    /// 000). Photos use these values in turn.
+    /// When photos arrive, on a scale from 0 (as early as their deadline allows) to 1000 (when their processing
+    /// begins). The values are used in turn.
     waits: Vec<u64>,
     deadline: u64,
     /// One in this many waves of photos is late.
@@ -66,7 +66,7 @@ fn plan() -> impl Strategy<Value = Plan> {
 }
 
 impl Plan {
-    /// When a machine runs, and from when on it works, in seconds.
+    /// The period in which a machine runs, and the time from which it processes photos, in seconds.
     fn runs(&self, one: &Machine) -> (Range<u64>, u64) {
         let ready = one.starts + self.pools[one.pool].boot_us / SECOND;
         match one.there {
@@ -75,7 +75,8 @@ impl Plan {
         }
     }
 
-    /// The highest total use of a resource by all machines. It can only occur when a machine starts.
+    /// The peak use of a resource by all machines together. Use rises only when a machine starts, so only those times
+    /// are checked.
     fn most(&self, of: impl Fn(&Machine) -> u32) -> u32 {
         let at = |second: u64| {
             let on = self
@@ -88,7 +89,7 @@ impl Plan {
         starts.max().unwrap_or(0)
     }
 
-    /// Photos that arrive so that a machine can process them with all slots busy, and how many of them are late.
+    /// Generates photos that keep all slots of a machine busy. Also returns how many of them are late.
     fn photos(&self, one: &Machine, waits: &mut impl Iterator<Item = u64>) -> (Vec<Wave>, u64) {
         let pool = &self.pools[one.pool];
         let (runs, ready) = self.runs(one);

@@ -67,7 +67,7 @@ fn a_recording_of_one_machine_stands_for_as_many_as_are_said_and_begins_anew() {
         of(&[0, 3, 0, 0, 2, 2], (0, 1))[..4],
         [(0, 0), (10, 3), (20, 0), (40, 2)]
     );
-    // A period that starts late in a long market contains nothing from the market's beginning.
+    // For a period that starts late in a long market, capacity changes from long before the period are left out.
     assert!(of(&[1, 1, 0, 0, 0, 1], (90, 91))[0].0 >= 83 * 60);
 }
 

@@ -85,7 +85,7 @@ impl Play<'_> {
         }
     }
 
-    /// When a spot machine receives a random notice, independent of the market.
+    /// Draws the time at which a spot machine receives a random interruption notice, independent of the market.
     fn taken_by_chance(&self, machine: &InstanceId, pool: &Pool, runs: u64) -> Option<u64> {
         let taken = self.scenario.taken;
         if taken == 0 || pool.market != Market::Spot {

@@ -13,9 +13,9 @@ use crate::play::{RECOGNISER, Wave};
 /// Maximum number of photos in one submission.
 const SUBMIT_MAX: u64 = APPEND_PHOTOS_MAX as u64;
 
-/// Photos of one wave that arrive within a time step. The cluster gets them as one job, to save time. For the scenario
-/// they are one or more jobs of `photos_per_job` photos, here called visits. Only a visit of more than [`SUBMIT_MAX`]
-/// photos is split.
+/// Photos of one wave that arrive within a time step. To speed up the simulation, they are submitted as one job. The
+/// statistics count them as one or more jobs of `photos_per_job` photos, here called visits. A visit is split over
+/// several batches only if it has more than [`SUBMIT_MAX`] photos.
 #[derive(Clone, Copy)]
 pub(super) struct Batch {
     pub wave: usize,
@@ -157,7 +157,8 @@ mod tests {
         let scenario = scenario(market(Era::Modern), vec![wave(100, 0)]);
         let mut play = Play::new(&scenario).expect("known types");
         let batch = Batch { wave: 0, count: 100 };
-        // The first 100 photos were refused and wait for their next submission; the others have no answer yet.
+        // One batch of 100 photos was rejected and waits for its retry. A second batch is submitted but not answered
+        // yet.
         play.at(0, Happening::Submit(batch, Some(0)));
         play.submits(batch, None);
         play.counts_unended();
