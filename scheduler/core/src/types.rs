@@ -53,12 +53,13 @@ id!(
     ReplicaId(u64)
 );
 id!(
-    /// One request from outside to one replica. The replica's caller chooses the id, which is unique while the request
-    /// is open.
+    /// The id of one request from outside to one replica. The replica's caller chooses it. It is unique among the
+    /// requests that are not answered yet.
     AskId(u64)
 );
 id!(
-    /// One order to write to the store, from 1. 0: an order that the store does not confirm.
+    /// The id of one write that a replica asks its disk store to make, from 1. 0: the store does not confirm this
+    /// write.
     PersistId(u64)
 );
 id!(
@@ -94,8 +95,9 @@ pub const MILLISECOND: u64 = 1_000;
 pub struct Now {
     /// The monotonic clock, which never goes back. Ticks, leases and the time limits of requests use only this clock.
     pub mono: Mono,
-    /// The wall clock, which may jump or be wrong. The leader's time stamps correct small differences from it slowly.
-    /// They jump to it only after a stop of all servers, or if an operator accepts its time.
+    /// The wall clock, which may jump or be wrong. The leader slowly adjusts the cluster's clock towards it if the two
+    /// differ a little. The cluster's clock jumps to it only after all servers were stopped, or if an operator accepts
+    /// the wall clock's time.
     pub wall: Time,
 }
 

@@ -10,8 +10,8 @@ use crate::reply::Rejected;
 use crate::state::cluster::access::{Purpose, Subject};
 use crate::types::{Caller, SECOND, Time};
 
-/// Checks the content of an open request. `now`: the current time by the cluster's clock. `repeated`: the request's key
-/// is known, so the deadline may have passed since the first request.
+/// Checks a request to open a job. `now`: the current time by the cluster's clock. `repeated`: the request's
+/// idempotency key is known. Then a deadline in the past is allowed, since it may have passed after the first request.
 pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), Rejected> {
     name("spec.name", &open.name, true)?;
     name("spec.recogniser", &open.spec.recogniser, false)?;
@@ -142,7 +142,7 @@ pub(crate) fn sound(photos: &Photos) -> Result<(), Rejected> {
     }
 }
 
-/// Checks the name and the new weight of an environment. Any limit is valid.
+/// Checks the name and the new weight of an environment. Its new limits need no check: all values are valid.
 pub fn allot(change: &Allot) -> Result<(), Rejected> {
     name("name", &change.name, false)?;
     match change.weight {
@@ -284,7 +284,7 @@ fn name(field: &'static str, value: &str, may_be_empty: bool) -> Result<(), Reje
     if value.is_empty() && !may_be_empty {
         return Err(invalid(field, "must not be empty"));
     }
-    // A recogniser's name may be longer, because `@` and a digest may follow it.
+    // The recogniser's field has a higher limit than other names, because it may have the form `name@digest`.
     let limit = if field == "spec.recogniser" {
         NAME_BYTES_MAX * 2 + 1
     } else {

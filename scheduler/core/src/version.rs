@@ -39,19 +39,19 @@ pub const MOVE: u16 = 4;
 ///
 /// [`Command::Document`]: crate::command::Command::Document
 pub const DOCUMENTS: u16 = 5;
-/// From this version on, a buying policy can say what time is worth ([`BuyingPolicy::minute`]).
+/// From this version on, a buying policy can put a price on finishing photos sooner ([`BuyingPolicy::minute`]).
 ///
 /// [`BuyingPolicy::minute`]: crate::policy::BuyingPolicy::minute
 pub const MINUTES: u16 = 6;
 /// From this version on, no two entries have the same time, and ids come from these times. So users of one environment
 /// cannot tell from its ids how much other environments have written ([`State::id_of`](crate::state::State::id_of)).
 pub const IDS: u16 = 7;
-/// From this version on, a job can say what time is worth for its photos ([`Spec::minute`]).
+/// From this version on, a job can put its own price on finishing its photos sooner ([`Spec::minute`]).
 ///
 /// [`Spec::minute`]: crate::command::Spec::minute
 pub const JOB_MINUTES: u16 = 7;
-/// From this version on, the state records each time that somebody outside the cluster restarts a machine. Also, if a
-/// stopped machine fails to start, the environment that wanted it no longer pays for it
+/// From this version on, the state records the time of every restart of a machine by somebody outside the cluster.
+/// Also, if a stopped machine fails to start, it is no longer charged to the environment for which it was to be started
 /// ([`Sighting`](crate::state::Sighting)).
 pub const STARTS: u16 = 7;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build

@@ -67,12 +67,12 @@ const MANY: u64 = APPEND_PHOTOS_MAX as u64;
 /// A small number of photos, to compare with.
 const FEW: u64 = 20;
 
-/// The most allocations that each further photo may cost, when `MANY` photos are compared with `FEW`. Costs that do not
-/// depend on the number of photos cancel out. What remains are buffers that double as they fill: a few dozen
-/// allocations in total. If each photo cost an allocation of its own, there would be about 2 000.
+/// The maximum number of allocations per additional photo, when an append of `MANY` photos is compared with one of
+/// `FEW`. Allocations that do not depend on the number of photos cancel out. What remains are buffers that double as
+/// they fill: a few dozen allocations in total. One allocation per photo would make about 2 000.
 const EACH_MAX: f64 = 0.05;
 
-/// A single server with an instant disk.
+/// A single server whose disk completes every write at once.
 struct Lone {
     replica: Replica,
     now: u64,
@@ -185,7 +185,7 @@ fn open() -> Request {
     }))
 }
 
-/// The request of a worker to join, with just enough slots to get this number of photos at once.
+/// A worker's request to join, with just enough slots to be given `photos` photos at once.
 fn join(photos: u64) -> Request {
     Request::Hello {
         join: Box::new(Join {

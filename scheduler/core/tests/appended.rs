@@ -42,7 +42,8 @@ fn market(heard: Time) -> Arc<Prices> {
 #[test]
 fn photos_appended_over_a_minute_take_few_launches() {
     let mut run = Run::new(|scaling| scaling.caps.hour = 50_000_000);
-    // Let a machine join first: until one with the current launch template has joined, the policy buys only a few.
+    // Let one machine join first. Until a machine with the current launch template has joined, the policy buys only a
+    // few machines.
     run.machines(1);
     run.pass(10 * MINUTE);
     let job = run.open(Photos::default(), Deadline::In(10 * MINUTE), false);

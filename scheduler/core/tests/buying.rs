@@ -228,7 +228,8 @@ impl Run {
                     count: *count,
                     template: *template,
                 };
-                // Environment 0 stands for none, 1 is the only one that may exist, and 2 does not exist.
+                // Vary the environment id: 0 means no environment, 1 is the only one that this test may create, and 2
+                // never exists.
                 let because = Sizing {
                     env: EnvId(*count % 3),
                     ..Sizing::default()
@@ -502,8 +503,8 @@ impl Run {
     }
 }
 
-/// A case that the property test below once found. A launch was settled (its result was recorded), which freed its
-/// reserved share of the caps, and other launches used that share. Then the first launch yielded one more machine.
+/// Regression case for the property test below. A launch's result is recorded, which frees the room that the caps had
+/// reserved for it. Other launches use that room. Then one more machine of the first launch appears.
 #[test]
 fn a_machine_that_comes_after_its_launch_was_settled_is_taken_in_only_where_caps_have_room() {
     let buy = |count, kinds| Step::Buy {

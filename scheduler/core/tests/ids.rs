@@ -17,11 +17,12 @@ use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
 use crate::stage::workers::report;
 
-/// How many times the environment `south` may open jobs during [`seen_by_north`].
+/// The number of points in [`seen_by_north`] at which the environment `south` may open jobs.
 const TIMES: usize = 8;
 const CODE: [u8; 32] = [7; 32];
 
-/// Environment `south` opens this many jobs. No worker can run them, so they take no time from `north`.
+/// Environment `south` opens this many jobs. No worker can run them, so they do not delay the jobs of environment
+/// `north`.
 fn south_opens(stage: &mut Stage, jobs: usize) {
     for _ in 0..jobs {
         let asked = job(|open| open.spec.recogniser = "other".into());
@@ -30,7 +31,7 @@ fn south_opens(stage: &mut Stage, jobs: usize) {
 }
 
 /// Makes a fixed series of calls as environment `north`, in a cluster at this version. Returns the answers, without
-/// trace ids, which callers choose. `others`: how many jobs `south` opens before each call.
+/// their trace ids, which the callers choose. `others`: how many jobs the environment `south` opens before each call.
 fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     let mut stage = Stage::new(1, |config| config.build.versions.newest = version);
     assert!(stage.elect());

@@ -16,7 +16,8 @@ fn costs(run: &Run) -> Vec<(String, u64)> {
     run.state.books(run.at).environments
 }
 
-/// The sum of all costs over the hours, and the sum over the environments including shared costs.
+/// The total cost, computed in two ways: summed over the hours, and summed over the environments plus the cost that is
+/// charged to no environment.
 fn sums(books: &Books) -> (i64, i64) {
     let hours: u64 = books.hours.iter().map(|(_, hour)| hour.money).sum();
     let own: u64 = books.environments.iter().map(|(_, cost)| cost).sum();
@@ -64,8 +65,8 @@ fn the_time_of_slots_is_that_of_their_photos_and_all_other_time_that_of_who_want
     let id = run.machines(1).remove(0);
     run.pass(HOUR);
     run.environment = "depots";
-    // The job uses one of the machine's two slots for half an hour. It pays for that share of the machine's time,
-    // because this machine type's speed was never measured.
+    // The job uses one of the machine's two slots for half an hour, so it pays a quarter of the hourly price. No
+    // measured speed of this instance type exists that could raise the charge.
     let job = run.done_in(&id, 1, HOUR / 2);
     let depots = run.state.environments.find("depots").unwrap();
     assert_eq!(run.state.jobs.get_in(depots, job).unwrap().cost, PRICE / 4);
@@ -278,7 +279,7 @@ fn machines_that_end_before_their_agent_comes_are_counted_like_those_that_never_
     }
     assert_eq!(run.brake(), brake);
     run.apply(Command::Thaw);
-    // Machines that the cloud takes back do not count: whether their agents would have joined is unknown.
+    // Machines that the cloud takes back do not count as never joined: their agents might still have joined.
     for id in run.booting(2) {
         run.gone(&id, true);
     }

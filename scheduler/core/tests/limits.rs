@@ -20,7 +20,7 @@ pub fn stage() -> Stage {
     stage
 }
 
-/// Asks the leader a question, and returns the answer.
+/// Sends a request to the leader, and returns the answer.
 pub fn ask(stage: &mut Stage, request: Request) -> Result<Answer, Refused> {
     ask_as(stage, "default", request)
 }
@@ -79,7 +79,7 @@ pub fn taken(answer: Result<Answer, Refused>) -> Reply {
     }
 }
 
-/// The field that a refusal names; its message must begin with it.
+/// The name of the request's field that a refusal blames. Asserts that the refusal's message begins with that name.
 fn field(answer: Result<Answer, Refused>) -> &'static str {
     match answer {
         Err(Refused::Rejected(rejected)) => {
@@ -471,7 +471,8 @@ fn of_the_log_in_memory() {
     assert_eq!(stage.replica(1).expect("it leads").state().jobs.open_count(), 3);
 }
 
-/// The number of questions that wait for an answer is limited; whoever asks one more is told to retry.
+/// The number of requests that wait for an answer is limited. A request beyond the limit is refused as overload, to be
+/// retried.
 #[test]
 fn of_open_questions() {
     let mut stage = Stage::new(1, |config| config.limits.asks = 2);
@@ -487,8 +488,8 @@ fn of_open_questions() {
     assert_eq!(refused, [false, false, true]);
 }
 
-/// If a job's spec is already known, the very next log entry can give its photos to workers, while the job's own entry
-/// is still being committed. The number of such jobs is limited.
+/// If a new job's spec is already known, the leader can assign its photos in the very next log entry, before the entry
+/// that opens the job is committed. The number of such uncommitted jobs is limited.
 #[test]
 fn of_jobs_that_are_given_before_they_are_there() {
     let entries = |coming: usize| {

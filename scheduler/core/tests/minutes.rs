@@ -1,4 +1,4 @@
-//! Jobs that say what time is worth for their photos.
+//! Jobs that set their own value of time: what it is worth to have a thousand photos one minute sooner.
 
 use rebound_core::limits::TICK;
 use rebound_core::replica::{Answer, Read, Request};

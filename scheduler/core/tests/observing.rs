@@ -174,8 +174,8 @@ fn nothing_is_called_but_lists_while_the_policy_observes_and_what_it_would_do_is
         "nothing is decided that is not done"
     );
     let would = view.would.expect("it observes");
-    // Usually the policy buys only a few machines with a new image until one of them has joined. In observing mode none
-    // can ever join, so the policy plans with all machines that it needs.
+    // Usually the policy buys only a few machines with a new image until one of them has joined. In observing mode no
+    // machine ever joins, so this limit is ignored, and the policy plans all machines that it needs.
     let launches =
         |what: &What| matches!(what, What::Launched { count: 5.., because, .. } if because.photos > 0);
     assert!(
@@ -257,7 +257,7 @@ fn a_cap_that_makes_photos_late_is_shown_with_what_it_leaves_out() {
         ..BuyingPolicy::default()
     };
     (scaling.caps.instances, scaling.brakes.canary) = (50, u32::MAX);
-    // Ten machines have 40 vCPUs, so this cap is reached first.
+    // Ten machines have 40 vCPUs, so the cap on vCPUs is reached before the cap of 50 machines.
     scaling.caps.vcpus = 40;
     shop.steer_by(scaling);
     shop.pass(2);

@@ -183,7 +183,7 @@ fn a_start_that_the_cloud_has_nothing_for_leaves_it_as_it_was_and_its_pool_alone
     assert!(is_stopped(&run, &id));
     let pool = run.state.machines.get(&id).unwrap().pool.clone();
     assert!(run.state.pools.get(&pool).unwrap().is_closed(run.at));
-    // If the cloud repeats that it has no room to start the machine, nothing changes while the machine is stopped.
+    // A repeated report that the machine did not start changes nothing while the machine is stopped.
     run.apply(Command::Seen(vec![Sighting::StartLacked { machine: id.clone() }]));
     assert_eq!(run.state.pools.get(&pool).unwrap().refusals, 1);
     // Somebody starts the machine by hand: it then runs, and costs its full price.
@@ -208,7 +208,7 @@ fn an_environment_pays_nothing_more_after_its_start_failed() {
             .find(|(name, _)| name == "shops")
             .map(|(_, cost)| cost)
     };
-    // The minute that the cloud bills at least is over.
+    // Let the cloud's minimum billing period of one minute pass.
     run.pass(MINUTE);
     start_for(&mut run, &id, shops);
     run.pass(HOUR);

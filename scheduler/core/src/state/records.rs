@@ -95,7 +95,8 @@ impl State {
     /// Builds the state from its records, on disk or in a snapshot, in any order.
     pub fn load<R: AsRef<[u8]>>(pairs: impl Iterator<Item = (R, R)>) -> Result<State, Corrupt> {
         let mut state = State::new();
-        // A new state has an empty meta record that counts as a change. A loaded record does not.
+        // `State::new` inserts an empty meta record and marks it as changed. Start with an empty table instead: loaded
+        // records must not count as changes.
         state.meta = Table::new(number::META);
         for (key, value) in pairs {
             state.load_record(key.as_ref(), value.as_ref())?;

@@ -29,8 +29,8 @@ impl State {
         (self.jobs.len() as u64, tasks)
     }
 
-    /// Jobs whose kept records on disk do not match the state; `most` limits their number. The id 0 stands for the
-    /// audit log and documents. `sums` has the sum of the hashes of the records on disk, by job.
+    /// Returns at most `most` jobs whose kept records on disk do not match the state. The job id 0 stands for the audit
+    /// log and documents. `sums` has, for each job, the sum of the hashes of its records on disk.
     pub fn jobs_that_differ(&self, sums: &BTreeMap<JobId, Digest>, most: usize) -> Vec<JobId> {
         let none = JobId::default();
         let said = |job: JobId| match job == none {

@@ -107,7 +107,7 @@ pub enum Step {
     Expire,
     /// Marks overdue tasks as late, as a leader would.
     Overdue,
-    /// Asks to mark an append as late, whether or not a leader would.
+    /// Asks to mark an append as late, even if its deadline has not passed.
     Late {
         job: usize,
         first: u64,

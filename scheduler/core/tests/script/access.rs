@@ -53,7 +53,7 @@ pub fn asked(command: &Command) -> Result<(String, Asked), String> {
     })
 }
 
-/// Stands for the sha256 of a secret: the secret itself, which is short here.
+/// A stand-in for the sha256 of a secret. Secrets in scripts are short, so the secret's own bytes serve as its hash.
 fn hash(secret: &str) -> [u8; 32] {
     let mut hash = [0; 32];
     hash.iter_mut()

@@ -54,8 +54,8 @@ pub enum Command {
     Sync(Who),
     /// Shows the status of each server.
     Status,
-    /// Shows how fresh a server's own state is, from which it answers without the leader: the last log entry in it, and
-    /// its age.
+    /// Shows how up to date a server's local state is: the last log entry that it has applied, and the state's age. The
+    /// server uses this state to answer reads without the leader.
     Stale(Who),
     /// Starts a new server with an empty disk.
     Join(u64),

@@ -48,7 +48,7 @@ impl goldenscript::Runner for Player {
     }
 
     /// At the end of a script, the network and the disks are repaired; crashed servers stay down. Two minutes later,
-    /// all questions to running servers must have been answered, and all running members must have applied the same
+    /// all requests to running servers must have been answered, and all running members must have applied the same
     /// entries.
     fn end_script(&mut self) -> Played {
         let stage = self.stage.as_mut().ok_or("an empty script")?;
@@ -75,7 +75,8 @@ impl goldenscript::Runner for Player {
 }
 
 impl Player {
-    /// Runs one command and returns its own output; the stage reports the events that it causes.
+    /// Runs one command and returns its direct output. The events that it causes are reported separately, by the
+    /// simulated cluster (`Stage`).
     fn play(&mut self, command: &Command) -> Played<Vec<String>> {
         if let Command::Servers {
             count,
@@ -569,7 +570,7 @@ fn hello(stage: &mut Stage, command: &Command) -> Played {
         up: 0,
     };
     match stage.workers.get_mut(worker) {
-        // The same process connects again, so its earlier introduction stays valid.
+        // The same agent process connects again, so it keeps its earlier join request.
         Some(seat) if process.is_none_or(|process| process == seat.join.nonce) => {}
         Some(seat) => seat.begin_again(join),
         None => {

@@ -1,5 +1,5 @@
-//! A simulated disk that makes no errors. It carries out the replica's orders to write ([`Persist`]) in sequence,
-//! either at once or on command.
+//! A simulated disk that never fails. It carries out the replica's write requests ([`Persist`]) in order, either at
+//! once or when the test says so.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -57,7 +57,7 @@ impl Image {
 /// One server's disk.
 #[derive(Default)]
 pub struct Disk {
-    /// If true, orders wait until [`Stage::write`](super::Stage::write) is called.
+    /// If true, writes stay queued until [`Stage::write`](super::Stage::write) is called.
     pub slow: bool,
     /// The data that a reader of the disk would find.
     pub image: Image,
@@ -66,7 +66,7 @@ pub struct Disk {
     orders: VecDeque<Persist>,
 }
 
-/// A written order: its id, if the replica waits for it, and the messages that may only be sent after the write.
+/// A completed write: its id, if the replica waits for it, and the messages that may only be sent after the write.
 pub type Written = (Option<PersistId>, Vec<(ReplicaId, Bytes)>);
 
 impl Disk {
@@ -75,7 +75,7 @@ impl Disk {
         self.orders.push_back(order);
     }
 
-    /// Writes the oldest queued order; `None` if there is none.
+    /// Carries out the oldest queued write; `None` if there is none.
     pub fn write(&mut self) -> Option<Written> {
         let mut order = self.orders.pop_front()?;
         let received = order.install.and_then(|_| self.received.take());
@@ -83,7 +83,7 @@ impl Disk {
         Some((Some(order.id).filter(|id| id.0 != 0), order.sends_after))
     }
 
-    /// Simulates a power failure: queued orders are lost.
+    /// Simulates a power failure: queued writes are lost.
     pub fn crash(&mut self) {
         self.orders.clear();
         self.received = None;

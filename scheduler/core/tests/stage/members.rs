@@ -1,4 +1,4 @@
-//! Servers that join, leave and lose their disks, and the introductions between servers.
+//! Servers that join, leave and lose their disks, and the handshakes between servers.
 
 use bytes::Bytes;
 use rebound_core::replica::Input;
@@ -64,7 +64,7 @@ impl Stage {
         })
     }
 
-    /// Delivers a message to a server as if it came from a peer that has introduced itself.
+    /// Delivers a message to a server as if it came from a peer that has completed the handshake.
     pub fn hand(&mut self, to: u64, message: Bytes) {
         self.inbox(to).push(Input::Peer(message));
     }
@@ -74,8 +74,8 @@ impl Stage {
         self.inbox(id).push(Input::Resign);
     }
 
-    /// Simulates the introduction between two servers, in which either may refuse the other. True if `to` accepts
-    /// messages of `from`.
+    /// Simulates the handshake between two servers, in which either may refuse the other. True if `to` accepts messages
+    /// of `from`.
     pub(super) fn greets(&mut self, from: u64, to: u64) -> bool {
         let (Some(sender), Some(receiver)) = (self.replica(from), self.replica(to)) else {
             // If the sender has crashed, the messages that it sent before still arrive.

@@ -36,8 +36,8 @@ pub const EPOCH: u64 = 1_767_225_600 * SECOND;
 /// With this seed, the first of three servers to start an election is server 1 in terms 1, 4 and 7, server 2 in terms 2
 /// and 5, and server 3 in terms 3 and 6.
 pub const SEED: u64 = 230;
-/// Upper bound for the rounds of [`Stage::settle`], which repeats them until nothing happens any more. If this bound is
-/// reached, the replicas are in an endless loop.
+/// The maximum number of rounds in [`Stage::settle`], which loops until nothing more happens. If it is reached, the
+/// replicas are in an endless loop.
 const ROUNDS_MAX: usize = 10_000;
 
 /// One server: its disk, and its replica while it runs.
@@ -67,7 +67,7 @@ enum Wire {
     },
 }
 
-/// Who waits for an answer: a client, by the label of its question, or a worker, by its name.
+/// Who waits for an answer: a client, identified by the label of its request, or a worker, identified by its name.
 enum Asker {
     Client(String),
     Worker(String),
@@ -91,7 +91,7 @@ pub struct Stage {
     pub ahead: BTreeMap<u64, u64>,
     /// Calls to the cloud that no test has answered.
     pub calls: Vec<(CallId, CloudCall)>,
-    /// Answers to questions that no test has looked at.
+    /// Answers to clients' requests that the test has not taken yet.
     pub answers: BTreeMap<AskId, Result<Answer, Refused>>,
     /// If true, clients ask as tenants, who see only their own environment.
     pub tenants: bool,
@@ -102,7 +102,8 @@ pub struct Stage {
     desired: BTreeMap<String, Desired>,
     events: BTreeMap<Index, Vec<Event>>,
     digests: BTreeMap<Index, Digest>,
-    /// Introductions that took place: receiver, sender, and the number of the sender's data directory (`incarnation`).
+    /// Handshakes between servers that took place: receiver, sender, and the number of the sender's data directory
+    /// (`incarnation`).
     greeted: BTreeSet<(u64, u64, u64)>,
     refused: BTreeSet<String>,
 }
@@ -342,7 +343,7 @@ impl Stage {
         self.wires.extend(wires);
     }
 
-    /// Sends a client's question to a server; `label` begins the line that shows its answer.
+    /// Sends a client's request to a server. `label` begins the output line that shows the answer.
     pub fn ask(&mut self, server: u64, label: &str, by: &str, timeout: u64, request: Request) -> AskId {
         self.question(server, Asker::Client(label.to_owned()), by, timeout, request)
     }
@@ -490,7 +491,7 @@ impl Stage {
         }
     }
 
-    /// Number of questions that may still be answered.
+    /// Number of requests that are not answered yet and may still be.
     pub fn open_asks(&self) -> usize {
         self.asks.len()
     }

@@ -1,4 +1,4 @@
-//! Describes what happens on the stage, in one short line each.
+//! Describes what happens in the simulated cluster, in one short line for each event.
 
 use rebound_core::event::{Event, Fact};
 use rebound_core::replica::Desired;
@@ -299,8 +299,8 @@ fn answered(names: &Names, answer: &Answer) -> String {
     }
 }
 
-/// Describes the forecast of a job's end, if there is one: the leader's best one, and that for callers who may learn
-/// nothing about other environments, if that is another one.
+/// Describes the estimate of when a job will be done, if there is one. Shows the leader's best estimate, and also the
+/// estimate for tenants if it differs. Tenants get one that reveals nothing about other environments.
 fn outlook_of(outlook: &Option<Outlook>) -> String {
     let told = |outlook: &Outlook| {
         let late = if outlook.too_late() { ", too late" } else { "" };

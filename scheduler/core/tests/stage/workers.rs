@@ -17,7 +17,7 @@ use super::{Asker, Stage};
 
 /// One worker of a simulated cluster.
 pub struct Seat {
-    /// The introduction that the worker's process sends.
+    /// The request that the worker's process sends to join the cluster.
     pub join: Join,
     /// True if the worker sends no heartbeats, although its stream is open.
     pub silent: bool,

@@ -17,8 +17,8 @@ use crate::version::{DOCUMENTS, STARTS};
 /// One observation of a machine or a launch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sighting {
-    /// A machine with this cluster's tag that the state does not know. `launch` is the one that the tag names; `pool`
-    /// comes from the cloud.
+    /// A machine that has this cluster's EC2 tag but is not in the state. `launch` is the launch id in the tag; `pool`
+    /// is the machine's pool as the cloud reports it.
     Unknown {
         launch: LaunchId,
         pool: Pool,
@@ -37,10 +37,10 @@ pub enum Sighting {
     /// A machine has been stopped since this time, as the cloud says.
     Stopped { machine: InstanceId, at: Time },
     /// A stopped machine did not start: the cloud refused or had no capacity, or the machine is still stopped long
-    /// after the call.
+    /// after the call to start it.
     StartLacked { machine: InstanceId },
-    /// The time for calls for a launch is over without a result from the cloud, and no list shows further machines of
-    /// this launch.
+    /// A launch timed out: the cloud gave no answer while calls for it were allowed, and the cloud's lists of machines
+    /// show no further machines of this launch.
     Nothing { launch: LaunchId },
 }
 
@@ -76,7 +76,8 @@ impl State {
 
     fn unknown(&mut self, context: &mut Context, launch: LaunchId, pool: &Pool, started: &Started) {
         let wanted = self.launches.get(launch).map(|launch| launch.wanted.clone());
-        // If the launch is forgotten or never existed, the machine is an orphan.
+        // If the state has no record of the launch, assume that it asked for nothing. The machine then becomes an
+        // orphan, which is terminated.
         let wanted = wanted.unwrap_or_else(|| Wanted {
             region: pool.region.clone(),
             market: pool.market,
@@ -97,10 +98,12 @@ impl State {
         else {
             return;
         };
-        // The cloud's list may be out of date and still show the machine as running before its last stop.
+        // The cloud's list of machines may be outdated. For a machine that was stopped, accept only a start that is
+        // later than its last stop.
         match machine.spare {
             Some(Spare::Starting(_, stopped) | Spare::Stopped(stopped)) if since > stopped => {
-                // Before version `STARTS`, the start time is the time at which the cluster saw the machine running.
+                // Before cluster version `STARTS`, record when the cluster saw the machine running, instead of the
+                // start time that the cloud reports.
                 let seen = match version >= STARTS {
                     true => since.min(by_cloud(at)),
                     false => at,
@@ -110,8 +113,8 @@ impl State {
             Some(_) => return,
             None => {}
         }
-        // The time comes from the cloud's clock, which may differ from the cluster's clock. Accept no time before the
-        // launch, and none that is too far ahead.
+        // `since` comes from the cloud's clock, which may differ from the cluster's. Clamp it, so that it is neither
+        // before the launch nor too far in the future.
         let since = since.max(machine.wanted).min(by_cloud(at));
         machine.running = Some(since);
         // It may take a while until a restarted machine is seen running. By then, a part of its time since the start
@@ -143,7 +146,7 @@ impl State {
             (Some(_), false) => Gone::Ended,
             (None, false) => Gone::ByItself,
         };
-        // A machine for which the cloud gave notice was counted as taken back at the time of the notice.
+        // If the cloud gave notice, the machine was already counted as taken back then. Do not count it twice.
         if how == Gone::Reclaimed && machine.notice.is_none() {
             self.taken(context, &machine.pool);
         }
@@ -233,8 +236,9 @@ impl State {
         }
         if machine.joined.is_none() {
             let up = self.workers.get(worker).map_or(0, |one| one.join.up);
-            // If somebody outside the cluster started a stopped machine, the start time is unknown, so record nothing.
-            // Before version `DOCUMENTS`, the whole time since the launch is recorded.
+            // If somebody outside the cluster restarted the machine, its start time is unknown, so do not record how
+            // long it took to join. Before cluster version `DOCUMENTS`, the whole time since the launch is recorded in
+            // that case.
             let is_known = !matches!(machine.spare, Some(Spare::Stopped(..)));
             if is_known || self.version() < DOCUMENTS {
                 self.note_joined(&machine, at, up);
@@ -292,8 +296,9 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Counts a machine whose agent never joined. Too many such machines in a row stop all launches until a person
-    /// releases this brake. Machines of a template that is not in force do not count.
+    /// Counts a machine whose agent never joined. Too many such machines in a row trigger a brake, which stops all
+    /// launches until a person releases it. Only machines with the policy's current template (version of the machine
+    /// image) count.
     pub(crate) fn count_never_joined(&mut self, context: &mut Context, launch: LaunchId) {
         use super::control::Brake;
         let at = context.at;

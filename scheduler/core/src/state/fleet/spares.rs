@@ -44,8 +44,8 @@ impl State {
         context.tell(EnvId::default(), None, Fact::SpareStarting { machine, because });
     }
 
-    /// Drains an idle on-demand machine and marks it to be stopped. Returns false if the machine no longer qualifies,
-    /// or if a freeze is in force.
+    /// Drains an idle on-demand machine and marks it to be stopped. Returns false if the machine is no longer a
+    /// working, idle on-demand machine, or if a freeze is in force.
     pub(crate) fn rest(&mut self, context: &mut Context, rest: &Rest) -> bool {
         let at = context.at;
         let machine = self.machines.get(&rest.machine);
@@ -77,8 +77,8 @@ impl State {
         true
     }
 
-    /// Records that an on-demand machine has stopped, whether the cluster or somebody else stopped it. Ignores an
-    /// earlier stop, which an outdated list of the cloud may still show.
+    /// Records that an on-demand machine has stopped, whether the cluster or somebody else stopped it. Ignores a stop
+    /// that is not newer than the last recorded one: the cloud's list of machines may be outdated.
     pub(crate) fn stopped(&mut self, context: &mut Context, id: &InstanceId, at: Time) {
         let is = |one: &&Machine| {
             let may = matches!(one.spare, None | Some(Spare::Stopping(_)));
@@ -119,7 +119,8 @@ impl State {
         let Some(Spare::Starting(_, stopped)) = machine.and_then(|one| one.spare) else {
             return;
         };
-        // Before version `STARTS`, the environment that wanted the start goes on paying for the stopped machine.
+        // Before cluster version `STARTS`, the stopped machine stays charged to the environment for which it was to be
+        // started.
         let leaves_env = self.version() >= STARTS;
         if leaves_env {
             self.pay(id, context.at);

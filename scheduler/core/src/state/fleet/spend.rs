@@ -21,7 +21,7 @@ pub fn day_of(at: Time) -> u64 {
     at.0 / (DAY_HOURS * HOUR)
 }
 
-/// The cost of an hour, and the photos done in it. Money in millionths of USD.
+/// What machines cost in one hour, and how many photos they finished in it. Money in millionths of USD.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hour {
     /// Money spent on machines in this hour, in millionths of USD.
@@ -49,7 +49,7 @@ pub fn hours_of_day(at: Time) -> RangeInclusive<u64> {
     midnight..=midnight + DAY_HOURS - 1
 }
 
-/// Spreads money evenly over a period and returns the part of each hour. The parts add up to the whole.
+/// Spreads money evenly over a period. Returns each hour of the period with its share; the shares add up to `money`.
 pub(crate) fn split(from: Time, to: Time, money: u64) -> impl Iterator<Item = (u64, u64)> {
     let whole = to.0.saturating_sub(from.0);
     let (first, last) = (hour_of(from), hour_of(to));
@@ -66,7 +66,7 @@ pub(crate) fn split(from: Time, to: Time, money: u64) -> impl Iterator<Item = (u
     })
 }
 
-/// The last hours with spending, photos or a bill, counted from 1970.
+/// The records of the most recent hours that had spending, photos or a bill. The key counts hours since 1970.
 pub struct Spend {
     pub(crate) table: Table<u64, Hour>,
 }
@@ -91,8 +91,8 @@ impl Spend {
         }
     }
 
-    /// Subtracts money that was noted for a period but not spent, and the `at_most` that was noted with it. Hours that
-    /// are already forgotten do not change.
+    /// Subtracts money that was booked for a period but not spent. Also subtracts `at_most` from the period's cost at
+    /// the highest possible price. Hours whose records were already deleted are skipped.
     pub(crate) fn take_back(&mut self, from: Time, to: Time, money: u64, at_most: u64) {
         let mut elsewhere = 0u64;
         for ((hour, money), (_, at_most)) in split(from, to, money).zip(split(from, to, at_most)) {
@@ -201,8 +201,7 @@ mod tests {
     #[test]
     fn what_is_taken_back_was_noted_where_it_is_found() {
         let mut spend = Spend::new(1);
-        // Spending in 60 minutes that lie in two hours of the clock: expensive in the first half, nearly free in the
-        // second.
+        // Spend over 60 minutes that span two clock hours: much in the first 30 minutes, almost nothing in the last 30.
         spend.note(Time(HOUR / 2), Time(HOUR), 90, 100);
         spend.note(Time(HOUR), Time(HOUR + HOUR / 2), 10, 100);
         spend.take_back(Time(HOUR / 2), Time(HOUR + HOUR / 2), 100, 0);
@@ -215,7 +214,7 @@ mod tests {
         let mut spend = Spend::new(1);
         let kept = SPEND_HOURS_KEPT as u64;
         spend.note(Time(1_000 * HOUR), Time((1_000 + kept) * HOUR), kept, kept);
-        // A machine that ran for a month and is paid for when it ends.
+        // The cost of a machine that ran for a month is booked all at once when the machine ends.
         spend.note(
             Time(400 * HOUR),
             Time((1_000 + kept) * HOUR),

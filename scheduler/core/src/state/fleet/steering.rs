@@ -9,8 +9,8 @@ use crate::state::{Context, State};
 use crate::types::{EnvId, Index, Pool, Time};
 
 impl State {
-    /// Puts a policy in force. If the caller gives the index `check`, the policy in force must still be the one that
-    /// the entry at this index set.
+    /// Puts a policy in force. With `check` this is a compare-and-swap: the command is rejected unless the current
+    /// policy was set by the log entry at index `check`.
     pub(crate) fn steer(
         &mut self,
         context: &mut Context,
@@ -49,7 +49,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Freezes launches, and releases that save money ([`Freeze`]); `None` ends the freeze.
+    /// Sets a [`Freeze`], which stops launches and the release of machines to save money. `why` is the reason; `None`
+    /// ends the freeze.
     pub(crate) fn freeze(&mut self, context: &mut Context, why: Option<&String>) -> Result<Reply, Rejected> {
         let (by, at) = (context.by.actor.clone(), context.at);
         let freeze = why.map(|why| Freeze {

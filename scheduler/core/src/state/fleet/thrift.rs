@@ -11,14 +11,15 @@ use crate::state::work::outcomes::Ended;
 use crate::state::{Context, State};
 use crate::types::{EnvId, Time};
 
-/// How many hours the recent cost of photos covers: the current hour and the one before.
+/// The recent cost per photo is computed over this many hours: the current hour and the one before.
 const RECENT_HOURS: u64 = 2;
-/// If less than 1/`LEAST_PART` of the hourly cap was spent in the last [`RECENT_HOURS`] hours, the brake for the cost
-/// of photos does not act.
+/// A high cost per photo triggers no brake if less than 1/`LEAST_PART` of the hourly spending cap was spent in the last
+/// [`RECENT_HOURS`] hours.
 const LEAST_PART: u64 = 4;
 
 impl State {
-    /// Counts attempts that ended on a bought machine: photos done, and the cost of their time.
+    /// Accounts for attempts that ended on a bought machine: counts the photos that succeeded, and charges the machine
+    /// time of the attempts.
     pub(crate) fn count_worth(&mut self, context: &Context, ended: &Ended) {
         if self.machines.of_worker(ended.worker).is_none() {
             return;
@@ -30,7 +31,7 @@ impl State {
         self.count_cost(ended);
     }
 
-    /// The brake for the cost of photos, if photos are so expensive now that launches must stop.
+    /// Returns a brake if the recent cost per photo is so high that launches must stop.
     fn dear_photos(&self, context: &Context) -> Option<Brake> {
         let control = self.control.get();
         let times = u64::from(control.scaling.brakes.photo_cost);
@@ -65,8 +66,9 @@ impl State {
         context.tell(EnvId::default(), None, Fact::Braked { brake });
     }
 
-    /// True if the cloud's bill for an hour is new or has changed. A cost in one of the last [`BILL_HOURS`] full hours
-    /// is new even if the books have nothing for that hour: it may come from machines that the cluster does not know.
+    /// True if the amount that the cloud billed for an hour is new or has changed. If the cluster has no record of that
+    /// hour, an amount above 0 counts only within the last [`BILL_HOURS`] full hours. Such an amount may come from
+    /// machines that the cluster does not know.
     pub fn is_billed_anew(&self, hour: u64, money: u64, now: Time) -> bool {
         let this = hour_of(now);
         match self.spend.range(hour..=hour).next() {

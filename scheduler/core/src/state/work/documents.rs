@@ -27,7 +27,7 @@ pub type Revision = (EnvId, String, u64);
 /// One revision of a document. Once it is written, only `sent` and `expires` change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Document {
-    /// Identifies the parts of the content on disk: the entry that brought the first part.
+    /// The id of the log entry that wrote the first part. The content's parts are stored on disk under this id.
     pub id: EntryId,
     /// How many parts the content has.
     pub parts: u32,
@@ -39,10 +39,10 @@ pub struct Document {
     pub by: String,
     /// The content covers all changes of the state up to this entry. 0: the content does not depend on the state.
     pub basis: EntryId,
-    /// What lists show of the revision, as its writer chose.
+    /// A note from the revision's writer, which is shown when documents are listed.
     pub note: String,
-    /// When the revision expires; `None`: never. It is then deleted, or stays for another while if its visit still
-    /// needs it. In any case, the oldest revisions of a document are deleted if it has more than
+    /// When the revision expires; `None`: never. It is then deleted, unless a visit still needs it: then this time is
+    /// extended. Regardless of this time, the oldest revisions are deleted if a document has more than
     /// [`DOCUMENT_REVISIONS_MAX`].
     pub expires: Option<Time>,
     /// Whether the revision was sent to its receiver outside the cluster; `None`: it is not for sending.
@@ -56,7 +56,7 @@ pub struct Document {
 /// Parts of a revision that is not complete yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
-    /// The entry that brought the first part.
+    /// The id of the log entry that wrote the first part.
     id: EntryId,
     /// How many parts have arrived.
     parts: u32,
@@ -101,7 +101,7 @@ impl Documents {
         self.revisions(env, name).next_back()
     }
 
-    /// An incomplete revision, as if the parts that have arrived were all.
+    /// Describes an incomplete upload as a revision that consists of the parts received so far.
     pub fn upload(&self, env: EnvId, name: &str, id: EntryId) -> Option<Document> {
         let upload = self
             .uploads
@@ -184,7 +184,7 @@ impl Documents {
         forget(context, document.id);
     }
 
-    /// Keeps a revision that has expired for another while.
+    /// Extends an expired revision: it now expires `DOCUMENT_STAYS` after `now`.
     fn prolong(&mut self, key: &Revision, now: Time) {
         let until = Time(now.0.saturating_add(DOCUMENT_STAYS));
         if let Some(document) = self.table.get_mut(key)
@@ -217,9 +217,9 @@ impl Documents {
         old.next().map(|(key, _)| key)
     }
 
-    /// Deletes revisions and uploads that have expired. The newest revision of a document that `is_needed` stays for
-    /// another [`DOCUMENT_STAYS`]: without its report, a visit would get a new one. Lowers `rows` by one for each, and
-    /// ends at 0.
+    /// Deletes expired revisions and uploads. If `is_needed` is true for a document, its newest revision is kept for
+    /// another [`DOCUMENT_STAYS`] instead: a visit whose report was deleted would get a new report. `rows` is the most
+    /// that may be handled, and is lowered by the number handled.
     pub(crate) fn expire(
         &mut self,
         context: &mut Context,
@@ -277,7 +277,7 @@ impl Documents {
     }
 }
 
-/// Orders the deletion of a content's records from the disk.
+/// Schedules the deletion from disk of all parts of the revision or upload with this id.
 fn forget(context: &mut Context, id: EntryId) {
     context
         .kept_gone
@@ -383,14 +383,15 @@ impl State {
         Ok(Reply::Written { upload: id, revision })
     }
 
-    /// True if the part that arrived last is sent again, as when its sender did not get the answer. A first part never
-    /// counts as such: it begins a new upload. A repeated final part is recognised by the revision that it made.
+    /// True if `part` repeats the latest part of an upload in progress, as when the sender missed the answer. Always
+    /// false for a first part, which begins a new upload. Also false for a final part: its repetition is detected from
+    /// the revision that it completed.
     fn has_part(&self, key: &(EnvId, String), part: &Part) -> bool {
         let is_this = |one: &Upload| one.id == part.upload && one.parts == part.number + 1;
         part.number > 0 && part.finish.is_none() && self.documents.uploads.get(key).is_some_and(is_this)
     }
 
-    /// The upload that a later part continues.
+    /// The upload in progress whose next part is `part`; an error if there is none.
     fn continued(&self, key: &(EnvId, String), part: &Part) -> Result<Upload, Rejected> {
         let upload = self.documents.uploads.get(key);
         let fits = upload.filter(|one| one.id == part.upload && one.parts == part.number);
@@ -400,7 +401,8 @@ impl State {
         })
     }
 
-    /// Notes whether a revision was sent. A revision that is gone needs no note.
+    /// Records the outcome of sending a revision to its receiver outside the cluster. Does nothing if the revision was
+    /// deleted.
     pub(crate) fn document_sent(
         &mut self,
         context: &mut Context,
@@ -426,7 +428,8 @@ impl State {
     }
 }
 
-/// Checks a part on its own. Names become keys of records, so `apply` checks them too.
+/// The checks of a document's part that need no state. `apply` runs them too, because a document's name becomes part of
+/// a key on disk.
 pub(crate) fn check_part(part: &Part) -> Result<(), Rejected> {
     let name = &part.name;
     let is_name = !name.is_empty() && !name.chars().any(char::is_control);

@@ -12,8 +12,8 @@ use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, Time};
 
 impl State {
-    /// The command that deletes what has expired at `now`, as much as one entry may, and rows that earlier entries
-    /// left; `None` if there is nothing to delete.
+    /// Builds the command that deletes what has expired at `now`, up to the limit for one log entry. The command also
+    /// deletes rows that are left over from deleted jobs. `None` if there is nothing to delete.
     pub fn over(&self, now: Time) -> Option<Command> {
         let mut keys = Vec::new();
         for env in self.keys.environments() {
@@ -95,8 +95,9 @@ impl State {
         (until <= now.0).then_some(env)
     }
 
-    /// Deletes a job. Its own record and its pages of outcomes go at once. Of its records of appends and retries, up to
-    /// `rows` are deleted. If some are left, the job is noted in `remains`, and later entries delete them.
+    /// Deletes a job. Its own record and the records of its tasks' outcomes are deleted at once. Of its records of
+    /// appends and retries, up to `rows` are deleted. If some are left, the job is listed in `remains`, and later
+    /// entries delete them.
     fn delete(&mut self, context: &mut Context, env: EnvId, id: JobId, rows: &mut usize) {
         self.keys.remove(env, id);
         self.leave_visit(env, id);
@@ -116,8 +117,8 @@ impl State {
         context.tell(env, Some(id), Fact::JobDeleted { tasks: job.tasks });
     }
 
-    /// Deletes rows of deleted jobs that earlier entries left. `rows` is the most that may be deleted, and is lowered
-    /// by the number deleted.
+    /// Deletes rows that are left over from jobs that earlier log entries deleted. `rows` is the most that may be
+    /// deleted, and is lowered by the number deleted.
     fn clear_remains(&mut self, rows: &mut usize) {
         while *rows > 0 {
             let first = self.remains.iter().next().map(|(key, ())| *key);
@@ -305,8 +306,8 @@ mod tests {
                     jobs
                 })
             );
-            // Besides the deleted rows, an entry changes: the key, the spec, the environment's counts, the job's entry
-            // in `remains`, and the cluster's own record.
+            // Besides the deleted rows, an entry changes five: the job's idempotency key, its spec, its row in
+            // `remains`, the environment's counts, and the cluster's `Meta` record.
             assert!(changed <= EXPIRE_ROWS_MAX + 5, "{changed} rows in one entry");
             assert!(log.0.jobs.get(job).is_none());
             entries += 1;

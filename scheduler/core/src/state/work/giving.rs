@@ -1,5 +1,5 @@
-//! The command that carries out a plan of the leader. Each piece is checked against the current state. A piece that no
-//! longer fits is dropped, with an event.
+//! The command that carries out the leader's plan of which worker gets which tasks. Each assignment in the plan is
+//! checked against the current state. One that is no longer valid is dropped, and an event reports that.
 
 use super::runs::{Run, RunKey};
 use crate::event::Fact;
@@ -77,7 +77,7 @@ impl State {
         let again = |task: u64| {
             let retry = self.retries.get(env, piece.job, task);
             // The leader planned with a clock that may be ahead of this entry's time. So check again that the task's
-            // wait is over.
+            // retry backoff has ended.
             retry.is_some_and(|retry| retry.waiting.is_some_and(|until| until <= at))
         };
         let waits = |task: u64| job.is_never_given(task) || again(task);

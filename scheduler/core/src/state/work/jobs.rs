@@ -55,20 +55,20 @@ pub struct Job {
     pub priority: u8,
     /// When the job should be done, if it has a deadline. If `deadline_in` is set, each append sets a new time.
     pub deadline: Option<Time>,
-    /// Time from the arrival of a photo until it should be done, in µs. `None` if all photos have the same deadline, or
-    /// none.
+    /// Time from the arrival of a photo until it should be done, in µs. `None` if the job has one fixed deadline for
+    /// all photos, or no deadline.
     pub deadline_in: Option<u64>,
-    /// The deadlines of all tasks with a lower index than this are marked as passed.
+    /// All tasks with a lower index than this have a deadline that a log entry has marked as passed.
     pub late_to: u64,
-    /// Tasks that were skipped because they were late, and that no worker has got yet. Each range is (first task, the
-    /// task after the last).
+    /// Late tasks that were skipped in favour of later tasks, and were not given to a worker since. Each range is
+    /// (first task, the task after the last).
     pub behind: Vec<(u64, u64)>,
     /// The job's phase: open, closed, done or cancelled.
     pub phase: Phase,
     /// Number of the job's photos so far, which is also the offset of the next append.
     pub tasks: u64,
-    /// Tasks from this index on were never given to a worker. Earlier ones were given or dropped, except those in
-    /// `behind`.
+    /// Tasks from this index on were never given to a worker. Earlier ones were given or dropped, except the skipped
+    /// late tasks in `behind`.
     pub fresh: u64,
     /// How many of the job's tasks workers hold.
     pub given: u64,
@@ -131,8 +131,8 @@ impl Job {
         (self.fresh..self.tasks).contains(&task) || self.behind.iter().any(within)
     }
 
-    /// Notes that a task with an index below `fresh` is given to a worker. Returns true if it is given for the first
-    /// time.
+    /// Removes a task from the skipped late tasks (`behind`), because it is given to a worker now. Returns true if it
+    /// was among them, which means that it is given for the first time.
     pub(crate) fn take_behind(&mut self, task: u64) -> bool {
         let within = |(from, to): &(u64, u64)| (*from..*to).contains(&task);
         let Some(at) = self.behind.iter().position(within) else {
@@ -380,9 +380,9 @@ impl Jobs {
         self.table.get_mut(&(env, id))
     }
 
-    /// Moves a job to its right place in the queue, or takes it out if it has no task to give. Notes in the other
-    /// indexes that it was closed or has ended. `due_from` returns the first task, from a given one on, whose wait for
-    /// another attempt is over.
+    /// Moves a job to its right place in the queue, or takes it out if it has no task to give. If the job was closed or
+    /// has ended, updates the other indexes too. `due_from(i)` returns the first task from index `i` on whose retry
+    /// backoff has ended.
     pub(crate) fn requeue(&mut self, env: EnvId, id: JobId, due_from: impl Fn(u64) -> Option<u64>) {
         let job = self.table.get(&(env, id)).expect("a job that was just changed");
         let place = self.next_place(env, id, job, due_from);
@@ -417,7 +417,8 @@ impl Jobs {
         }
     }
 
-    /// The queue position of the next task to give: the first that can still be in time, or else the first late one.
+    /// A job's position in the queue, which depends on its next task to give. That is its first waiting task that can
+    /// still meet its deadline, or else its first late one.
     fn next_place(
         &self,
         env: EnvId,
@@ -485,8 +486,8 @@ impl Jobs {
         }
     }
 
-    /// Removes an ended job and its pages; returns the job and the number of pages. The caller deletes the records of
-    /// the job's appends and retries, a limited number in each log entry.
+    /// Removes an ended job and the pages that store its tasks' outcomes; returns the job and the number of pages. The
+    /// caller deletes the records of the job's appends and retries, a limited number in each log entry.
     pub(crate) fn remove(&mut self, env: EnvId, id: JobId) -> (Job, usize) {
         let job = self.table.remove(&(env, id)).expect("a job that was just found");
         self.ended.remove(&(job.ended.expect("it has ended"), id));
@@ -516,7 +517,7 @@ impl Jobs {
         }
     }
 
-    /// Rebuilds the indexes, except the queue: that needs the retries too and is rebuilt later.
+    /// Rebuilds all indexes except the queue. The queue also depends on the retry records, so it is rebuilt later.
     pub(crate) fn reindex(&mut self) {
         self.homes = self.table.iter().map(|((env, id), _)| (*id, *env)).collect();
         self.queue.clear();

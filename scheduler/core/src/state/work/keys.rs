@@ -24,8 +24,8 @@ impl From<u128> for Hash {
 /// The hashes of an idempotency key and of its first request, stored under the job that this request opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
-    /// Hash of the idempotency key. It is cryptographic, because clients choose the keys and could make other hashes
-    /// collide.
+    /// Hash of the idempotency key. It is cryptographic, because clients choose the keys and could cause collisions in
+    /// a weaker hash.
     pub key: Hash,
     /// Hash of the request to open the job. The photos are included only if the request also closes the job.
     pub digest: Hash,

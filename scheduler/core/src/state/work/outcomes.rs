@@ -259,8 +259,8 @@ impl State {
         context.kept.push((key, value));
     }
 
-    /// Puts a task back into the queue, after a wait if the photo or the recogniser failed, or if the photo is a
-    /// suspect whose worker was lost.
+    /// Puts a task back into the queue. The task first waits if its attempt failed (retry backoff), or if the photo is
+    /// a suspect whose worker was lost.
     pub(crate) fn put_back(
         &mut self,
         context: &mut Context,

@@ -92,7 +92,8 @@ impl State {
             let waits = self.retries.get(env, id, task);
             let waits = waits.is_some_and(|retry| retry.waiting.is_some());
             if waits {
-                // The new fence ends the wait. Results of earlier attempts have older fences, so they stay stale.
+                // Giving the task a new fence ends its retry backoff. Results of earlier attempts have older fences, so
+                // they stay stale.
                 self.retries.give(env, id, task, given);
             }
             match dropped.last_mut() {

@@ -17,7 +17,8 @@ use crate::state::{Context, State};
 use crate::types::{EnvId, Given};
 
 impl State {
-    /// Moves tasks to another worker as a piece of a plan says, if it still fits. Returns true if it did.
+    /// Moves tasks to another worker, as the leader planned, if the move is still valid in the current state. Returns
+    /// true if the tasks were moved.
     pub(crate) fn regive(&mut self, context: &mut Context, piece: &Regive) -> bool {
         let fits = self.regive_fits(piece);
         match &fits {
@@ -69,8 +70,8 @@ impl State {
         }
     }
 
-    /// True for a task that must not be taken back: a suspect, which must never be with two workers, or one that was
-    /// taken back as often as allowed.
+    /// True if a task must not be moved to another worker: it is a suspect, which two workers must never run at once,
+    /// or it has already been moved the maximum number of times.
     pub(crate) fn stays(&self, retry: &Retry) -> bool {
         retry.deaths > 0 || retry.regiven >= REGIVES_MAX
     }

@@ -161,9 +161,9 @@ impl State {
         }
     }
 
-    /// Checks a repeated open request: false if its photos differ from those of the job's first append. If the request
-    /// also closes the job, [`open_digest`] compares the photos instead. A request without photos fits any first
-    /// append.
+    /// For a repeated request to open a job: false if its photos differ from those of the job's first append. Always
+    /// true if the request has no photos. Also true if it closes the job, because [`open_digest`] then covers the
+    /// photos.
     fn began_with(&self, env: EnvId, job: JobId, open: &Open) -> bool {
         let note = self.jobs.appends.get(&(env, job, 0));
         let same =

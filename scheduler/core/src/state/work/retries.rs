@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::records::table::Table;
 use crate::types::{EnvId, Given, JobId, Time};
 
-/// The history of a task that went back to the queue or to another worker. The attempt after which the task failed for
-/// good is not counted. The record is kept until the job is deleted, because `given` distinguishes late results of
-/// earlier attempts from repeated results of the last one.
+/// The history of a task that went back to the queue or to another worker. The counts leave out an attempt that made
+/// the task fail for good. The record is kept until the job is deleted: its fence (`given`) is needed to tell a stale
+/// result of an earlier attempt from a repeated result of the last attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
     /// Attempts that failed. Lost ones do not count.
@@ -31,7 +31,7 @@ pub struct Retry {
 /// All retry records.
 pub struct Retries {
     pub(crate) table: Table<(EnvId, JobId, u64), Retry>,
-    /// Tasks whose wait for another attempt was over when `mature` was last called.
+    /// Tasks whose retry backoff had ended when `mature` was last called.
     due: BTreeMap<JobId, BTreeSet<u64>>,
     /// Tasks that wait for another attempt and are not in `due`.
     later: BTreeSet<(Time, EnvId, JobId, u64)>,
@@ -54,7 +54,7 @@ impl Retries {
         self.table.get(&(env, job, task)).copied()
     }
 
-    /// The tasks in this range whose wait is over, in order.
+    /// The tasks in this range whose retry backoff has ended, in order.
     pub fn due(&self, job: JobId, tasks: Range<u64>) -> impl Iterator<Item = u64> + '_ {
         let due = self.due.get(&job).into_iter();
         due.flat_map(move |due| due.range(tasks.clone())).copied()
@@ -71,12 +71,12 @@ impl Retries {
         found.map(|(_, task)| *task)
     }
 
-    /// When the next task's wait for another attempt is over; `None` if no wait is under way.
+    /// The earliest time at which a task's retry backoff ends; `None` if no task is in backoff.
     pub fn next_due(&self) -> Option<Time> {
         self.later.first().map(|(time, ..)| *time)
     }
 
-    /// Marks tasks whose wait is over at `now` as due; returns their jobs.
+    /// Marks tasks as ready for another attempt if their retry backoff has ended at `now`; returns their jobs.
     pub(crate) fn mature(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
         let mut jobs = Vec::new();
         while let Some(&(time, env, job, task)) = self.later.first() {
@@ -90,8 +90,8 @@ impl Retries {
         jobs
     }
 
-    /// Makes due tasks wait again if their wait is not over at `now`, and returns their jobs. Such tasks can exist if
-    /// this server led before, with a clock that was ahead.
+    /// Undoes `mature` for tasks whose retry backoff has not ended at `now`, and returns their jobs. Such tasks can
+    /// exist if this server was the leader before, and its clock was ahead.
     pub(crate) fn unripen(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
         let waiting = |retry: &Retry| retry.waiting.filter(|until| *until > now);
         let early: Vec<_> = self
@@ -150,7 +150,7 @@ impl Retries {
             .map(|((_, _, task), _)| *task)
     }
 
-    /// Ends the waits of all tasks of a cancelled job.
+    /// Cancels the pending retries of all tasks of a cancelled job.
     pub(crate) fn cancel(&mut self, env: EnvId, job: JobId) {
         let waiting: Vec<(u64, Time)> = self
             .table

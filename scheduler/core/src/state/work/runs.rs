@@ -48,7 +48,7 @@ pub struct Runs {
     by_worker: BTreeMap<WorkerId, BTreeSet<RunKey>>,
     held: BTreeMap<WorkerId, u64>,
     touched: BTreeSet<WorkerId>,
-    /// Workers that may have become idle since this list was last taken.
+    /// Workers that may have become idle since the last call of `take_emptied`.
     emptied: Vec<WorkerId>,
 }
 

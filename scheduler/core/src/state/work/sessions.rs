@@ -83,8 +83,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Undoes a drain. Refuses a worker on a machine that the cluster bought: there a drain is the beginning of the
-    /// machine's release.
+    /// Undoes a drain. Rejected for a worker on a machine that the cluster bought, because such a worker drains only as
+    /// the first step of releasing its machine.
     pub(crate) fn worker_resume(
         &mut self,
         context: &mut Context,

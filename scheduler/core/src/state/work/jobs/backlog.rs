@@ -7,11 +7,11 @@ use super::{Jobs, TaskEnd};
 use crate::limits::PAGE_TASKS;
 use crate::types::{EnvId, JobId, SECOND, SpecId, Time};
 
-/// Photos of live jobs that have not ended, by spec and by the second in which they are due. Those without a deadline
-/// are under [`NEVER`].
+/// The number of unfinished photos of live jobs, by spec and by the second in which they are due. Photos without a
+/// deadline are counted under [`NEVER`].
 pub(super) type Backlog = BTreeMap<SpecId, BTreeMap<u64, u64>>;
 
-/// The second that stands for "no deadline": the greatest of all.
+/// The backlog's key for photos without a deadline: the greatest possible second, so that they sort last.
 const NEVER: u64 = u64::MAX / SECOND;
 
 fn second_of(due: Option<Time>) -> u64 {

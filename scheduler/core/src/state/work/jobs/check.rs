@@ -36,7 +36,8 @@ impl Jobs {
         assert_eq!(self.costs().collect::<BTreeSet<_>>(), self.dear, "costs of jobs");
     }
 
-    /// Each page belongs to a job, and the outcomes in the pages add up to the job's counts.
+    /// Each page of task outcomes belongs to a job that exists, and a job's pages agree with its counts of succeeded
+    /// and failed tasks.
     pub(crate) fn check_pages(&self) {
         self.pages.check();
         for (env, id, _) in self.pages.iter().map(|(key, _)| key) {
@@ -62,7 +63,8 @@ impl Jobs {
         }
     }
 
-    /// The records of a job's appends cover all its photos without gaps, and the index of deadlines agrees.
+    /// The records of a job's appends cover all its photos without gaps, and the index of deadlines matches these
+    /// records.
     pub(crate) fn check_appends(&self) {
         self.appends.check();
         for ((env, id), job) in self.table.iter() {
