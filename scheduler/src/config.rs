@@ -75,7 +75,7 @@ pub struct ListenConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LogConfig {
-    /// When the log has this many applied entries, about the older half of them is deleted. The other half lets a
+    /// When the log has this many applied entries, about the older half of them is deleted. The newer half lets a
     /// lagging follower catch up without a snapshot. Entries are also deleted when the log takes too much memory.
     pub keep: u64,
     /// Keep entries on disk, for audits, after they are deleted from the log.
@@ -117,15 +117,15 @@ pub struct LimitsConfig {
     /// Maximum number of bytes in each of the two queues of raft messages to another server. Further messages are
     /// dropped, and raft sends them again.
     pub peer_queue_bytes: u64,
-    /// Largest snapshot that this server accepts, in bytes. It is stored beside the existing state until it is
-    /// installed.
+    /// Largest snapshot that this server accepts, in bytes. A received snapshot takes disk space beside the existing
+    /// state until the snapshot is installed.
     pub snapshot_bytes: u64,
     /// Maximum number of messages queued for one agent; when the queue is full, the agent's stream is closed.
     pub agent_queue_messages: u32,
     /// Maximum number of photo lists that are cached in memory. Each holds the photos that one request added to a job.
     pub photo_lists: u32,
-    /// Maximum number of photos in one run (consecutive photos of a job that one worker gets); a longer stretch becomes
-    /// several runs.
+    /// Maximum number of photos in one run (consecutive photos of a job that one worker gets). A longer range of photos
+    /// is split into several runs.
     pub run_photos: u64,
     /// Disk space for flight recordings (what the policy saw and decided, for replays), in MiB; 0 turns them off.
     pub flight_mib: u64,
@@ -173,8 +173,8 @@ pub struct Config {
     pub server: u64,
     /// This server's data directory. No other server may use it.
     pub data_dir: PathBuf,
-    /// Name of a bug that some test builds contain, to prove that the tests find it. This build has none, so the name
-    /// must be empty.
+    /// Name of a planted bug to turn on. Only special test builds contain such bugs, to prove that the tests find them.
+    /// This build has none, so the name must be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub plant: String,
     /// Addresses where this server listens.
@@ -203,7 +203,7 @@ pub struct Config {
     /// Queues that announce new photos; must be the same on all servers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub queue: Vec<QueueConfig>,
-    /// The leader sends a few of its metrics to CloudWatch, too.
+    /// If set, the leader also sends a few of its metrics to CloudWatch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cloudwatch: Option<CloudWatchConfig>,
     /// Where shelf reports may be sent.
@@ -212,9 +212,9 @@ pub struct Config {
     /// Replaces the system's wall clock when a simulated market runs; must be the same on all servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockConfig>,
-    /// The first servers of a new cluster, this one included; the same list on each of them. Only `--init` and the
-    /// restore of a backup need it: a running cluster stores its own list of members. A server that is added later
-    /// needs itself in this list if it does not listen on the address at which others reach it.
+    /// The first servers of a new cluster, including this one. Each of them must have the same list. Only `--init` and
+    /// the restore of a backup need the list: a running cluster stores its members itself. A server that is added later
+    /// must list itself here if others reach it at another address than the one it listens on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberConfig>,
 }
@@ -249,10 +249,10 @@ impl Config {
         toml::to_string(self).expect("plain data is always TOML")
     }
 
-    /// The id of a cluster that begins with these members: the name and a hash of the name and the member list, so that
-    /// all its servers compute the same id. Each data directory stores the id, and it stays the same when members
-    /// change. For a single-server cluster, [`Identity::found`](crate::store::Identity::found) replaces the hash with a
-    /// random number.
+    /// The id of a cluster that begins with the configured members: the cluster's name, followed by a hash of the name
+    /// and the member list. So all its servers compute the same id. Each data directory stores the id, and it stays the
+    /// same when members change. For a single-server cluster, [`Identity::found`](crate::store::Identity::found)
+    /// replaces the hash with a random number.
     pub fn cluster_id(&self) -> ClusterId {
         let mut members: Vec<(u64, &str)> = self.members.iter().map(|m| (m.id, m.peer.as_str())).collect();
         members.sort_unstable();
@@ -300,8 +300,8 @@ impl Config {
         })
     }
 
-    /// Describes how the configured member list differs from the cluster's real one, in ids or peer addresses. `None`
-    /// if they agree, if the file lists no members, or if the cluster has not begun.
+    /// Describes how the configured member list differs from the members in the cluster's state, in ids or peer
+    /// addresses. `None` if the lists agree, or if either is empty.
     pub fn differs_from(&self, state: &State) -> Option<String> {
         if self.members.is_empty() || state.members.is_empty() {
             return None;

@@ -45,8 +45,8 @@ pub const CONNECTIONS_MAX: usize = 12_288;
 pub const BYTES_COMING_MAX: u64 = 64 * 1024 * 1024;
 /// Pause after `accept` fails, for example because file descriptors ran out: other connections may close meanwhile.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// Maximum number of connections from other machines without a valid certificate: for logins, joins and clients with
-/// tokens.
+/// Maximum number of connections that come from other machines and present no valid certificate. Logins, joins and
+/// clients with tokens use such connections.
 const STRANGERS_MAX: usize = 512;
 /// Permits for the connections that [`STRANGERS_MAX`] limits, on all listeners together.
 static STRANGERS: Semaphore = Semaphore::const_new(STRANGERS_MAX);
@@ -102,9 +102,9 @@ impl Remote {
     }
 }
 
-/// Finds out who is at the other end of a connection, and encrypts the connection if the other end begins a TLS
-/// handshake. `None` if the handshake fails or takes too long, or if the other end has no valid certificate and too
-/// many such connections are open. If this server has no credentials (`live`), it does not encrypt.
+/// Identifies the other end of a connection, and encrypts the connection if that end begins a TLS handshake. Without
+/// credentials (`live` is `None`), this server never encrypts. Returns `None` if the handshake fails or times out, or
+/// if the other end is on another machine, has no valid certificate, and too many such connections are open.
 pub async fn greet(stream: TcpStream, live: Option<&Live>) -> Option<(Secured, Remote)> {
     let address = stream.peer_addr().ok();
     let Some(live) = live else {
@@ -184,7 +184,7 @@ impl Entrance {
             held,
             remote: Remote::default(),
         };
-        // Returning here drops `place`, which undoes the counts.
+        // An early return drops `place`, which decrements the connection counts again.
         if self.all.fetch_add(1, Ordering::Relaxed) >= self.all_max {
             telemetry::refused("connections");
             return None;
@@ -192,8 +192,8 @@ impl Entrance {
         Some(Connection { stream, info: place })
     }
 
-    /// Returns the same limits, but with a separate count for the bytes of incomplete requests. So callers without
-    /// credentials cannot use up what all others need.
+    /// Returns an `Entrance` that shares the connection limits, but has its own budget of `coming_max` bytes for
+    /// incomplete requests. That keeps callers without credentials from using up the budget of all other callers.
     pub fn apart(&self, coming_max: u64) -> Entrance {
         Entrance {
             coming: Arc::default(),
@@ -211,8 +211,9 @@ impl Entrance {
     }
 }
 
-/// A connection, and what calls can learn about it: a [`Place`] on the clients' listener, a [`Remote`] on the listener
-/// for other servers. A connection with a [`Place`] counts towards the limits until it is dropped.
+/// A connection, with the information that its calls can read: a [`Place`] on the listener for clients, or a [`Remote`]
+/// on the listener for other servers. A connection with a [`Place`] counts towards the connection limits until it is
+/// dropped.
 pub struct Connection<S, I = Place> {
     stream: S,
     info: I,
@@ -235,8 +236,8 @@ impl Connection<Secured, Remote> {
     }
 }
 
-/// A connection as the limits count it. tonic attaches it to each call, so that a service can find the connection that
-/// the call came on.
+/// A handle to a connection that counts towards the server's connection limits. tonic attaches it to each call, so that
+/// a service can find the connection that the call came on.
 #[derive(Clone)]
 pub struct Place {
     held: Arc<Held>,
@@ -256,15 +257,15 @@ impl Place {
         self.remote.clone()
     }
 
-    /// Call this when an agent speaks on the connection: it then no longer counts as a client's.
+    /// Call this when an agent uses the connection. The connection then no longer counts towards the limit for clients.
     pub fn is_agents(&self) {
         if !self.held.agent.swap(true, Ordering::Relaxed) {
             self.held.entrance.clients.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
-    /// Whether client calls on this connection are refused. Once there was room for the connection, its calls are
-    /// served until it closes.
+    /// Whether client calls on this connection are refused because there are too many client connections. Once this has
+    /// returned false, it stays false until the connection closes.
     fn is_crowded(&self) -> bool {
         let Held {
             entrance, crowded, ..
@@ -365,8 +366,8 @@ where
     }
 }
 
-/// The body of an incoming request. Its bytes count towards the limit until it is dropped, because the request is
-/// complete or has failed.
+/// The body of an incoming request. Its bytes count towards the limit on incomplete requests until the body is dropped,
+/// which happens when the request is complete or has failed.
 struct Coming {
     body: Body,
     entrance: Entrance,

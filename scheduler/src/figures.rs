@@ -1,5 +1,5 @@
 //! Exports metrics to CloudWatch while this server leads: one set a second, sent in batches of ten seconds. A batch is
-//! dropped and counted if CloudWatch refuses it, or has not answered the previous one yet.
+//! dropped and counted if CloudWatch refuses it, or if CloudWatch has not answered the previous batch yet.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -72,7 +72,7 @@ pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
     }
 }
 
-/// The metrics of one second; `then` and `sums` are the totals at its beginning and at its end.
+/// The metrics of one second. `then` holds the totals at the start of that second, and `sums` those at its end.
 fn figures(now: &Standing, sums: Sums, then: Sums) -> Vec<Figure> {
     let seconds = sums.at.saturating_sub(then.at).max(1) as f64 / SECOND as f64;
     let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;

@@ -144,7 +144,7 @@ impl Iterator for Entries {
     type Item = Result<Noted, FlightError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        // A broken end of the stream just ends the iteration.
+        // A read error, such as a truncated file, just ends the iteration.
         let bytes = self.next_bytes().ok()?;
         let noted = bytes.and_then(|bytes| decode(&bytes).ok());
         let Some(mut noted) = noted else {

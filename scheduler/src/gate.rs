@@ -1,7 +1,7 @@
-//! Who may make which call. [`RULES`] lists every call with its rule, and a call without one is refused. [`Gate`] finds
-//! out who the caller is and applies the rule. If the caller has credentials, the gate replaces what the caller says
-//! about itself by what they prove; only admins may act in another environment. So the handlers of calls use the
-//! environment and the name in the request's metadata.
+//! Who may make which call. [`RULES`] lists every call with its rule; a call without a rule is refused. [`Gate`]
+//! authenticates the caller and applies the rule. If the caller has credentials, the gate overwrites the name and the
+//! environment in the request's metadata with those from the credentials; only admins may act in another environment.
+//! So handlers can rely on the name and the environment in the metadata.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -27,8 +27,8 @@ use crate::telemetry;
 pub enum Rule {
     /// Everybody: the call itself checks a secret or a signed document.
     Anyone,
-    /// Clients with at least this role. The call sees and changes only their own environment. Admins may name another
-    /// one, and some calls show them all environments.
+    /// Clients with at least this role. The call sees and changes only the client's own environment. Admins may name
+    /// another environment, and some calls show admins all environments.
     Own(Role),
     /// Admins.
     Cluster,
@@ -116,8 +116,8 @@ pub fn rule(path: &str) -> Option<Rule> {
 /// Who makes a call, as far as the caller has proved it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Principal {
-    /// A process on this machine, if this server does not require credentials yet. It may do everything, and says
-    /// itself who it is.
+    /// A process on this machine, if this server does not require credentials yet. It may do everything, and the name
+    /// and environment that it claims are not checked.
     Local,
     /// Somebody without credentials. Only calls that check a secret themselves accept such callers.
     Stranger,
@@ -157,7 +157,8 @@ impl Gate {
         Gate { mode, known, notes }
     }
 
-    /// The notes for the cluster's log. This gate adds refused calls and used tokens.
+    /// The notes that wait to be written to the cluster's log. This gate adds a note when it refuses a call or when a
+    /// token is used.
     pub fn notes(&self) -> &Notes {
         &self.notes
     }
@@ -247,7 +248,7 @@ impl Gate {
         match &principal {
             Principal::Holder(who) => name(who, request.headers_mut()),
             Principal::Local => {}
-            // What strangers say about themselves proves nothing.
+            // A caller without credentials could claim any name and environment, so remove both headers.
             Principal::Stranger => {
                 request.headers_mut().remove(ACTOR_KEY);
                 request.headers_mut().remove(ENVIRONMENT_KEY);
@@ -294,7 +295,8 @@ fn allow(rule: Rule, principal: &Principal, headers: &HeaderMap) -> Result<Scope
                 "this call needs credentials; run `rebound login`, or present a token",
             ));
         }
-        // Servers usually hold the key that signs certificates, so a rule could not keep them out.
+        // Servers may make every call. They usually hold the key that signs certificates, so they could get around any
+        // rule.
         (_, Principal::Holder(Who::Server(_))) => return Ok(Scope::All),
         (_, Principal::Holder(who)) => who,
     };
@@ -314,7 +316,8 @@ fn allow(rule: Rule, principal: &Principal, headers: &HeaderMap) -> Result<Scope
         ) if *role >= least => {
             let asked = headers.get(ENVIRONMENT_KEY).map(HeaderValue::as_bytes);
             match asked {
-                // The answer is the same for every other name, so that it does not reveal which environments exist.
+                // The refusal is the same whether or not the named environment exists, so that it does not reveal which
+                // ones do.
                 Some(asked) if asked != environment.as_bytes() => Err(denied(format!(
                     "you belong to environment {environment:?}; only admins may name another one"
                 ))),

@@ -34,7 +34,7 @@ fn naming(environment: Option<&str>) -> HeaderMap {
     headers
 }
 
-/// Who may make a call of each rule, in the caller's own environment and in another one.
+/// Checks for each rule which callers it admits, both in the caller's own environment and in another one.
 #[test]
 fn each_rule_takes_whom_it_names_and_nobody_else() {
     let own: &[(Rule, &[&str])] = &[
@@ -82,7 +82,8 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
     }
 }
 
-/// The calls of each role below admin are listed here once more, so that a wrong rule for a single call is found.
+/// Lists the permitted calls of each role below admin independently of `RULES`, to catch a wrong rule for a single
+/// call.
 #[test]
 fn each_role_has_its_calls() {
     let readers = [

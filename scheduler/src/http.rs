@@ -28,7 +28,7 @@ const HEAD_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// Longest wait for the replica to compute its totals.
 const SUMS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// What the pages show, and who may see them.
+/// The data sources of `/metrics` and `/healthz`, and the check of who may see them.
 #[derive(Clone)]
 pub struct Pages {
     /// The replica, which knows its state and totals.
@@ -53,7 +53,7 @@ pub async fn serve(listener: TcpListener, pages: Pages, mut stop: watch::Receive
             accepted = listener.accept() => accepted,
         };
         let Ok((stream, _)) = accepted else {
-            // The server probably has no file descriptors left: other connections may close meanwhile.
+            // The server has probably run out of file descriptors. Pause, so that other connections can close.
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             continue;
         };

@@ -66,7 +66,7 @@ pub(crate) fn leads(standing: &Standing) -> bool {
     standing.status.ready
 }
 
-/// Submits the jobs of one queue to this server's own replica.
+/// Submits the jobs that are made from one SQS queue to this server's own replica.
 struct Here {
     by: Caller,
     handle: Handle,

@@ -17,8 +17,8 @@ use crate::server::StartError;
 use crate::store::identity::Identity;
 use crate::store::{Store, StoreError};
 
-/// A joining server asks two questions: which cluster it joins (once), and whether an operator has added it (repeated
-/// until there is an answer). This is the longest wait for each of the two.
+/// Time limit for each of a joining server's two questions: which cluster it joins (asked once), and whether an
+/// operator has added it (repeated until there is an answer).
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest wait for the answer to a single request of the joining server.
 const TRY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,8 +83,8 @@ async fn cluster_of(address: &str, security: &Security) -> Result<String, String
     Ok(status.into_inner().cluster)
 }
 
-/// Asks the cluster whether an operator has added this server. Repeats the question until the cluster says so or
-/// refuses the server; follows redirects to the leader.
+/// Asks the cluster whether an operator has added this server. Repeats the question until the cluster confirms that or
+/// refuses the server. Follows redirects to the leader.
 async fn ask(address: &str, security: &Security, own: &Founder, build: Build) -> Result<(), String> {
     let request = v1::JoinRequest {
         timeout_us: TRY_TIMEOUT.as_micros() as u64,

@@ -26,7 +26,7 @@ const HEADERS_BYTES_MAX: u32 = 16 * 1024;
 const STREAM_WINDOW: u32 = 4 * 1024 * 1024;
 /// Interval of HTTP/2 pings, and also how long to wait for a reply before the connection is closed.
 const KEEPALIVE: Duration = Duration::from_secs(10);
-/// Maximum number of TLS handshakes of other servers at a time.
+/// Maximum number of concurrent TLS handshakes on the listener for other servers.
 const HANDSHAKES_MAX: usize = 1_024;
 
 /// The server's listening sockets; bound first, so that an address in use is reported before anything starts.

@@ -116,14 +116,15 @@ pub struct Node {
     peers: Arc<Peers>,
     known: Known,
     roster: Arc<Roster>,
-    /// What the roster was last told: the log index of the latest membership change, and the cluster version.
+    /// The log index of the latest membership change, and the cluster version, when the roster was last updated.
     roster_at: (Index, u16),
     inbox: Inbox,
     control: mpsc::UnboundedSender<Control>,
     standing: watch::Sender<Standing>,
     standing_at: Instant,
     figures_at: Instant,
-    /// True if [`Self::watch_clock`] last found the clocks too far apart. It warns only when this becomes true.
+    /// True if the cluster's clock and this server's wall clock were too far apart at the last check.
+    /// [`Self::watch_clock`] warns only when this becomes true.
     clock_is_off: bool,
     slow: Slow,
     next_ask: u64,
@@ -230,8 +231,8 @@ impl Node {
             }
             self.drain(&mut inputs);
             if self.resigning.is_some() {
-                // Ask the replica in every call to hand over leadership: a newly elected leader may not yet know which
-                // follower can take over.
+                // Repeat the request to hand over leadership in every call of the replica: a newly elected leader may
+                // not yet know which follower can take over.
                 inputs.push(Input::Resign);
             }
             self.call(inputs).await;
@@ -309,7 +310,7 @@ impl Node {
             }
             Heard::Control(Control::Backup(answering)) => self.backups.push(answering),
             Heard::Control(Control::Sums(answering)) => {
-                // A caller that gave up on the totals asks again later, so do not compute them now.
+                // If the caller has stopped waiting, do not compute the totals. It will ask again later.
                 if !answering.is_closed() {
                     let _ = answering.send(sums(&self.replica, self.clock.now().mono));
                 }
@@ -351,9 +352,9 @@ impl Node {
     }
 
     async fn call(&mut self, mut inputs: Vec<Input>) {
-        // Show a received snapshot to the replica only if the replica may order another write now. Otherwise it could
-        // not order the installation in this call, and the call's output would not say whether the snapshot is
-        // installed.
+        // Pass a received snapshot to the replica only if the limit on disk writes in flight allows another write.
+        // Otherwise the replica could not order the installation in this call, and the call's output would not say
+        // whether the snapshot is installed.
         let mut received = None;
         if self.persists_in_flight < PERSISTS_IN_FLIGHT
             && let Some(Received {
@@ -372,8 +373,8 @@ impl Node {
         self.dispatch(out, received).await;
     }
 
-    /// Passes on changes of the state: users and secrets to [`Known`], members and version to the roster and the
-    /// connections to other servers. If the state no longer admits this server, the server stops.
+    /// Propagates changes of the state. Users and secrets go to [`Known`]. Members and the cluster version go to the
+    /// roster and to the connections to other servers. If the state no longer admits this server, the server stops.
     fn follow_members(&mut self) {
         let state = self.replica.state();
         self.known.update(state);
@@ -389,8 +390,8 @@ impl Node {
         }
     }
 
-    /// Begins to stop this server. The leader of several servers first tries to hand leadership over; a second request
-    /// to stop skips that.
+    /// Begins to stop this server. If it leads and there are other servers, it first tries to hand leadership over. A
+    /// second request to stop skips the handover.
     fn resign(&mut self) {
         let leads = self.replica.status().role == "leader";
         let alone = self.roster.others().is_empty();

@@ -1,5 +1,5 @@
-//! Notes for the cluster's log: which calls this server refused because of the caller or answered by itself, for the
-//! audit log, and which tokens were used.
+//! Notes that this server adds to the cluster's log. They record which tokens were used and, for the audit log, two
+//! kinds of calls: those refused because of who the caller is, and those answered without a command in the log.
 //!
 //! [`Notes`] collects them, and [`tell`] sends them to the leader, with a pause of 2 seconds to 5 minutes in between.
 //! Equal calls become one note, and one entry has at most [`AUDITED_CALLS_MAX`] different ones. So refused calls cannot
@@ -15,13 +15,13 @@ use tokio::sync::Notify;
 
 use crate::api::Api;
 
-/// Shortest and longest pause after notes were sent. Notes that arrive meanwhile are sent together. While they keep
-/// coming, for example from an agent that was revoked and tries again, each pause is twice as long as the one before.
+/// Shortest and longest pause after notes were sent to the leader. Notes that arrive during a pause are sent together.
+/// The pause doubles each time while notes keep coming, for example because a revoked agent keeps retrying.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(300));
 /// Pause after notes could not be sent, for example because no server leads.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The caller's name in the note that sums up all calls that do not fit: a log entry holds at most
-/// [`AUDITED_CALLS_MAX`] notes, including that one.
+/// The caller name of the overflow note. A log entry holds at most [`AUDITED_CALLS_MAX`] notes, including the overflow
+/// note, which counts all calls that get no note of their own.
 const OTHERS: &str = "other callers";
 
 /// Notes that wait to be sent. Clones share them.
@@ -36,7 +36,8 @@ struct Shared {
 
 #[derive(Default)]
 struct Waiting {
-    /// How often each of the noted calls was made. In the key, `times` is 0.
+    /// How often each of the noted calls was made. The field `times` is 0 in the keys, so that equal calls share one
+    /// key.
     refused: BTreeMap<AuditedCall, u32>,
     /// Hashes of tokens that were used.
     used: BTreeSet<[u8; 32]>,

@@ -83,8 +83,8 @@ async fn listen(queue: &Queue, tell: &mpsc::UnboundedSender<Control>) {
             }
             read.push(message.receipt);
         }
-        // Deleting notices before the replica has committed them is safe: if this leader dies now, the machines' own
-        // reports and the listings say the same.
+        // It is safe to delete notices before the replica has committed them. If this leader crashes now, the next one
+        // learns the same from the machines' own reports and from listing the machines.
         if !read.is_empty()
             && let Err(why) = queue.delete(&read).await
         {

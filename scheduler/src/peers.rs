@@ -31,9 +31,9 @@ pub mod service;
 
 /// Version of the protocol between servers; this build supports only this one.
 pub const PEER_PROTOCOL: u32 = 1;
-/// Each other server has two streams: messages longer than this use the bulk stream, shorter ones the small stream.
-/// Messages with log entries always use the bulk stream: on two streams, entries could arrive out of order, and raft
-/// would reject and resend them.
+/// Size threshold between the two streams to each other server, in bytes. Longer messages use the bulk stream, the
+/// others the stream for small messages. Messages with log entries always use the bulk stream: on two streams, entries
+/// could arrive out of order, and raft would reject and resend them.
 pub const BULK_BYTES: usize = 64 * 1024;
 /// Maximum number of frames that wait inside one stream to another server.
 const FRAMES_AHEAD: usize = 2;
@@ -281,8 +281,8 @@ async fn snapshot(
     }
 }
 
-/// Progress of a snapshot transfer. A transfer that hangs must be aborted: until it ends, the log keeps the entries
-/// after the snapshot, up to a limit, and the disk keeps the data that the snapshot shows.
+/// Progress of a snapshot transfer. A transfer that hangs must be aborted, because it holds resources until it ends:
+/// the log keeps the entries after the snapshot (up to a limit), and the disk keeps the snapshot's data.
 #[derive(Clone, Default)]
 struct Progress {
     chunks: Arc<AtomicU64>,
@@ -342,7 +342,8 @@ pub(crate) async fn client(
                 std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
             format!("{address}: {reason}")
         })?;
-    // Relayed answers to agents also arrive here, so allow the longest of them.
+    // This client also receives the leader's messages for relayed agents, so the size limit must fit the longest of
+    // those.
     let client = PeersClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
     Ok(client.max_encoding_message_size(FRAME_BYTES_MAX))
 }
@@ -422,8 +423,8 @@ impl Line {
             let jitter = rand::rng().random_range(0.5..1.0);
             tokio::time::sleep(pause.mul_f64(jitter)).await;
             pause = (pause * 2).min(PAUSE_MAX);
-            // Messages that waited during the pause are outdated: drop them and report the peer as unreachable. Raft
-            // will then send current ones.
+            // Messages that were queued during the reconnect backoff are outdated: drop them and report the peer as
+            // unreachable. Raft will then send current ones.
             if outbox.clear() {
                 self.unreachable.store(true, Ordering::Relaxed);
             }

@@ -26,8 +26,8 @@ use crate::node::Standing;
 use crate::peers;
 use crate::roster::Roster;
 
-/// Request header of an agent that could not reach the leader. Its value is the leader's address, as a server reported
-/// it. In the response, the header says that the stream is relayed.
+/// The header with which an agent that could not reach the leader asks for a relay. Its value is the leader's address,
+/// as a server reported it. In the response, the same header says that the stream is relayed.
 pub const RELAY_KEY: &str = "rebound-relay";
 /// Maximum number of streams that one server relays at once.
 pub const RELAYS_MAX: usize = 256;
@@ -64,8 +64,9 @@ impl Relays {
         leader.filter(|id| *id != self.roster.own())
     }
 
-    /// The leader to which to relay an agent's stream. `None`: do not relay it. That is also so if the agent could not
-    /// reach an earlier leader: it then learns the current one's address, and tries to connect directly.
+    /// The leader to which to relay an agent's stream; `None`: do not relay it. A stream is relayed only if the agent
+    /// reports that it could not reach the current leader. An agent that names an earlier leader is told the current
+    /// one's address, and tries to connect directly.
     pub fn asked(&self, metadata: &MetadataMap) -> Option<ReplicaId> {
         let unreached = metadata.get(RELAY_KEY)?;
         let leader = self.leader()?;

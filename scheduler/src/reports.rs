@@ -36,16 +36,17 @@ const REPORT_LASTS: u64 = 90 * 24 * 3600 * SECOND;
 /// zstd's level for reports: they are small, and speed counts.
 const LEVEL: i32 = 3;
 
-/// What the node says to [`Reports::run`].
+/// A message from the node (the task that owns the replica) to [`Reports::run`].
 #[derive(Debug)]
 pub enum Told {
     /// Carry out this order.
     Do(Order),
-    /// This server no longer leads: another one gets the orders now.
+    /// This server no longer leads: stop making and sending reports. The new leader takes over that work.
     StopAll,
 }
 
-/// What a report was made from, besides the photos. It is the note of the report's document.
+/// The revisions of the catalogue and of the rep's answers from which a report was made. They are stored in the `note`
+/// of the report's document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct MadeFrom {
@@ -55,7 +56,7 @@ struct MadeFrom {
     answers: u64,
 }
 
-/// Makes, keeps and sends reports. Clones share everything.
+/// Makes, stores and sends reports. Clones share all state.
 #[derive(Clone)]
 pub struct Reports {
     handle: Handle,
@@ -67,7 +68,7 @@ pub struct Reports {
     receivers: delivery::Receivers,
 }
 
-/// A report and the number of its revision; 0: it is preliminary.
+/// A report and its revision number, which is 0 for a preliminary report.
 pub struct Made {
     pub revision: u64,
     pub json: Vec<u8>,
@@ -103,7 +104,7 @@ impl Reports {
                 Told::Do(Order::Report { environment, visit }) => {
                     let reports = self.clone();
                     work.spawn(async move {
-                        // The core orders the report again if it does not come.
+                        // No retry is needed here: the core orders the report again if none gets written.
                         if let Err(why) = reports.make(&environment, &visit).await {
                             tracing::warn!(environment, visit, %why, "a report could not be made; it is tried again");
                         }
@@ -127,8 +128,9 @@ impl Reports {
         self.write(environment, visit, view).await.map(drop)
     }
 
-    /// The newest report of a visit. If the visit, the catalogue or the rep's answers have changed since, makes a new
-    /// one: the next revision if all of the visit's jobs have ended, otherwise a preliminary one.
+    /// The newest report of a visit. If the visit, the catalogue or the rep's answers have changed since the last
+    /// report, makes a new one. The new report is stored as the next revision if all of the visit's jobs have ended;
+    /// otherwise it is preliminary.
     pub async fn newest(&self, environment: &str, visit: &str) -> Result<Made, Refused> {
         let view = self.view(environment, visit).await?;
         let answers = self.open(environment, &format!("{ANSWERS}{visit}"), 0).await?;
@@ -155,7 +157,7 @@ impl Reports {
         }
     }
 
-    /// A kept revision of a visit's report; 0 is the newest.
+    /// A stored revision of a visit's report; revision 0 means the newest.
     pub async fn revision(&self, environment: &str, visit: &str, revision: u64) -> Result<Made, Refused> {
         let name = format!("{REPORT}{visit}");
         let found = self.open(environment, &name, revision).await?;
@@ -192,8 +194,8 @@ impl Reports {
         }
     }
 
-    /// Records what a rep says of an action. Whoever asks for the newest report after that gets a new one with the
-    /// answer.
+    /// Records a rep's answer to one of the actions that a report asks for. The next request for the newest report then
+    /// makes a new report that includes the answer.
     pub async fn answer(&self, by: &Caller, visit: &str, answer: visit::Answer) -> Result<(), Refused> {
         let environment = &by.environment;
         self.view(environment, visit).await?;
@@ -211,7 +213,7 @@ impl Reports {
                 .put(environment, &by.actor, &name, after, content, finish)
                 .await
             {
-                // Somebody else has answered at the same moment: add this answer to theirs.
+                // Another answer was written concurrently: read the answers again, and retry.
                 Err(Refused::Rejected(Rejected::Changed { .. })) => {}
                 written => return written.map(drop),
             }
@@ -279,7 +281,7 @@ impl Reports {
         Ok((Made { revision, json }, from))
     }
 
-    /// Adds the photos of a job, with their results as far as there are any.
+    /// Adds the photos of a job, each with its result if it has one.
     async fn add_photos(
         &self,
         environment: &str,
@@ -312,7 +314,7 @@ impl Reports {
         if (photos.len() - begin) as u64 == job.job.tasks {
             return Ok(());
         }
-        // Name the photos that have no result yet, or never get one.
+        // Also add the photos without a result: as waiting if the job is still running, else as cancelled.
         let known: std::collections::BTreeSet<u64> = photos[begin..].iter().map(|photo| photo.task).collect();
         let mut task = 0;
         while task < job.job.tasks {
@@ -335,7 +337,7 @@ impl Reports {
         Ok(())
     }
 
-    /// Prepares a new catalogue in the background, so that the next report does not have to wait for that.
+    /// Builds the index of a new catalogue in the background, so that the next report need not wait for it.
     pub fn expect_catalogue(&self, environment: &str, revision: u64) {
         let (reports, environment) = (self.clone(), environment.to_owned());
         tokio::spawn(async move {
@@ -345,7 +347,8 @@ impl Reports {
         });
     }
 
-    /// The environment's catalogue, prepared for matching. Without one, nothing can be matched.
+    /// The index for matching products against the environment's catalogue. Revision 0 means that there is no
+    /// catalogue: the index is then empty and matches nothing.
     async fn index(&self, environment: &str, revision: u64) -> Result<Arc<Index>, Refused> {
         if revision == 0 {
             return Ok(Arc::default());
@@ -448,7 +451,7 @@ impl Reports {
         Err(Refused::Unknown)
     }
 
-    /// Notes that a revision was sent, or that this was given up.
+    /// Records in the log that a report's revision was delivered, or that its delivery was given up.
     async fn note_sent(
         &self,
         environment: String,
@@ -497,7 +500,7 @@ fn missing(what: String) -> Refused {
     Refused::Rejected(Rejected::Missing { what })
 }
 
-/// A photo of a visit. The query of its URI may have a signature, so it is left out.
+/// A photo of a visit, for its report. The URI's query string is removed, because it may contain a signature.
 fn photo(job: JobId, task: u64, uri: &str, outcome: Outcome) -> Photo {
     Photo {
         job: job.0,

@@ -21,7 +21,7 @@ use crate::store::aside::Aside;
 use crate::store::identity::Identity;
 use crate::store::{Store, StoreError, failed};
 
-/// Longest token that an operator can give to a restore, in bytes.
+/// Maximum length, in bytes, of the token that an operator passes to a restore to make the new cluster's id unique.
 pub const TOKEN_BYTES_MAX: usize = 64;
 
 /// Why the restore failed.
@@ -51,9 +51,9 @@ pub struct Restored {
     pub about: About,
     /// Id of the new cluster.
     pub cluster: String,
-    /// Number of tasks that workers held when the backup was made. The restore took the tasks from them.
+    /// Number of tasks that workers held when the backup was made. The restore cancelled these assignments.
     pub tasks: u64,
-    /// Digest of the state with which the new cluster begins; `about` has that of the backup.
+    /// Digest of the state with which the new cluster begins. The digest of the backup's state is in `about`.
     pub digest: Digest,
 }
 
@@ -187,13 +187,14 @@ struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        // The lock ends when the file is closed, so remove the file before that.
+        // Closing the lock file releases the lock, so remove the file while it is still open.
         let _ = fs::remove_file(&self.lock.0);
     }
 }
 
 impl Place {
-    /// Locks the path, and checks that it has no data and that a directory beside it can be renamed to it.
+    /// Locks the path of the new data directory. Checks that the path holds no data, and that a sibling directory can
+    /// be renamed to it.
     fn of(data_dir: &Path) -> Result<Place, RestoreError> {
         // Drop a trailing slash or dot: "data/1/" must be built inside "data", beside "1".
         let dir: PathBuf = data_dir.components().collect();
@@ -218,7 +219,8 @@ impl Place {
             return Err(RestoreError::Place(dir, why));
         }
         let file = fs::File::create(&lock).map_err(|error| failed(&lock, error))?;
-        // Another process may have removed the file after this one opened it. A lock on a removed file locks nothing.
+        // Another process may have removed the lock file after this process opened it. A lock on a removed file
+        // excludes nobody, so check that the path still leads to the opened file.
         let file_id =
             |found: std::io::Result<fs::Metadata>| found.map(|found| (found.dev(), found.ino())).ok();
         let is_there = || file_id(fs::metadata(&lock)) == file_id(file.metadata());

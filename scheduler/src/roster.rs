@@ -1,6 +1,6 @@
 //! The other servers: their addresses, their data directories, and whether they may connect. The information comes from
-//! the cluster's state, and for servers that the state does not list yet, from their own introduction. The connections
-//! to peers and the listeners for peers and clients use it; the replica's task keeps it up to date.
+//! the cluster's state. For servers that the state does not list yet, it comes from their hello messages. The
+//! connections to peers and the listeners for peers and clients use the roster; the replica's task keeps it up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use crate::peers::PEER_PROTOCOL;
 use crate::peers::digests::Digests;
 
-/// Maximum number of servers that are known only from their own introduction.
+/// Maximum number of servers that are known only from their hello messages, not from the cluster's state.
 const CONTACTS_MAX: usize = 2 * MEMBERS_MAX;
 
 /// The known servers of the cluster: their addresses, their data directories, and whether they may connect.
@@ -43,10 +43,10 @@ pub struct Roster {
 struct Inner {
     members: BTreeMap<ReplicaId, Member>,
     last: ReplicaId,
-    /// Servers that the state does not list yet, as they introduced themselves.
+    /// Servers that the state does not list yet, as their hello messages describe them.
     contacts: BTreeMap<ReplicaId, Founder>,
-    /// Incarnation (the random number of the data directory) of each server that has connected. A server that comes
-    /// back with another one is refused, unless the state lists the new one.
+    /// Incarnation (the random number of the data directory) of each server that has connected. A server that
+    /// reconnects with a different incarnation is refused, unless the state lists the new incarnation.
     met: BTreeMap<ReplicaId, u64>,
     /// The version at which the cluster runs.
     version: u16,
@@ -55,7 +55,8 @@ struct Inner {
 }
 
 impl Roster {
-    /// The roster at start: `own` is this server, `founders` come from its disk, and `state` is what it recovered.
+    /// The roster at a server's start. `own` is this server, `founders` are the cluster's first servers as stored on
+    /// disk, and `state` is the state that the server recovered.
     pub fn new(cluster: String, own: Founder, founders: &[Founder], state: &State) -> Roster {
         let member = |founder: &Founder| Member {
             peer: founder.peer.clone(),
@@ -242,7 +243,7 @@ impl Roster {
         self.own.incarnation
     }
 
-    /// Sets the build that this server claims to run. Only tests of upgrades name another one than the real build.
+    /// Sets the build that this server claims to run. Only upgrade tests claim a build other than the real one.
     pub fn of_build(mut self, build: Build) -> Roster {
         self.build = build;
         self
@@ -287,7 +288,7 @@ impl Roster {
         &self.digests
     }
 
-    /// Stops this server, because for the reason `why` it must not take part in the cluster. Only the first reason is
+    /// Stops this server because it must not take part in the cluster; `why` is the reason. Only the first reason is
     /// stored.
     pub fn dismiss(&self, why: String) {
         self.dismissed.send_if_modified(|dismissed| {
@@ -297,7 +298,7 @@ impl Roster {
         });
     }
 
-    /// A channel that shows why this server was dismissed, once it was.
+    /// A channel that holds the reason why this server must stop, or `None` as long as there is none.
     pub fn dismissal(&self) -> watch::Receiver<Option<String>> {
         self.dismissed.subscribe()
     }

@@ -10,7 +10,7 @@ use super::{Config, ListenConfig};
 
 /// Smallest value of `log.keep`: with fewer entries, a follower that lags only briefly would already need a snapshot.
 pub const LOG_KEEP_MIN: u64 = 16;
-/// Largest value for RocksDB's cache, its write buffer and flight recordings, in MiB.
+/// Upper limit for each of three size settings, in MiB: RocksDB's cache, its write buffer, and flight recordings.
 const STORE_MIB_MAX: u64 = 1024 * 1024;
 /// Upper bound for `limits.snapshot_bytes`: more than any disk holds.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 50;

@@ -40,8 +40,8 @@ pub struct CloudConfig {
     /// Address of the simulated cloud. With `ec2`: address of a local stand-in for Amazon's API, for tests.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// For a cluster restored from a backup: the id of the old cluster, if the old cluster is gone for good. Its
-    /// machines still carry the old id in their tag; with this setting, the restored cluster takes them over.
+    /// For a cluster restored from a backup: the id of the old cluster. Set it only if the old cluster is gone for
+    /// good. The restored cluster then takes over the machines that are still tagged with the old id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machines_of: Option<String>,
     /// Interval between requests for spot prices, in ms.
@@ -87,8 +87,8 @@ pub struct MarketConfig {
     pub pools: Vec<String>,
     /// Which photos pass a NAT gateway on their way to a machine, as in `rebound-pricer rank --nat`. "none": no photos,
     /// because agents have public addresses. "away": only photos from another region, because the private subnets have
-    /// an S3 endpoint. "always": all photos, because the private subnets have none. If a gateway's price is unknown,
-    /// the cluster buys no machine whose photos would pass it.
+    /// an S3 endpoint. "always": all photos, because the private subnets have no S3 endpoint. If a gateway's price is
+    /// unknown, the cluster buys no machine whose photos would pass that gateway.
     pub nat: Nat,
 }
 

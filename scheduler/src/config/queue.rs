@@ -51,8 +51,8 @@ pub struct QueueConfig {
     /// before them. Empty: no markers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub marker: String,
-    /// Where the names of folders contain the store and the visit, as in `visits/{store}/{visit}`: then visits get
-    /// reports. `*` stands for any one folder. Empty: no reports.
+    /// A pattern that extracts the store and the visit from a folder's path, such as `visits/{store}/{visit}`. `*`
+    /// matches any one folder name. Visits get reports only if this is set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub folders: String,
     /// Address of a local stand-in for SQS, for tests; must be on loopback.
@@ -69,7 +69,7 @@ fn idle_s() -> u64 {
 }
 
 impl QueueConfig {
-    /// The caller under whose name the jobs are submitted: the queue's environment, and an actor.
+    /// The caller in whose name this queue's jobs are submitted: the actor `queue` in the queue's environment.
     pub fn caller(&self) -> Caller {
         Caller {
             environment: self.environment.clone(),
@@ -92,7 +92,7 @@ impl QueueConfig {
                 region: self.region.clone(),
                 ..Spec::default()
             },
-            // `fault` has refused a malformed pattern.
+            // Parsing cannot fail here: the configuration check (`fault`) rejects a malformed pattern.
             names: self.folders.parse().unwrap_or_default(),
         }
     }

@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::reports::delivery::parse_bucket;
 
-/// Where shelf reports may be sent. The leader sends them, so write the same into all servers' files.
+/// Where shelf reports may be sent. Whichever server leads sends them, so all servers need the same settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ReportsConfig {
-    /// Addresses that environments may use for their webhooks: each webhook must begin with one of them.
+    /// Allowed URL prefixes for the environments' webhooks: each webhook's URL must begin with one of them.
     pub webhooks: Vec<String>,
     /// Copy each report to this place in S3, `s3://bucket/prefix/`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -22,7 +22,7 @@ impl ReportsConfig {
         *self == ReportsConfig::default()
     }
 
-    /// The addresses that webhooks may begin with. [`ReportsConfig::check`] has refused malformed ones.
+    /// The allowed URL prefixes for webhooks, parsed. [`ReportsConfig::check`] has already rejected malformed ones.
     pub fn allowed(&self) -> Vec<Url> {
         self.webhooks
             .iter()

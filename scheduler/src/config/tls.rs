@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::loopback;
 
-/// Whether this server encrypts connections and asks callers who they are. The modes are steps from no TLS to TLS for
-/// everybody, which a running cluster can take one server at a time.
+/// Whether this server encrypts connections and authenticates callers. A running cluster can move from no TLS to
+/// required TLS by going through the modes in order, one server at a time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TlsMode {
     /// No TLS. The server accepts loopback addresses only, and every caller may do everything.
     #[default]
     Off,
-    /// The server uses TLS with every caller that does, and calls other servers with TLS if they support it. Callers on
-    /// this machine may still do everything without credentials.
+    /// The server accepts TLS from every caller that offers it, and calls other servers with TLS if they support it.
+    /// Callers on this machine may still do everything without credentials.
     Optional,
     /// Every gRPC call needs credentials, except to log in or to join.
     Required,

@@ -129,8 +129,8 @@ impl Keeper {
         })
     }
 
-    /// Every few seconds, flushes the recording file. If the file has become large, closes it; the next entry starts a
-    /// new one.
+    /// Flushes the recording file if the flush interval has passed. If the file has then reached its size limit, closes
+    /// it; the next entry starts a new file.
     fn flush(&mut self) -> io::Result<()> {
         let Some(open) = self
             .open

@@ -28,7 +28,8 @@ pub enum FilesError {
     Other {
         /// Path of the unsuitable file.
         path: PathBuf,
-        /// What is wrong with the file. If its kind is wrong, also which kinds to name.
+        /// What is wrong with the file. If the file holds the wrong kind of data, this also says which kinds are
+        /// accepted.
         why: String,
     },
 }

@@ -87,8 +87,8 @@ async fn pools_have_their_prices_their_history_and_their_place() {
     let on_demand = &market.pools[&on_demand(&pool())];
     assert_eq!(on_demand.price.0, 2_394_000);
     let speeds = &market.speeds["noop"];
-    // The speed is not measured, so 2 s for a photo on one vCPU are assumed; this machine type has 40 vCPUs. Until
-    // there is a measurement, the cluster may have only one such machine.
+    // No speed has been measured, so the pricer assumes 2 s per photo on one vCPU; this instance type has 40 vCPUs.
+    // Until there is a measurement, the cluster may have only one such machine.
     assert_eq!(speeds[&pool()].us_per_photo, 50_000);
     assert_eq!(speeds[&pool()].most, Some(1));
 }

@@ -22,15 +22,16 @@ use crate::store::thread::{JOBS_FOR_WRITES, Read};
 /// Maximum number of a snapshot's or backup's chunks that wait in memory for their receiver.
 const CHUNKS_AHEAD: usize = 4;
 
-/// Largest plan that the node's own task computes: the number of parts of jobs that wait for workers, times the number
-/// of workers. Such a plan takes some tens of microseconds; larger ones are computed on another thread.
+/// Size limit for plans that the node's own task computes. A plan's size is the number of job parts that wait for
+/// workers, times the number of workers. A plan of this size takes some tens of microseconds; larger ones are computed
+/// on another thread.
 const PLAN_AT_ONCE: usize = 256;
 
 /// A received snapshot that was passed to the replica's last call, and the channel that reports whether it will be
 /// installed.
 pub(super) type Shown = (Aside, oneshot::Sender<bool>);
 
-/// True if the cluster runs at a newer version from now on.
+/// True if this fact says that the cluster has moved to a newer version.
 fn raises_version(fact: &Fact) -> bool {
     matches!(fact, Fact::Began { .. } | Fact::Upgraded { .. })
 }
@@ -63,8 +64,8 @@ impl Node {
         self.persist(persist, shown).await;
         let leads = self.standing.borrow().status.role == "leader";
         if events.iter().any(|event| raises_version(&event.fact)) {
-            // The welcome tells an agent the size limit of results. A newer version may raise that limit, so make all
-            // agents reconnect. Their work goes on meanwhile.
+            // Agents learn the size limit of results only from the welcome message, when they connect. A newer cluster
+            // version may raise that limit, so make all agents reconnect. Their work goes on meanwhile.
             self.hang_up_all();
         }
         for (ask, answer) in replies {
@@ -85,13 +86,13 @@ impl Node {
         }
         if hang_up_all {
             self.hang_up_all();
-            // This server no longer leads: stop sending snapshots. The followers would reject them in the end, and
-            // could not receive a snapshot from the new leader meanwhile.
+            // This server no longer leads, so abort its snapshot transfers. The followers would reject these snapshots
+            // in the end, and until then could not receive one from the new leader.
             self.sending.drain(..).for_each(|one| one.abort());
             let _ = self.reports.send(Told::StopAll);
         }
         for order in orders {
-            // Without a receiver, as in some tests, nobody makes reports.
+            // Sending fails if no task for reports runs, as in some tests. The order is then dropped.
             let _ = self.reports.send(Told::Do(order));
         }
         if let Some(seen) = plan {
@@ -163,7 +164,7 @@ impl Node {
         match waiter {
             Waiter::Call(answering) => self.answer_call(answering, answer),
             Waiter::Agent(link, answering) => {
-                // If the agent has gone meanwhile, nothing is lost: its lease will expire.
+                // If the agent has disconnected meanwhile, no cleanup is needed: its worker's lease will expire.
                 let _ = answering.send(answer.map(|answer| self.welcome(link, answer)));
             }
         }
@@ -284,8 +285,8 @@ impl Node {
     }
 
     /// Computes a plan: which worker gets which photos, and which machines to buy. A small plan is computed on this
-    /// thread, which costs less than waking another one. A larger one, or one for machines, gets another thread, so
-    /// that the replica does not wait.
+    /// thread, which costs less than waking another thread. A large plan, or any plan that decides on machines, runs on
+    /// another thread, so that the replica does not wait.
     fn plan(&self, seen: Observation) {
         let (policy, control, recorder) = (self.policy, self.control.clone(), self.recorder.clone());
         let tasks = seen.demand.len().saturating_mul(seen.workers.len());
@@ -317,8 +318,8 @@ impl Node {
         }
     }
 
-    /// Makes each call of the cloud on a task of its own. The number of calls is bounded by the numbers of open
-    /// launches, ending machines and regions.
+    /// Makes each call to the cloud on a task of its own. The number of calls is bounded by the number of open
+    /// launches, of machines being ended, and of regions.
     fn call_cloud(&self, calls: Vec<(CallId, CloudCall)>) {
         for (call, what) in calls {
             let (cloud, control) = (self.cloud.clone(), self.control.clone());

@@ -28,11 +28,12 @@ pub const ASK_BYTES_WAITING_MAX: u64 = 32 * 1024 * 1024;
 /// Maximum number of queued first messages of agents; agents beyond this are told to retry. The messages have a queue
 /// of their own, so that a crowd of clients cannot keep new workers out.
 pub const GREETS_WAITING_MAX: usize = 256;
-/// Callers that are refused only for the moment are told to retry after a random time in this range, in µs.
+/// Range of the random retry delay that callers get with a temporary refusal, in µs.
 pub const RETRY_AFTER: Range<u64> = 100 * MILLISECOND..300 * MILLISECOND;
 /// Maximum number of queued reports from workers; when the queue is full, the workers' streams wait.
 pub const REPORTS_MAX: usize = 64;
-/// The replica itself answers when a question's time limit ends. A caller waits this much longer for that answer.
+/// How much longer than a question's time limit a caller waits. The replica itself answers when the limit expires, and
+/// that answer needs time to arrive.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
 /// The answer to a question that a caller asked the replica.
@@ -126,8 +127,8 @@ pub struct Sums {
     pub spent: (u64, u64),
     /// Mean hourly price of a vCPU of the running machines, spot and on-demand, in millionths of USD; 0 if none run.
     pub vcpu: (u64, u64),
-    /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
-    /// photos late, or if this server does not lead.
+    /// The photos that will be late because of the caps on buying machines, and what the policy would buy without these
+    /// caps. `None` if no cap makes photos late, or if this server does not lead.
     pub lifted: Option<Lifted>,
 }
 
@@ -138,7 +139,7 @@ pub struct Standing {
     pub status: Status,
     /// Number of tasks that wait for a worker.
     pub tasks_waiting: u64,
-    /// Photos that would raise `tasks_waiting` above this are refused.
+    /// Upper limit of `tasks_waiting`; photos that would exceed it are refused.
     pub tasks_waiting_max: u64,
     /// Number of tasks that are assigned to workers.
     pub tasks_given: u64,
@@ -201,7 +202,7 @@ impl Handle {
     ) -> Result<Ask, Refused> {
         let most = match waiter {
             Waiter::Call(_) => ASK_BYTES_WAITING_MAX,
-            // Agents' requests are short, and their queue bounds their number.
+            // Agents need no byte budget: their requests are short, and their queue limits how many can wait.
             Waiter::Agent(..) => u64::MAX,
         };
         let weight = Weight::reserve(&self.asks_bytes, request.bytes() as u64, most);
@@ -217,8 +218,8 @@ impl Handle {
         })
     }
 
-    /// Asks the replica to let an agent in, with a new session or the one that it had. Once this succeeds, the session
-    /// uses `link`.
+    /// Asks the replica to accept an agent, with a new session or with the agent's previous one. Once this succeeds,
+    /// the session uses `link`.
     pub async fn greet(
         &self,
         by: Caller,

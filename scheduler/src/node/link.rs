@@ -85,8 +85,8 @@ impl Link {
         }
     }
 
-    /// Tells the agent that its worker has a session: a new one, or the one that it had before. `result_bytes_max`: the
-    /// largest result that all servers of the cluster take.
+    /// Tells the agent that its worker has a session: a new one, or the worker's previous one. `result_bytes_max` is
+    /// the largest result that every server of the cluster accepts.
     pub fn welcome(
         &self,
         cluster: &ClusterId,

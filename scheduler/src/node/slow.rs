@@ -9,7 +9,7 @@ use crate::telemetry;
 
 /// Calls of the replica that use more CPU time than this are logged, however many inputs they had.
 const SLOW: Duration = Duration::from_millis(10);
-/// At most one slow call is logged in this time.
+/// Shortest interval between two log lines about slow calls.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the replica's calls and logs the slow ones.

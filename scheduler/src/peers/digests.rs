@@ -20,7 +20,8 @@ use crate::telemetry;
 /// How many digests of its own state a server has in memory. They allow a comparison with servers that are up to this
 /// many digests behind.
 pub const OWN_KEPT: usize = 64;
-/// How many digests from each other server are in memory. They may be of entries that this server has not applied yet.
+/// How many digests from each other server are kept in memory. They may be for log entries that this server has not
+/// applied yet.
 const HEARD_KEPT: usize = 8;
 /// How many digests of its own state a server sends to another server in one message.
 const TOLD: usize = 2;
@@ -44,7 +45,8 @@ struct Inner {
 /// The result of comparing this server's digests with those of others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Compared {
-    /// Servers with the same state as this one. Each is listed once for an entry, however often its digest arrives.
+    /// Servers with the same state as this one. A server is reported only once per log entry, however often its digest
+    /// for that entry arrives.
     pub same: BTreeSet<ReplicaId>,
     /// Servers with a different state than this one, and the index of the entry where that showed.
     pub different: BTreeMap<ReplicaId, Index>,
@@ -211,7 +213,7 @@ mod tests {
         assert_eq!(compared.against, [(1_000, [ReplicaId(2)].into())]);
         assert_eq!(digests.hear(ReplicaId(2), &said(1_000, 8)), Compared::default());
         assert_eq!(digests.differ(), [ReplicaId(2)]);
-        // The state that differed has been replaced, for example by a snapshot.
+        // Later the two states agree again, as they would after a snapshot replaced the wrong one.
         digests.note(&[(2_000, Digest(9))]);
         digests.hear(ReplicaId(2), &said(2_000, 9));
         assert!(digests.differ().is_empty());
@@ -224,7 +226,7 @@ mod tests {
         digests.hear(ReplicaId(3), &said(1_000, 8));
         let compared = digests.note(&[(1_000, Digest(7))]);
         assert_eq!(compared.against, [(1_000, [ReplicaId(2), ReplicaId(3)].into())]);
-        // Two other servers that also disagree with each other prove nothing.
+        // If the two other servers also disagree with each other, they form no majority against this one.
         let digests = Digests::default();
         digests.hear(ReplicaId(2), &said(1_000, 8));
         digests.hear(ReplicaId(3), &said(1_000, 9));

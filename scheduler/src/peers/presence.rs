@@ -19,16 +19,16 @@ use rebound_core::types::ReplicaId;
 
 /// If a process tries several times within this time to take over a server id, that counts as one try.
 pub const TRY_APART: Duration = Duration::from_millis(500);
-/// If a process does not try to take over a server id for this long, its earlier tries no longer count.
+/// If a process makes no attempt to take over a server id for this long, its earlier attempts no longer count.
 const DOUBT_ENDS: Duration = Duration::from_secs(5);
-/// A process takes over a server id after this many tries in a row without a frame from the process that has the id. A
-/// live process sends two frames a second.
+/// A new process takes over a server id after this many attempts in a row during which the id's current holder sent no
+/// frame. A live process sends two frames a second.
 const SILENT_TRIES: u32 = 4;
-/// If a newer process tries this many times to take over a server id, and the older process has sent frames before each
-/// of these tries, then both are proven to be alive.
+/// Two processes with one server id are both proven alive after the newer one has made this many takeover attempts,
+/// each preceded by new frames from the older one.
 const PROOFS: u32 = 8;
 
-/// For each other server, the process that has its id. Finds a second process with the same id.
+/// Tracks which process currently holds each other server's id, and detects a second process with the same id.
 #[derive(Default)]
 pub struct Presence {
     seats: Mutex<BTreeMap<ReplicaId, Seat>>,
@@ -37,8 +37,8 @@ pub struct Presence {
 /// A process that claims to be a server of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Random number that the process drew at its start. 0 comes from a build that draws none; such a process is
-    /// accepted without this check.
+    /// Random number that the process drew at its start. Builds that draw no number send 0; their processes are
+    /// accepted without the check for a duplicate process.
     pub boot: u64,
     /// The process's address, for error messages.
     pub at: String,

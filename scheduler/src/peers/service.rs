@@ -107,9 +107,9 @@ impl PeerService {
     }
 
     /// Accepts another server if it belongs to this cluster, addresses this server, and still has its original disk: a
-    /// server that lost its disk might vote twice in a term. If two processes run on copies of one disk, the first one
-    /// keeps the server id while it has an open stream and still sends frames. Keep the returned [`Stay`] as long as
-    /// the stream is open.
+    /// server that lost its disk might vote twice in a term. If two processes run on copies of one disk, the one that
+    /// connected first keeps the server id while it has an open stream and still sends frames. Keep the returned
+    /// [`Stay`] as long as the stream is open.
     fn check(&self, hello: Option<v1::PeerHello>, remote: &Remote) -> Result<(Caller, Stay), Status> {
         let process = hello
             .as_ref()
@@ -122,7 +122,7 @@ impl PeerService {
         Ok((caller, stay.map_err(|other| twin(&other))?))
     }
 
-    /// With TLS, checks that the caller is a server. What other callers send is not read.
+    /// With TLS, checks that the caller is a server, so that messages from other callers are never read.
     fn is_server(&self, remote: &Remote) -> Result<(), Status> {
         let checked = match self.gate.principal(remote, &HeaderMap::new()) {
             Ok(Principal::Local | Principal::Holder(Who::Server(_))) => Ok(()),
@@ -201,7 +201,8 @@ impl PeerService {
         };
         let (id, incarnation) = (from, said.incarnation);
         let build = codec::build(&hello.build, hello.version_min, hello.version_max);
-        // Tell the replica even if the server will be refused: if the replica leads, operators can then see the server.
+        // Tell the replica about the calling server even if that server will be refused. If the replica leads,
+        // operators can then see that the server tried to connect.
         let _ = self.control.send(
             Input::Met {
                 id,
@@ -224,8 +225,9 @@ impl PeerService {
         Ok(Caller { id, incarnation })
     }
 
-    /// Checks that the caller knows this server's current data directory. If the caller knows an older directory, this
-    /// server must refuse its messages: the caller's raft would rely on entries that were lost with the old disk.
+    /// Checks that the caller addresses this server's current data directory (incarnation). If the caller expects an
+    /// older directory, this server must refuse its messages: the caller's raft would rely on entries that were lost
+    /// with the old disk.
     fn is_meant(&self, hello: &v1::PeerHello) -> Result<(), Status> {
         let (known, own) = (hello.to_incarnation, self.roster.incarnation());
         if known == 0 || known == own {
@@ -240,8 +242,8 @@ impl PeerService {
         Err(Status::permission_denied(why.to_string()))
     }
 
-    /// Checks both builds: each must support the version at which the other server runs. If a build does not, its
-    /// server must stop.
+    /// Checks that each of the two servers' builds supports the cluster version at which the other server runs. A
+    /// server whose build does not support it must stop.
     fn knows_version(&self, hello: &v1::PeerHello, build: &Build) -> Result<(), Status> {
         let (runs, ours) = self.roster.versions();
         if let Err(refused) = build.versions.allow(runs) {
@@ -356,8 +358,8 @@ fn process(hello: &v1::PeerHello, from: Option<SocketAddr>) -> Process {
     }
 }
 
-/// The refusal for a second process with the same server id. It is final only once both are proven to be alive: until
-/// then the other one may have just ended.
+/// The refusal for a second process with the same server id. It is final only once both processes are proven to be
+/// alive. Until then, the first process may just have ended.
 fn twin(other: &Twin) -> Status {
     telemetry::twin(other.id);
     if other.first || other.proven {
@@ -371,7 +373,7 @@ fn twin(other: &Twin) -> Status {
     Status::with_details(Code::PermissionDenied, other.to_string(), details.into())
 }
 
-/// A final refusal of another server: the caller stops.
+/// A permanent refusal of another server. That server stops when it receives the refusal.
 fn stranger(why: Stranger) -> Status {
     use v1::peer_refusal::Kind;
     let kind = match why {
@@ -407,7 +409,7 @@ impl Peers for PeerService {
         let (caller, stay) = self.check(hello, &remote)?;
         let mut changes = self.roster.watch();
         loop {
-            // Also watch for the end of this server, which must not wait for idle streams.
+            // Also wake up when this server shuts down, so that an idle stream does not delay the shutdown.
             let frame = tokio::select! {
                 Ok(()) = changes.changed() => {
                     self.roster.admits(caller.id, caller.incarnation).map_err(stranger)?;
@@ -423,7 +425,8 @@ impl Peers for PeerService {
                 return Err(Status::invalid_argument("raft: only the first frame is a hello"));
             };
             if !stay.heard() {
-                // The process learns the reason when it connects again.
+                // Another process has taken over the sender's server id. The sender gets the full reason when it
+                // reconnects.
                 return Err(Status::aborted("boot: another process speaks under this id"));
             }
             if !frame.digests.is_empty() {

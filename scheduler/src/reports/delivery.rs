@@ -1,8 +1,8 @@
 //! Sends reports to their receivers outside the cluster: an object in S3, and the environment's webhook. Start with
 //! [`Reports::deliver`].
 //!
-//! Whoever may set a webhook chooses its address, and the server reaches services that this person cannot reach. So
-//! calls go only to addresses below those that the server's configuration allows, and redirects are not followed.
+//! A user could point a webhook at an internal service that only the server can reach (server-side request forgery).
+//! So calls go only to URLs under the prefixes that the server's configuration allows, and redirects are not followed.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,11 +19,11 @@ use std::sync::Arc;
 
 use super::{Opened, Reports};
 
-/// The document with an environment's webhook.
+/// Name of the document that stores an environment's webhook.
 const WEBHOOK: &str = "webhook";
 /// Time limit for a receiver's answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Shortest and longest pause between two attempts. Each pause is twice as long as the one before.
+/// Shortest and longest pause between two attempts to deliver a report. The pause doubles after each attempt.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(900));
 /// Delivery is given up if the receiver has not accepted a report this long after the report was written.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
@@ -42,7 +42,7 @@ pub struct Hook {
 #[derive(Clone)]
 pub struct Receivers {
     client: Client,
-    /// Webhooks must be below one of these.
+    /// Allowed URL prefixes: a webhook's URL must begin with one of them.
     allowed: Vec<Url>,
     /// Bucket and prefix for copies of all reports.
     bucket: Option<(String, String)>,
@@ -162,7 +162,7 @@ impl Receivers {
         }
     }
 
-    /// Copies a report to S3. An object that is there already stays.
+    /// Copies a report to S3, if a bucket is configured. Never overwrites an existing object.
     async fn copy(&self, environment: &str, visit: &str, revision: u64, json: &[u8]) -> Result<(), String> {
         let Some((bucket, prefix)) = &self.bucket else {
             return Ok(());
@@ -175,8 +175,8 @@ impl Receivers {
     }
 }
 
-/// The signature of a call: the time, and an HMAC over time and body. A receiver that refuses old times is safe from
-/// calls that somebody has recorded and sends again.
+/// The signature of a webhook call: a timestamp, and an HMAC over the timestamp and the body. A receiver that rejects
+/// old timestamps is safe from replay attacks.
 fn signature(key: &str, now: u64, body: &[u8]) -> String {
     let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()));
     context.update(format!("{now}.").as_bytes());
@@ -231,8 +231,9 @@ impl Reports {
         self.receivers.call(hook, &message, now()).await
     }
 
-    /// Sends a report to its receivers until they have confirmed it or a day has passed, and notes the outcome. After a
-    /// failover the next leader begins anew, so a receiver may get a revision twice, always with the same content.
+    /// Sends a report to its receivers until they have confirmed it or a day has passed, and records the outcome in the
+    /// log. After a failover the next leader starts over, so a receiver may get a revision twice, always with the same
+    /// content.
     pub(super) async fn deliver(&self, environment: String, name: String, revision: u64) {
         let mut pause = PAUSES.0;
         loop {
@@ -258,8 +259,8 @@ impl Reports {
                 let noted = self.note_sent(environment.clone(), name.clone(), revision, sent);
                 match noted.await {
                     Ok(()) | Err(Refused::NotLeader { .. }) => return,
-                    // The outcome may not be recorded, so send the report again. The receiver recognises the revision
-                    // by its number.
+                    // Recording the outcome may have failed, so send the report again. The receiver can detect the
+                    // duplicate by its revision number.
                     Err(_) => {}
                 }
             }

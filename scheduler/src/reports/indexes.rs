@@ -1,4 +1,4 @@
-//! Catalogues that are prepared for matching. Start with [`Indexes::get`].
+//! A cache of the indexes with which products are matched against catalogues. Start with [`Indexes::get`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,10 +10,10 @@ use tokio::sync::OnceCell;
 /// Maximum number of catalogues that are kept in memory. One of 50 000 products takes some tens of megabytes.
 const INDEXES_MAX: usize = 8;
 
-/// An index, or the place where it will be.
+/// A cache slot for a catalogue's index; empty until the index is built.
 type Place = Arc<OnceCell<Arc<Index>>>;
 
-/// The newest catalogue of each environment, with its revision. Clones share everything.
+/// For each environment, the revision and the cached index of its newest catalogue. Clones share the cache.
 #[derive(Clone, Default)]
 pub struct Indexes(Arc<Mutex<BTreeMap<String, (u64, Place)>>>);
 
