@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-/// Largest exponent, positive or negative, that [`short`] removes.
+/// [`short`] expands scientific notation only if the exponent's absolute value is at most this.
 const EXPONENT_MAX: i32 = 18;
 
 /// Whether the marks in a number (points, commas, apostrophes, spaces) stand before decimals or between thousands.
@@ -57,8 +57,8 @@ pub fn marks(text: &str) -> Marks {
     }
 }
 
-/// Writes a number with a point before its decimals and nothing between thousands. `decimal` is the mark before its
-/// decimals, if it has any.
+/// Rewrites a number with `.` as its decimal mark and without thousands separators. `decimal` is the decimal mark that
+/// `text` uses, if any.
 pub fn plain(text: &str, decimal: Option<char>) -> Cow<'_, str> {
     let has_others = text
         .chars()
@@ -74,8 +74,8 @@ pub fn plain(text: &str, decimal: Option<char>) -> Cow<'_, str> {
     Cow::Owned(kept.collect())
 }
 
-/// Writes a plain number without an exponent and without decimals that are all 0. Other text stays as it is, and so
-/// does a number whose exponent is beyond [`EXPONENT_MAX`].
+/// Expands scientific notation and drops an all-zero fraction: `1.5e3` and `1500.00` both become `1500`. Other text
+/// stays as it is, and so does a number whose exponent is beyond [`EXPONENT_MAX`].
 pub fn short(text: Cow<'_, str>) -> Cow<'_, str> {
     let is_whole = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if let Some((digits, exponent)) = text.split_once(['e', 'E']) {

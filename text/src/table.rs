@@ -9,12 +9,14 @@ use csv::{ReaderBuilder, StringRecord, Trim};
 use crate::error::FileError;
 use crate::number::{Marks, marks, plain, short};
 
-/// Characters that may separate cells. They are tried in this order, until the caller accepts the row that results.
+/// Characters that may separate cells. Each is tried in this order, until one yields a first row that the caller
+/// accepts.
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// Maximum number of lines that may stand above a table, such as titles and details of an export. Empty lines do not
 /// count.
 const LINES_ABOVE_MAX: usize = 20;
-/// Most bytes of a header. A title that opens a `"` and never closes it would otherwise go on to the end of the file.
+/// Maximum size of a header, in bytes. Without it, an unclosed `"` in a title would make the parser read the whole
+/// file.
 const HEADER_MAX: usize = 64 << 10;
 
 /// A table: its first row, and an iterator over the others. Skips rows whose cells are all empty.
@@ -27,7 +29,7 @@ pub struct Table<'a> {
     width: Option<usize>,
     /// True if rows may end early.
     short_rows: bool,
-    /// The number of cells of the row above.
+    /// The number of cells in the previous row.
     above: usize,
 }
 
@@ -39,7 +41,7 @@ struct Source<'a> {
     /// The number of lines above the table.
     above: u64,
     separator: u8,
-    /// The mark before decimals in this table, determined as soon as a number is ambiguous without it.
+    /// The table's decimal mark. It is inferred on first need, when an ambiguous number such as `1,234` is read.
     decimal: OnceCell<Option<char>>,
 }
 
@@ -59,7 +61,7 @@ impl<'a> Table<'a> {
     }
 
     /// Reads a table without a header. Its rows may have different numbers of columns. Returns `None` if `is_row`
-    /// refuses the first line, because that line may be a title or a row with a mistake.
+    /// refuses the first line. That line is not skipped as a title, because it could be a row with a mistake.
     pub fn without_header(
         file: &'a str,
         text: &'a str,
@@ -118,8 +120,8 @@ impl<'a> Table<'a> {
     }
 
     /// Accepts rows that end early, and takes their missing cells as empty. Excel writes such rows where the last
-    /// columns are empty. A short row is still an error if it looks like the second half of a row that a line break has
-    /// split. The signs: the row and the row above differ in length, and together have one cell more than the header.
+    /// columns are empty. A short row is still an error if it looks like the second half of a row split by a line
+    /// break: its length differs from the previous row's, and the two rows together have one cell more than the header.
     #[must_use]
     pub fn with_short_rows(self) -> Self {
         Self {
@@ -221,7 +223,7 @@ impl<'a> Iterator for Table<'a> {
             }
             let has = row.cells.len();
             let above = std::mem::replace(&mut self.above, has);
-            // A line break splits one cell in two, so both halves of the row together have one cell too many.
+            // Detect a row split by an unquoted line break: its two halves together have one cell more than the header.
             let is_cut =
                 |width| has < width && (!self.short_rows || above != has && above + has == width + 1);
             return Some(match self.width {
@@ -327,8 +329,7 @@ impl Source<'_> {
         self.above + at.line() + empty as u64
     }
 
-    /// True if a cell of this row goes on over other rows, because its `"` was never closed. Then the number of quotes
-    /// is odd.
+    /// True if a cell of this row has an unclosed `"` and so swallows later lines. Detected by an odd number of quotes.
     fn is_open(&self, cells: &StringRecord) -> bool {
         let at = cells.position().map_or(0, |at| at.byte() as usize);
         let has_break = cells.iter().any(|cell| cell.contains('\n'));
@@ -455,7 +456,7 @@ mod tests {
         assert_eq!(usd("shop;usd\nEde;2.394\nGhent;0,5\n").as_deref(), Ok("2394"));
         assert_eq!(usd("shop;usd\nEde;2.394\nGhent;0.5\n").as_deref(), Ok("2.394"));
         assert_eq!(usd("shop,usd\nEde,\"2,394\"\nGhent,0.5\n").as_deref(), Ok("2394"));
-        // With commas between cells, a point is before decimals, even if no other number shows it.
+        // If commas separate the cells, a point is the decimal mark, even if no other number confirms that.
         assert_eq!(usd("shop,usd\nEde,2.394\n").as_deref(), Ok("2.394"));
         assert_eq!(usd("shop,usd\n\"Ede\",2.394\n").as_deref(), Ok("2.394"));
         assert_eq!(
@@ -502,7 +503,7 @@ mod tests {
             let error = read(text).unwrap_err();
             assert!(error.starts_with("a.csv:3: opens a `\"`"), "{error}");
         }
-        // A size in inches, and a line break in a cell.
+        // Neither an inch sign (`27"`) nor a line break in a quoted cell counts as an unclosed quote.
         let rows = read("shop,usd\n27\" screens,1\n\"Ghent\n\"\"north\"\"\",2\n").unwrap();
         assert_eq!((&*rows[0].1, &*rows[1].1), ("27\" screens", "Ghent\n\"north\""));
     }

@@ -9,7 +9,7 @@ use crate::certificate::{Certificate, Refusal};
 use crate::live::Live;
 use crate::stream::Stream;
 
-/// The first byte of a TLS connection: a record of the handshake.
+/// The first byte of every TLS connection: the record type "handshake".
 const HANDSHAKE: u8 = 0x16;
 
 /// What the other end of an accepted connection has proved about itself.

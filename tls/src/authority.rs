@@ -106,7 +106,7 @@ impl Authority {
         let uri = name.to_string().try_into().map_err(wrong)?;
         own.subject_alt_names = vec![SanType::URI(uri)];
         if let Who::Server(_) = name.who {
-            // For clients that know servers by host names only, such as Prometheus.
+            // Add a DNS name for clients that can verify servers only by host name, such as Prometheus.
             let dns = SERVER_NAME.to_owned().try_into().map_err(wrong)?;
             own.subject_alt_names.push(SanType::DnsName(dns));
         }

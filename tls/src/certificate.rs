@@ -16,8 +16,8 @@ use crate::name::Name;
 pub struct Certificate {
     /// Who the certificate belongs to.
     pub name: Name,
-    /// The certificate's serial number: the id of the log entry that ordered the certificate. A certificate without
-    /// such an entry has a number that is longer than 64 bits. This field is 0 for all such numbers.
+    /// The certificate's serial number: the id of the log entry that ordered the certificate. 0 if no entry ordered it;
+    /// the real serial number is then longer than 64 bits.
     pub serial: u64,
     /// When the certificate's validity begins.
     pub from: SystemTime,
@@ -59,7 +59,7 @@ pub enum Refusal {
         /// The cluster that was expected.
         expected: String,
     },
-    /// The certificate is valid, but belongs to somebody else than expected.
+    /// The certificate is valid, but its holder is not the expected one.
     #[error("the certificate belongs to {found}, not to {expected}")]
     OtherHolder {
         /// The name in the certificate.
@@ -67,12 +67,12 @@ pub enum Refusal {
         /// Who was expected.
         expected: String,
     },
-    /// The certificate breaks another rule of X.509.
+    /// The certificate breaks a rule of X.509 that no other variant covers.
     #[error("the certificate is not valid: {0}")]
     Invalid(String),
 }
 
-/// In which role a certificate is presented.
+/// Whether a certificate is presented by the server or by the client of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Server,
@@ -108,12 +108,14 @@ impl Certificate {
         let whole = self.until.duration_since(self.from).unwrap_or_default();
         match whole.checked_sub(CLOCKS_DIFFER) {
             Some(lasts) if !lasts.is_zero() => lasts,
-            // The cluster backdates its own certificates by that margin. This one is shorter, so it has no margin.
+            // The cluster backdates its certificates by `CLOCKS_DIFFER`. A certificate whose whole validity is no
+            // longer than that was not backdated, so subtract nothing.
             _ => whole,
         }
     }
 
-    /// Reads a certificate without verifying it: for a process's own certificate, and for a verified one.
+    /// Parses a certificate without verifying it. Use it only for this process's own certificate or an already verified
+    /// one.
     pub(crate) fn read(own: &CertificateDer<'_>) -> Result<Certificate, Refusal> {
         let parsed = EndEntityCert::try_from(own).map_err(|_| Refusal::Malformed)?;
         let mut names = parsed.valid_uri_names();
@@ -134,7 +136,7 @@ impl Certificate {
     }
 }
 
-/// A serial number of at most 64 bits, else 0.
+/// Converts a certificate's serial number to `u64`. Returns 0 if it is longer than 64 bits.
 fn number(bytes: &[u8]) -> u64 {
     let digits = bytes.iter().skip_while(|byte| **byte == 0);
     match digits.clone().count() <= 8 {

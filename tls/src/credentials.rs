@@ -28,7 +28,7 @@ const ISSUER_KEY: &str = "issuer.key";
 /// Why credentials cannot be used.
 #[derive(Debug, Error)]
 pub enum CredentialsError {
-    /// A file cannot be read or written, or holds something else.
+    /// A file cannot be read or written, or does not contain the expected certificates or key.
     #[error("{}: {why}", path.display())]
     File {
         /// Path of the file.
@@ -141,9 +141,9 @@ fn waiting(key: &str) -> String {
     format!("{key}.next")
 }
 
-/// Replaces a key and its certificates. `names` holds the names of the key's file and of the certificates' file. If the
-/// process ends in between, [`read_pair`] still finds the old pair or the new one. A folder that has the certificates
-/// is complete.
+/// Replaces a key and its certificates. `names` is the key's file name, then the certificates' file name. If the
+/// process crashes midway, [`read_pair`] still finds the old pair or the new one. The key is written first, so a folder
+/// that has the certificates also has their key.
 fn write_pair(
     folder: &Path,
     names: [&str; 2],
@@ -190,7 +190,7 @@ fn write(folder: &Path, name: &str, text: &str) -> Result<(), CredentialsError> 
 /// How a process recognises the authority of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// It has the authorities' certificates.
+    /// The process has the certificates of the trusted authorities.
     Authorities(Vec<CertificateDer<'static>>),
     /// The process knows only the [`fingerprint`] of the authority's certificate, from an invitation. The other end
     /// presents the certificate itself.

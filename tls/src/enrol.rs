@@ -1,4 +1,4 @@
-//! Asks a cluster for a certificate: [`enrol`] for the first one, [`renew`] for the next.
+//! Asks a cluster for a certificate: [`enrol`] gets the first one, and [`renew`] gets later ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::live::Live;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for one server's answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause before all servers are asked again.
+/// Pause between two rounds of asking all servers for a certificate.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// What a cluster gives to a process that asks for a certificate.
@@ -115,7 +115,7 @@ async fn ask(
         chain: certificates(reply.chain),
         key: Some(request.key()),
     };
-    // Refuse an answer that could not be used later.
+    // Check now that the new credentials load, so that the caller never gets unusable ones.
     Live::new(credentials.clone()).map_err(|error| unusable(error.to_string()))?;
     Ok(Enrolled {
         credentials,

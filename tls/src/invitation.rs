@@ -1,6 +1,6 @@
-//! What somebody needs for a first connection to a cluster: [`Invitation`]. This module also makes the secrets in
-//! servers' invitations. Any server of the cluster can check these secrets without the replicated state, because the
-//! first servers join before that state exists.
+//! What somebody needs for a first connection to a cluster: [`Invitation`]. This module also makes the secrets with
+//! which new servers join. Checking such a secret must not need the replicated state, because the first servers join
+//! before that state exists. Any server of the cluster can do the check.
 
 use std::fmt;
 use std::path::Path;
@@ -17,8 +17,8 @@ use crate::files;
 
 /// Maximum number of addresses in one invitation.
 const SERVERS_MAX: usize = 32;
-/// Stands for the secret in invitations for machines on EC2. These prove who they are with a document that EC2 has
-/// signed, so that user data, which every program on the machine can read, holds no secret.
+/// Placeholder for the secret in invitations for EC2 machines, which authenticate with an identity document signed by
+/// EC2 instead. This keeps secrets out of the user data, which every program on the machine can read.
 pub const EC2: &str = "ec2";
 /// A server's secret begins with this.
 const SERVER: &str = "server-";
@@ -74,7 +74,7 @@ impl FromStr for Invitation {
     type Err = InvitationError;
 
     fn from_str(text: &str) -> Result<Invitation, InvitationError> {
-        // Terminals and chats break long lines.
+        // Ignore white space: terminals and chat programs may wrap a long invitation over several lines.
         let text: String = text.chars().filter(|c| !c.is_whitespace()).collect();
         let parts: Vec<&str> = text.split('/').collect();
         let [servers, fingerprint, secret] = parts[..] else {

@@ -19,7 +19,7 @@ use crate::certificate::{Certificate, Refusal, Side};
 use crate::credentials::{Credentials, CredentialsError, Trust};
 use crate::name::Who;
 
-/// How often the files are compared with the credentials in use.
+/// How often the credential files are checked for changes.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// gRPC's protocol.
 const GRPC: &[u8] = b"h2";
@@ -190,7 +190,7 @@ impl Loaded {
         Ok(config)
     }
 
-    /// Judges the certificate chain that a client presented; see [`Anyone`].
+    /// Verifies the certificate chain that a client presented. The handshake itself does not: see [`Anyone`].
     pub fn judge(&self, chain: &[CertificateDer<'_>]) -> Result<Certificate, Refusal> {
         let found = self.trust.verify(chain, Side::Client, UnixTime::now())?;
         same_cluster(&found, self.own.as_ref().map(|own| own.name.cluster.as_str()))?;
@@ -269,7 +269,7 @@ impl ServerCertVerifier for Expects {
         &self,
         own: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
-        // Servers are known by the names in their certificates, not by their addresses.
+        // Ignore the host name: a server is identified by the name in its certificate, not by its address.
         _: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
@@ -315,8 +315,8 @@ fn only_tls13() -> Error {
 }
 
 /// Lets a client finish the handshake without a certificate, or with any certificate whose key it holds.
-/// [`Loaded::judge`] verifies the certificate afterwards. So a refused client gets the reason as the answer to its
-/// call; an aborted handshake could give it only a code.
+/// [`Loaded::judge`] verifies the certificate afterwards. This way a refused client gets a readable reason in the
+/// answer to its call. An aborted handshake could give it only a TLS alert code.
 #[derive(Debug)]
 struct Anyone {
     provider: Arc<CryptoProvider>,

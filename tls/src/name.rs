@@ -49,7 +49,7 @@ pub enum Who {
 pub enum Role {
     /// Sees what belongs to its environment, such as jobs, reports and costs.
     Reader,
-    /// Submits and cancels jobs too, and answers the actions of reports.
+    /// Also submits and cancels jobs, and responds to the actions that reports ask reps to take.
     Submitter,
     /// Changes the environment's catalogue and webhook too.
     Operator,

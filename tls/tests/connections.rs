@@ -120,7 +120,7 @@ async fn a_client_is_refused_with_the_reason() {
     let forged = issued(&other, &ada(), now, &[&authority]);
     assert_eq!(why(forged).await, Refusal::OtherAuthority);
     let elsewhere = name("other-00000000", ada().who);
-    // This client has a certificate of another cluster, so it refuses the server itself.
+    // The client's own certificate names another cluster, so it is the client that refuses the server.
     let mut credentials = issued(&authority, &elsewhere, now, &[&authority]);
     credentials.authorities = vec![authority.certificate().clone()];
     let text = refused(&server, &of(credentials), None).await;
@@ -192,7 +192,7 @@ async fn a_server_without_tls_is_called_without_it_only_if_that_is_allowed() {
     let client = live(&authority, &ada());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
-    // Like a server of an earlier version: it expects HTTP/2 and hangs up on anything else.
+    // Simulates a server without TLS support: it expects plain HTTP/2 and hangs up on anything else.
     let plain = async || {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();

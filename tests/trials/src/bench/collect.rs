@@ -34,8 +34,8 @@ pub struct Expected {
 }
 
 impl Expected {
-    /// Compares results with the expected ones. `first` is the index of the task of the first result. An error contains
-    /// the first wrong result.
+    /// Compares consecutive results of a job with the expected ones. `results[0]` must belong to the task with index
+    /// `first`. On a mismatch, the error shows the earliest wrong result.
     pub fn compare(&self, job: Taken, first: u64, results: &[TaskResult]) -> Result<(), Failure> {
         for (task, result) in (first..).zip(results) {
             let uri = self.photos.uri(job.part.first + task);

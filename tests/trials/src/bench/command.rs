@@ -36,7 +36,7 @@ struct Figures {
     rounds: Vec<Round>,
 }
 
-/// The results of one round: one agent with this many slots.
+/// The results of one round of the benchmark, which runs a single agent with a fixed number of slots.
 #[derive(Debug, Serialize)]
 struct Round {
     slots: u32,
@@ -118,7 +118,7 @@ async fn measured(
         recogniser: NAME.into(),
         ..JobSpec::default()
     };
-    // Recognisers start when they are first needed. Let that happen before the measurement.
+    // Recognisers start on first use, so warm them up before the measurement.
     let all = |tasks| Arc::new(Load::halves(tasks, Photos::Same(uri.clone())));
     let warm_up = all(u64::from(slots) * 4);
     through(house, warm_up, spec.clone(), Answers::Null, args.at_once).await?;

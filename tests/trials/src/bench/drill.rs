@@ -71,7 +71,7 @@ impl<'a> Drill<'a> {
         house.leader(QUIET_WITHIN).await?;
         house.start_workers().await?;
         let (stop_probe, stopped) = watch::channel(false);
-        // The probe begins when a given number of results are recorded. Here that number is 0, so it begins at once.
+        // The probe waits until a given number of results are recorded. Pass 0, so that it starts at once.
         let (_kept, always) = watch::channel(0);
         let probe = tokio::spawn(probe::run(house.client(), always, 0, stopped));
         let load = Load::start(house.client(), rate);

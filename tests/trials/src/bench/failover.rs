@@ -23,7 +23,8 @@ use super::yardstick::ms;
 
 /// Maximum number of kills in one run of the benchmark.
 const KILLS_MAX: usize = 10_000;
-/// Time from the return of a killed server to the next kill, and from the first job to the first kill.
+/// Pause before each kill. It starts when the previously killed server is back or, before the first kill, at the first
+/// job.
 const REST: Duration = Duration::from_millis(500);
 /// How long the election of a new leader, or the return of a killed server, may take.
 const WITHIN: Duration = Duration::from_secs(60);
@@ -82,7 +83,7 @@ struct Figures {
     servers: u64,
     workers: u64,
     kills: usize,
-    /// How many of these kills hit the leader.
+    /// Number of kills that hit the leader.
     leaders: usize,
     jobs_per_s: u64,
     wall_s: f64,

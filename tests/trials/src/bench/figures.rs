@@ -11,13 +11,13 @@ use serde::Serialize;
 use super::scrape::Scrape;
 use super::usage::Usage;
 
-/// The machine of a run: figures of different machines cannot be compared.
+/// The machine on which a benchmark ran. Figures from different machines cannot be compared.
 #[derive(Clone, Debug, Serialize)]
 pub struct Machine {
     cores: usize,
     kernel: String,
     processor: String,
-    /// The average load of the last minute before the run: near 0 if the machine was idle.
+    /// The one-minute load average before the benchmark began: near 0 if the machine was idle.
     load_before: f64,
     data_dir: String,
 }
@@ -63,7 +63,7 @@ pub enum Role {
     Client,
 }
 
-/// The resources that one process used during the measurement, but the peak of memory is that of its whole life.
+/// The resources that one process used during the measurement. Only peak memory covers the process's whole life.
 #[derive(Clone, Debug, Serialize)]
 pub struct ProcessFigures {
     name: String,
@@ -92,7 +92,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Reads the resource usage of all these processes now.
+    /// Reads the current resource usage of the cluster's processes and of this process.
     pub async fn now(house: &House) -> Result<Reading, Failure> {
         let mut processes = Vec::new();
         for (name, id) in house.pids() {

@@ -1,4 +1,4 @@
-//! Submits a load with many calls at once: small jobs in one call each; large ones are opened, filled and closed.
+//! Submits a load with many concurrent calls. A small job takes one call; a large job is opened, filled and closed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -25,13 +25,13 @@ use super::{QUIET_WITHIN, check_cluster, or_logs, tls_mode};
 
 /// Maximum number of jobs in one run of the benchmark.
 const JOBS_MAX: u64 = 100_000;
-/// Number of jobs before the measurement, so that connections, caches and plans exist.
+/// Number of unmeasured jobs that run first, to open connections and warm up caches and plans.
 const WARM_UP: u64 = 20;
-/// Number of jobs in the traced run; one of them is shown.
+/// Number of jobs that run with debug logging after the measurement. The steps of the median job are shown.
 const TRACED: u64 = 21;
 /// Pause between two requests, so that each finds the cluster idle.
 const PAUSE: Duration = Duration::from_millis(5);
-/// The servers' log filter in the traced run.
+/// The servers' log filter while the steps of jobs are traced.
 const TRACE_FILTER: &str = "info,rebound_scheduler::telemetry=debug";
 
 /// Options of `rebound bench latency`.
@@ -65,8 +65,8 @@ struct Figures {
     servers: u64,
     workers: u64,
     jobs: u64,
-    /// Time of one replicated and synced commit: from a client's request to raise a counter until the answer. These
-    /// requests alternate with jobs.
+    /// Time of one replicated and synced commit: a client's request to increment a counter, until its answer. The
+    /// benchmark sends one such request before each job.
     commit_ms: Quantiles,
     /// Time from a job's submit to its acknowledgement.
     acknowledged_ms: Quantiles,
@@ -82,8 +82,7 @@ struct Figures {
     syncs: [Syncs; 2],
     /// Time that 128 bytes take over loopback to another thread and back, before and after the run, in milliseconds.
     round_trip_ms: [Quantiles; 2],
-    /// The steps of one job, from a separate run of 21 jobs on servers that log more. It is the job with the median
-    /// time.
+    /// The steps of one job. It is the job with the median latency among 21 extra jobs, run with debug logging.
     trace: Vec<Moment>,
 }
 

@@ -1,5 +1,4 @@
-//! Measures how fast tasks are submitted, jobs are listed and tasks are assigned while the queue has its present
-//! length.
+//! Measures three rates at the queue's current length: submitting tasks, listing jobs and assigning tasks.
 
 use std::time::Duration;
 
@@ -15,10 +14,10 @@ use super::load::{Load, Photos};
 use super::queue::{WITHIN, submit, submit_load, waiting};
 use super::scrape::Scrape;
 
-/// Number of times that each rate is measured. The result is the median, because during a single short measurement a
-/// server may by chance be busy with other work, such as merging files.
+/// Number of times that each rate is measured. The median is reported, because background work on a server, such as
+/// compaction, can distort a single short measurement.
 const ROUNDS: usize = 7;
-/// Maximum number of tasks that one measurement submits. It then waits until agents have taken as many.
+/// Maximum number of tasks that one round submits. The round then waits until as many tasks are assigned to agents.
 const PROBE: u64 = 50_000;
 /// Number of pages of the job list that are read in one measurement, and how many of them at the same time.
 const LISTS: (usize, usize) = (2_000, 8);
@@ -47,20 +46,20 @@ pub struct Level {
     /// For each rate, the median of all rounds.
     pub per_s: Rates,
     pub rounds: Vec<Rates>,
-    /// Duration of the longest call of the leader's replica since the server's process started.
+    /// The longest time that the leader's replica took to handle one input, since the server's process started.
     pub longest_handle_ms: f64,
-    /// The longest processor time of one call of the leader's replica, without interruptions by other processes.
+    /// The most processor time that the leader's replica used to handle one input. Time spent preempted does not count.
     pub longest_handle_cpu_ms: f64,
 }
 
-/// Measures the rates with the present queue. `tasks` is the number of tasks in the benchmark: if they are few, each
-/// measurement is smaller. Each round submits tasks with a higher priority than all queued ones, and then lets agents
-/// take the same number of tasks. If agents take more, the queue is refilled before the next round.
+/// Measures the rates at the queue's current length. Each round submits a batch of tasks with a higher priority than
+/// all queued ones, and then lets agents take as many tasks. If they take more, the queue is refilled before the next
+/// round. `tasks` is the size of the whole benchmark; a batch is at most a quarter of it.
 pub async fn level(house: &mut House, clients: &[Client], tasks: u64) -> Result<Level, Failure> {
     let queued = waiting(house).await?;
     let tasks = PROBE.min(tasks / 4);
     // Tasks of small jobs cost several times as much as tasks of large jobs. So give every environment the same share
-    // of both kinds: then the first assigned tasks are the same mixture, however long the queue is.
+    // of both kinds. The tasks that are assigned first then have the same mix of kinds at any queue length.
     let large = (tasks / 2).div_ceil(clients.len().max(1) as u64);
     let probe = Load::of(tasks, large, Photos::Numbered);
     let mut rounds = Vec::with_capacity(ROUNDS);
@@ -123,9 +122,8 @@ async fn lists(clients: &[Client]) -> Result<f64, Failure> {
     Ok(pages as f64 / begun.elapsed().as_secs_f64())
 }
 
-/// Starts all agents, and waits until `wanted` more tasks are assigned. Returns how many were assigned per second. The
-/// agents also execute them meanwhile. If the queue becomes empty earlier, the rate includes the time in which the
-/// agents started.
+/// Starts all agents, which execute tasks, and waits until `wanted` more tasks are assigned. Returns the tasks assigned
+/// per second. The rate excludes the agents' start-up time, unless the queue empties before `wanted` is reached.
 async fn given(house: &mut House, wanted: u64) -> Result<f64, Failure> {
     let (leader, _) = house.leader(QUIET_WITHIN).await?;
     let http = house.http(leader).to_owned();

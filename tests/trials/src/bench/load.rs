@@ -1,4 +1,4 @@
-//! The tasks to submit. Each has a number, from which its URI is made, and an expected answer that depends on the URI.
+//! The tasks that a benchmark submits. A task's number determines its URI, and the URI determines its expected answer.
 
 use bytes::Bytes;
 use rebound_core::limits::{APPEND_PHOTOS_MAX, TASKS_PER_JOB_MAX};
@@ -10,7 +10,7 @@ pub const SMALL_TASKS: u64 = 12;
 /// Number of tasks in a large job.
 pub const LARGE_TASKS: u64 = TASKS_PER_JOB_MAX;
 
-/// The tasks of one job: consecutive numbers.
+/// The tasks of one job, as a range of task numbers in the load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JobPart {
     /// Number of the job's first task.
@@ -119,7 +119,7 @@ pub enum Answers {
 }
 
 impl Answers {
-    /// True if `output` is the right answer for the photo, which is computed here independently of the agent's code.
+    /// True if `output` is the right answer for the photo. The expected answer is computed without the agent's code.
     pub fn is_right(&self, uri: &str, output: &Bytes) -> bool {
         match self {
             Answers::Null => output == "null",

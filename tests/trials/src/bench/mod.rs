@@ -44,7 +44,7 @@ pub fn check_cluster(servers: u64, workers: u64, slots: u32) -> Result<(), Failu
     Ok(())
 }
 
-/// How the processes of a benchmark connect; `tls`: whether the option `--tls` is set.
+/// The TLS mode of a benchmark's processes: required if the option `--tls` is set, else off.
 fn tls_mode(tls: bool) -> TlsMode {
     match tls {
         true => TlsMode::Required,

@@ -32,15 +32,15 @@ const TASKS_MAX: u64 = 20_000_000;
 const ENVIRONMENTS_MAX: usize = 900;
 /// Minimum number of tasks in one run of the benchmark.
 const TASKS_MIN: u64 = 1_000;
-/// Maximum number of tasks in the queue for the first measurement, which is with a short queue.
+/// Maximum length of the short queue, in tasks. The benchmark measures rates with it before it fills the queue.
 const SHORT: u64 = 10_000;
 /// Pause before memory is measured, so that RocksDB can finish writing full buffers to files.
 const SETTLE: Duration = Duration::from_secs(3);
 /// Number of small jobs that are submitted at the same time.
 const AT_ONCE: usize = 64;
-/// Longest wait for restarted servers to be ready, for the log to be cut, and for tasks to be assigned.
+/// Timeout for each of these waits: until restarted servers are ready, the log is compacted, or tasks are assigned.
 pub(super) const WITHIN: Duration = Duration::from_secs(600);
-/// The servers' limit for snapshots, in bytes. A snapshot of the longest queue fits.
+/// The servers' limit on the size of a snapshot, in bytes. It is large enough for the longest allowed queue.
 const SNAPSHOT_BYTES: u64 = 8 << 30;
 
 /// Options of `rebound bench queue`.
@@ -74,11 +74,12 @@ struct Figures {
     servers: u64,
     environments: usize,
     tasks: u64,
-    /// Number of leader changes, counted by terms, before the servers were killed to measure restarts.
+    /// Number of leader changes, measured as the increase of the Raft term. The kills that measure restarts do not
+    /// count.
     leader_changes: u64,
     /// Rates with a short queue, then with the full one.
     levels: [Level; 2],
-    /// Rates with the long queue divided by those with the short one, each a median.
+    /// Each median rate with the long queue, divided by the same median rate with the short queue.
     ratio: Rates,
     /// Time to fill the short queue up to `tasks`, in seconds.
     fill_s: f64,
@@ -90,9 +91,9 @@ struct Figures {
     restart_follower_s: Option<f64>,
     /// Time to restart all servers after they were killed, until one leads and is ready, in seconds.
     restart_all_s: f64,
-    /// Time to restart a killed follower that needs a snapshot, until it has applied what the leader has, in seconds.
-    /// The follower needs one because the leader has meanwhile cut its log past the follower's last entry. None with a
-    /// single server, or if the log was not cut in time.
+    /// Time from the restart of a killed follower until it has caught up through a snapshot, in seconds. It needs the
+    /// snapshot because the leader has compacted its log past the follower's last entry. `None` with a single server,
+    /// or if the log was not compacted in time.
     snapshot_s: Option<f64>,
 }
 
@@ -242,7 +243,7 @@ async fn memory(house: &mut House, tasks: u64) -> Result<Memory, Failure> {
     })
 }
 
-/// The position of a server that does not lead.
+/// The index of a follower in the list of servers.
 async fn a_follower(house: &mut House) -> Result<usize, Failure> {
     let (leader, _) = house.leader(QUIET_WITHIN).await?;
     Ok((leader + 1) % house.addresses().len())
@@ -268,7 +269,8 @@ async fn restart_all(house: &mut House) -> Result<f64, Failure> {
     Ok(seconds(begun.elapsed()))
 }
 
-/// Reports a failed measurement of a snapshot. The earlier measurements remain valid.
+/// Returns the time that catching up through a snapshot took. If that measurement failed, prints why and returns
+/// `None`, so that the benchmark's other figures are still reported.
 fn told(ctx: &mut Context, measured: Result<f64, Failure>) -> Option<f64> {
     measured
         .inspect_err(|failure| {
@@ -278,8 +280,8 @@ fn told(ctx: &mut Context, measured: Result<f64, Failure>) -> Option<f64> {
         .ok()
 }
 
-/// Kills a follower, waits until the log is cut past the follower's last entry, and starts it again. Returns how long
-/// the follower then takes to catch up, in seconds.
+/// Kills a follower, waits until the leader has compacted its log past the follower's last entry, and restarts the
+/// follower. Returns how long it then takes to catch up, in seconds.
 async fn snapshot(house: &mut House, client: &Client) -> Result<f64, Failure> {
     let at = a_follower(house).await?;
     let (_, had) = house.leader(QUIET_WITHIN).await?;
@@ -295,7 +297,7 @@ async fn snapshot(house: &mut House, client: &Client) -> Result<f64, Failure> {
             lanes.spawn(async move {
                 for _ in 0..AT_ONCE {
                     match client.ping().await {
-                        // Even if the call's outcome is unknown, this call or a later one adds a log entry.
+                        // The pings only serve to grow the log, so an unknown outcome is fine: later pings add entries.
                         Ok(_) | Err(ClientError::Unknown { .. }) => {}
                         Err(error) => return Err(error),
                     }

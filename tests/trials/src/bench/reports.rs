@@ -1,5 +1,5 @@
-//! `rebound bench reports`: how soon a visit's report is there after its last photo was read, and how long the reports
-//! of many visits take that are all due at the same moment.
+//! `rebound bench reports`: measures how soon the report of a visit is ready after its last photo was read. Also
+//! measures how long the reports of many visits take when all are due at the same moment.
 //!
 //! Recognition is left out: each photo is a file that contains what a text recogniser would record, and `cat` is the
 //! recogniser.
@@ -34,15 +34,15 @@ use super::{QUIET_WITHIN, check_cluster, or_logs};
 const VISITS_MAX: u32 = 20_000;
 /// Photos of each visit.
 const PHOTOS: usize = 12;
-/// Visits that are measured one by one.
+/// Number of extra visits that are submitted one at a time, to measure the latency of a single report.
 const ALONE: u32 = 20;
 /// How many jobs are submitted at once.
 const SUBMITS_AT_ONCE: usize = 32;
-/// Pause between two looks at the list of visits.
+/// Pause between two polls of the list of visits.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The recogniser's name.
 const CAT: &str = "cat";
-/// The width and height of the imagined photos, in pixels.
+/// The width and height of the simulated photos, in pixels.
 const SIZE: (u32, u32) = (1600, 1200);
 
 /// Options of `rebound bench reports`.
@@ -71,10 +71,10 @@ struct Figures {
     products: usize,
     photos_per_visit: usize,
     visits: u32,
-    /// Time from the moment at which all these reports became due until the last one was there, in seconds.
+    /// Time from when the reports of all visits became due at once until the last report was ready, in seconds.
     all_s: f64,
     reports_per_s: f64,
-    /// Time from when the client saw the last photo of a single visit done until it had the visit's report.
+    /// Latency of a single report: from when the client saw that a visit's job was done until it had the report.
     alone_ms: Quantiles,
 }
 
@@ -132,9 +132,9 @@ async fn measure(args: &ReportsArgs, dir: &Path) -> Result<Figures, Failure> {
     })
 }
 
-/// Measures the time for all reports that are due at once, in seconds, and the times for single reports. No report is
-/// due without a catalogue. So the cluster first reads the photos of all visits, and then gets the catalogue, which
-/// makes all reports due at once.
+/// Measures how long many reports take when all are due at once, in seconds, and then how long single reports take. No
+/// report is due without a catalogue. So the cluster first reads the photos of all visits, and then gets the catalogue,
+/// which makes all reports due at once.
 async fn timed(
     client: &Client,
     args: &ReportsArgs,
@@ -153,7 +153,7 @@ async fn timed(
     let written = client.write_catalogue(0, catalogue.into(), "{}").await;
     written.map_err(asked("catalogue"))?;
     let begun = Instant::now();
-    // Reports are finished in any order. Each visit up to and including `last` has its report.
+    // Reports finish in any order. `last` is a cursor: all visits up to and including it have their reports.
     let mut last = String::new();
     while last != name(args.visits - 1) {
         let page = client.visits(&last, 0).await.map_err(asked("visits"))?;
@@ -209,14 +209,14 @@ async fn done(client: &Client, job: u64) -> Result<(), Failure> {
     }
 }
 
-/// Writes what a recogniser would record for each photo of a visit. Returns the URIs of these files, and a catalogue
-/// with this many products, packed.
+/// Writes one file for each photo of a visit, with what a recogniser would record for it. Returns the files' URIs, and
+/// an encoded catalogue with this many products.
 fn prepare(dir: &Path, products: usize) -> Result<(Vec<String>, Vec<u8>), Failure> {
     let failed = |error: std::io::Error| Failure::failed(format!("{}: {error}", dir.display()));
     let fonts = Fonts::load().map_err(|error| Failure::failed(error.to_string()))?;
     let assortment = Assortment::new(1, &fonts);
     let (mut files, mut rules) = (Vec::new(), Vec::new());
-    // Take the photos of several visits, until there are enough.
+    // One simulated visit may have too few photos, so collect photos from several.
     for number in 1.. {
         let visit = Visit::new(1, number, SIZE, &assortment, &fonts);
         for photo in visit.read(&Reader::default()) {

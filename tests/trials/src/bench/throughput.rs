@@ -229,7 +229,7 @@ pub async fn through(
         compared += read(reader).await?;
     }
     let wall = begun.elapsed();
-    // Check the submits after the readers: the readers' errors explain more than a failed submit.
+    // Report a failed submit only after the tasks that read results have ended: their errors explain more.
     filled?;
     house.check_alive()?;
     if compared != tasks {

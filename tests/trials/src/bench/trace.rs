@@ -17,9 +17,9 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Reads a job's steps from the log file of a leader that logs every fact (event of an applied entry). `asked_us`
-    /// is the time of the submit, in µs since 1970. Of several facts of one kind, only the first and the last become
-    /// steps.
+    /// Reads a job's steps from the leader's log file, which must list the events of all applied entries. If an event
+    /// of one kind occurs several times, only the first and the last become steps. `asked_us` is the time of the job's
+    /// submit, in µs since 1970.
     pub fn of_log(log: &str, job: u64, asked_us: u64) -> Trace {
         let mut trace = Trace { moments: Vec::new() };
         let named = format!("job={job} ");
@@ -61,7 +61,7 @@ impl Trace {
     }
 }
 
-/// When a log line was written, in µs since 1970, and which fact it reports.
+/// Parses a log line: when it was written, in µs since 1970, and which kind of event it reports.
 fn read(line: &str) -> Option<(i64, &str)> {
     let (stamp, rest) = line.split_once(' ')?;
     let at: jiff::Timestamp = stamp.parse().ok()?;

@@ -15,7 +15,7 @@ use super::figures::cores;
 
 /// Number of synced writes that one measurement makes.
 const SYNCS: usize = 500;
-/// Bytes of each write: about an entry with a small job.
+/// Size of each synced write, in bytes: about that of a log entry that holds a small job.
 const SYNC_BYTES: usize = 1_024;
 /// Number of round trips that one measurement makes.
 const ROUND_TRIPS: usize = 2_000;
@@ -125,7 +125,8 @@ pub fn true_program() -> Result<PathBuf, Failure> {
         .ok_or_else(|| Failure::failed("this machine has neither /bin/true nor /usr/bin/true"))
 }
 
-/// How many programs per second this machine can start and see end, on all its processors. Takes about `time`.
+/// How many times per second this machine can run `program` to its end, using all processors. Measures for about
+/// `time`.
 pub fn spawns_per_s(program: &Path, time: Duration) -> Result<f64, Failure> {
     let begun = Instant::now();
     let counts = std::thread::scope(|scope| {

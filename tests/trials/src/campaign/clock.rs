@@ -1,5 +1,5 @@
-//! `rebound campaign clock`: the wall clock of one server jumps (through libfaketime), while the server leads and while
-//! it follows. The cluster's clock must not follow, and leadership must not change.
+//! `rebound campaign clock`: makes one server's wall clock jump (through libfaketime), both as leader and as follower.
+//! The cluster's clock must not jump with it, and leadership must not change.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,14 +18,13 @@ const LIBRARIES: [&str; 3] = [
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
     "/usr/lib/faketime/libfaketimeMT.so.1",
 ];
-/// The position of the server whose clock jumps.
+/// The index of the server whose clock jumps.
 const VICTIM: usize = 0;
 /// How far the server's clock jumps, in seconds.
 const JUMPS_S: [i64; 2] = [3_600, -3_600];
 /// Greatest allowed error of the cluster's clock during a jump, in microseconds.
 const OFF_MAX_US: i64 = 30_000_000;
-/// Greatest allowed difference between a jump of the leader's clock and the error that the leader then reports, in
-/// microseconds.
+/// After its wall clock jumps, the leader must report a clock error within this many µs of the size of the jump.
 const SEEN_WITHIN_US: i64 = 120_000_000;
 
 /// Options of `rebound campaign clock`.
@@ -47,10 +46,9 @@ struct Jump {
     said_off_s: i64,
     /// The cluster's clock minus this machine's clock, in milliseconds.
     cluster_off_ms: i64,
-    /// True if another server leads at the end of the jump.
+    /// True if the leader changed while the server's clock was wrong.
     lead_lost: bool,
-    /// Time from when the clock was right again until a job submitted then was done and all servers had caught up, in
-    /// milliseconds.
+    /// Recovery time in milliseconds: from correcting the clock until a new job is done and all servers have caught up.
     back_ms: f64,
 }
 
@@ -83,8 +81,8 @@ pub async fn run(ctx: &mut Context, args: ClockArgs) -> Result<Exit, Failure> {
     campaign(ctx, NAME, &args.common, place, work).await
 }
 
-/// Makes the server's wall clock wrong by this many seconds. The file is replaced as a whole, because libfaketime may
-/// read it at any time.
+/// Offsets the server's wall clock by this many seconds, through the file `clock`. Replaces the file atomically,
+/// because libfaketime may read it at any time.
 fn set(clock: &Path, off_s: i64) -> Result<(), Failure> {
     let next = clock.with_extension("next");
     std::fs::write(&next, format!("{off_s:+}\n"))

@@ -7,7 +7,7 @@ use rebound_console::exit::Failure;
 
 use rebound_dev::local::root::run;
 
-/// The programs that a disk in a file needs.
+/// The programs needed to create, mount and copy a file-backed disk.
 pub const TOOLS: [&str; 5] = ["losetup", "mkfs.ext4", "mount", "umount", "cp"];
 /// Maximum number of attempts to copy a disk. A copy is useless if the system writes to the disk meanwhile.
 const COPIES_MAX: u32 = 50;
@@ -37,11 +37,11 @@ impl LoopDisk {
         LoopDisk::mount(file, at)
     }
 
-    /// Mounts the disk in a file as a starting machine does: the file system replays its journal.
+    /// Mounts the disk image `file`. The file system replays its journal, as it does when a machine boots.
     pub fn mount(file: &Path, at: &Path) -> Result<LoopDisk, Failure> {
         let device = run(&["losetup", "--find", "--show", text(file)])?;
         let mounted = run(&["mount", "-t", "ext4", &device, text(at)]);
-        // The loop device disappears once the disk is unmounted.
+        // The kernel defers the detach while the disk is mounted, and frees the loop device on unmount.
         run(&["losetup", "--detach", &device])?;
         mounted?;
         Ok(LoopDisk {
@@ -56,9 +56,9 @@ impl LoopDisk {
         &self.at
     }
 
-    /// Copies the disk without the writes that the system still holds in memory. Processes that use the disk must be
-    /// paused. A copy shows a single moment only if the system wrote nothing to the disk meanwhile. So this function
-    /// repeats the copy until that is the case, and returns the number of copies.
+    /// Copies the disk without the writes that the kernel still holds in memory. Processes that use the disk must be
+    /// paused. A copy is consistent only if the kernel wrote nothing to the disk meanwhile, so this function retries
+    /// until that is the case. Returns the number of attempts.
     pub fn copy(&self, to: &Path) -> Result<u32, Failure> {
         for tries in 1..=COPIES_MAX {
             let before = self.written()?;

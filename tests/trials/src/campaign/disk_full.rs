@@ -1,5 +1,5 @@
-//! `rebound campaign disk-full`: a server's disk fills up under load. The server must end, and the others must go on.
-//! When it restarts on the full disk, it may end again or go on. Once there is room, it must catch up.
+//! `rebound campaign disk-full`: a server's disk fills up under load. That server must exit, and the others must keep
+//! working. Restarted on the full disk, it may exit again or keep running. Once there is room, it must catch up.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -19,7 +19,7 @@ use super::{Common, REST, Stage, WITHIN, campaign, check_count, in_ms, lead, nor
 /// How long a server may take to end after its disk is full. Until then, it may write to space that its files have
 /// already reserved.
 const END_WITHIN: Duration = Duration::from_secs(120);
-/// How long a server is watched that starts on a full disk. If it has not ended by then, it counts as going on.
+/// How long to wait for a server to exit after it starts on a full disk. After that, it counts as running.
 const REFUSE_WITHIN: Duration = Duration::from_secs(15);
 /// Size of the servers' write buffer, in MiB.
 const WRITE_BUFFER_MIB: u64 = 1;
@@ -39,7 +39,7 @@ pub struct DiskFullArgs {
     pub common: Common,
 }
 
-/// What happened while a server's disk was full once.
+/// The measurements from one round of filling a server's disk.
 #[derive(Debug, Serialize)]
 struct Full {
     server: u64,
@@ -48,7 +48,7 @@ struct Full {
     ended_ms: f64,
     /// The server's exit status, and the last line that it logged.
     ended: String,
-    /// How the server ended after a restart on the full disk; none if it went on.
+    /// How the server exited after a restart on the full disk; `None` if it kept running.
     refused: Option<String>,
     /// Time from when the disk had room again until the server had caught up, in milliseconds.
     back_ms: f64,
@@ -79,7 +79,7 @@ pub async fn run(ctx: &mut Context, args: DiskFullArgs) -> Result<Exit, Failure>
     campaign(ctx, NAME, &args.common, place, work).await
 }
 
-/// The position of the server with the small disk.
+/// The index of the server with the small disk.
 const VICTIM: usize = 0;
 
 async fn fills(mut stage: Stage<'_, '_, Full, LoopDisk>, times: u64) -> Result<(), Failure> {
@@ -99,7 +99,7 @@ async fn fills(mut stage: Stage<'_, '_, Full, LoopDisk>, times: u64) -> Result<(
 
 async fn fill(stage: &mut Stage<'_, '_, Full, LoopDisk>, number: u64) -> Result<Full, Failure> {
     let house = &mut *stage.drill.house;
-    // The server with the small disk leads in every other case.
+    // The server with the small disk is the leader in even rounds, and a follower in odd ones.
     let leads = number.is_multiple_of(2);
     lead(house, VICTIM, leads).await?;
     let filler = stage.with.at().join("filler");
@@ -114,7 +114,7 @@ async fn fill(stage: &mut Stage<'_, '_, Full, LoopDisk>, number: u64) -> Result<
         format!("full disk {number}: the server does not say which directory is full: {words}")
     });
     let ended = format!("{status}: {}", words.lines().last().unwrap_or_default());
-    // The other servers must go on meanwhile.
+    // The other servers must have a leader while this one is down.
     house.leader(WITHIN).await?;
     house.start_server(VICTIM, false)?;
     let refused = house.ends(VICTIM, REFUSE_WITHIN).await;

@@ -47,7 +47,7 @@ const REST: Duration = Duration::from_millis(500);
 const WITHIN: Duration = Duration::from_secs(60);
 /// Time between two checks of something that must be polled.
 const LOOK: Duration = Duration::from_millis(20);
-/// The greatest number that an option with a count accepts.
+/// Upper limit for command-line options that take a count.
 const COUNT_MAX: u64 = 10_000;
 
 /// Options of all campaigns but `overload`.
@@ -137,13 +137,13 @@ struct Report<C> {
     audit: Audit,
 }
 
-/// The input of the closure that injects the faults. [`campaign`] takes that closure as its argument `work`.
+/// What [`campaign`] passes to its closure `work`, which injects the faults.
 struct Stage<'a, 'h, C, R> {
     ctx: &'a mut Context,
     drill: &'a mut Drill<'h>,
     record: &'a mut Record<C>,
     rng: Rng,
-    /// What the closure `place` prepared for the cluster: disks or a network, for example.
+    /// The resources that the campaign prepared before the cluster started, such as disks or a network.
     with: &'a mut R,
 }
 

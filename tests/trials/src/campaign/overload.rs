@@ -1,7 +1,7 @@
-//! `rebound campaign overload`: ten times the load that the cluster can handle, unless `--times` says otherwise.
-//! Servers and workers share one core; the generator has another one and does not wait for answers. The rate of photos
-//! done in time must stay near the peak, refusals must be quick, and memory must stay bounded. Soon after the overload,
-//! photos must start about as fast as before.
+//! `rebound campaign overload`: submits ten times the cluster's peak rate, unless `--times` says otherwise. Servers and
+//! workers share one core; the load generator has another and does not wait for answers. The rate of photos done in
+//! time must stay near the peak, refusals must be quick, and memory must stay bounded. Soon after the overload, photos
+//! must start about as fast as before.
 
 mod generator;
 mod records;
@@ -32,7 +32,7 @@ use crate::bench::usage::Usage;
 
 /// The greatest value that an option in seconds accepts.
 const SECONDS_MAX: u64 = 3_600;
-/// Load before and after the overload, as a share of the peak rate: the highest that the cluster can handle.
+/// Load before and after the overload, as a share of the highest rate that the cluster can handle.
 const MODEST: f64 = 0.3;
 /// Number of photos that wait or run in the first step of the search for the peak rate. Each further step doubles the
 /// number.
@@ -40,12 +40,12 @@ const BACKLOG: u64 = 2 * SMALL_TASKS;
 /// The search for the peak rate ends when doubling the number of waiting photos no longer raises the rate by this
 /// factor.
 const HELPS: f64 = 1.03;
-/// The search for the peak rate keeps no more photos waiting than the cluster can do in this time, so that none of them
+/// Limits the backlog during the search for the peak rate to what the cluster can do in this time, so that no photo
 /// misses its deadline.
 const BACKLOG_MAX: Duration = Duration::from_secs(1);
 /// Time between two checks of how many photos wait.
 const LOOK: Duration = Duration::from_millis(20);
-/// How long each step of the search for the peak rate runs before the rate is measured, so that it has settled.
+/// Warm-up time in each step of the search for the peak rate. The rate is measured only afterwards.
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long the cluster may take to become quiet again.
 const QUIET_WITHIN: Duration = Duration::from_secs(180);
@@ -236,8 +236,8 @@ async fn phases(
     })
 }
 
-/// Finds the highest rate of photos: keeps twice as many waiting in each step, until the rate no longer grows or photos
-/// would wait longer than [`BACKLOG_MAX`].
+/// Finds the cluster's peak rate of photos. Doubles the backlog of photos in each step, until the rate no longer grows
+/// or photos would wait longer than [`BACKLOG_MAX`].
 async fn peak(
     ctx: &mut Context,
     house: &mut House,

@@ -22,8 +22,8 @@ const NORMAL_WITHIN: Duration = Duration::from_secs(10);
 const FLAP: Duration = Duration::from_millis(500);
 /// Packets that [`Break::Loss`] drops, in percent.
 const LOSS_PERCENT: u8 = 30;
-/// Greatest allowed difference between the measured loss and [`LOSS_PERCENT`], in percentage points. If some hundred
-/// packets are sent, chance alone hardly causes a greater one.
+/// Greatest allowed difference between the measured packet loss and [`LOSS_PERCENT`], in percentage points. With a few
+/// hundred packets, random variation rarely exceeds it.
 const LOSS_WITHIN: f64 = 10.0;
 
 /// How the network breaks.
@@ -59,22 +59,21 @@ pub struct NetworkArgs {
     pub common: Common,
 }
 
-/// One break of the network, and what was measured during it.
+/// One network fault, and what was measured during it.
 #[derive(Debug, Serialize)]
 struct Broken {
     kind: Break,
-    /// The server that led when the break began.
+    /// The server that led when the network fault began.
     leader: u64,
-    /// True if another server led at the end of the break.
+    /// True if the leader at the end of the network fault differs from the leader at its start.
     lead_lost: bool,
-    /// Number of jobs acknowledged during the break.
+    /// Number of jobs acknowledged during the network fault.
     acknowledged: u64,
-    /// What each packet rule counted during the break.
+    /// The packet counts of each firewall rule during the network fault.
     rules: Vec<Rule>,
     /// Dropped packets, in percent of those that reached a rule.
     dropped_percent: f64,
-    /// Time from the network's healing until a job submitted then was done and all servers had caught up, in
-    /// milliseconds.
+    /// Recovery time in milliseconds: from healing the network until a new job is done and all servers have caught up.
     back_ms: f64,
 }
 
@@ -138,8 +137,8 @@ fn judge(record: &mut Record<Broken>, broken: &Broken) {
     record.must(!broken.rules.is_empty(), || {
         format!("{kind:?}: there were no rules")
     });
-    // A flap may end before every server has sent something, so some rules may drop nothing. Only require that packets
-    // were dropped in each direction, to the leader and from it.
+    // With `Break::Flap`, the leader may be reconnected before every server has sent a packet, so some rules may drop
+    // nothing. In that case, only require drops in both directions: to the leader and from it.
     let is_one = |one: &Rule, of: &Rule| {
         let (to, leader) = (of.to, broken.leader);
         one == of || kind == Break::Flap && (u64::from(one.to) == leader) == (u64::from(to) == leader)

@@ -1,5 +1,5 @@
 //! `rebound campaign pause`: servers and agents are paused (SIGSTOP), as on a machine that swaps or is migrated. A
-//! server is away for up to half a minute by default, an agent for longer than its lease.
+//! server is paused for up to half a minute by default. An agent is paused for longer than its lease.
 
 mod agents;
 

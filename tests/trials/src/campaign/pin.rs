@@ -18,7 +18,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// Takes a core of this machine for a group of processes with this name.
+    /// Selects core `number` for a group of processes. Creates a cgroup for them, named after `name`, if possible.
     pub fn take(number: usize, name: &str) -> Core {
         let name = format!("rebound-{}-{name}", std::process::id());
         let v2 = second(number, &name).map(|group| (Some(group), "cgroup v2, cpuset"));
@@ -32,7 +32,7 @@ impl Core {
         self.how
     }
 
-    /// The place for a process that is to start on this core.
+    /// The settings that start a new process on this core, and in its cgroup if there is one.
     pub fn place(&self) -> Place {
         Place {
             group: self.group.as_ref().map(|group| group.join("cgroup.procs")),
@@ -59,7 +59,7 @@ impl Core {
 impl Drop for Core {
     fn drop(&mut self) {
         let Some(group) = &self.group else { return };
-        // Processes that are still in the group move to its parent.
+        // Move the remaining processes to the parent cgroup, because only an empty cgroup can be removed.
         let above = group.parent().unwrap_or(Path::new(ROOT)).join("cgroup.procs");
         for id in fs::read_to_string(group.join("cgroup.procs"))
             .unwrap_or_default()

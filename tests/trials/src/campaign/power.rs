@@ -46,15 +46,15 @@ pub struct PowerArgs {
 struct Cut {
     servers: Vec<u64>,
     led: bool,
-    /// Number of copies that were made until each disk's copy showed a single moment, for all disks together.
+    /// Number of attempts that it took to get a consistent copy of each disk, summed over the disks.
     copies: u32,
     images: Vec<ImageSeen>,
     /// The id of the newest job that was acknowledged before the cut. A job has the id of the log entry that opened it.
     acknowledged: u64,
-    /// Number of jobs acknowledged before the cut that are on none of these disks; counted only if all servers lost
-    /// power.
+    /// Number of jobs that were acknowledged before the power cut but are on none of the copied disks. Counted only if
+    /// all servers lost power.
     gone: u64,
-    /// Time from when these servers were paused until they had caught up, in milliseconds.
+    /// Time from pausing the affected servers until they had restarted and caught up, in milliseconds.
     back_ms: f64,
 }
 
@@ -66,13 +66,14 @@ struct ImageSeen {
     promised: u64,
     /// The last entry of the log on the copied disk.
     last: u64,
-    /// The id of that entry. Ids ascend with the log, and a job has the id of the entry that opened it.
+    /// The id of the last log entry on the copied disk. Ids ascend with the log, and a job has the id of the entry that
+    /// opened it.
     last_id: u64,
     applied: u64,
 }
 
-/// The servers' disks, each with a count of its swaps. A disk alternates between two files: in a swap, the copy takes
-/// the place of the original.
+/// The servers' disks, each with the number of times that a copy has replaced it. Each disk alternates between two
+/// files: the one in use, and the one that receives the next copy.
 struct Disks {
     dir: PathBuf,
     disks: Vec<(Option<LoopDisk>, u64)>,
@@ -152,7 +153,7 @@ pub async fn run(ctx: &mut Context, args: PowerArgs) -> Result<Exit, Failure> {
 
 async fn cuts(mut stage: Stage<'_, '_, Cut, Disks>, args: &PowerArgs) -> Result<(), Failure> {
     if args.preload.is_some() {
-        // The preloaded library may make the servers' syncs do nothing. The copies would then lack even the servers'
+        // The preloaded library may make the servers' syncs do nothing. Copies of the disks would then lack even the
         // data directories, and there would be no log to check. So sync once.
         root::run(&["sync"])?;
     }
@@ -207,8 +208,8 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
         let dir = house.data_dirs()[*at].clone();
         images.push(joined(tokio::task::spawn_blocking(move || look(&dir, server, promised))).await??);
     }
-    // Check before the servers start. A server whose disk lacks entries that it had promised would end at once, and its
-    // message would explain less than this check.
+    // Check the copied disks before the servers restart. A server whose disk lacks entries that it had acknowledged
+    // would exit at once, with a less helpful message than this check gives.
     let gone = match victims.len() < SERVERS as usize {
         true => 0,
         false => gone(&images, &before),
@@ -258,14 +259,15 @@ fn look(dir: &Path, server: u64, promised: u64) -> Result<ImageSeen, Failure> {
     })
 }
 
-/// How many of these jobs are in no log. A log has no gaps, so it contains each job up to its last entry.
+/// How many of these jobs are on none of the copied disks. Job ids ascend with the log, which has no gaps, so a job is
+/// missing exactly if its id is above the last entry id of every disk.
 fn gone(images: &[ImageSeen], jobs: &[u64]) -> u64 {
     let longest = images.iter().map(|image| image.last_id).max().unwrap_or(0);
     jobs.iter().filter(|job| **job > longest).count() as u64
 }
 
-/// Checks that each disk contains what its server had promised. If all servers lost power, also checks that a majority
-/// of the disks contains each acknowledged job.
+/// Checks that each copied disk contains all entries that its server had confirmed as synced. If all servers lost
+/// power, also checks that each acknowledged job is on a majority of the disks.
 fn judge(record: &mut Record<Cut>, number: u64, images: &[ImageSeen], acknowledged: u64, gone: u64) {
     record.must(gone == 0, || {
         format!("loss {number}: {gone} acknowledged jobs are gone, up to job {acknowledged}: no disk's log reaches them")

@@ -8,9 +8,8 @@ use rebound_dev::local::Layout;
 
 use crate::bench::load::Photos;
 
-/// Gives the agents a recogniser with this name. It runs the command for each photo and then answers `null`. Returns
-/// the photo to submit for every task. The command is put into a quoted string of the manifest as it is, without
-/// escapes.
+/// Gives the agents a recogniser with this name, which runs the shell command `line` for each photo and answers `null`.
+/// Returns a dummy photo for all tasks to use. `line` goes into a quoted TOML string without being escaped.
 pub fn shell(layout: &mut Layout, dir: &Path, name: &str, line: &str) -> Result<Photos, Failure> {
     let failed = |error: std::io::Error| Failure::failed(format!("{}: {error}", dir.display()));
     let all = dir.join("recognisers");

@@ -25,14 +25,14 @@ use crate::bench::usage::Usage;
 
 /// How long ended jobs are kept, in µs. A round must be shorter, since its results are read back at its end.
 const KEEP_US: u64 = 60 * SECOND;
-/// Number of entries that the servers keep in their log: few, so that the log is cut even in a short soak.
+/// Number of entries that the servers keep in their log: few, so that even a short soak compacts the log.
 const LOG_KEEP: u64 = 10_000;
 /// The warm-up is the first 1/`WARM_UP` of all rounds.
 const WARM_UP: usize = 3;
 /// After the warm-up, the number of a process' open files may vary by this much: connections come and go.
 const FILES_SPREAD: u64 = 64;
-/// After the warm-up, a disk may grow to this multiple of its size plus [`DISK_MORE_MIB`], because files wait to be
-/// merged.
+/// A server's final disk usage may be this multiple of its usage after the warm-up, plus [`DISK_MORE_MIB`]. The margin
+/// is for files that await compaction.
 const DISK_TIMES: f64 = 2.0;
 /// Growth of a disk that is allowed in addition to [`DISK_TIMES`], in MiB.
 const DISK_MORE_MIB: f64 = 256.0;
@@ -206,7 +206,7 @@ fn lacking(taken: &[Taken], results: u64) -> Option<String> {
 async fn look(house: &mut House, minute: f64, jobs: u64) -> Result<Sample, Failure> {
     let mut processes = Vec::new();
     for (at, (name, id)) in house.pids().into_iter().enumerate() {
-        // Servers come first in this list of processes; agents have no such metric.
+        // Only servers have a block cache, and they come first in the list of processes.
         let cache = match at < house.addresses().len() {
             true => Scrape::of(house.http(at)).await?.value(CACHE).unwrap_or_default(),
             false => 0.0,

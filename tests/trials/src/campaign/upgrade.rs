@@ -1,5 +1,5 @@
-//! `rebound campaign upgrade`: under load, servers and agents of this build are replaced one by one by those of a newer
-//! build, rolled back, and upgraded again. Then the upgrade is finalized, and this build must be refused.
+//! `rebound campaign upgrade`: under load, upgrades servers and agents one by one to a newer build, rolls them back,
+//! and upgrades them again. Then finalizes the upgrade, after which a server of the old build must refuse to run.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -35,13 +35,13 @@ pub struct UpgradeArgs {
 #[derive(Debug, Serialize)]
 struct Step {
     what: &'static str,
-    /// The name of the process that changed; `cluster` for the finalized upgrade; `finalize` for a refused request to
-    /// finalize.
+    /// The name of the process that this step changed. For a request to finalize the upgrade: `cluster` if it
+    /// succeeded, `finalize` if it was refused.
     who: String,
     /// The build that the process now runs, or else the outcome of the step.
     build: String,
-    /// Time until the server had caught up or was refused, the agent had joined, or the answer had arrived, in
-    /// milliseconds.
+    /// Duration of the step, in milliseconds. A step ends when its server has caught up or was refused, its agent has
+    /// joined, or its request is answered.
     took_ms: f64,
 }
 
@@ -163,7 +163,7 @@ async fn said_by(house: &mut House, at: usize) -> Result<(usize, String), Failur
         .ok_or_else(|| Failure::failed(format!("server {} says nothing", at + 1)))
 }
 
-/// While two builds are mixed, the upgrade cannot be finalized, and the answer must name the reason.
+/// Tries to finalize the upgrade while servers run different builds. The cluster must refuse, and say why.
 async fn too_early(stage: &mut Stage<'_, '_, Step, ()>) -> Result<(), Failure> {
     let begun = Instant::now();
     let answer = stage.drill.house.client().finalize(0).await;
@@ -202,8 +202,8 @@ async fn recorded(house: &mut House) -> Result<Vec<String>, Failure> {
     Ok(members.into_iter().map(|member| member.build).collect())
 }
 
-/// Starts a server of this build on data whose cluster version is already too new for the build. The server must say
-/// so, and end with the exit code for that.
+/// Restarts a follower with the old build after the upgrade is finalized. The server must report that its build is too
+/// old for its data, and exit with `Exit::OtherVersion`.
 async fn refused(stage: &mut Stage<'_, '_, Step, ()>, next: Option<&Path>) -> Result<(), Failure> {
     let (leader, _) = stage.drill.house.leader(WITHIN).await?;
     let at = (leader + 1) % SERVERS as usize;

@@ -70,9 +70,9 @@ pub struct Phase {
 pub struct Counts {
     pub submits: u64,
     pub taken: u64,
-    /// Number of refused submits, by the refusal's field and the beginning of its message.
+    /// Number of refused submits by reason. The key is the field that the refusal names, plus the start of its message.
     pub refused: BTreeMap<String, u64>,
-    /// Number of submits with any other outcome, with or without an answer, by a description of the outcome.
+    /// Number of submits that were neither accepted nor refused as over a limit, keyed by their error or timeout.
     pub unknown: BTreeMap<String, u64>,
     /// Number of submits that were not sent, because too many were under way.
     pub unsent: u64,
@@ -122,7 +122,7 @@ impl Generator {
         })
     }
 
-    /// Submits `rate` jobs a second for this long. [`Phase::settle`] waits for the missing answers.
+    /// Submits `rate` jobs a second for this long. Some submits may be unanswered on return: see [`Phase::settle`].
     pub async fn phase(self: &Arc<Self>, rate: f64, length: Duration) -> Phase {
         let began = Instant::now();
         let mut phase = Phase {

@@ -18,7 +18,7 @@ use crate::bench::drill::joined;
 const READS_AT_ONCE: usize = 32;
 /// Number of jobs on one page of the job list.
 const PAGE: u32 = 1_000;
-/// Length of a window, in µs: the photos whose submits were due in it are judged together.
+/// Length of a time window, in µs. Photos are grouped into windows by when their submits were due.
 pub const WINDOW_US: u64 = 1_000_000;
 
 /// One photo, as the servers recorded it. Times are µs of the wall clock.
@@ -116,8 +116,8 @@ pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
     windows.into_iter().map(p99).collect()
 }
 
-/// Finds the first stretch of consecutive one-second windows whose values are all at most the limit `most`. `seconds`
-/// is the length of the stretch. Returns the index of its first window.
+/// Finds the first `seconds` consecutive windows whose values are all at most `most`. Returns the index of the first of
+/// them. Each window covers one second.
 pub fn back(windows: &[Option<f64>], most: f64, seconds: usize) -> Option<usize> {
     let good = |window: &Option<f64>| window.is_some_and(|p99| p99 <= most);
     (0..windows.len().saturating_sub(seconds - 1))

@@ -19,12 +19,12 @@ const GOODPUT_MIN: f64 = 0.9;
 const REFUSED_MS_MAX: f64 = 50.0;
 /// Maximum memory that a process may hold, in MiB.
 const RSS_MIB_MAX: f64 = 512.0;
-/// After the overload, the 99th percentile of the time until photos start must again be at most this multiple of what
-/// it was before the overload.
+/// The cluster counts as recovered when the p99 wait for photos to start is at most this multiple of the p99 before the
+/// overload.
 const BACK_TIMES: f64 = 1.5;
-/// After the overload, there must be this many seconds in a row in which photos start soon enough; see [`BACK_TIMES`].
+/// After the overload, the wait for photos to start must meet the limit [`BACK_TIMES`] for this many seconds in a row.
 const BACK_FOR: usize = 10;
-/// The [`BACK_FOR`] seconds in a row must end within this many seconds after the overload.
+/// Deadline for recovery, in seconds after the overload. The [`BACK_FOR`] seconds of normal latency must end by then.
 const BACK_WITHIN: usize = 30;
 
 /// The report of the whole run.
@@ -45,8 +45,8 @@ pub struct Report {
     /// `goodput_per_s` as a share of the peak rate.
     pub of_peak: f64,
     pub after: Stretch,
-    /// Seconds from the end of the overload to the first of [`BACK_FOR`] seconds in a row in which photos started soon
-    /// enough; `None` if there was no such period.
+    /// Recovery time in seconds: from the end of the overload until photos start with normal latency again, and keep
+    /// doing so for [`BACK_FOR`] seconds. `None` if that never happened.
     pub back_after_s: Option<usize>,
     /// 99th percentile of the time from when a submit was due until its photos started, for each second after the
     /// overload, in milliseconds.
@@ -61,7 +61,7 @@ pub struct Report {
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Peak {
     pub photos_per_s: f64,
-    /// Number of photos that waited or ran at that rate.
+    /// Number of photos that were waiting or running when the peak rate was measured.
     pub backlog: u64,
 }
 

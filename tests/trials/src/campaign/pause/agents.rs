@@ -20,15 +20,15 @@ use crate::campaign::{LOOK, REST, Stage, WITHIN, in_ms};
 
 /// The name of the slow recogniser: agents are paused while it works.
 pub const SLOW: &str = "slow";
-/// The slow recogniser's shell command. It takes long enough to pause an agent meanwhile.
+/// The slow recogniser's shell command. It runs long enough for the campaign to pause the agent in mid-photo.
 pub const LINE: &str = "sleep 2";
 /// Number of photos to submit for each slot of all agents.
 const PHOTOS_A_SLOT: u64 = 2;
 /// A lease runs from the agent's last heartbeat, which may have been sent some time before the pause. So the time from
 /// the pause to the end of the lease may be this much shorter than the lease.
 const EARLIER: Duration = Duration::from_micros(3 * WORKER_HEARTBEAT);
-/// Longest wait for a change after a pause, such as the end of the agent's lease. That may take longer than usual: a
-/// leader that was elected meanwhile has not heard from the agent yet, and adds the grace.
+/// Timeout for each event that follows a pause, such as the expiry of the agent's lease. It includes the grace, which
+/// applies if a new leader is elected while the agent is paused.
 const LOST_WITHIN: Duration = Duration::from_micros(WORKER_LEASE + FAILOVER_GRACE).saturating_add(WITHIN);
 /// The servers' counter of results that were refused as too late.
 const STALE: &str = "rebound_results_refused_total{verdict=\"stale\"}";
@@ -47,12 +47,12 @@ pub struct AgentPause {
     done_ms: f64,
     /// Time from when the agent resumed until it had joined again, in milliseconds.
     back_ms: f64,
-    /// Number of the agent's results that had been refused as too late when the campaign first saw any.
+    /// Number of the agent's results that were refused as stale, read at the first poll that showed any.
     refused: u64,
 }
 
-/// Pauses agents one after another. In all, at least one result must come too late: otherwise the campaign has shown
-/// nothing.
+/// Pauses agents one after another. Over all pauses, at least one result must be refused as stale; otherwise the
+/// campaign has not tested that refusal.
 pub async fn pauses(stage: &mut Stage<'_, '_, Case, Photos>, args: &PauseArgs) -> Result<(), Failure> {
     let mut late = 0;
     for number in 1..=args.agent_pauses {
@@ -183,7 +183,7 @@ async fn active(house: &House, name: &str) -> Result<Option<Worker>, Failure> {
     Ok(workers.into_iter().find(own))
 }
 
-/// Number of late results so far. Each server counts all of them, so the highest count is the right one.
+/// Number of results refused as stale so far. Every server counts all of them, so take the maximum and not the sum.
 async fn stale(house: &House) -> Result<u64, Failure> {
     let mut most = 0;
     for at in 0..house.addresses().len() {
