@@ -78,8 +78,8 @@ impl Message<'_> {
 }
 
 impl Receivers {
-    /// Prepares calls from the servers of `cluster`. `allowed`: the addresses that webhooks may have; `bucket`: where
-    /// copies of reports go.
+    /// Prepares the delivery of reports from the servers of `cluster`. `allowed` holds the URL prefixes that webhooks
+    /// may have, and `bucket` says where copies of reports go.
     ///
     /// # Errors
     ///
