@@ -1,6 +1,6 @@
 //! A whole cluster for a test: three servers and any number of agents, each a process of its own on loopback, and the
-//! program `rebound` to talk to them. Everything is in one temporary directory, and ends when the value is dropped.
-//! Start with [`Cluster`].
+//! program `rebound` to talk to them. All files are in one temporary directory. Start with [`Cluster`]; dropping it
+//! ends all processes and deletes the directory.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ const PANIC_WORDS: [&str; 2] = ["panicked at", "panic: this server ends"];
 pub struct Options {
     /// TOML lines to add to each server's configuration.
     pub server_toml: String,
-    /// Whether agents reach each server through a [`Gate`], which the test can shut.
+    /// Whether agents reach each server through a [`Gate`], a proxy that the test can shut.
     pub gates: bool,
 }
 
@@ -138,8 +138,8 @@ impl Cluster {
         self.first = at;
     }
 
-    /// The addresses for clients of all servers that are members, separated by commas. The server that `rebound` asks
-    /// first comes first.
+    /// The addresses at which the member servers listen for clients, separated by commas. The list begins with the
+    /// server that `rebound` should ask first.
     pub fn addresses(&self) -> String {
         let (before, from) = self.servers.split_at(self.first);
         let all: Vec<&str> = from
@@ -151,12 +151,13 @@ impl Cluster {
         all.join(",")
     }
 
-    /// The addresses of the server at this index: for other servers, and for clients.
+    /// The two addresses at which the server at this index listens: one for other servers, one for clients.
     pub fn server_addresses(&self, at: usize) -> (&str, &str) {
         (&self.servers[at].peer, &self.servers[at].address)
     }
 
-    /// Gives a stopped server other addresses for servers and for clients, in its configuration too.
+    /// Changes the addresses at which a stopped server listens for peers and for clients, and updates its
+    /// configuration.
     pub fn move_server(&mut self, at: usize, peer: &str, client: &str) {
         let server = &mut self.servers[at];
         let text = fs::read_to_string(&server.config).expect("it was written");
@@ -190,12 +191,12 @@ impl Cluster {
         at
     }
 
-    /// The gate between the agents and the server at this index.
+    /// The proxy through which agents reach the server at this index. A test can shut it.
     pub fn gate(&mut self, at: usize) -> &mut Gate {
         &mut self.gates[at]
     }
 
-    /// Notes whether the server at this index is a member of the cluster from now on. Changes nothing in the cluster.
+    /// Tells this test helper whether to treat the server at this index as a member. Does not change the real members.
     pub fn belongs(&mut self, at: usize, belongs: bool) {
         self.servers[at].outside = !belongs;
     }
@@ -493,7 +494,8 @@ impl Drop for Cluster {
     }
 }
 
-/// A command that runs one of the project's programs in `dir`, without the caller's own settings.
+/// A command that runs one of the project's programs in `dir`, unaffected by the settings of the user who runs the
+/// tests.
 pub fn command(name: &str, dir: &Path) -> Command {
     let mut command = Command::new(binary(name));
     without_ours(&mut command);
@@ -504,7 +506,7 @@ pub fn command(name: &str, dir: &Path) -> Command {
     command
 }
 
-/// Removes the caller's `REBOUND_` variables from a command.
+/// Keeps a command from inheriting environment variables whose names begin with `REBOUND_`.
 pub(crate) fn without_ours(command: &mut Command) {
     for (variable, _) in std::env::vars_os() {
         if variable.to_string_lossy().starts_with("REBOUND_") {

@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 
 use crate::port::free_port;
 
-/// A gate in front of a server. It starts open, and is shut when it is dropped.
+/// A proxy in front of a server that a test can open and shut. It starts open, and is shut when it is dropped.
 #[derive(Debug)]
 pub struct Gate {
     port: u16,
@@ -25,7 +25,7 @@ struct Open {
     accepts: JoinHandle<()>,
 }
 
-/// The open connections through the gate, each with its client's and its server's end.
+/// The open connections through the proxy. Each has two sockets: one to the client and one to the server.
 #[derive(Debug, Default)]
 struct Carried {
     next: u64,

@@ -147,7 +147,7 @@ fn statements(policy: &Value) -> Result<impl Iterator<Item = &Map<String, Value>
 }
 
 fn applies(statement: &Map<String, Value>, request: &Request<'_>) -> Result<bool, String> {
-    // Case does not matter in names of actions, but in those of resources it does.
+    // Action names are case-insensitive; resource names are case-sensitive.
     let action = request.action.to_lowercase();
     let named = |actions: &Value| -> Result<bool, String> {
         let mut all = texts(actions)?.into_iter();

@@ -1,5 +1,5 @@
 //! An AWS account on this machine, simulated by [moto](https://docs.getmoto.org). If moto cannot be installed, the
-//! tests that need it print that, and are skipped.
+//! tests that need it print a message and are skipped.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};

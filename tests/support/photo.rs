@@ -59,7 +59,7 @@ pub fn scribbled(seed: u64) -> Vec<u8> {
     let mut bytes = good(ImageFormat::Jpeg);
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut draw = |below: usize| {
-        // Draw random numbers with the xorshift generator: it only matters that other seeds change other bytes.
+        // A simple xorshift generator is random enough: different seeds only have to change different bytes.
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;

@@ -41,7 +41,7 @@ impl Process {
         }
     }
 
-    /// The process id. The system does not reuse it before this value has seen the process end.
+    /// The process id. The system cannot reuse it until this `Process` has collected the child's exit status.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
@@ -152,8 +152,8 @@ fn contents(file: &mut File) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Takes a lock that only one test at a time can hold, over all processes that use this target directory. It is for
-/// tests that start whole clusters: on a small machine, two clusters would starve each other.
+/// Takes a file lock that only one test at a time can hold, across all processes that use this target directory. Tests
+/// that start whole clusters take it: on a small machine, two clusters would starve each other.
 pub fn alone() -> File {
     let path = std::env::current_exe()
         .expect("a running test has a path")

@@ -11,8 +11,9 @@ pub fn shipped() -> PathBuf {
     tree::root().join("agent/recognisers")
 }
 
-/// Creates a recogniser of kind `command` in the folder `all`. It runs a shell script with the photo's path as `$0`.
-/// The lines in `manifest` go to the top of the recogniser's manifest, those in `command` to the section `[command]`.
+/// Creates a recogniser of kind `command` in the folder `all`. It runs the shell code `script` with the photo's path as
+/// `$0`. The last two arguments are extra lines for the recogniser's manifest: `manifest` for its top level, and
+/// `command` for its section `[command]`.
 pub fn script(all: &Path, name: &str, script: &str, manifest: &str, command: &str) -> PathBuf {
     let folder = all.join(name);
     fs::create_dir_all(&folder).expect("a folder can be made");
@@ -36,8 +37,8 @@ pub fn copy_shipped(name: &str, all: &Path) -> PathBuf {
     to
 }
 
-/// Whether ONNX Runtime's library is where `ORT_DYLIB_PATH` says or, without that variable, where `make runtime` puts
-/// it. If not, prints one line about it, and the caller skips its test.
+/// Whether ONNX Runtime's library exists at `ORT_DYLIB_PATH` or, if that is not set, where `make runtime` puts it. If
+/// it is missing, prints a message; the caller should then skip its test.
 pub fn runtime_is_here() -> bool {
     let cache = env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)

@@ -1,5 +1,5 @@
-//! The house rules that can be checked in a file's text. The functions that check a rule return one line per breach,
-//! with the place, the breach and the reason.
+//! The project's coding rules that can be checked in a file's text. Each function that checks a rule returns one line
+//! per violation: where it is, what is wrong, and why the rule exists.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ pub const RUST_LINES: usize = 600;
 /// The largest file that git may track, in bytes.
 pub const FILE_BYTES: u64 = 20 << 20;
 
-/// Macros that unfinished or debugged code contains. Each is written in two pieces, so that this file does not break
-/// its own rule.
+/// Macros that mark unfinished code or are left over from debugging. Each name is split in two, so that the search for
+/// these macros does not find this file.
 const LEFT_OPEN: [&str; 3] = [
     concat!("todo", "!("),
     concat!("unimplemented", "!("),
@@ -24,8 +24,8 @@ const LINT_OFF: [&str; 2] = [
     concat!("clippy::", "disallowed_types"),
 ];
 
-/// For each package, the project's packages that it may depend on in its Cargo.toml, written without the prefix
-/// `rebound-`. A package without a row here breaks the rule.
+/// For each package, which of the project's packages its Cargo.toml may list as dependencies. Names are written without
+/// the prefix `rebound-`. Every package must have a row here.
 const MAY_NAME: [(&str, &str); 25] = [
     ("rebound-proto", ""),
     ("rebound-text", ""),
@@ -87,8 +87,8 @@ const MUST_NOT_LINK: [(&str, &[&str], &str); 7] = [
             "reqwest",
             "fastrand",
             "getrandom",
-            // For dates and times, use jiff instead: its time zones are built into the program, and the core's
-            // clippy.toml bans its clock.
+            // Use jiff instead of chrono: jiff's time zones are built into the program, and the core's clippy.toml bans
+            // the jiff functions that read the clock.
             "chrono",
         ],
         "the core is a total function over data: no runtime, no I/O, no clock, no randomness",
@@ -155,8 +155,8 @@ pub fn left_open(path: &str, text: &str) -> Vec<String> {
 }
 
 /// Finds sleeps in tests: a sleep is too short on a busy machine, or too long on an idle one. Checks the whole file if
-/// it is named `tests.rs` or `…_tests.rs`, or lies in a folder `tests`. Checks other files, including those in
-/// `tests/trials`, from their first `#[cfg(test)]` on.
+/// it is named `tests.rs` or `…_tests.rs`, or lies in a folder `tests` (except `tests/trials`). In all other files,
+/// checks from the first `#[cfg(test)]` on.
 pub fn sleeps(path: &str, text: &str) -> Vec<String> {
     let whole = (path.starts_with("tests/") && !path.starts_with("tests/trials/"))
         || path.contains("/tests/")
@@ -285,8 +285,8 @@ fn is_ours(name: &str) -> bool {
     name == "rebound" || name.starts_with("rebound-")
 }
 
-/// All dependencies in a manifest: of the package, its build and its tests, on every target. A renamed dependency has
-/// the name of its package here.
+/// All dependencies in a manifest: normal, build and dev dependencies, for every target. A renamed dependency is listed
+/// under its real package name.
 fn dependencies(manifest: &Table) -> Vec<(String, &Value)> {
     let targets = manifest.get("target").and_then(Value::as_table);
     let tables = targets

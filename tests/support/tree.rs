@@ -7,8 +7,8 @@ use std::process::Command;
 
 /// The project's root folder.
 pub fn root() -> PathBuf {
-    // Prefer the value of cargo's variable at run time to that at compile time: two clones may share a target
-    // directory.
+    // Prefer the run-time value of `CARGO_MANIFEST_DIR` to the compiled-in one: if two clones share a target directory,
+    // this program may have been compiled in the other clone.
     let package = env::var_os("CARGO_MANIFEST_DIR")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
     package

@@ -66,8 +66,8 @@ pub fn wait_for<T>(look: impl FnMut() -> Option<T>, deadline: Deadline, what: &s
     }
 }
 
-/// Like [`wait_for`], but returns none when the deadline has passed. Checks once more after the deadline. So the test
-/// does not fail just because the whole machine stood still between two checks.
+/// Like [`wait_for`], but returns `None` when the deadline has passed. Checks once more after the deadline, so that a
+/// test does not fail just because the whole machine was paused between two checks.
 pub fn look_until<T>(mut look: impl FnMut() -> Option<T>, deadline: Deadline) -> Option<T> {
     loop {
         let last = deadline.passed();

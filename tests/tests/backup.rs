@@ -173,7 +173,7 @@ fn a_cluster_that_is_lost_is_restored_with_all_that_was_acknowledged() {
     }
     assert_eq!(cluster.wait_job(0, slow_job)["succeeded"], SLOW_PHOTOS);
     assert_eq!(cluster.results(slow_job).len(), SLOW_PHOTOS);
-    // Jobs submitted after the backup are lost, at least the last one.
+    // The restored cluster lacks jobs that were submitted after the backup. Check this for the last such job.
     let listed = cluster.json(0, &["job", "list"]);
     let listed: BTreeSet<u64> = listed
         .as_array()

@@ -291,8 +291,7 @@ fn a_server_takes_only_its_own_data_directory() {
         1,
         "is not empty, and existing data is never overwritten; name an empty one, or move this one away",
     );
-    // A server refuses the directory of another server of its cluster: first while that server runs, then after it has
-    // stopped.
+    // A server must refuse to start with a peer's data directory, both while the peer runs and after it has stopped.
     let text = fs::read_to_string(&own).expect("a configuration of ours");
     let neighbour = (follower + 1) % 3;
     let swapped = text.replace(data, path(&cluster.data_dir(neighbour)));

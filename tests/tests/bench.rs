@@ -24,7 +24,7 @@ fn number(figures: &Value, pointer: &str) -> f64 {
     found.unwrap_or_else(|| panic!("no number at {pointer}: {figures}"))
 }
 
-/// Checks that the figures include the speed of the disk alone, measured in the same run.
+/// Checks that the benchmark's figures include the disk's raw syncs per second, measured in the same run.
 fn says_what_the_disk_can_do(figures: &Value) {
     for when in 0..2 {
         assert!(
@@ -109,8 +109,8 @@ fn latency_traces_a_job() {
             .position(|moment| moment["what"].as_str().is_some_and(|text| text.contains(what)));
         at.unwrap_or_else(|| panic!("{what} is not in the trace: {figures}"))
     };
-    // A server writes to the trace that it assigned tasks only after it has sent them. By then, the first task may have
-    // started. So check the servers' steps and the photos' steps separately.
+    // A server traces an assignment of tasks only after it has sent the tasks, so the first task may start before that
+    // line. Therefore check the order of the servers' steps and the order of the photos' steps separately.
     let servers = ["JobOpened", "RunGiven", "JobDone"];
     let photos = [
         "the first task starts",

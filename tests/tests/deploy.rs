@@ -43,8 +43,8 @@ const POLICIES: [&str; 9] = [
 /// Maximum number of characters that AWS accepts in one managed policy, not counting spaces.
 const POLICY_MAX: usize = 6_144;
 
-/// A policy, an action, a resource, the condition values that AWS provides, and whether the policy must allow the
-/// request. Resources without a full ARN belong to EC2 in this account and region.
+/// A test case: policy, action, resource, the condition values that AWS provides, and whether the policy must allow the
+/// request. A resource that is not a full ARN means an EC2 resource in the test's account and region.
 type Row = (&'static str, &'static str, &'static str, &'static [Said], bool);
 type Said = (&'static str, &'static str);
 
@@ -105,7 +105,7 @@ const ROWS: &[Row] = &[
     ("controller", "ec2:CreateTags", "instance/*", &[BY_LAUNCH], true),
     ("controller", "ec2:CreateTags", "volume/*", &[BY_LAUNCH], true),
     ("controller", "iam:PassRole", ROLE, &[TO_EC2], true),
-    // A server may not launch machines without its cluster's tag, or machines that differ from its own launch template.
+    // A server may not launch machines that lack its cluster's tag or that differ from its cluster's launch template.
     ("controller", "ec2:CreateFleet", "launch-template/lt-other", &[OTHERS], false),
     ("controller", "ec2:CreateFleet", "launch-template/lt-other", &[], false),
     ("controller", "ec2:CreateFleet", FAR_TEMPLATE, &[OWN, ELSEWHERE], false),
@@ -122,7 +122,7 @@ const ROWS: &[Row] = &[
     ("controller", "ec2:RunInstances", "security-group/sg-open", &[BY_OWN], false),
     ("controller", "iam:PassRole", ADMIN, &[TO_EC2], false),
     ("controller", "iam:PassRole", ROLE, &[TO_LAMBDA], false),
-    // If a server could tag another cluster's machine, it could also end that machine.
+    // A server may not tag another cluster's machine: with its own cluster's tag on it, it could terminate the machine.
     ("controller", "ec2:CreateTags", "instance/i-1", &[OTHERS], false),
     ("controller", "ec2:CreateTags", "instance/i-1", &[OWN], false),
     ("controller", "ec2:CreateTags", "arn:aws:ec2:us-east-1:123456789012:volume/*", &[BY_LAUNCH, ELSEWHERE], false),
@@ -139,7 +139,7 @@ const ROWS: &[Row] = &[
     ("controller", "ec2:TerminateInstances", "instance/i-1", &[], false),
     ("controller", "ec2:StopInstances", "instance/i-1", &[OTHERS], false),
     ("controller", "ec2:TerminateInstances", FAR_MACHINE, &[OWN, ELSEWHERE], false),
-    // A server may not get around these restrictions by other requests.
+    // A server may not get around the limits on launching and ending machines, for example by changing the template.
     ("controller", "ec2:CreateLaunchTemplateVersion", "launch-template/lt-own", &[], false),
     ("controller", "ec2:AuthorizeSecurityGroupIngress", "security-group/sg-own", &[], false),
     ("controller", "ec2:RequestSpotFleet", "*", &[], false),
@@ -275,8 +275,8 @@ fn each_role_may_do_its_work_and_nothing_else() {
     }
 }
 
-/// Variants of a policy that are too permissive: each lacks one condition, or has one statement that applies to all
-/// resources. Each has a name.
+/// Variants of a policy that are too permissive, each with a name. In each variant, one condition is removed or one
+/// statement is widened to all resources.
 fn loosened(policy: &Value) -> Vec<(String, Value)> {
     let mut all = Vec::new();
     let statements = policy["Statement"].as_array().expect("a list");
@@ -428,8 +428,8 @@ fn services_are_shut_in() {
 
 #[test]
 fn no_worker_ends_its_own_machine() {
-    // EC2 charges for a machine that ends itself, but not for a spot machine that EC2 takes back within the first hour.
-    // So no script of the workers may end the machine.
+    // If EC2 takes a spot machine back within its first hour, that hour is free. If the machine shuts itself down, EC2
+    // charges for it. So no script on a worker may shut its machine down.
     for file in ["deploy/aws/user-data.sh", "deploy/systemd/rebound-agent.service"] {
         let text = fs::read_to_string(tree::root().join(file)).expect("it is there");
         for way in [

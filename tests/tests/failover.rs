@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 /// How many leaders the test kills.
 const KILLS: usize = 2;
-/// How many more jobs must be acknowledged each time: at the beginning, after each kill and after each restart.
+/// The test waits for this many more acknowledged jobs at the beginning, after each kill and after each restart.
 const JOBS_EACH: usize = 8;
 /// Photos in each of these jobs.
 const PHOTOS: usize = 25;

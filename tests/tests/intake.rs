@@ -129,8 +129,8 @@ const MESSAGES: usize = 100_000;
 /// Number of messages about each visit: one says that the visit is complete, each of the others announces a photo.
 const MESSAGES_A_VISIT: usize = 200;
 
-/// The messages to send. For each visit, the first message says that it is complete, and the others announce its
-/// photos. One photo in twenty is sent twice, and one in ten is moved to a random place among the next thousand
+/// The messages to send. For each visit, the first message says that the visit is complete, and the others announce its
+/// photos. One photo in twenty is announced twice, and one in ten is moved to a random place among the next thousand
 /// messages.
 fn messages() -> Vec<String> {
     let mut rng = StdRng::seed_from_u64(1);

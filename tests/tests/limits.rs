@@ -77,7 +77,7 @@ fn a_job_has_so_many_photos_and_no_more() {
 fn uris_keys_and_results_have_their_length_and_no_more() {
     let mut cluster = Cluster::start();
     let folder = cluster.dir().join("recognisers");
-    // The photo's name sets how many bytes the recogniser answers, including the quotes.
+    // For a photo named `N.jpg`, this recogniser answers a JSON string of N bytes, including the quotes.
     let script =
         "n=${0##*/}; n=${n%.jpg}; printf '\"'; head -c $((n - 2)) /dev/zero | tr '\\0' x; printf '\"'";
     recogniser::script(&folder, "answers", script, "", "");

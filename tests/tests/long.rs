@@ -1,5 +1,5 @@
-//! Tests that take a minute or more each. `make test-long` runs them. Every ordinary test run plays a shorter market in
-//! [`planning`](crate::planning), and runs other fault campaigns in [`campaigns`](crate::campaigns).
+//! Tests that take a minute or more each. `make test-long` runs them. The ordinary tests have shorter counterparts:
+//! [`planning`](crate::planning) replays a market, and [`campaigns`](crate::campaigns) runs other fault campaigns.
 
 use rebound_tests::cluster::{PATIENCE_S, command};
 use rebound_tests::{Deadline, alone, run};
@@ -154,8 +154,8 @@ fn the_clusters_clock_does_not_follow_a_clock_that_jumps() {
     is_audited(&report, 4);
 }
 
-/// Checks only that the campaign measures its figures, and that the cluster refuses the excess, keeps working and does
-/// everything it accepted. The test passes even if the figures miss the campaign's targets.
+/// Runs the overload campaign. Checks only that it reports its figures, and that the cluster refuses the excess load,
+/// keeps working and finishes all it accepted. The test passes even if the figures miss the campaign's targets.
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn ten_times_the_peak_is_refused_and_the_rest_is_done() {

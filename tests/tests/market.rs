@@ -33,7 +33,8 @@ fn a_policy_and_a_freeze_are_in_the_log_and_survive_a_failover() {
     assert_eq!(applied["mode"], "act");
     assert_eq!(applied["threshold.high"], 800);
     let since = applied["since"].as_u64().expect("an index");
-    // The cluster must refuse a policy if the policy in force has changed since the caller made a plan.
+    // `--check-index` makes the change conditional: the cluster must refuse it, because the policy in force has changed
+    // since that index.
     let stale = cluster.rebound(&["policy", "apply", "default", "--check-index", "0"]);
     assert_eq!(stale.code, Some(6), "{stale:?}");
     let plan = cluster.json(0, &["policy", "plan", "default"]);
@@ -128,7 +129,7 @@ fn policies_are_changed_tried_and_gone_back_to_and_all_of_it_is_on_record() {
         .collect();
     assert_eq!(indexes, [&back["since"], &kept["since"], &set["since"], &first]);
 
-    // The record of these changes must survive the loss of the leader.
+    // The history of policy changes must survive the loss of the leader.
     let leader = cluster.leader();
     cluster.kill_server(leader);
     let events = cluster.json(0, &["scale", "events"]);

@@ -12,8 +12,8 @@ use rebound_tests::port::free_ports;
 use rebound_tests::{Cluster, Deadline, wait_until};
 use serde_json::Value;
 
-/// How many more jobs must be acknowledged each time: before a server is lost, while it is missing, and after it was
-/// replaced.
+/// The test waits for this many more acknowledged jobs three times: before a server is lost, while it is missing, and
+/// after it was replaced.
 const JOBS_EACH: usize = 5;
 /// Photos in each of these jobs.
 const PHOTOS: usize = 20;
@@ -261,9 +261,9 @@ fn a_copy_of_a_data_directory_does_not_speak_beside_the_server_that_it_was() {
     assert_eq!(cluster.stop_server(follower), Some(0));
     let copied = cluster.one_more_server(id as u64);
     copy(&cluster.data_dir(follower), &cluster.data_dir(copied));
-    // The leader counts a server as alive if it heard from the server a moment ago. So first wait until the stopped
-    // follower no longer counts as alive. When the follower counts as alive again, the leader has heard from the
-    // restarted process.
+    // Make sure that the leader has heard from the restarted follower. The stopped process still counts as alive for a
+    // moment, so first wait until it no longer does. Then restart the follower, and wait until it counts as alive
+    // again.
     cluster.wait_until(|| !all_alive(&cluster), "the leader to miss the follower");
     cluster.restart_server(follower);
     cluster.wait_until(|| all_alive(&cluster), "the leader to hear everybody");

@@ -87,7 +87,7 @@ fn photos_in_a_bucket_buy_their_machines_and_leave_results_behind() {
     let policy = dir.path().join("policy.toml");
     std::fs::write(&policy, POLICY).expect("written");
     cluster.json(0, &["policy", "apply", &policy.display().to_string()]);
-    // Without a catalogue, there are no reports.
+    // Import a catalogue, because the cluster makes no reports without one.
     let products = dir.path().join("products.csv");
     std::fs::write(&products, "sku,name\n4711,Oat biscuits 200 g\n").expect("written");
     cluster.json(0, &["catalogue", "import", &products.display().to_string()]);

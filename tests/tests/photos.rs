@@ -249,8 +249,8 @@ const BABBLES: &str = "case $0 in *poison*) echo hello;; *) echo '{}';; esac";
 const FAILS: &str = "case $0 in *poison*) echo 'the shelf is on fire' >&2; exit 3;; esac; echo '{}'";
 const TALKS_TOO_MUCH: &str = "case $0 in *poison*) printf '\"'; head -c 66560 /dev/zero | tr '\\0' x; printf '\"';; *) echo '{}';; esac";
 
-/// A recogniser's name and script, lines for the top and the `[command]` section of its manifest, and the expected
-/// cause, number of attempts and message.
+/// A test case with a misbehaving recogniser: its name, its script, extra lines for the top of its manifest, and extra
+/// lines for the section `[command]`. Then the expected cause of failure, number of attempts and message.
 type Bad = (
     &'static str,
     &'static str,

@@ -18,8 +18,8 @@ fn descriptors() -> FileDescriptorSet {
     protox::compile(files, [&folder]).expect("the files are sound")
 }
 
-/// Each call needs a rule that says who may make it, because a server refuses calls without one. Each rule also needs a
-/// call: otherwise the call's name in the rule is wrong.
+/// Each call needs a rule that says who may make it, because a server refuses calls without one. Conversely, each rule
+/// must name a call that exists.
 #[test]
 fn each_call_has_a_rule_who_may_make_it() {
     let mut calls = Vec::new();

@@ -161,7 +161,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
         &["--invitation", &invitation.display().to_string()],
     );
 
-    // First a stranger may list jobs. Then TLS becomes required, and everybody needs credentials.
+    // While TLS is optional, a caller without credentials may list jobs. Once it is required, everybody needs them.
     let stranger = Person::new(&cluster, "stranger");
     stranger.succeeds(&["job", "list"]);
     for at in 0..3 {
@@ -181,7 +181,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     );
     works(&cluster);
 
-    // Each role may do its part, in its own environment.
+    // Each user may do only what the user's role allows, and only in the user's own environment.
     let ada = Person::new(&cluster, "ada");
     let code = invite(
         &cluster,

@@ -4,7 +4,7 @@
 use rebound_tests::cluster::{SERVERS, command};
 use rebound_tests::{Cluster, Deadline, Finished, run};
 
-/// Longest run of `rebound`, in seconds. It must be long enough to find out that there is no leader.
+/// Timeout for one run of `rebound`, in seconds. It must leave `rebound` time to find out that there is no leader.
 const PATIENCE_S: u64 = 30;
 
 /// Runs `rebound` with these arguments, and with only the server at this index in its settings.

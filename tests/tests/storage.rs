@@ -307,8 +307,8 @@ impl Pair<'_> {
         self.recovered();
     }
 
-    /// Lets the simulated disk lose power too. Like RocksDB, it must then hold the first writes up to some point, with
-    /// at least everything synced.
+    /// Lets the simulated disk lose power too. Like RocksDB, it must then hold a prefix of the writes that includes all
+    /// synced ones.
     fn lose_power_in_simulation(&mut self, rng: &mut Rng) {
         let loss = *rng
             .pick(&[Loss::Nothing, Loss::Batches, Loss::Bytes])
@@ -369,7 +369,8 @@ fn damage(log: &Path, floor: u64, length: u64, rng: &mut Rng) -> Option<u64> {
             Some(floor)
         }
         2 => {
-            // Here the file's new length reached the disk, but its content did not.
+            // Simulate that the file's new length reached the disk but its content did not: the end of the file is
+            // zeros.
             set_length(at);
             set_length(length);
             None

@@ -6,8 +6,8 @@ use std::path::{Component, Path};
 use rebound_tests::rules;
 use rebound_tests::tree::{self, Source};
 
-/// Runs `check` on the text of each file that `wanted` selects, and fails with all breaches at once. Does nothing if
-/// git is missing; `tree::files` then prints that.
+/// Runs `check` on the text of each file that `wanted` selects, and fails with all violations at once. If git is
+/// missing, checks nothing; `tree::files` then prints a message.
 fn each_text(wanted: impl Fn(&str) -> bool, check: impl Fn(&str, &str) -> Vec<String>) {
     let Some(files) = tree::files() else { return };
     let texts: Vec<_> = files
@@ -86,8 +86,8 @@ fn nobody_lifts_the_bans_of_the_pure_packages() {
     each_text(is_pure, rules::bans_lifted);
 }
 
-/// Each pure package needs a clippy.toml with these bans, because Clippy reads only the nearest such file. Without it,
-/// the package could read a clock unnoticed.
+/// Each package that must be deterministic needs its own clippy.toml that bans clocks, hash maps and randomness. Clippy
+/// reads only the nearest such file, so a package without these bans could read a clock unnoticed.
 #[test]
 fn the_pure_packages_ban_clocks_and_hash_maps() {
     let must = [

@@ -1,6 +1,6 @@
-//! A short run of the upgrade campaign, which needs no second build. A server built with the feature `next` differs
-//! only in its version's name and in the cluster versions that it supports. This test starts an ordinary server with
-//! that name and those versions. `make upgrade` runs the campaign with two real builds.
+//! A short run of the upgrade campaign that works without a second build. A build with the feature `next` differs only
+//! in its version string and in the cluster versions that it supports. So this test starts the ordinary server code
+//! with those two values changed. `make upgrade` runs the campaign with two real builds.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -15,7 +15,7 @@ use serde_json::Value;
 /// The environment variable that names the server's configuration file.
 const CONFIG: &str = "REBOUND_TEST_CONFIG";
 
-/// Not a test of its own: the test below starts it as a process, which then is a server of the next version.
+/// Not a real test: it runs a server of the next version. The upgrade test starts it as a separate process.
 #[test]
 #[ignore = "started as a process by the other test"]
 fn serves_as_the_next_version() {

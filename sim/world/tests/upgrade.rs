@@ -170,8 +170,8 @@ fn an_older_build_stops_before_the_entry_that_it_does_not_know() {
         BUILDS,
         "a new cluster begins at what its servers know"
     );
-    // Make the server forget what it applied and what was committed, so that the older build can start. That build then
-    // reaches the entry of the newer version only after its start.
+    // Clear the server's applied state and its commit index, so that the older build can start. The older build then
+    // meets the log entry that raises the version only while it is already running.
     let mut found = server.disk.recover().unwrap();
     found.hard_state = None;
     found.state = rebound_core::state::State::new();

@@ -13,8 +13,8 @@ use rebound_world::disk::{Disk, Image};
 
 use super::history::{History, Step};
 
-/// Maximum number of bytes to cut from the log at once. Even if the store archives the cut entries, they then fit into
-/// one batch.
+/// Maximum number of bytes that one compaction removes from the log. It is small enough that the removed entries fit
+/// into one batch if the store archives them.
 const CUT_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// One batch of writes to a server's disk.
@@ -261,8 +261,8 @@ impl Model {
         piece.kept_gone.extend(applied.kept_gone);
     }
 
-    /// Cuts the log, but keeps the last `behind` applied entries. Cuts less if the cut entries are too large to be
-    /// archived in one batch.
+    /// Compacts the log, but keeps the last `behind` applied entries. Removes fewer entries if they would be too large
+    /// to be archived in one batch.
     pub fn compact(&mut self, behind: u64) -> Option<Piece> {
         let (mut bytes, mut to) = (0, self.compacted.0);
         for (index, (_, _, length)) in self.log.range(..=self.state.applied().saturating_sub(behind)) {
@@ -282,8 +282,8 @@ impl Model {
         })
     }
 
-    /// Returns the batch that installs a snapshot from a server whose log is ahead by these steps, and the snapshot's
-    /// contents as one batch.
+    /// Makes a snapshot of another server whose log is ahead by `steps`. Returns two batches: one that installs the
+    /// snapshot, and one that holds the snapshot's contents.
     pub fn further(&mut self, steps: &[Step]) -> (Piece, Piece) {
         // Add at least one entry, so that the other server is really ahead.
         let behind = self.append(0, &[steps, &[Step::Empty]].concat(), 0);

@@ -1,5 +1,5 @@
-//! Agents that lie about their slots, their progress and speed, the results in their spool and their session, and that
-//! forge results of other workers.
+//! Simulates agents that lie about their slots, progress, speed, spooled results and session. They also forge results
+//! of other workers.
 
 use rebound_core::types::*;
 use rebound_proto::v1::{self, agent_message};
@@ -7,12 +7,12 @@ use rebound_proto::v1::{self, agent_message};
 use super::World;
 use crate::faults::Kind;
 
-/// How many recently reported results a liar can reuse.
+/// How many recently reported results are kept, so that a lying agent can copy or alter them.
 const REPORTED_KEPT: usize = 64;
 /// A lying agent claims this many times its real number of slots.
 const LIED_SLOTS: u32 = 8;
 
-/// Share of a lying agent's first messages that claim another worker's session, in ppm.
+/// Share of a lying agent's `Hello` messages that claim another worker's session, in ppm.
 const CLAIMS_PPM: u64 = 200_000;
 
 impl World {
@@ -50,15 +50,15 @@ impl World {
         }
     }
 
-    /// Sometimes forges a result: another output for another worker's attempt, a result of an attempt that never was,
-    /// or a repetition of a true result.
+    /// Sometimes forges a result. It is one of three: a made-up result for another worker's attempt, a result for an
+    /// attempt that does not exist, or a copy of a true result.
     fn forge(&mut self, agent: usize, ppm: u64) -> Option<v1::AgentMessage> {
         let dice = self.dice.get_mut(&Kind::Liar).expect("each kind has its own");
         if !dice.chance(ppm) {
             return None;
         }
-        // Use the session of this stream. With an older session of the same agent, `held_by_other` could return a photo
-        // that the agent itself holds now.
+        // Look up the session of the agent's current stream, which `held_by_other` must exclude. If it excluded an
+        // older session of this agent instead, it could return a photo that the agent itself holds now.
         let stream = self.agents[agent].stream?;
         let session = self
             .streams

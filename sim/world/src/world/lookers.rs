@@ -1,5 +1,5 @@
-//! Additional questions about jobs: stale reads from any server, pages of results, and idempotency keys that are reused
-//! with other content.
+//! Additional requests about jobs: stale reads from any server, reads of pages of results, and submits that reuse an
+//! idempotency key with other content.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use rebound_sim::model::Seen;
 use super::{Asker, World};
 use crate::agents::answer as recognised;
 
-/// Share of reads of a job that may come with an additional question about the job, in ppm.
+/// Chance that a read of a job is accompanied by an additional request about the job (a `Look`), in ppm.
 const LOOKS_PPM: u64 = 400_000;
-/// Clients test the reuse of a key with other content only if the cluster remembers keys for at least this time, in µs.
-/// Such tests end with the storm, which is much shorter, so the cluster forgets no key meanwhile.
+/// Clients reuse an idempotency key with other content only if the cluster keeps keys for at least this many µs. They
+/// do so only while faults occur, which is a much shorter time, so no key expires before it is reused.
 const REMEMBERED: u64 = 3_600 * SECOND;
 /// Maximum number of photos on a page of results.
 const PAGE_MAX: u64 = 20;
@@ -29,7 +29,7 @@ pub(crate) enum Look {
     /// A page of the job's results. `asked` is the moment of the request; the page must not omit a result that was read
     /// before then.
     Results { job: JobId, asked: u64 },
-    /// A request to open a job, with the client's key but other content.
+    /// A request to open a job that reuses the client's idempotency key with other content.
     Reuse,
 }
 
@@ -93,7 +93,7 @@ impl World {
             (Look::Reuse, Err(Refused::Rejected(Rejected::Conflict { .. }))) => {
                 self.count("keys with other content refused");
             }
-            // A full cluster refuses the request before it looks at the key.
+            // A full cluster refuses the request before it checks the idempotency key.
             (Look::Reuse, Err(Refused::Rejected(Rejected::Full { .. }))) => {}
             (Look::Reuse, Ok(_) | Err(Refused::Rejected(_))) => {
                 let violation =
@@ -118,9 +118,9 @@ impl World {
         }
     }
 
-    /// Checks invariant C5 for a stale answer, which states its log index and its age in µs. At some moment within that
-    /// age, a leader must have known of no committed entry after that index. The age must include the time in which
-    /// this leader's message travelled or waited for a paused server.
+    /// Checks invariant C5 for the answer to a stale read, which claims a log index and an age in µs. At some moment in
+    /// the last `age` µs, a leader's commit index must have been at most `index`. So the age must include the time that
+    /// the leader's message spent in the network or waiting for a paused server.
     fn check_age(&mut self, server: u64, index: Index, age: Option<u64>) {
         let applied = self
             .host(server)

@@ -1,5 +1,5 @@
-//! Changes of members: an operator adds, replaces and removes servers, also the leader, and replaces servers that lost
-//! their disk. The operator sees only the member list, and repeats each request until the list shows the change.
+//! Changes of members: an operator adds, replaces and removes servers, including the leader, and replaces servers that
+//! lost their disk. The operator sees only the member list, and repeats each request until the list shows the change.
 
 use std::collections::BTreeSet;
 
@@ -28,8 +28,8 @@ const SECOND_PPM: u64 = 500_000;
 const VOTERS_MAX: usize = 7;
 /// Maximum number of servers in a run, including removed ones.
 const EVER_MAX: usize = 40;
-/// Added to a server's incarnation, the number of its disk, when the server restarts with an empty disk under its old
-/// id.
+/// When a server restarts under its old id with an empty disk, this is added to its incarnation (the number that
+/// identifies its disk).
 const ANOTHER_DISK: u64 = 1_000;
 
 /// The change of members that the operator wants.
@@ -45,7 +45,7 @@ pub(super) struct Operator {
     aim: Option<(Aim, u64)>,
     /// The server that the operator asked last.
     asks: u64,
-    /// Every server that the operator ever asked to add, and the server that it was to replace.
+    /// Every server that the operator ever asked to add, each paired with the server that it should replace, if any.
     added: BTreeSet<(u64, Option<u64>)>,
     /// The backup that the operator takes.
     pub(super) backup: Backup,
@@ -129,8 +129,8 @@ impl World {
         }
     }
 
-    /// Checks the progress of the change of members that the operator wants. The operator forgets a change that is
-    /// complete, or that has not begun in time.
+    /// Checks the progress of the change of members that the operator wants. The operator stops asking for a change
+    /// once it is complete, or if it has not begun in time.
     fn judge_aim(&mut self) {
         let Some((aim, since)) = self.operator.aim else {
             return;
@@ -164,9 +164,9 @@ impl World {
             && self.role_of(new) == Some(Role::Voter)
             && self.role_of(old) == Some(Role::Voter)
         {
-            // A new server normally votes only once the server that it replaces no longer does. Both may vote if an
-            // earlier request took effect late: one that added the new server without a replacement, or for another old
-            // server.
+            // A new server normally becomes a voter only when the server that it replaces stops being one. Both may be
+            // voters only if an earlier request took effect late, and that request added the new server to replace a
+            // different server, or none.
             let otherwise = |(one, of): &(u64, Option<u64>)| *one == new && *of != Some(old);
             if !self.operator.added.iter().any(otherwise) {
                 let violation = format!("members: server {new} was added for server {old}, and both vote");
@@ -238,8 +238,8 @@ impl World {
         self.question(server, Asker::Operator, 0, LOOKS, request);
     }
 
-    /// Counts refusals of the operator's requests. The operator needs only the answers about parts of the catalogue:
-    /// for all else it looks at the cluster's state again.
+    /// Handles an answer to the operator: counts refusals, and continues the upload of a catalogue. The operator needs
+    /// no other answers, because it reads the cluster's state again before it acts.
     pub(super) fn operator_hears(&mut self, answer: &Result<Answer, Refused>) {
         self.trace.operator(self.now, "is told", answer);
         if let Ok(answer) = answer {
@@ -323,8 +323,8 @@ impl World {
     }
 
     /// A server loses its disk for good, and restarts under its id with an empty one. This happens only if the other
-    /// servers can replace it: all of them know the number of the lost disk, so they refuse the new one, and no change
-    /// of members is under way.
+    /// servers can replace the server. For that, no change of members may be under way, and all of them must have
+    /// recorded the number of the lost disk, so that they refuse the server with its new disk.
     pub(super) fn lose_disk(&mut self) {
         let kind = Kind::LostDisk;
         let (id, down) = (self.leader_or_any(kind), self.length(kind));
@@ -338,9 +338,9 @@ impl World {
         server.disk = Disk::default();
         server.lost = Some(last);
         server.config.incarnation += ANOTHER_DISK;
-        // A server that was the cluster's only founder is a majority alone, so it would start a new cluster on its
-        // empty disk. Prevent this. In production, such a cluster gets another id, and the old cluster's servers ignore
-        // it. Here, all clusters have the same id.
+        // If this server founded the cluster alone, it would found a second cluster on its empty disk. Prevent this. In
+        // production the second cluster would get another id, so the old cluster's servers would ignore it. In the
+        // simulator all clusters have the same id.
         if server.config.founders.len() == 1 {
             server.config.founders.clear();
         }

@@ -1,4 +1,4 @@
-//! Counts how often servers take rare branches of their code, as far as their outputs and events show it.
+//! Counts how often servers take rare code paths, as far as their outputs and events reveal that.
 
 use rebound_core::event::{Event, Fact, Verdict};
 use rebound_core::plan::Ahead;

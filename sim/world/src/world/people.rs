@@ -1,4 +1,4 @@
-//! Clients: each repeats its question until it knows the answer, or gives up.
+//! Drives the simulated clients: each retries its request until it gets an answer or gives up.
 
 use rebound_core::replica::{Answer, Input, Question, Request};
 use rebound_core::reply::{Refused, Rejected, Reply};
@@ -8,13 +8,13 @@ use super::{Asker, Happening, World};
 use crate::clients::Step;
 use crate::net::CLIENTS;
 
-/// How many of 1000 questions from clients are sent a second time, to a random server.
+/// Of 1000 requests from clients, this many are sent a second time, to a random server.
 const TWICE_PER_THOUSAND: u64 = 60;
 
 /// A client that is told to wait asks again after at most this time, in µs.
 const COMES_BACK_MAX: u64 = 3 * SECOND;
 
-/// True for a refusal that guarantees that this question has no effect, now or later. The client may still ask again.
+/// True if this refusal guarantees that the refused request has no effect, now or later. The client may still retry.
 fn is_without_effect(refused: &Refused) -> bool {
     matches!(
         refused,
@@ -60,8 +60,8 @@ impl World {
         }
     }
 
-    /// True when the client gives up: it abandons its open job, or it still does not know whether its job exists and
-    /// the cluster will soon forget its idempotency key.
+    /// True when the client gives up, which it does in two cases. It may abandon its open job instead of closing it. Or
+    /// it still does not know whether its job was opened, and its idempotency key will soon expire.
     fn gives_up(&self, client: usize) -> bool {
         let (one, settings) = (&self.clients[client], self.faults.settings());
         let late = one
@@ -74,7 +74,7 @@ impl World {
         }
     }
 
-    /// Asks a server a question. False when the question does not reach the server.
+    /// Sends a request to a server. False if the request does not reach the server.
     pub(super) fn question(
         &mut self,
         server: u64,
@@ -153,7 +153,7 @@ impl World {
                 self.clients[client].ask = None;
                 self.client_goes_on(client, SECOND);
             }
-            // The cluster is full, or would finish too late: it says when the client may ask again.
+            // The cluster is full, or would miss the job's deadline. The refusal says when the client may retry.
             Err(
                 Refused::Rejected(Rejected::Full { retry_after, .. })
                 | Refused::Overloaded { retry_after, .. },

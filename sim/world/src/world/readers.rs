@@ -1,4 +1,5 @@
-//! The history of calls about each job: by its client, and by others who read the job, repeat a question or cancel it.
+//! Records the history of calls about each job, for the linearizability check. The calls come from the job's client,
+//! and from other callers who read the job, cancel it, or repeat the client's request.
 
 use rebound_core::replica::{Answer, Read, Request};
 use rebound_core::reply::{Refused, Rejected, Reply};
@@ -10,10 +11,10 @@ use crate::history::job::{self, Ask};
 use crate::history::{Call, Verdict, check};
 use crate::hosts::EPOCH;
 
-/// Callers other than a job's own client ask only about the newest job and this many jobs before it.
+/// Callers other than a job's own client choose among the newest job and this many jobs before it.
 const ABOUT: u64 = 12;
-/// Callers other than a job's own client ask nothing more about a job that has had this many calls. The check of its
-/// history searches for a valid order of all calls, and each call makes that slower.
+/// Once a job has had this many calls, only its own client makes more. Each call slows down the linearizability check,
+/// which searches for a valid order of all calls.
 const CALLS_MAX: usize = 120;
 
 impl World {
@@ -28,9 +29,9 @@ impl World {
         self.calls[client].len() - 1
     }
 
-    /// Records in the job's history that the client asks its question. If earlier tries got no answer, all of them
-    /// together count as one more call with an unknown outcome. One call is enough, because a question takes effect
-    /// only once, however often it is asked.
+    /// Records in the job's history that the client sends its current request. If earlier tries got no answer, all of
+    /// them together count as one more call with an unknown outcome. One call is enough, because a request takes effect
+    /// only once, however often it is sent.
     pub(super) fn client_calls(&mut self, client: usize) {
         let Some(ask) = self.clients[client].ask() else {
             return;
@@ -66,7 +67,7 @@ impl World {
         }
     }
 
-    /// Asks the client's question once more, at a random server.
+    /// Sends a duplicate of the client's current request to a random server.
     pub(super) fn asks_twice(&mut self, client: usize) {
         let one = &self.clients[client];
         let (Some(request), Some(ask)) = (one.request(), one.ask()) else {
@@ -150,7 +151,8 @@ impl World {
         self.calls[client][call].end = answer.map(|answer| (until, answer));
     }
 
-    /// Turns a call without effect into a read without an answer, which the check of the history ignores.
+    /// Removes a call that had no effect from the linearizability check. To do so, turns it into a read without an
+    /// answer, which that check ignores.
     fn nothing_happened(&mut self, client: usize, call: usize) {
         self.calls[client][call].ask = Ask::Get;
         self.calls[client][call].end = None;

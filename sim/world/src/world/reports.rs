@@ -21,7 +21,8 @@ const CATALOGUE_PPM: u64 = 5_000;
 const TWO_PARTS_PPM: u64 = 500_000;
 /// Share of the catalogues in two parts whose last part never comes, in ppm.
 const ABANDONED_PPM: u64 = 200_000;
-/// Share of last parts that are sent again, as if the answer had been lost, in ppm.
+/// For catalogues that are uploaded in two parts: the chance that the last part is sent again, as if the answer had
+/// been lost, in ppm.
 const AGAIN_PPM: u64 = 300_000;
 /// Share of reports that are sent to a receiver, in ppm.
 const SENT_PPM: u64 = 500_000;
@@ -81,9 +82,9 @@ impl World {
         self.operator_asks(Request::Document(Box::new(Command::Document(Box::new(part)))));
     }
 
-    /// The operator learns that a part of the catalogue was written. After a first part it sends the last one: once,
-    /// twice or never. An upload that is not continued is deleted after a while. Checks that a last part that comes
-    /// twice makes one revision (V3).
+    /// Handles the answer that a part of a catalogue was written. If it was a first part, the operator will send the
+    /// last part once, twice or never; the cluster deletes an unfinished upload after a while. If it was a last part,
+    /// checks invariant V3: sending it twice creates only one revision.
     pub(super) fn part_written(&mut self, answer: &Answer) {
         let Answer::Applied {
             reply: Reply::Written { upload, revision },
@@ -109,7 +110,8 @@ impl World {
         }
     }
 
-    /// Plans the last part of the catalogue whose first part has just been written.
+    /// Decides whether and how often the operator sends the last part of this upload, whose first part was just
+    /// written.
     fn continues(&mut self, upload: EntryId) {
         if self.people_rng.chance(ABANDONED_PPM) {
             return;
@@ -207,7 +209,7 @@ impl World {
             revision,
         } = report;
         let host = self.server(server);
-        // The next leader sends everything that is unsent.
+        // If this server has restarted or no longer leads, do nothing: the next leader sends all unsent reports.
         let Some(replica) = host
             .replica
             .as_ref()
@@ -254,8 +256,8 @@ impl World {
     }
 }
 
-/// The next report of a visit: the newest revision so far, the entry up to which the report covers the state, and a
-/// content that depends on all jobs of the visit.
+/// Makes the next report of a visit. Returns the number of the newest existing revision (0 if none), the id of the last
+/// entry that the report covers, and the report's text, which depends on all jobs of the visit.
 fn report(state: &State, environment: &str, visit: &str) -> (u64, EntryId, String) {
     let env = state.environments.find(environment).expect("the order names it");
     let newest = state.documents.newest(env, &format!("{REPORT}{visit}"));

@@ -17,8 +17,8 @@ use crate::hosts::Unfit;
 use crate::net::Ways;
 use crate::points::Point;
 
-/// A full check of the state costs time for each of its *n* records. So it runs only after *n* / `RECORDS_PER_CHECK`
-/// calls that reported events. All checks together then cost about as much as the calls themselves.
+/// A full check of the state takes time in proportion to its number of records, *n*. So it runs only once in *n* /
+/// `RECORDS_PER_CHECK` replica calls that report events. The checks then cost about as much as the calls themselves.
 const RECORDS_PER_CHECK: u64 = 8;
 
 /// Who waits for a server's answer to a question.
@@ -96,7 +96,8 @@ impl World {
         self.input(server, life, Input::Tick);
     }
 
-    /// Hands an input to a server. Drops the input if it was meant for an earlier life: the server has crashed since.
+    /// Hands an input to a server. Drops the input if `life` is out of date: the server has crashed or stopped since
+    /// the input was scheduled.
     pub(super) fn input(&mut self, server: u64, life: u64, input: Input) {
         if self.server(server).life == life {
             self.inputs(server, vec![input]);
@@ -167,9 +168,9 @@ impl World {
         self.wake_in_time(id, life);
     }
 
-    /// Carries out the rest of the output: answers, messages to workers, plans, orders, calls to the cloud and
-    /// snapshots. These may leave as soon as the output's data is written to disk, synced or not. False when the server
-    /// crashed meanwhile.
+    /// Carries out these parts of a replica's output: answers, messages to workers, plans, orders, calls to the cloud
+    /// and snapshots. They may be sent as soon as the output's data is written to disk, synced or not. False if the
+    /// server crashed meanwhile.
     fn tell(&mut self, id: u64, out: Output, life: u64) -> bool {
         if !out.replies.is_empty() && self.strikes(id, Point::BeforeReplies) {
             return false;
@@ -299,8 +300,8 @@ impl World {
             (durable.len().checked_sub(1)).map_or(Index::MAX, |last| durable[last / 2])
         };
         let agreed = |voters: &Voters| on_majority(&voters.incoming).min(on_majority(&voters.outgoing));
-        // A majority of the voters from before this call, or of those from after it, is enough: the committed entries
-        // may have changed the set of voters.
+        // Accept a majority of either the old or the new voters: the entries that the replica has just committed may
+        // have changed the set of voters.
         let on_disks = agreed(&before).max(agreed(&self.host(id).voters.1));
         if on_disks < committed {
             self.checks.violated(format!(
@@ -348,7 +349,8 @@ impl World {
         }
     }
 
-    /// Checks invariant C3: a vote or an acknowledgement leaves only once the data that it promises is durable.
+    /// Checks invariant C3: a server sends a vote, or acknowledges entries, only once the vote or the entries are
+    /// durable on its disk.
     fn check_promise(&mut self, from: u64, bytes: &Bytes) {
         let server = &self.servers[from as usize - 1];
         // Messages of a server that lost its disk are checked on arrival instead (`check_heard`), because the other
@@ -358,8 +360,8 @@ impl World {
         }
     }
 
-    /// If a server's crash is planned at this point and it has two messages or more to send, sends half of them and
-    /// crashes the server. Returns true then.
+    /// Simulates a crash in the middle of sending. If a crash is planned for this server at `point`, and there are at
+    /// least two messages, sends half of them, crashes the server and returns true.
     pub(super) fn sends_half(&mut self, id: u64, messages: &[(ReplicaId, Bytes)], point: Point) -> bool {
         if messages.len() < 2 || !self.is_armed(id, point) {
             return false;
@@ -368,9 +370,10 @@ impl World {
         self.strikes(id, point)
     }
 
-    /// Checks invariant O5: a submit is refused for its deadline only if other work is pending: an unfinished photo, or
-    /// an entry that is in the log or on its way there. In one call, a replica first answers questions and then applies
-    /// entries, which may finish the pending work. So work that was pending before the call counts too.
+    /// Checks invariant O5: a server refuses a job because of its deadline only if other work is pending. Such work is
+    /// an unfinished photo, or an entry that is in the log or on its way there. Work also counts if it was pending just
+    /// before this call of the replica: the call first answers requests and then applies entries, which may finish that
+    /// work.
     fn check_refusal(&mut self, server: u64, ask: AskId, answer: &Result<Answer, Refused>) {
         let Err(Refused::Overloaded { what, .. }) = answer else {
             return;

@@ -136,9 +136,9 @@ impl World {
         self.after(long, Happening::StartAgent { agent });
     }
 
-    /// Checks invariant J5: a suspect photo never runs on two agents at once. Two cases are allowed. If the first
-    /// agent's process has ended, its recognisers ended with it. If the first agent was paused or leases are very
-    /// short, its lease may have expired while it works on the photo.
+    /// Checks invariant J5: a suspect photo never runs on two agents at once. A second agent may begin the photo in two
+    /// cases. Either the first agent's process has ended, and its recognisers with it. Or the first agent's lease may
+    /// have expired during the work, because that agent was paused or leases are very short.
     fn suspect_begins(&mut self, agent: usize, task: (u64, u64)) {
         let (life, now) = (self.agents[agent].life, self.now);
         let before = self.suspects.insert(task, (agent, life, now));

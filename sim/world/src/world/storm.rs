@@ -12,7 +12,7 @@ use crate::points::Point;
 
 /// How long a planned crash waits for a server to reach the crash point, in µs.
 const ARMED_FOR: u64 = 20 * SECOND;
-/// How long a planned crash waits for the points of snapshots and launches, which servers rarely reach, in µs.
+/// How long a planned crash waits for a server to reach a rare crash point (in a snapshot or a launch), in µs.
 const ARMED_FOR_RARE: u64 = 120 * SECOND;
 
 /// A planned crash: a server crashes as soon as it reaches this point of its work.
@@ -92,8 +92,8 @@ impl World {
             Kind::Transfer => self.hand_over(),
             Kind::NeverJoin | Kind::Throttle | Kind::LostAnswer | Kind::StaleList => self.befalls_cloud(kind),
             Kind::Dry | Kind::Reclaim | Kind::ZoneLost | Kind::Prices => self.befalls_cloud(kind),
-            // These kinds of faults do not begin at a certain moment: they act all the time. Extreme limits and bad
-            // photos even stay after `calm_down`.
+            // Nothing to start: these kinds of faults act all the time. Extreme limits and bad photos even remain after
+            // `calm_down` has ended the other faults.
             Kind::Loss | Kind::Copies | Kind::Delay | Kind::Torn => {}
             Kind::SlowAgent | Kind::Liar | Kind::Poison | Kind::Limits | Kind::Queue => {}
         }

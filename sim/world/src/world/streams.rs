@@ -12,7 +12,7 @@ use crate::agents::Stream;
 
 /// While its stream is relayed, an agent tries to reach the leader directly at this interval, in µs.
 const DIRECT_AFTER: u64 = 10 * SECOND;
-/// Time between two signs of life that the leader sends on each stream, in µs.
+/// Time between two keep-alive messages that the leader sends on each stream, in µs.
 const WORKER_SIGN: u64 = SECOND;
 
 impl World {
@@ -25,13 +25,14 @@ impl World {
         }
         let (node, server, unreached) = (host.node, host.next_server, host.unreached);
         let reachable = self.is_up(server) && self.net.linked(node, server);
-        // A server relays only to a leader that the agent could not reach. If the server follows another leader, it
-        // does not relay, but tells the agent which server leads.
+        // A server relays the stream only if its leader is the server that the agent failed to reach. Otherwise it
+        // tells the agent which server leads.
         let relays = self.relays_to(server).filter(|leader| unreached == Some(*leader));
         if !reachable || relays.is_some_and(|leader| !self.is_up(leader) || !self.net.linked(server, leader))
         {
             if !reachable {
-                // The server may be the leader that another server named: remember that the agent cannot reach it.
+                // Remember that the agent cannot reach this server. If it is the leader, another server will then relay
+                // to it.
                 self.agents[agent].unreached = Some(server);
             }
             self.agents[agent].next_server = self.next_server(server);
@@ -90,8 +91,8 @@ impl World {
             && self.way_stands(node, stream)
     }
 
-    /// True while the path between an agent and its stream's server is up. A server that relays the stream must still
-    /// follow the stream's server as leader.
+    /// True while the network path between an agent and the server at the end of its stream is up. If another server
+    /// relays the stream, that relay must also still regard the server at the end as its leader.
     fn way_stands(&mut self, node: u64, stream: Stream) -> bool {
         let Some((via, life)) = stream.via else {
             return self.net.linked(node, stream.server);
@@ -150,8 +151,8 @@ impl World {
             if let WorkerReport::Heartbeat { spool_full: true, .. } = report {
                 self.count("heartbeats with a full spool");
             }
-            // The check of leases ignores a message that waited for a paused server if another server has led since:
-            // the newer leader never received that message.
+            // Do not count this message for the lease check if it waited for a paused server and another server has
+            // become leader since. The new leader never received the message.
             let host = self.host(stream.server);
             let waited = host.paused_until == self.now;
             if host.leads() && !(waited && self.checks.is_followed(ReplicaId(stream.server))) {

@@ -1,5 +1,6 @@
-//! Environments: the operator sets and changes their quotas, and callers from other environments ask about their jobs.
-//! Checks that these callers learn nothing, and that photos of other environments never count as ahead of a job.
+//! Environments: the operator sets and changes their quotas, and callers ask about jobs of environments other than
+//! their own. Checks that these callers learn nothing, and that a job's place in the queue counts only photos of its
+//! own environment.
 
 use rebound_core::plan::Observation;
 use rebound_core::replica::{Answer, Read, Request};
@@ -11,7 +12,7 @@ use super::{Asker, World};
 
 /// Each time the operator acts: the chance that it changes an environment's quotas, in ppm.
 const CHANGES_PPM: u64 = 40_000;
-/// Share of reads of a job that come with a question about the job from another environment, in ppm.
+/// Chance that, with a read of a job, a caller from another environment also asks about that job, in ppm.
 pub(super) const STRANGERS_PPM: u64 = 80_000;
 
 impl World {
@@ -91,8 +92,8 @@ impl World {
         }
     }
 
-    /// Checks invariant O4: only photos of a job's own environment count as ahead of the job. So there are never more
-    /// of them than this environment has submitted in all.
+    /// Checks invariant O4: when a server says how many photos are queued ahead of a job, it counts only photos of the
+    /// job's own environment. So that number never exceeds the total that this environment has submitted.
     pub(super) fn check_outlook(&mut self, server: u64, answer: &Result<Answer, Refused>) {
         let (job, outlook) = match answer {
             Ok(Answer::Job(view)) => (view.id, view.outlook),

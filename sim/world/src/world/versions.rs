@@ -17,9 +17,9 @@ const NEWER: u16 = Versions::OURS.newest;
 const REPLACED_AFTER: u64 = SECOND;
 /// Chance that a server's build is drawn again when the server starts, in ppm. The new draw may give the same build.
 const SWAPS_PPM: u64 = 400_000;
-/// Chance that a server gets the older build back while the upgrade is finalized, in ppm.
+/// Chance that a server is rolled back to the older build just as the upgrade is finalized, in ppm.
 const LATE_PPM: u64 = 500_000;
-/// A server that gets the older build back is down for at most this long, in µs.
+/// When a server is rolled back to the older build during finalization, it is down for at most this long, in µs.
 const LATE_DOWN: u64 = 300 * MILLISECOND;
 /// Each time a server is due to get another build: the chance that the operator asks to finalize the upgrade instead,
 /// perhaps too early, in ppm.
@@ -67,8 +67,9 @@ impl World {
         }
     }
 
-    /// Draws the newest version that a server's next build knows. After the upgrade, this may still be the older build:
-    /// an operator's mistake, which the cluster must refuse.
+    /// Draws the build that a server starts with next, and returns the newest cluster version that this build knows.
+    /// Even after the upgrade it may draw the older build. That simulates an operator's mistake, and the cluster must
+    /// refuse the server.
     fn draws_version(&mut self) -> u16 {
         let ahead = match (self.is_finalized(), self.is_upgrading()) {
             (true, _) => 700_000,
@@ -114,8 +115,8 @@ impl World {
         }
     }
 
-    /// Sometimes gives a server the older build back just as the upgrade is finalized. The leader still believes that
-    /// this server runs the newer build, and the older build learns of the new version only from the upgrade's log
+    /// Sometimes rolls a follower back to the older build just as the upgrade is finalized. The leader still believes
+    /// that this follower runs the newer build. The follower learns of the new version only from the upgrade's log
     /// entry.
     fn swaps_late(&mut self) {
         let kind = Kind::Versions;
@@ -129,8 +130,8 @@ impl World {
         }
     }
 
-    /// Stops enough other servers that nothing can be committed without this one. Otherwise the others would finish the
-    /// upgrade while this server is down, and refuse this server before it receives the upgrade's entry.
+    /// Stops so many other servers that nothing can be committed without server `id`. Otherwise the others would finish
+    /// the upgrade while `id` is down, and would then refuse it before it receives the upgrade's log entry.
     fn leaves_alone(&mut self, id: u64, leader: Option<u64>) {
         let present = self.present();
         let spare = (present.len() - 1) / 2;

@@ -1,4 +1,5 @@
-//! Which planted bug this process has. The switch is in this package because all other packages link it.
+//! Selects which planted bug is active in this process. This code is in `workspace-hack` because all other packages
+//! link that package.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

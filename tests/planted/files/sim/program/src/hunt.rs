@@ -17,7 +17,7 @@ use workspace_hack::BUGS;
 
 /// Largest value of `--seeds`.
 const SEEDS_MAX: u64 = 100_000;
-/// A bug's description has this prefix if tests find the bug, and not the simulator.
+/// A planted bug's description begins with this prefix if it is up to the tests, not the simulator, to find the bug.
 const FOR_TESTS: &str = "(tests) ";
 /// Maximum number of characters of a violation in the table: some violations contain whole histories.
 const SHOWN: usize = 140;
@@ -129,8 +129,8 @@ fn hunt(seeds: u64, threads: usize) -> Option<Outcome> {
         threads,
         choice: Choice::default(),
     };
-    // Seeds start in order, and each one that has started runs to its end. So the first failed seed is the smallest
-    // one.
+    // Stop starting seeds once one has failed. Seeds start in ascending order and each started one runs to its end, so
+    // no smaller failing seed is missed.
     let go_on = || !found.load(Relaxed);
     let note = |outcome: &Outcome| found.store(!outcome.violations.is_empty() || !go_on(), Relaxed);
     fuzz::run(&run, go_on, |_| {}, note).failed.into_iter().next()
