@@ -37,7 +37,7 @@ pub struct Address {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum AddressError {
     /// The text is not host:port.
-    #[error("{0:?} is not an address; give host:port, for example 127.0.0.1:7101")]
+    #[error("{0:?} is not an address; give host:port, for example 127.0.0.1:7401")]
     Malformed(String),
     /// The address is not on this machine, and the agent has neither credentials nor an invitation.
     #[error(

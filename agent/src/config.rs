@@ -385,7 +385,7 @@ impl Options {
         if servers.is_empty() {
             return Err(wrong(
                 "server",
-                "give the cluster's servers, for example 127.0.0.1:7101,127.0.0.1:7102",
+                "give the cluster's servers, for example 127.0.0.1:7401,127.0.0.1:7402",
             ));
         }
         if servers.len() > MAX_SERVERS {
@@ -518,7 +518,7 @@ fn parse_results(text: &str) -> Result<(String, String), ConfigError> {
     let place = s3::parse(text).filter(|_| text.ends_with('/'));
     let place = place.map(|(bucket, prefix)| (bucket.to_owned(), prefix.to_owned()));
     place.ok_or_else(|| {
-        let problem = format!("{text:?} is no place in S3; give a URL, for example s3://shelf-results/");
+        let problem = format!("{text:?} is not a place in S3; give a URL, for example s3://shelf-results/");
         wrong("results", problem)
     })
 }

@@ -209,10 +209,10 @@ fn odd(path: &str, why: String) -> ImdsError {
 /// after each of them the machine can no longer work.
 fn parse_action(body: &str) -> Result<Notice, String> {
     let action: Action = serde_json::from_str(body).map_err(|error| error.to_string())?;
-    let at_us = parse_time(&action.time).ok_or_else(|| format!("{:?} is no time", action.time))?;
+    let at_us = parse_time(&action.time).ok_or_else(|| format!("{:?} is not a time", action.time))?;
     match action.action.as_str() {
         "terminate" | "stop" | "hibernate" => Ok(Notice::Ends { at_us }),
-        other => Err(format!("{other:?} is no action")),
+        other => Err(format!("{other:?} is not an action")),
     }
 }
 

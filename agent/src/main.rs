@@ -27,7 +27,7 @@ struct Cli {
 enum Command {
     /// Work until SIGTERM or SIGINT (the default)
     Run(Box<RunArgs>),
-    /// Measure how many photos a second this machine recognises, and what each takes; a minute
+    /// Measure how many photos a second this machine recognises, and the time and memory it needs; takes a minute
     Bench(Box<BenchArgs>),
     /// Run one recogniser that reads requests on stdin and answers on stdout (started by the agent itself)
     #[command(hide = true)]

@@ -19,7 +19,7 @@ impl EnvironmentName {
         let is_text = name.bytes().all(|byte| (b' '..=b'~').contains(&byte));
         let value = MetadataValue::try_from(name).ok().filter(|_| is_text);
         value.map(EnvironmentName).ok_or_else(|| ClientError::Rejected {
-            message: format!("{name:?} has other characters than letters, digits and signs of ASCII"),
+            message: format!("{name:?} has characters that are not printable ASCII"),
             field: "environment".to_owned(),
             expected_offset: 0,
         })

@@ -18,7 +18,7 @@ impl Token {
     /// [`ClientError::Rejected`] if the text cannot be a token.
     pub fn new(text: &str) -> Result<Token, ClientError> {
         let wrong = |_| ClientError::Rejected {
-            message: "this is no token; copy the whole line".to_owned(),
+            message: "this is not a token; copy the whole line".to_owned(),
             field: "token".to_owned(),
             expected_offset: 0,
         };

@@ -32,7 +32,7 @@ impl Advice {
     /// If `band` is not 0 to 4.
     pub fn note_band(&mut self, region: &str, instance_type: &str, band: u64) -> Result<(), String> {
         let small = u8::try_from(band).ok().filter(|band| usize::from(*band) < BANDS);
-        let band = small.ok_or_else(|| format!("{band} is no interruption band"))?;
+        let band = small.ok_or_else(|| format!("{band} is not an interruption band"))?;
         self.bands
             .insert((region.to_owned(), instance_type.to_owned()), band);
         Ok(())
@@ -46,7 +46,7 @@ impl Advice {
     /// If the score is not 1 to `of`.
     pub fn note_score(&mut self, zone: &str, instance_type: &str, score: u64, of: u64) -> Result<(), String> {
         if score == 0 || score > of {
-            return Err(format!("{score} is no placement score of 1 to {of}"));
+            return Err(format!("{score} is not a placement score of 1 to {of}"));
         }
         let tenth = u8::try_from(score * 10 / of).unwrap_or(10).max(1);
         self.scores

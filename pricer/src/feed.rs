@@ -226,7 +226,7 @@ pub fn time_text(at: Time) -> String {
 ///
 /// A message for people, if the text is no plausible time.
 pub fn parse_time(text: &str) -> Result<Time, String> {
-    let bad = || format!("`{}` is no time", crate::money::shown(text));
+    let bad = || format!("`{}` is not a time", crate::money::shown(text));
     let micros = match text.trim().parse::<i64>() {
         Ok(seconds) => seconds.checked_mul(1_000_000).ok_or_else(bad)?,
         Err(_) => text

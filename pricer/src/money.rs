@@ -50,7 +50,7 @@ pub fn parse_micros(text: &str) -> Result<i64, String> {
 /// A message for people, if `text` is no such amount.
 pub fn parse_usd(text: &str) -> Result<MicroUsd, String> {
     match parse_micros(text)? {
-        0 => Err("0 is no price".into()),
+        0 => Err("0 is not a price".into()),
         micros => u64::try_from(micros)
             .map(MicroUsd)
             .map_err(|_| format!("`{}` is negative", shown(text))),

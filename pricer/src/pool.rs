@@ -58,7 +58,7 @@ pub fn is_zone_id(zone: &str) -> bool {
 ///
 /// The first error, with its line.
 pub fn zone_names(file: &str, text: &str) -> Result<ZoneNames, FileError> {
-    let fix = "write name,id, as us-east-1a,use1-az4";
+    let fix = "write name,id, such as us-east-1a,use1-az4";
     let is_header = |row: &Row<'_>| {
         let names = ["name", "zone_name", "ZoneName"];
         row.width() > 1 && names.iter().any(|name| row.position(name).is_some())
@@ -66,7 +66,7 @@ pub fn zone_names(file: &str, text: &str) -> Result<ZoneNames, FileError> {
     let rows: Vec<_> = match Table::find(file, text, is_header) {
         Some(table) => table.collect(),
         None => Table::without_header(file, text, |first| first.width() > 1)
-            .ok_or_else(|| FileError::at(file, 1, "id", "is no zone id", fix))?
+            .ok_or_else(|| FileError::at(file, 1, "id", "is not a zone id", fix))?
             .collect(),
     };
     let mut columns = None;
@@ -77,9 +77,9 @@ pub fn zone_names(file: &str, text: &str) -> Result<ZoneNames, FileError> {
         let zone = columns.map(|(name, id)| (row.get(name), row.get(id)));
         let (name, id) = zone
             .filter(|(_, id)| is_zone_id(id))
-            .ok_or_else(|| row.error("id", "is no zone id", fix))?;
+            .ok_or_else(|| row.error("id", "is not a zone id", fix))?;
         if !is_plain(name) {
-            return Err(row.error("name", "is no zone name", fix));
+            return Err(row.error("name", "is not a zone name", fix));
         }
         names.insert(name.to_owned(), id.to_owned());
     }
@@ -113,7 +113,7 @@ fn zone_columns(row: &Row<'_>) -> Option<(usize, usize)> {
 pub fn spot(instance_type: &str, zone: &str, names: &ZoneNames) -> Result<Pool, String> {
     for name in [instance_type, zone] {
         if !is_plain(name) {
-            return Err(format!("`{}` is no name", crate::money::shown(name)));
+            return Err(format!("`{}` is not a valid name", crate::money::shown(name)));
         }
     }
     let zone_id = names.get(zone).map_or(zone, String::as_str);
@@ -157,7 +157,7 @@ pub fn foreign(zone: &str, names: &ZoneNames) -> Option<String> {
         && letters
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte == b'-');
-    is_region.then(|| format!("{region}, which is no region that Rebound knows"))
+    is_region.then(|| format!("{region}, which is not a region that Rebound knows"))
 }
 
 /// The on-demand pool with the same instance type and zone as `pool`.
@@ -283,7 +283,7 @@ mod tests {
         ] {
             let error = zone_names("zones.csv", text).unwrap_err().to_string();
             let wanted =
-                format!("zones.csv:{line}: id: is no zone id: write name,id, as us-east-1a,use1-az4");
+                format!("zones.csv:{line}: id: is not a zone id: write name,id, such as us-east-1a,use1-az4");
             assert_eq!(error, wanted, "{text}");
         }
     }
@@ -291,12 +291,12 @@ mod tests {
     #[test]
     fn zones_without_a_name_are_refused() {
         let error = |text: &str| zone_names("zones.csv", text).unwrap_err().to_string();
-        let fix = "write name,id, as us-east-1a,use1-az4";
+        let fix = "write name,id, such as us-east-1a,use1-az4";
         for name in ["", "Left hand", "eu-west-1a\u{1b}[0m"] {
             let text = format!("name,id\n{name},euw1-az3\n");
             assert_eq!(
                 error(&text),
-                format!("zones.csv:2: name: is no zone name: {fix}"),
+                format!("zones.csv:2: name: is not a zone name: {fix}"),
                 "{name}"
             );
         }

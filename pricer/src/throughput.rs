@@ -92,7 +92,7 @@ impl Throughputs {
     ///
     /// The first error in the file.
     pub fn parse(file: &str, text: &str) -> Result<Self, FileError> {
-        let fix = "write instance_type,recogniser,photos_per_hour, as c5.large,shelf-text,3600";
+        let fix = "write instance_type,recogniser,photos_per_hour, such as c5.large,shelf-text,3600";
         let names = ["instance_type", "recogniser", "photos_per_hour"];
         let mut all = Self::default();
         let mut add = |row: &Row<'_>, [kind, recogniser, photos]: [usize; 3], vcpus: Option<usize>| {
@@ -100,7 +100,7 @@ impl Throughputs {
                 let number = row.number(column, name)?;
                 number
                     .parse()
-                    .map_err(|_| row.error(name, "is no whole number", fix))
+                    .map_err(|_| row.error(name, "is not a whole number", fix))
             };
             let bad = |problem: String| row.error(names[2], problem, fix);
             let count = whole(photos, names[2])?;
@@ -208,7 +208,7 @@ impl Throughputs {
 fn us_per_photo(photos: u64, machine_us: u64) -> Result<u64, String> {
     match photos > 0 && machine_us >= photos {
         true => Ok(ratio(machine_us, 1, photos)),
-        false => Err(format!("{photos} photos in {machine_us} µs is no speed")),
+        false => Err(format!("{photos} photos in {machine_us} µs is not a speed")),
     }
 }
 

@@ -85,7 +85,7 @@ impl Transfers {
     ///
     /// The first error, with its line.
     pub fn parse(file: &str, text: &str) -> Result<Self, FileError> {
-        let fix = "write region,out_usd_per_gb,nat_usd_per_gb, as us-east-1,0.02,0.045";
+        let fix = "write region,out_usd_per_gb,nat_usd_per_gb, such as us-east-1,0.02,0.045";
         let table = Table::find(file, text, |header| header.position(OUT).is_some());
         let table = table.ok_or_else(|| FileError::at(file, 1, "", "has no header that is known", fix))?;
         let (region, out, nat) = (table.column("region")?, table.column(OUT)?, table.column(NAT)?);
@@ -99,7 +99,7 @@ impl Transfers {
             let out = usd(out, OUT)?;
             let name = row.get(region);
             if !name.contains('-') || !is_region(name) {
-                let problem = format!("`{}` is no region's code", shown(name));
+                let problem = format!("`{}` is not a region's code", shown(name));
                 return Err(row.error("region", problem, fix));
             }
             rates.insert(name.to_owned(), Rates { out, nat });
@@ -190,7 +190,7 @@ mod tests {
         for region in ["Europe (Ireland)", "EU-WEST-1", ""] {
             let named = format!("region,out_usd_per_gb,nat_usd_per_gb\n{region},0.02,\n");
             let error = Transfers::parse("t.csv", &named).unwrap_err().to_string();
-            let wanted = format!("t.csv:2: region: `{region}` is no region's code: write region,");
+            let wanted = format!("t.csv:2: region: `{region}` is not a region's code: write region,");
             assert!(error.starts_with(&wanted), "{error}");
         }
     }

@@ -46,7 +46,7 @@ pub enum BackupError {
     #[error("{}: is encrypted; name the file with your private key: --key FILE", .0.display())]
     Sealed(PathBuf),
     /// The file is not a backup.
-    #[error("{}: is no backup; `rebound operator snapshot save` makes one", .0.display())]
+    #[error("{}: is not a backup; `rebound operator snapshot save` makes one", .0.display())]
     Foreign(PathBuf),
     /// A build with another file format wrote the backup.
     #[error("{}: has format {found}, this build reads {FILE_FORMAT}", file.display())]
@@ -109,7 +109,7 @@ impl BackupWriter {
         match (&frame.body, &self.about) {
             (Some(Body::Head(head)), None) => self.about = Some(about(&head.message).map_err(differs)?),
             (Some(Body::Chunk(chunk)), Some(_)) => self.order.next(chunk).map_err(differs)?,
-            _ => return Err(differs("a frame of another kind was due".to_owned())),
+            _ => return Err(differs("a frame is of the wrong kind".to_owned())),
         }
         let bytes = frame.encode_to_vec();
         self.write(&(bytes.len() as u32).to_be_bytes())?;

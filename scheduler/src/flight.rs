@@ -113,7 +113,7 @@ impl Entries {
             // The server was killed before it wrote the head: treat the file as empty.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => format = FORMAT.to_le_bytes(),
             Ok(()) if magic == *MAGIC => {}
-            _ => return Err(fail("is no flight".to_owned())),
+            _ => return Err(fail("is not a flight recording".to_owned())),
         }
         match u16::from_le_bytes(format) {
             FORMAT => Ok(Entries {
@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn what_is_no_flight_is_said_so() {
         let why = |bytes: &[u8]| read(bytes).unwrap_err().to_string();
-        assert!(why(b"time,photos\n").ends_with("1.flight: is no flight"));
+        assert!(why(b"time,photos\n").ends_with("1.flight: is not a flight recording"));
         assert_eq!(read(b"").unwrap(), [], "its server ended at once");
         let mut other = zstd::Encoder::new(Vec::new(), LEVEL).unwrap();
         other.write_all(MAGIC).unwrap();

@@ -428,7 +428,7 @@ async fn run(mut server: RunningServer) -> End {
                 server.stop().await;
                 return End::OtherVersion;
             }
-            tracing::error!(%why, "this server is no member of its cluster: stopping for good");
+            tracing::error!(%why, "this server is not a member of its cluster: stopping for good");
             eprintln!("error: {why}");
             if !server.roster.is_diverged() {
                 // The other members may not know yet that the removal is committed, and may need this server's vote

@@ -123,7 +123,7 @@ fn a_report_reaches_its_receiver_once_it_works_whoever_leads() {
             ..Default::default()
         };
         let refused = shelf.write_catalogue(damaged).await.unwrap_err();
-        assert!(refused.message().contains("is no catalogue"), "{refused}");
+        assert!(refused.message().contains("is not a catalogue"), "{refused}");
         let catalogue = Catalogue {
             products: vec![Product::default()],
             ..Catalogue::default()

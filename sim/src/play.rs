@@ -213,7 +213,7 @@ pub fn beforehand(played: &Played, photo: impl Fn(&str) -> u64) -> Result<Before
             .map_err(PlayedError)?;
         let (_, slots) = slots(&catalogue, kind).ok_or_else(|| {
             PlayedError(format!(
-                "{kind} is no type that is known, or has no room for a photo"
+                "{kind} is not a known instance type, or has no room for a photo"
             ))
         })?;
         let hour = u64::from(slots) * 3_600 * SECOND;

@@ -101,7 +101,7 @@ def copy(to, planted, bugs):
     entries = "".join(f"    ({quoted(bug)}, {quoted(what)}),\n" for bug, what in bugs.items())
     planted[BUGS] = f"pub const BUGS: &[(&str, &str)] = &[\n{entries}];\n"
     if to.exists() and not (to / BUGS).exists():
-        sys.exit(f"{to} is no copy of the source: name a new folder")
+        sys.exit(f"{to} is not a copy of the source: name a new folder")
     for old in [path for path in to.rglob("*") if path.is_file()]:
         if str(old.relative_to(to)) not in files.keys() | planted.keys():
             old.unlink()

@@ -43,7 +43,7 @@ def main():
     parser.add_argument("--burst", type=int, default=193)
     args = parser.parse_args()
     if not Path(args.photos).is_dir():
-        sys.exit(f"{args.photos} is no folder; name one of photos with PHOTOS=DIR")
+        sys.exit(f"{args.photos} is not a folder; name one of photos with PHOTOS=DIR")
     turns = [(agent(args), python(args)) for _ in range(args.runs)]
     agents, pythons = zip(*turns)
     ratios = [one / other for one, other in turns]

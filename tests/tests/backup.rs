@@ -70,7 +70,7 @@ fn is_sealed(cluster: &Cluster) {
         "no identity matched",
     );
     let verified = snapshot(&["verify", &file, "--key", &own]);
-    assert!(verified.stdout.contains("is whole"), "{verified:?}");
+    assert!(verified.stdout.contains("is intact"), "{verified:?}");
     fs::write(&file, &bytes[..bytes.len() - 100]).expect("it can be written");
     assert_ne!(snapshot(&["verify", &file, "--key", &own]).code, Some(0));
 }
@@ -218,7 +218,7 @@ fn a_file_that_is_no_whole_backup_is_refused_and_nothing_is_changed() {
     };
     let cases = [
         ("cut", bytes[..bytes.len() - 9].to_vec(), "is cut off at byte"),
-        ("empty", Vec::new(), "is no backup"),
+        ("empty", Vec::new(), "is not a backup"),
         ("head", flipped(30), "has another checksum"),
         ("chunk", flipped(bytes.len() - 9), "has another checksum"),
         ("length", flipped(12), "damaged"),
@@ -228,7 +228,7 @@ fn a_file_that_is_no_whole_backup_is_refused_and_nothing_is_changed() {
             "something is behind its end",
         ),
         ("other", flipped(11), "has format"),
-        ("foreign", b"a photo, perhaps".to_vec(), "is no backup"),
+        ("foreign", b"a photo, perhaps".to_vec(), "is not a backup"),
     ];
     is_sealed(&cluster);
     let data = cluster.data_dir(0);

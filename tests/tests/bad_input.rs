@@ -158,7 +158,7 @@ fn every_end_has_its_exit_code() {
     assert_eq!(
         cluster.rebound(&["job", "wait", &waiting]).code,
         Some(1),
-        "a cancelled job is no success"
+        "a cancelled job is not a success"
     );
 
     for args in [
@@ -270,7 +270,7 @@ fn a_server_takes_only_its_own_data_directory() {
     );
 
     let empty = other("empty", 0, &cluster.dir().join("nothing-here"));
-    let says = "nothing-here: is empty or missing; start with --init to begin a cluster, with --join to come to one, or \
+    let says = "nothing-here: is empty or missing; start with --init to begin a cluster, with --join to join one, or \
                 correct the path";
     refused(&start_server(&cluster, &empty, &[]), 1, says);
     assert!(

@@ -23,7 +23,7 @@ pub fn campaign(args: &[&str]) -> Option<Value> {
 }
 
 pub fn number(of: &Value) -> f64 {
-    of.as_f64().unwrap_or_else(|| panic!("{of} is no number"))
+    of.as_f64().unwrap_or_else(|| panic!("{of} is not a number"))
 }
 
 /// Checks that the campaign ran this many cases, and that its audit found nothing lost or recorded twice.

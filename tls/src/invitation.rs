@@ -44,7 +44,7 @@ impl fmt::Debug for Invitation {
 
 /// Why a text is no invitation.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("this is no invitation; copy the whole line, which has the form SERVERS/FINGERPRINT/SECRET")]
+#[error("this is not an invitation; copy the whole line, which has the form SERVERS/FINGERPRINT/SECRET")]
 pub struct InvitationError;
 
 impl fmt::Display for Invitation {

@@ -85,7 +85,7 @@ impl FromStr for Role {
         let named = Role::ALL.into_iter().find(|role| role.name() == text);
         named.ok_or_else(|| {
             NameError(format!(
-                "{text:?} is no role; use reader, submitter, operator or admin"
+                "{text:?} is not a role; use reader, submitter, operator or admin"
             ))
         })
     }

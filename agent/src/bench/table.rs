@@ -28,7 +28,7 @@ pub fn check_type(name: &str) -> Result<(), String> {
     match !name.is_empty() && name.len() <= MAX_TYPE_BYTES && name.chars().all(plain) {
         true => Ok(()),
         false => Err(format!(
-            "--type: {name:?} is no instance type; give one such as c7i.xlarge"
+            "--type: {name:?} is not an instance type; give one such as c7i.xlarge"
         )),
     }
 }
@@ -52,7 +52,9 @@ pub fn write(path: &Path, measured: &Measured) -> Result<(), String> {
 fn with_row(before: &str, measured: &Measured) -> Result<String, String> {
     let mut lines = before.lines();
     if lines.next().is_some_and(|header| header != HEADER) {
-        return Err(format!("is another table: its first line is not {HEADER}"));
+        return Err(format!(
+            "is not a table of speeds: its first line is not {HEADER}"
+        ));
     }
     let key = format!("{},{},", measured.instance_type, measured.recogniser);
     let fastest = measured.rows.last().map_or(0.0, |row| row.photos_per_second);

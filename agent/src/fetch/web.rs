@@ -74,7 +74,7 @@ pub fn parse_allowed(text: &str) -> Result<Url, String> {
     let say = |why: &str| {
         format!("{text:?} {why}; give the beginning of URLs, for example https://photos.example/visits/")
     };
-    let url = Url::parse(text).map_err(|error| say(&format!("is no URL ({error})")))?;
+    let url = Url::parse(text).map_err(|error| say(&format!("is not a URL ({error})")))?;
     if !matches!(url.scheme(), "http" | "https" | "s3") || url.host().is_none() {
         return Err(say("does not begin with http://, https:// or s3:// and a name"));
     }
@@ -286,7 +286,7 @@ impl Web {
             return self.signed(uri, bucket, key).await;
         }
         let url = Url::parse(uri)
-            .map_err(|error| Failure::new(Cause::Input, format!("{:?} is no URL: {error}", shown(uri))))?;
+            .map_err(|error| Failure::new(Cause::Input, format!("{:?} is not a URL: {error}", shown(uri))))?;
         places::check(&url, &self.allowed).map_err(|refusal| match refusal {
             // The user name in the URL may be a secret, so the message shows only the host.
             Refusal::UserName => {

@@ -192,7 +192,7 @@ fn what_an_agent_left_is_removed() {
 #[test]
 fn places_are_beginnings_of_urls() {
     let table = [
-        ("photos.example/", "is no URL"),
+        ("photos.example/", "is not a URL"),
         (
             "ftp://photos.example/",
             "does not begin with http://, https:// or s3:// and a name",

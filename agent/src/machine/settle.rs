@@ -61,7 +61,7 @@ impl Machine {
             Ok(output) if output.len() <= self.result_bytes_max => (v1::Cause::Unspecified, output),
             Ok(output) => {
                 let message = format!(
-                    "a result of {} bytes; at most {} may be",
+                    "a result of {} bytes; at most {} are allowed",
                     output.len(),
                     self.result_bytes_max
                 );

@@ -126,7 +126,7 @@ pub fn open(
 
 fn read(folder: &Path) -> Result<Login, Failure> {
     let live = Live::open(folder).map_err(|error| {
-        let hint = "if this folder is of `rebound login`, remove it and log in again";
+        let hint = "if `rebound login` made this folder, remove it and log in again";
         Failure::usage(format!("credentials: {error}; {hint}"))
     })?;
     let token = match std::fs::read_to_string(folder.join(TOKEN)) {

@@ -205,10 +205,7 @@ fn known(types: &[String]) -> Result<Vec<String>, Wrong> {
     let field = "schedule.types";
     let catalogue = Catalogue::built_in().map_err(|error| (field, error.to_string()))?;
     match types.iter().find(|one| catalogue.facts(one).is_none()) {
-        Some(one) => Err((
-            field,
-            format!("have {one:?}, which is no instance type that is known"),
-        )),
+        Some(one) => Err((field, format!("have {one:?}, which is not a known instance type"))),
         None => Ok(types.to_vec()),
     }
 }

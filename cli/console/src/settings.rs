@@ -53,7 +53,7 @@ pub struct Global {
     /// No colours [env: NO_COLOR]
     #[arg(long, global = true, help_heading = "Global options")]
     pub no_color: bool,
-    /// Print only the essential [env: REBOUND_TERSE]
+    /// Print only the essentials [env: REBOUND_TERSE]
     #[arg(short, long, global = true, help_heading = "Global options")]
     pub quiet: bool,
     /// Log on stderr what the command tries; give it twice to log more [env: REBOUND_VERBOSE]

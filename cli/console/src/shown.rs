@@ -309,6 +309,6 @@ mod tests {
         );
         let uri = "https://photos.example/a%20b.jpg";
         assert_eq!((&*photo(uri), &*photo_name(uri)), (uri, "a b.jpg"));
-        assert_eq!(photo_name("s3://b/%ff.jpg"), "%ff.jpg", "it is no UTF-8");
+        assert_eq!(photo_name("s3://b/%ff.jpg"), "%ff.jpg", "it is not UTF-8");
     }
 }

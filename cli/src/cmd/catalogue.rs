@@ -58,7 +58,7 @@ pub struct ImportArgs {
     /// Show what would change, but change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Go on without a question, even if more than half of a list would be gone
+    /// Do not ask, even if more than half of a list would be gone
     #[arg(long)]
     yes: bool,
 }

@@ -137,7 +137,7 @@ async fn reports(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure> {
         if reply.hours.iter().all(|hour| hour.billed_micro_usd.is_none()) {
             let cluster = clean(&reply.cluster);
             ctx.out
-                .note(&format!("The report has nothing of {cluster} in these hours."));
+                .note(&format!("The report has no costs of {cluster} in these hours."));
         }
     }
     let report = report(&reply);

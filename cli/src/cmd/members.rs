@@ -266,7 +266,7 @@ pub async fn remove(ctx: &mut Context, args: RemoveArgs) -> Result<Exit, Failure
         true => {
             format!("Server {server} is being removed; `rebound operator members` shows when it is gone.")
         }
-        false => format!("Server {server} is no member any more."),
+        false => format!("Server {server} is no longer a member."),
     };
     told(ctx, server, "removed", &text)
 }

@@ -32,7 +32,7 @@ pub enum OperatorCommand {
     },
     /// Set the cluster's clock forward to the leader's wall clock at once
     AcceptClock,
-    /// Limits that are the same on all servers, because they decide outcomes: show, set
+    /// Settings of the whole cluster, such as attempts, leases and limits: show, set
     #[command(subcommand)]
     Settings(settings::SettingsCommand),
     /// Environments, their shares of the workers, and their limits: list, set

@@ -136,7 +136,7 @@ pub async fn shadow(ctx: &mut Context, command: ShadowCommand) -> Result<Exit, F
             let client = ctx.reader(stale);
             let reply = client.policies().await?;
             let trial = reply.trial.as_ref().ok_or_else(|| {
-                Failure::not_found("nothing is tried; `rebound policy shadow start FILE` begins".to_owned())
+                Failure::not_found("no trial runs; start one: `rebound policy shadow start FILE`".to_owned())
             })?;
             report(ctx, trial)?;
             ctx.note_age(&client);

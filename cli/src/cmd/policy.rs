@@ -29,14 +29,14 @@ enum PolicyCommand {
     Show,
     /// Check that a file is a valid policy; sends nothing
     Validate {
-        /// A file, or a policy that ships with the program: `default` or `threshold`. Only these take changes:
-        /// `default:keep_percent=50`
+        /// A file, or a policy that ships with the program: `default` or `threshold`. These two names may be
+        /// followed by changes: `default:keep_percent=50`
         file: String,
     },
     /// Show what would change if a file were applied. A mode or cap that the file leaves out stays as it is
     Plan {
-        /// A file, or a policy that ships with the program: `default` or `threshold`. Only these take changes:
-        /// `default:keep_percent=50`
+        /// A file, or a policy that ships with the program: `default` or `threshold`. These two names may be
+        /// followed by changes: `default:keep_percent=50`
         file: String,
     },
     /// List the policy in force and earlier ones, newest first
@@ -53,8 +53,8 @@ enum PolicyCommand {
     Shadow(ShadowCommand),
     /// Put a policy in force. A mode or cap that the file leaves out stays as it is
     Apply {
-        /// A file, or a policy that ships with the program: `default` or `threshold`. Only these take changes:
-        /// `default:keep_percent=50`
+        /// A file, or a policy that ships with the program: `default` or `threshold`. These two names may be
+        /// followed by changes: `default:keep_percent=50`
         file: String,
         /// Apply only if the policy in force still has this index, as `plan` and `show` print it
         #[arg(long, value_name = "INDEX")]

@@ -179,7 +179,7 @@ fn named<'a>(reply: &'a PoolsReply, pattern: &str) -> Result<Vec<&'a PoolStandin
     let found: Vec<_> = reply.pools.iter().filter(of).collect();
     match found.is_empty() {
         true => Err(Failure::not_found(format!(
-            "no pool that is known fits {pattern:?}; `rebound pool list` shows all"
+            "no known pool matches {pattern:?}; `rebound pool list` shows all"
         ))),
         false => Ok(found),
     }

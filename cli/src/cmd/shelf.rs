@@ -75,7 +75,7 @@ pub enum Verdict {
 /// The subcommands of `rebound webhook`.
 #[derive(Debug, Subcommand)]
 pub enum WebhookCommand {
-    /// Show where reports are sent, and which ones have not been taken
+    /// Show where reports are sent, and which ones the receiver has not accepted
     Show,
     /// Send each new revision of the environment's reports to this address, and print the key with which calls are
     /// signed
@@ -86,7 +86,7 @@ pub enum WebhookCommand {
         #[arg(long, default_value = "", hide_default_value = true)]
         key: String,
     },
-    /// Send no reports any more
+    /// Stop sending reports
     Remove,
     /// Send a test call, and show what the receiver answers
     Test,

@@ -392,7 +392,7 @@ async fn wait_for(
         String::new()
     };
     ctx.out.note(&format!(
-        "Submitted job {listed}{more}; when this ends early, go on with: rebound job wait {listed}"
+        "Submitted job {listed}{more}; if this command is interrupted, run: rebound job wait {listed}"
     ));
     if let Some(lack) = lack::lack(&ctx.client(), recogniser, submitted).await {
         ctx.out.note(&lack.note);

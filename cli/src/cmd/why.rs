@@ -155,7 +155,7 @@ fn of_machine(machine: &Machine, decisions: &[Decision], now_us: u64) -> Vec<Str
     let id = clean(&machine.id);
     let pool = machine.pool.as_ref().map_or("-".to_owned(), pool_text);
     let mut all = vec![format!(
-        "Its machine is {id} of {pool}, wanted {} ago, at ${:.4} an hour; it has cost ${:.4}.",
+        "Its machine is {id} of {pool}, requested {} ago, at ${:.4} an hour; it has cost ${:.4}.",
         duration(now_us.saturating_sub(machine.wanted_us)),
         machine.price_micro_usd as f64 / 1e6,
         machine.paid_micro_usd as f64 / 1e6

@@ -203,7 +203,7 @@ async fn resume(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {
 
 fn no_worker(worker: &str) -> Failure {
     Failure::not_found(format!(
-        "no worker {worker}; `rebound worker list --all` shows those there are"
+        "no worker {worker}; `rebound worker list --all` shows all workers"
     ))
 }
 

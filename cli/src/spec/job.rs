@@ -238,14 +238,14 @@ pub fn recogniser(text: &str) -> Result<String, Mistake> {
 pub fn region(text: &str) -> Result<String, Mistake> {
     match rebound_core::policy::is_region(text) {
         true => Ok(text.to_string()),
-        false => Err("is no region; write one as eu-central-1".into()),
+        false => Err("is not a region; write one such as eu-central-1".into()),
     }
 }
 
 /// Checks an idempotency key.
 pub fn key_text(text: &str) -> Result<String, Mistake> {
     match text.len() {
-        0 => Err("is empty; leave it out to have one drawn".into()),
+        0 => Err("is empty; leave it out to get a random one".into()),
         n if n > KEY_BYTES_MAX => Err(format!("has {n} bytes; at most {KEY_BYTES_MAX} are allowed").into()),
         _ => Ok(text.to_string()),
     }

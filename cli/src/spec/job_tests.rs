@@ -111,7 +111,7 @@ fn complaints_name_the_place_the_field_and_the_fix() {
         ),
         (
             "region: EU central",
-            "3:9: region: is no region; write one as eu-central-1",
+            "3:9: region: is not a region; write one such as eu-central-1",
         ),
         (
             "recogniser: a@123",
@@ -179,7 +179,7 @@ fn complaints_name_the_place_the_field_and_the_fix() {
         ),
         (
             "idempotency_key: ''",
-            "3:18: idempotency_key: is empty; leave it out to have one drawn",
+            "3:18: idempotency_key: is empty; leave it out to get a random one",
         ),
     ];
     for (line, complaint) in table {

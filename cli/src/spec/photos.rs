@@ -254,7 +254,7 @@ fn uri(text: &str) -> Result<String, Mistake> {
     if scheme == "s3" {
         let key = rest.split_once('/').filter(|(bucket, _)| !bucket.is_empty());
         if key.is_none_or(|(_, key)| key.is_empty() || key.chars().any(char::is_control)) {
-            return Err("needs a bucket and a key as it is: s3://shelf-photos/visits/1.jpg".into());
+            return Err("needs a bucket and a literal key: s3://shelf-photos/visits/1.jpg".into());
         }
         return Ok(text.to_string());
     }
@@ -341,7 +341,7 @@ mod tests {
             ),
             (
                 "s3://shelf",
-                "needs a bucket and a key as it is: s3://shelf-photos/visits/1.jpg",
+                "needs a bucket and a literal key: s3://shelf-photos/visits/1.jpg",
             ),
             (
                 "https:///a.jpg",

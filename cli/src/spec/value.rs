@@ -69,7 +69,7 @@ pub fn deadline(text: &str) -> Result<Deadline, Mistake> {
         None => format!("not a deadline; {FIX}"),
     })?;
     match whole_us(duration) {
-        0 => Err(format!("a deadline of nothing cannot be met; {FIX}").into()),
+        0 => Err(format!("a deadline of 0s cannot be met; {FIX}").into()),
         us if us > DEADLINE_MAX => {
             Err(format!("is more than {} days; {FIX}", DEADLINE_MAX / 86_400_000_000).into())
         }
@@ -89,7 +89,7 @@ pub fn dollars(text: &str) -> Result<u64, Mistake> {
 /// Parses the longest time that the recogniser may spend on one photo, into µs.
 pub fn photo_timeout(text: &str) -> Result<u64, Mistake> {
     match whole_us(parse_duration(text)?) {
-        0 => Err("must be longer than nothing; leave it out for the default".into()),
+        0 => Err("must be longer than 0s; leave it out for the default".into()),
         us if us > PHOTO_TIMEOUT_MAX => {
             Err(format!("is more than {} s", PHOTO_TIMEOUT_MAX / 1_000_000).into())
         }
@@ -185,7 +185,7 @@ mod tests {
         );
         let table = [
             ("-3m", "a deadline cannot be negative"),
-            ("0s", "a deadline of nothing cannot be met"),
+            ("0s", "a deadline of 0s cannot be met"),
             ("180", "not a deadline"),
             ("tomorrow", "not a deadline"),
             ("9000h", "is more than 366 days"),
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(photo_timeout("1h"), Ok(3_600_000_000));
         assert_eq!(
             photo_timeout("0s"),
-            mistake("must be longer than nothing; leave it out for the default")
+            mistake("must be longer than 0s; leave it out for the default")
         );
         assert_eq!(photo_timeout("61m"), mistake("is more than 3600 s"));
     }

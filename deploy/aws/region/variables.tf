@@ -28,7 +28,7 @@ variable "common" {
   })
 }
 
-# This is no field of `common`, because only the launch template must wait until the instance profile exists.
+# This is not a field of `common`, because only the launch template must wait until the instance profile exists.
 variable "profile" {
   description = "The ARN of the workers' instance profile."
   type        = string

@@ -153,7 +153,7 @@ fn launch(
             (
                 StatusCode::BAD_REQUEST,
                 "InvalidParameterValue",
-                format!("{name} is no number"),
+                format!("{name} is not a number"),
             )
         };
         field(name)?.parse::<u64>().map_err(wrong)

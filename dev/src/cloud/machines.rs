@@ -236,7 +236,7 @@ impl LocalCloud {
     /// Starts the machine's agent. `up` is how long the machine has been up, in µs by the market's clock.
     fn start_agent(&self, id: &InstanceId, pool: &Pool, up: u64) -> Result<Process, String> {
         let (facts, slots) = slots(&self.catalogue, &pool.instance_type)
-            .ok_or_else(|| format!("{} is no type that is known", pool.instance_type))?;
+            .ok_or_else(|| format!("{} is not a known instance type", pool.instance_type))?;
         let machines = &self.machines;
         let data = machines.dir.join(&id.0);
         let market = rebound_pricer::pool::market_text(pool.market);

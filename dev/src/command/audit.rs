@@ -242,7 +242,7 @@ fn compare_digests(
         if noted.get(&own.applied()) != Some(&own.digest()) {
             equal = false;
             audit.find(format!(
-                "server {}: the digest at {} is another than the replay's",
+                "server {}: the digest at {} differs from the replay's",
                 at + 1,
                 own.applied()
             ));
@@ -252,7 +252,7 @@ fn compare_digests(
             if noted.get(&index).is_some_and(|replayed| *replayed != digest) {
                 equal = false;
                 audit.find(format!(
-                    "server {}: the digest at {index} is another than the replay's",
+                    "server {}: the digest at {index} differs from the replay's",
                     at + 1
                 ));
             }

@@ -53,7 +53,7 @@ pub enum ScoreError {
         "{path} line {line} is longer than {MAX_LINE_BYTES} bytes; give what `job results -o jsonl` printed"
     )]
     LineTooLong { path: PathBuf, line: u64 },
-    #[error("{path} line {line} is no result: {source}; give what `job results -o jsonl` printed")]
+    #[error("{path} line {line} is not a result: {source}; give what `job results -o jsonl` printed")]
     NoResult {
         path: PathBuf,
         line: u64,
@@ -67,7 +67,7 @@ pub enum ScoreError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("{path} is no truth: {source}; render the photos anew")]
+    #[error("{path} is not a ground truth: {source}; render the photos anew")]
     BadTruth {
         path: PathBuf,
         source: serde_json::Error,
@@ -238,12 +238,12 @@ mod tests {
             assert!(said.contains(part), "{said:?} lacks {part:?}");
         };
         refused("", "holds no result");
-        refused(&format!("{line}\n{{"), "line 2 is no result");
+        refused(&format!("{line}\n{{"), "line 2 is not a result");
         refused(r#"{"uri":"file:///x/shelf-0009.jpg"}"#, "shelf-0009.json");
         refused(r#"{"uri":".."}"#, "--truth");
         refused(&" ".repeat(MAX_LINE_BYTES as usize + 1), "line 1 is longer");
         std::fs::write(folder.path().join("shelf-0003.json"), "{}").expect("writes");
-        refused(r#"{"uri":"shelf-0003.jpg"}"#, "is no truth");
+        refused(r#"{"uri":"shelf-0003.jpg"}"#, "is not a ground truth");
         let truth = std::fs::read_to_string(folder.path().join("shelf-0001.json")).expect("reads");
         let newer = truth.replacen("\"format\":1", "\"format\":2", 1);
         std::fs::write(folder.path().join("shelf-0004.json"), newer).expect("writes");

@@ -103,7 +103,7 @@ pub fn run(args: &FitArgs, out: &mut Out) -> Result<(), Failure> {
     }
     if rows.is_empty() {
         return Err(Failure::not_found(
-            "nothing to fit: no pool with an on-demand price and some days of changes fits, and no capacity was given",
+            "nothing to fit: no matching pool has an on-demand price and days of changes, and no capacity was given",
         ));
     }
     show(&rows, out)?;
@@ -256,7 +256,7 @@ fn write(
         return Ok(());
     }
     let [one] = fitted else {
-        let fix = "name one with --pools, as m4.10xlarge@us-east-1a";
+        let fix = "name one with --pools, such as m4.10xlarge@us-east-1a";
         return Err(Failure::usage(format!(
             "--out and --series are for one pool, and {} fit: {fix}",
             fitted.len()

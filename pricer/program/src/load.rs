@@ -170,7 +170,7 @@ impl Files {
         for text in &self.on_demand {
             let bad = |problem: &str| {
                 Failure::usage(format!(
-                    "--on-demand {text}: {problem}: write TYPE=USD, as m4.large=0.1"
+                    "--on-demand {text}: {problem}: write TYPE=USD, such as m4.large=0.1"
                 ))
             };
             let (kind, price) = text.split_once('=').ok_or_else(|| bad("has no `=`"))?;

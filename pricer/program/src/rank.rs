@@ -114,7 +114,7 @@ pub fn run(args: &RankArgs, out: &mut Out) -> Result<(), Failure> {
     loaded.notes(at, out);
     if ranking.rows.is_empty() && ranking.barred.is_empty() {
         return Err(Failure::not_found(
-            "no pool fits: no prices were given, or --pools is too narrow",
+            "no pool matches: no prices were given, or --pools is too narrow",
         ));
     }
     if args.barred {
@@ -267,11 +267,15 @@ fn ranked(args: &RankArgs, loaded: &Loaded, at: Time) -> Result<Ranking, Failure
 fn photo_bytes(text: &str) -> Result<u64, Failure> {
     let bad = |problem: String| {
         Failure::usage(format!(
-            "--mb: {problem}: write the size of a photo in MB, as 3 or 0.5"
+            "--mb: {problem}: write the size of a photo in MB, such as 3 or 0.5"
         ))
     };
-    let micros = parse_micros(text)
-        .map_err(|_| bad(format!("`{}` is no number", rebound_pricer::money::shown(text))))?;
+    let micros = parse_micros(text).map_err(|_| {
+        bad(format!(
+            "`{}` is not a number",
+            rebound_pricer::money::shown(text)
+        ))
+    })?;
     if !(0..=PHOTO_MB_MAX * 1_000_000).contains(&micros) {
         return Err(bad(format!("not within 0 to {PHOTO_MB_MAX}")));
     }
@@ -288,7 +292,7 @@ fn limits(args: &RankArgs) -> Result<Limits, Failure> {
             if !pool::regions().any(|(_, known)| known == region) {
                 let problem = rebound_pricer::money::shown(region);
                 return Err(Failure::usage(format!(
-                    "--regions: `{problem}` is no region: write one as eu-west-1"
+                    "--regions: `{problem}` is not a region: write one such as eu-west-1"
                 )));
             }
         }

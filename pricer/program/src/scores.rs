@@ -51,7 +51,7 @@ pub fn run(args: &ScoresArgs, out: &mut Out) -> Result<(), Failure> {
     if path.exists() {
         let file = name(&path);
         out.note(&format!(
-            "{file} is there: remove it to ask again, which EC2 allows a few times a day"
+            "{file} exists: remove it to ask again, which EC2 allows a few times a day"
         ));
         return show(&text(&path)?, out);
     }

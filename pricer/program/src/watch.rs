@@ -88,7 +88,7 @@ pub fn run(args: &WatchArgs, out: &mut Out) -> Result<(), Failure> {
         if !(1..=PERCENT_MAX).contains(&percent) {
             let fix = "write 1 to 100; on-demand is bought at 100";
             return Err(Failure::usage(format!(
-                "{option}: {percent} is no percentage of on-demand: {fix}"
+                "{option}: {percent} is not a percentage of on-demand: {fix}"
             )));
         }
     }
@@ -183,7 +183,7 @@ fn replay(args: &WatchArgs, mut thresholds: Thresholds, out: &mut Out) -> Result
     }
     if chosen == 0 {
         return Err(Failure::not_found(
-            "no pool fits: see `rebound-pricer import` for what the files have",
+            "no pool matches: see `rebound-pricer import` for what the files have",
         ));
     }
     changes.sort_by(|a, b| (a.0, a.1).cmp(&(b.0, b.1)));

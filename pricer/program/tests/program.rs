@@ -297,7 +297,7 @@ fn bad_options_are_told() {
     let table: [(&[&str], &str); 9] = [
         (
             &["watch", "--threshold", "101"],
-            "--threshold: 101 is no percentage",
+            "--threshold: 101 is not a percentage",
         ),
         (
             &["watch", "--threshold", "50", "--back", "60"],
@@ -305,12 +305,12 @@ fn bad_options_are_told() {
         ),
         (
             &["watch", "--from", "yesterday"],
-            "--from: `yesterday` is no time",
+            "--from: `yesterday` is not a time",
         ),
         (&["rank", "--mb=-3"], "--mb"),
         (
             &["rank", "--regions", "mars-1"],
-            "--regions: `mars-1` is no region",
+            "--regions: `mars-1` is not a region",
         ),
         (&["rank", "--arch", "sparc"], "--arch: write x86_64"),
         (

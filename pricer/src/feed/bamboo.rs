@@ -47,8 +47,8 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
         let bad = |field: &str, problem: String, fix: &str| row.error(field, problem, fix);
         let at = milliseconds(&row)?.and_then(|at| at.checked_mul(1_000));
         let at = at.ok_or_else(|| {
-            let problem = format!("`{}` is no number", shown(row.get(0)));
-            bad("ms", problem, "write milliseconds, as 480000")
+            let problem = format!("`{}` is not a number", shown(row.get(0)));
+            bad("ms", problem, "write milliseconds, such as 480000")
         })?;
         if changes.last().is_some_and(|(last, _)| *last > at) {
             return Err(bad("ms", "goes back in time".into(), "sort the lines by time"));
@@ -74,7 +74,7 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
                 changes.push((at, -1));
             }
             None => {
-                let problem = format!("`{}` is no change", shown(row.get(1)));
+                let problem = format!("`{}` is not a valid change", shown(row.get(1)));
                 return Err(bad("change", problem, "write add or remove"));
             }
         }

@@ -88,8 +88,13 @@ fn read_entry(
         .map_err(|problem| bad("AvailabilityZone", problem, "is this region one of EC2's?"))?;
     let at = parse_time(&entry.timestamp)
         .map_err(|problem| bad("Timestamp", problem, "write it as 2016-02-25T10:38:07Z"))?;
-    let micros = parse_micros(&entry.spot_price)
-        .map_err(|problem| bad("SpotPrice", problem, "write USD an hour in quotes, as \"0.0312\""))?;
+    let micros = parse_micros(&entry.spot_price).map_err(|problem| {
+        bad(
+            "SpotPrice",
+            problem,
+            "write USD an hour in quotes, such as \"0.0312\"",
+        )
+    })?;
     all.told.push(Told {
         pool,
         at,

@@ -49,14 +49,14 @@ fn name_in<'r>(row: &'r Row<'_>, column: usize, field: &str, like: &str) -> Resu
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-';
     if text.is_empty() || text.len() > NAME_MAX || !text.bytes().all(plain) {
         let problem = format!("`{}` is not a valid name", shown(text));
-        return Err(row.error(field, problem, format!("write one as {like}")));
+        return Err(row.error(field, problem, format!("write one such as {like}")));
     }
     Ok(text)
 }
 
 fn usd_in(row: &Row<'_>, column: usize, field: &str) -> Result<MicroUsd, FileError> {
     parse_usd(&row.number(column, field)?)
-        .map_err(|problem| row.error(field, problem, "write USD an hour, as 0.0312"))
+        .map_err(|problem| row.error(field, problem, "write USD an hour, such as 0.0312"))
 }
 
 /// Reads spot prices over time from a CSV file. If it has no column `zone`, the prices are those of whole regions.
@@ -103,7 +103,7 @@ pub fn prices(file: &str, text: &str, names: &ZoneNames) -> Result<Prices, FileE
             )
         })?;
         let micros = parse_micros(&row.number(price, "usd_per_hour")?)
-            .map_err(|problem| row.error("usd_per_hour", problem, "write USD an hour, as 0.0312"))?;
+            .map_err(|problem| row.error("usd_per_hour", problem, "write USD an hour, such as 0.0312"))?;
         if let Some(column) = on_demand.filter(|column| !row.get(*column).is_empty()) {
             let price = usd_in(&row, column, "on_demand")?;
             listed
@@ -119,7 +119,7 @@ pub fn prices(file: &str, text: &str, names: &ZoneNames) -> Result<Prices, FileE
         }
         if let Some(column) = calm.filter(|column| !row.get(*column).is_empty()) {
             let band = calm_band(&row.number(column, "interruption_free_score")?).ok_or_else(|| {
-                let problem = format!("`{}` is no score", shown(row.get(column)));
+                let problem = format!("`{}` is not a score", shown(row.get(column)));
                 row.error(
                     "interruption_free_score",
                     problem,
@@ -209,7 +209,7 @@ pub fn advisor(file: &str, text: &str) -> Result<Advice, FileError> {
         let value = row.number(band, "interruption_band")?.parse().map_err(|_| {
             row.error(
                 "interruption_band",
-                format!("`{}` is no number", shown(row.get(band))),
+                format!("`{}` is not a number", shown(row.get(band))),
                 fix,
             )
         })?;

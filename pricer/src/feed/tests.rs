@@ -160,7 +160,7 @@ fn faults_name_line_field_and_fix() {
         ),
         (
             format!("{head}c5.large,use1-az1,17040672000000,1\n"),
-            "f.csv:2: epoch_s: `17040672000000` is no time",
+            "f.csv:2: epoch_s: `17040672000000` is not a time",
         ),
         (
             format!("{head}c5.large,use1-az1,1704067200,1\nc5.large,moon,1704067200,1\n"),
@@ -201,7 +201,7 @@ fn faults_name_line_field_and_fix() {
         ),
         (
             "{\"metadata\": {\"gap_seconds\": 60}, \"data\": [1, -1]}".into(),
-            "f.csv:1: -1 is no number of machines",
+            "f.csv:1: -1 is not a number of machines",
         ),
         (
             "{\"metadata\": {\"gap_seconds\": 60}, \"data\": [1, 4000000000]}".into(),
@@ -210,7 +210,7 @@ fn faults_name_line_field_and_fix() {
         (
             r#"{"SpotPriceHistory": [{"AvailabilityZone": "us-east-1a", "InstanceType": "\u001b[31m", "ProductDescription":
                "Linux/UNIX", "SpotPrice": "1", "Timestamp": "2026-11-03T08:46:18Z"}]}"#.into(),
-            "f.csv: SpotPriceHistory[0].AvailabilityZone: `[31m` is no name",
+            "f.csv: SpotPriceHistory[0].AvailabilityZone: `[31m` is not a valid name",
         ),
     ];
     for (text, wanted) in table {

@@ -34,7 +34,7 @@ impl TryFrom<serde_json::Number> for Machines {
 
     fn try_from(number: serde_json::Number) -> Result<Self, String> {
         let count = whole(&number).and_then(|count| u32::try_from(count).ok());
-        let count = count.ok_or_else(|| format!("{number} is no number of machines"))?;
+        let count = count.ok_or_else(|| format!("{number} is not a number of machines"))?;
         Ok(Self(count))
     }
 }
@@ -59,7 +59,7 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
         FileError::at(file, error.line() as u64, "", error.to_string(), fix)
     })?;
     let gap = seconds(&trace.metadata.gap_seconds).ok_or_else(|| {
-        let problem = format!("{} is no tick", trace.metadata.gap_seconds);
+        let problem = format!("{} is not a valid tick", trace.metadata.gap_seconds);
         FileError::at(
             file,
             0,
@@ -121,7 +121,7 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
                 0,
                 &format!("prices[{tick}]"),
                 problem,
-                "write USD an hour, as 0.918",
+                "write USD an hour, such as 0.918",
             )
         })?;
         if all.prices.last().is_none_or(|(_, last)| *last != price) {

@@ -333,7 +333,7 @@ impl BuyingPolicy {
     pub fn check(&self) -> Result<(), Rejected> {
         self.check_numbers()?;
         if !zone_is_known(&self.week_zone) {
-            let why = format!("is {:?}: write one as Europe/Berlin or UTC", self.week_zone);
+            let why = format!("is {:?}: write one such as Europe/Berlin or UTC", self.week_zone);
             return Err(Rejected::Invalid {
                 field: "week_zone",
                 why,

@@ -109,7 +109,7 @@ fn remedy(found: u16, knows: Versions) -> String {
     match found > knows.newest {
         true => format!(
             "it is too old. Start a build that knows version {found}; since the upgrade was finalized there is no way \
-             back to this one but a backup of before"
+             back to this one but an earlier backup"
         ),
         false => format!(
             "it is too new. Upgrade through a build that knows version {found} and version {}, and finalize there",

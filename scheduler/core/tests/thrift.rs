@@ -274,7 +274,7 @@ fn machine_time_at_measured_speed_is_its_jobs() {
     assert_eq!(
         run.state.measures.iter().count(),
         1,
-        "what is no speed is not kept"
+        "what is not a speed is not kept"
     );
     let after = run.done(&ids[0], 100);
     let env = EnvId(run.state.environments.iter().next().unwrap().0.0);

@@ -45,7 +45,7 @@ impl Certificates {
             match one.map(|one| rsa_key(&one).map(<[u8]>::to_vec)) {
                 Ok(Some(key)) => keys.push(key),
                 Ok(None) => odd.push(format!("certificate {at} has no RSA key")),
-                Err(error) => odd.push(format!("certificate {at} is no PEM: {error}")),
+                Err(error) => odd.push(format!("certificate {at} is not PEM: {error}")),
             }
         }
         match odd.first() {
@@ -67,7 +67,7 @@ impl Certificates {
         let signature: String = signature.split_ascii_whitespace().collect();
         let signature = STANDARD
             .decode(signature)
-            .map_err(|error| format!("its signature is no base64: {error}"))?;
+            .map_err(|error| format!("its signature is not base64: {error}"))?;
         // Amazon's keys have only 1024 bits. The usual RSA algorithm rejects such short keys, so use the legacy one.
         let algorithm = &RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY;
         let by = |key: &Vec<u8>| {
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(known.odd.len(), 2, "{:?}", known.odd);
         assert_eq!(known.odd[0], "certificate 1 has no RSA key");
         assert!(
-            known.odd[1].starts_with("certificate 3 is no PEM"),
+            known.odd[1].starts_with("certificate 3 is not PEM"),
             "{:?}",
             known.odd
         );

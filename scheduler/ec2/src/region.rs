@@ -110,7 +110,7 @@ impl Region {
         }
         if !is_id("lt-", &self.template) {
             let why = format!(
-                "is {:?}: write the launch template's id, as \"lt-0abc\"",
+                "is {:?}: write the launch template's id, such as \"lt-0abc\"",
                 self.template
             );
             return Some(("template", why));
@@ -148,7 +148,7 @@ impl Region {
         }
         // A zone's name, such as `eu-west-1a`, may mean another zone in another account.
         if let Some(zone) = self.subnets.keys().find(|zone| !zone.contains("-az")) {
-            let why = format!("has zone {zone:?}: write the zone's id, as \"euw1-az1\", not its name");
+            let why = format!("has zone {zone:?}: write the zone's id, such as \"euw1-az1\", not its name");
             return Some(("subnets", why));
         }
         let subnets: BTreeSet<&String> = self.subnets.values().collect();
@@ -157,7 +157,7 @@ impl Region {
         }
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://127.0.0.1:");
         (!self.notices.is_empty() && !is_url(&self.notices)).then(|| {
-            let why = "is no URL: write the queue's, as \"https://sqs.eu-west-1.amazonaws.com/123456789012/notices\"";
+            let why = "is not a URL: write the queue's, such as \"https://sqs.eu-west-1.amazonaws.com/123456789012/notices\"";
             ("notices", why.to_owned())
         })
     }

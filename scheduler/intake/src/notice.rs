@@ -56,7 +56,7 @@ pub type Marker<'a> = Option<&'a str>;
 ///
 /// What is wrong with the message, for people, if it cannot be parsed, all its parts are faulty, or it has too many.
 pub fn read(body: &str, marker: Marker) -> Result<Heard, String> {
-    let value: Value = serde_json::from_str(body).map_err(|error| format!("is no JSON: {error}"))?;
+    let value: Value = serde_json::from_str(body).map_err(|error| format!("is not JSON: {error}"))?;
     let heard = heard(value, marker, true)?;
     match heard.notices.len() > NOTICES_MAX {
         true => Err(format!("contains more than {NOTICES_MAX} notices")),
@@ -72,7 +72,7 @@ fn heard(value: Value, marker: Marker, may_wrap: bool) -> Result<Heard, String> 
             let text = value.get("Message").and_then(Value::as_str);
             let text = text.ok_or("Message: SNS has text there")?;
             let inner =
-                serde_json::from_str(text).map_err(|error| format!("Message: is no JSON: {error}"))?;
+                serde_json::from_str(text).map_err(|error| format!("Message: is not JSON: {error}"))?;
             heard(inner, marker, false)
         }
         () if has("Records") => {
@@ -181,7 +181,7 @@ impl Record {
         let key = object.key.replace('+', " ");
         let key = percent_decode_str(&key).decode_utf8();
         let key = key
-            .map_err(|_| format!("key {:?} is no text", object.key))?
+            .map_err(|_| format!("key {:?} is not text", object.key))?
             .into_owned();
         come(&bucket.name, Object { key, ..object }, marker)
     }
@@ -202,7 +202,9 @@ impl Whole {
         let visit = self.visit.trim_start_matches("s3://").trim_end_matches('/');
         let is_folder = !visit.is_empty() && !visit.chars().any(char::is_control);
         match (is_folder, self.photos) {
-            (false, _) => Err("visit: write bucket and folder, as \"shelf-photos/visits/17\"".to_owned()),
+            (false, _) => {
+                Err("visit: write bucket and folder, such as \"shelf-photos/visits/17\"".to_owned())
+            }
             (_, Some(photos)) if !(1..=VISIT_PHOTOS_MAX).contains(&photos) => {
                 Err(format!("photos: is {photos}, must be 1 to {VISIT_PHOTOS_MAX}"))
             }
@@ -328,7 +330,7 @@ mod tests {
     fn what_is_not_understood_says_why() {
         let wrong = |body: &str| read(body, None).expect_err("it is not");
         for (body, why) in [
-            ("\u{1}\u{2}noise", "is no JSON"),
+            ("\u{1}\u{2}noise", "is not JSON"),
             ("[]", "neither a notification"),
             (
                 "{\"visit\": \"a/b\", \"photos\": 0}",

@@ -32,7 +32,9 @@ impl Api {
             return Err(overloaded(NO_ROOM));
         };
         let Some((head, chunks)) = self.handle.backup().await else {
-            return Err(unavailable("this server has nothing to back up yet, or stops"));
+            return Err(unavailable(
+                "this server has nothing to back up yet, or is stopping",
+            ));
         };
         let (frames, out) = mpsc::channel(FRAMES_AHEAD);
         tokio::spawn(forward(head, chunks, frames, permit));

@@ -305,7 +305,7 @@ impl Operator for Api {
         let from = From::of(&request);
         let v1::FinalizeRequest { timeout_us, version } = request.into_inner();
         let out_of_range = |_| {
-            let why = format!("{version} is no version of a cluster");
+            let why = format!("{version} is not a version of a cluster");
             self.rejected(Rejected::Invalid {
                 field: "version",
                 why,

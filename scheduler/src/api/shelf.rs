@@ -71,7 +71,7 @@ impl Api {
         let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content).map(drop));
         match checked.await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(why)) => Err(self.rejected(invalid("content", format!("is no catalogue: {why}")))),
+            Ok(Err(why)) => Err(self.rejected(invalid("content", format!("is not a catalogue: {why}")))),
             Err(_) => Err(self.status(&Refused::Unknown)),
         }
     }

@@ -26,7 +26,7 @@ impl Config {
             || !self.cluster.chars().all(fits)
         {
             let most = NAME_BYTES_MAX - 9;
-            let message = format!("must be 1 to {most} of a-z, 0-9 and '-', as \"shelves-eu\"");
+            let message = format!("must be 1 to {most} of a-z, 0-9 and '-', such as \"shelves-eu\"");
             return fault("cluster", &message);
         }
         if self.data_dir.as_os_str().is_empty() {
@@ -164,13 +164,13 @@ pub fn loopback(address: &str) -> Result<(), String> {
         Ok(found) => found.peekable(),
         Err(error) => {
             return Err(format!(
-                "{address:?} is no host:port ({error}); write one as \"127.0.0.1:7401\""
+                "{address:?} is not a host:port ({error}); write one such as \"127.0.0.1:7401\""
             ));
         }
     };
     if found.peek().is_none() {
         return Err(format!(
-            "{address:?} has no address; write one as \"127.0.0.1:7401\""
+            "{address:?} has no address; write one such as \"127.0.0.1:7401\""
         ));
     }
     let bad = |address: SocketAddr| !address.ip().is_loopback();

@@ -37,10 +37,10 @@ impl CloudWatchConfig {
         let is_name = (1..=NAMESPACE_MAX).contains(&own.len()) && own.bytes().all(plain);
         // Amazon reserves names that begin with `AWS/`.
         if !is_name || own.starts_with("AWS/") {
-            return fault("namespace", "write a name of your own, as \"Rebound\"");
+            return fault("namespace", "write a name of your own, such as \"Rebound\"");
         }
         if self.address.is_some_and(|address| !address.ip().is_loopback()) {
-            return fault("address", "must be on this machine, as \"127.0.0.1:5000\"");
+            return fault("address", "must be on this machine, such as \"127.0.0.1:5000\"");
         }
         Ok(())
     }

@@ -117,7 +117,7 @@ impl CloudConfig {
         if self.driver != Driver::None && !listens && !is_amazon {
             return fault(
                 "address",
-                "must be where the local cloud listens, on loopback, as \"127.0.0.1:7400\"",
+                "must be where the local cloud listens, on loopback, such as \"127.0.0.1:7400\"",
             );
         }
         if self.driver == Driver::None && !self.address.is_empty() {
@@ -128,7 +128,10 @@ impl CloudConfig {
             (1..=CLUSTER_TEXT_MAX).contains(&id.len()) && id.bytes().all(plain)
         };
         if self.machines_of.as_ref().is_some_and(|id| !is_id(id)) {
-            return fault("machines_of", "must be a cluster's id, as \"shelves-1a2b3c4d\"");
+            return fault(
+                "machines_of",
+                "must be a cluster's id, such as \"shelves-1a2b3c4d\"",
+            );
         }
         match self.driver {
             Driver::Ec2 => region::check(&self.region)

@@ -100,7 +100,8 @@ impl QueueConfig {
     fn fault(&self) -> Option<(&'static str, String)> {
         let is_url = |url: &str| url.starts_with("https://") || url.starts_with("http://127.0.0.1:");
         if !is_url(&self.url) {
-            let why = "write the queue's URL, as \"https://sqs.eu-west-1.amazonaws.com/123456789012/photos\"";
+            let why =
+                "write the queue's URL, such as \"https://sqs.eu-west-1.amazonaws.com/123456789012/photos\"";
             return Some(("url", why.to_owned()));
         }
         if !self.dead.is_empty() && (!is_url(&self.dead) || self.dead == self.url) {
@@ -119,7 +120,7 @@ impl QueueConfig {
             return Some(("deadline_s", format!("must be 0 to {}", DEADLINE_MAX / SECOND)));
         }
         if self.marker.contains(['/', '.']) {
-            let why = "write the name of an object without folder and number, as \"complete\"";
+            let why = "write the name of an object without folder and number, such as \"complete\"";
             return Some(("marker", why.to_owned()));
         }
         if !self.folders.is_empty()
@@ -130,7 +131,7 @@ impl QueueConfig {
         if self.address.is_some_and(|address| !address.ip().is_loopback()) {
             return Some((
                 "address",
-                "must be on this machine, as \"127.0.0.1:5000\"".to_owned(),
+                "must be on this machine, such as \"127.0.0.1:5000\"".to_owned(),
             ));
         }
         self.refused()

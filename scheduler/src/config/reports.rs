@@ -41,13 +41,13 @@ impl ReportsConfig {
                     && url.path().ends_with('/')
             };
             if !url.as_ref().is_some_and(is_place) {
-                let message = "write the beginning of URLs, as \"https://hooks.example.com/rebound/\"";
+                let message = "write the beginning of URLs, such as \"https://hooks.example.com/rebound/\"";
                 return Err((format!("reports.webhooks[{at}]"), message.to_owned()));
             }
         }
         match &self.copy_to {
             Some(uri) if parse_bucket(uri).is_none() => {
-                let message = "write a place in S3 that ends with /, as \"s3://shelf-results/reports/\"";
+                let message = "write a place in S3 that ends with /, such as \"s3://shelf-results/reports/\"";
                 Err(("reports.copy_to".to_owned(), message.to_owned()))
             }
             _ => Ok(()),

@@ -100,7 +100,7 @@ fn each_fault_names_file_line_and_field() {
     fault(
         "127.0.0.1:7602",
         "127.0.0.1",
-        "server.toml:8: listen.http: \"127.0.0.1\" is no host:port",
+        "server.toml:8: listen.http: \"127.0.0.1\" is not a host:port",
     );
     fault(
         "127.0.0.1:7501",

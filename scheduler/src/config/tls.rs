@@ -72,7 +72,9 @@ impl TlsConfig {
 /// The host of a `host:port`, whose port must not be 0.
 fn host_and_port(address: &str) -> Result<&str, String> {
     let wrong = || {
-        format!("{address:?} is no host:port; write one as \"10.0.1.5:7401\" or \"server-1.example:7401\"")
+        format!(
+            "{address:?} is not a host:port; write one such as \"10.0.1.5:7401\" or \"server-1.example:7401\""
+        )
     };
     let (host, port) = address.rsplit_once(':').ok_or_else(wrong)?;
     let port: u16 = port.parse().map_err(|_| wrong())?;

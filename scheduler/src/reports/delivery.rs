@@ -119,7 +119,7 @@ impl Receivers {
     ///
     /// Why the address cannot be used, for people.
     pub fn check(&self, url: &str) -> Result<Url, String> {
-        let url = Url::parse(url).map_err(|error| format!("{url:?} is no URL: {error}"))?;
+        let url = Url::parse(url).map_err(|error| format!("{url:?} is not a URL: {error}"))?;
         match places::check(&url, &self.allowed) {
             Ok(()) => Ok(url),
             Err(Refusal::Elsewhere) => Err(format!(

@@ -8,7 +8,7 @@ use rebound_core::state::NEWER;
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The data directory is missing or has no database.
-    #[error("data_dir {}: is empty or missing; start with --init to begin a cluster, with --join to come to one, or correct the path", .0.display())]
+    #[error("data_dir {}: is empty or missing; start with --init to begin a cluster, with --join to join one, or correct the path", .0.display())]
     Empty(PathBuf),
     /// The data directory should be empty, but is not.
     #[error("data_dir {}: is not empty, and existing data is never overwritten; name an empty one, or move this one away. To go on with its data, start the server without --init", .0.display())]

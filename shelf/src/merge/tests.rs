@@ -353,7 +353,7 @@ fn check(before: &[Option<Shelf>], after: &[Option<Shelf>]) {
         let gaps = gaps.map(|place| (place, shelf(place).gaps[place.index as usize].duplicate_of));
         for (place, next) in facings.chain(tags).chain(gaps) {
             assert_ne!(place.photo, photo, "a photo shows everything once");
-            assert_eq!(next, None, "what counts is no duplicate");
+            assert_eq!(next, None, "what counts is not a duplicate");
         }
     }
     let placed = fixtures(after)

@@ -298,10 +298,10 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
             room(&kept.line, caps),
             kept.toml.trim_end()
         ),
-        _ if !is_late => format!("Keep no machines: {IN_TIME} % of photos are in time without."),
+        _ if !is_late => format!("Keep no machines: {IN_TIME} % of photos are in time anyway."),
         _ if free.is_some() => "Keep no machines: without caps photos are in time.".to_owned(),
         _ => format!(
-            "{:.1} % of photos are late, and none of the ways to keep machines that were tried mends it: a longer deadline may.",
+            "{:.1} % of photos are late, and keeping machines did not help in any trial: try a longer deadline.",
             now.line.late_percent
         ),
     });

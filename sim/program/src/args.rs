@@ -377,9 +377,9 @@ mod tests {
         assert!(wrong("\nload = \"tides\"\n").contains("one.toml:2:"));
         assert!(wrong("hours = 3.0\n").contains("market: is missing"));
         let file = read("market = \"a\"\n\ndeadline = \"soon\"\n").unwrap();
-        let failure = file.explain(Failure::usage("is no time").at("--deadline"));
+        let failure = file.explain(Failure::usage("is not a time").at("--deadline"));
         assert!(
-            failure.message.ends_with("one.toml:3: deadline: is no time"),
+            failure.message.ends_with("one.toml:3: deadline: is not a time"),
             "{failure:?}"
         );
     }

@@ -183,7 +183,7 @@ impl Case {
         let fastest = fastest.map_or(timing.photo, |photo| photo.min(timing.photo));
         if asked.deadline <= fastest {
             let seconds = fastest as f64 / SECOND as f64;
-            let why = format!("nothing can be in time: a photo alone takes {seconds} s; give more");
+            let why = format!("nothing can be in time: one photo takes {seconds} s; allow more time");
             return Err(Failure::usage(why).at("--deadline"));
         }
         for pattern in &own.pools {
@@ -384,7 +384,7 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
         let wrong = |failure: Failure| match name.contains(':') || Path::new(name).exists() {
             true => failure.at("--policies"),
             false => Failure::usage(format!(
-                "{name}: is no file, and none of the policies that `rebound sim policies` lists"
+                "{name}: is neither a file nor one of the policies that `rebound sim policies` lists"
             ))
             .at("--policies"),
         };

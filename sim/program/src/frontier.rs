@@ -112,7 +112,7 @@ pub fn words(all: &[Choice], photos: f64) -> Vec<String> {
     let best = as_good(all, now);
     let mut words = vec![match best.present {
         false => format!(
-            "{} is better than as it is: {}; now {}.",
+            "{} beats the current settings: {}; now {}.",
             best.name,
             best.words(),
             now.words()
@@ -294,7 +294,7 @@ mod tests {
         assert_eq!(names(&better), expected);
         let words = words(&better, 1e6);
         assert!(
-            words[0].starts_with("keep_percent=0 is better than as it is"),
+            words[0].starts_with("keep_percent=0 beats the current settings"),
             "{words:?}"
         );
         assert!(

@@ -37,7 +37,7 @@ pub async fn run(ctx: &mut Context, folder: PathBuf) -> Result<Exit, Failure> {
     let wrong = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display())).at("FOLDER");
     fs::create_dir_all(&folder).map_err(wrong)?;
     if fs::read_dir(&folder).map_err(wrong)?.next().is_some() {
-        let why = format!("{}: has something in it; name another folder", folder.display());
+        let why = format!("{}: is not empty; name another folder", folder.display());
         return Err(Failure::usage(why).at("FOLDER"));
     }
     let client = ctx.client();

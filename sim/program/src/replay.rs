@@ -277,7 +277,7 @@ fn show(out: &mut Out, all: &Shown) -> std::io::Result<()> {
     if let Some(other) = &all.policy {
         side_by_side(out, "THIS ONE", &other.in_force, &other.other)?;
         out.line(&format!(
-            "It asks for something else at {} looks.",
+            "That policy decides differently {} times.",
             other.differed
         ))?;
         for one in other.differences.iter().take(SHOWN) {

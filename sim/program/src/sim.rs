@@ -34,7 +34,7 @@ pub enum SimCommand {
     Run(crate::run::RunArgs),
     /// Play markets under several policies with the same photos, and compare what they cost and how late they are
     Compare(Box<crate::compare::CompareArgs>),
-    /// Try many settings of a policy on a scenario, and mark those that no other setting beats
+    /// Try many settings of a policy on a scenario, and list those that no other setting beats
     Sweep(crate::sweep::SweepArgs),
     /// Find what would make a scenario cheaper or in time: machines kept for bursts, other pools, another deadline
     Advise(crate::advise::AdviseArgs),

@@ -88,7 +88,7 @@ impl Arrivals {
             let wrong = |problem: &str, fix: &str| row.error(header.get(when), problem, fix);
             let at = instant(&row.number(when, header.get(when))?, is_dated);
             let (at, has_zone) = at.ok_or_else(|| {
-                let problem = format!("`{}` is no such time", shown(row.get(when)));
+                let problem = format!("`{}` is not a valid time", shown(row.get(when)));
                 wrong(
                     &problem,
                     "write a minute's number, or a time as 2026-03-01T12:00:00Z",
@@ -112,7 +112,7 @@ impl Arrivals {
                     let count = row.number(column, header.get(column))?.parse::<f64>().ok();
                     let count = count.filter(|count| (0.0..=PHOTOS_MAX).contains(&(count * each)));
                     count.ok_or_else(|| {
-                        let problem = format!("`{}` is no number of photos", shown(row.get(column)));
+                        let problem = format!("`{}` is not a number of photos", shown(row.get(column)));
                         row.error(header.get(column), problem, "write 0 or more")
                     })?
                 }
@@ -339,7 +339,7 @@ mod tests {
             ("photos,hour\n1,1\n", "a.csv:1: has no header"),
             (
                 "minute,photos\n1,1\nx,1\n",
-                "a.csv:3: minute: `x` is no such time",
+                "a.csv:3: minute: `x` is not a valid time",
             ),
             (
                 "minute,photos\n2,1\n1,1\n",
@@ -355,7 +355,7 @@ mod tests {
             ),
             (
                 "minute,photos\n1,-4\n",
-                "a.csv:2: photos: `-4` is no number of photos",
+                "a.csv:2: photos: `-4` is not a number of photos",
             ),
             (
                 "minute,photos\n1,1\n2,1\n",

@@ -180,7 +180,7 @@ pub fn market(
             false => Some(&*one.zone),
         };
         let zone = zone.ok_or_else(|| {
-            let many = "begin their names with one, as us-west-2b_v100_1.json";
+            let many = "begin their names with one, such as us-west-2b_v100_1.json";
             wrong(format!(
                 "has no known zone in its name, and the default zones are all in use; {many}"
             ))

@@ -106,7 +106,7 @@ pub(super) fn terms(scenario: &Scenario) -> Terms {
 
 fn pool(scenario: &Scenario, catalogue: &Catalogue, pool: &Pool) -> Result<PoolCase, PlayedError> {
     let market: &Played = &scenario.market;
-    let unknown = || PlayedError(format!("{} is no type that is known", pool.instance_type));
+    let unknown = || PlayedError(format!("{} is not a known instance type", pool.instance_type));
     let (facts, slots) = slots(catalogue, &pool.instance_type).ok_or_else(unknown)?;
     let spot = Pool {
         market: Market::Spot,

@@ -67,7 +67,7 @@ fn what_cannot_be_is_refused_with_its_line_and_field() {
         ),
         (
             schedule("0 8 * * *", "UTC") + "types = [\"m4.lage\"]\n",
-            "p:7: schedule.types have \"m4.lage\", which is no instance type",
+            "p:7: schedule.types have \"m4.lage\", which is not a known instance type",
         ),
         (
             schedule("0 8 * * *", "UTC") + "types = [\"m4.large\"]\n",

@@ -120,7 +120,7 @@ fn say(unit: Unit, value: u64) -> String {
 fn change(text: &str, there: &[Setting]) -> Result<SettingChange, Failure> {
     let bad = |field: &str, why: String| Failure::usage(format!("{field}: {why}")).at(field);
     let Some((name, value)) = text.split_once('=') else {
-        return Err(bad(text, "must be NAME=VALUE, as lease=15s".into()));
+        return Err(bad(text, "must be NAME=VALUE, such as lease=15s".into()));
     };
     let Some(setting) = there.iter().find(|one| one.name == name) else {
         let names: Vec<&str> = there.iter().map(|one| one.name.as_str()).collect();
@@ -131,7 +131,7 @@ fn change(text: &str, there: &[Setting]) -> Result<SettingChange, Failure> {
         Unit::Duration => duration(value),
         _ => value.parse().map_err(|_| {
             format!(
-                "{value:?} is no whole number; write one, as {}",
+                "{value:?} is not a whole number; write one, such as {}",
                 setting.default_value
             )
         }),
@@ -195,7 +195,7 @@ mod tests {
             ("lease=15", "lease: \"15\" not a duration"),
             (
                 "max_attempts=x",
-                "max_attempts: \"x\" is no whole number; write one, as 3",
+                "max_attempts: \"x\" is not a whole number; write one, such as 3",
             ),
             ("max_attempts=11", "max_attempts: 11 is not within 1 to 10"),
         ] {

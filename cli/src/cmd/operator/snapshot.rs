@@ -53,7 +53,7 @@ pub struct SaveArgs {
     /// The file to create. It must not exist yet; only its owner may read it
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The server to copy from; by default the first that answers. From every server, the backup has everything that
+    /// The server to copy from; by default the first that answers. With any server, the backup has everything that
     /// the cluster acknowledged up to the log index that this command prints
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
@@ -292,7 +292,7 @@ fn verify(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
     });
     ctx.out.one(&answer, |out, _| {
         out.line(&format!(
-            "{} is whole: cluster {} at index {}, digest {:032x}.",
+            "{} is intact: cluster {} at index {}, digest {:032x}.",
             file.display(),
             rebound_console::output::clean(&about.cluster.0),
             about.index,

@@ -103,9 +103,9 @@ fn table(servers: &[BuildView]) -> Table {
 fn verdict(view: &UpgradeView) -> String {
     let runs = view.version;
     match view.all_know {
-        None => format!(
-            "The cluster runs at version {runs}. Not all servers are heard, so it cannot be raised now."
-        ),
+        None => {
+            format!("The cluster runs at version {runs}. Not all servers answer, so it cannot be raised now.")
+        }
         Some(all) if all > runs => format!(
             "The cluster runs at version {runs}, and all servers know {all}: `rebound operator upgrade finalize` \
              raises it, without a way back."
@@ -146,6 +146,6 @@ mod tests {
         let ready = said(vec![member(1, 2, false), member(2, 2, false)]);
         assert!(ready.contains("all servers know 2"), "{ready}");
         let silent = said(vec![member(1, 2, false), member(2, 2, true)]);
-        assert!(silent.contains("Not all servers are heard"), "{silent}");
+        assert!(silent.contains("Not all servers answer"), "{silent}");
     }
 }

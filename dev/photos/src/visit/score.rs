@@ -95,7 +95,7 @@ pub struct Mistake {
 pub enum ScoreError {
     #[error("{path} cannot be read: {source}")]
     Read { path: PathBuf, source: io::Error },
-    #[error("{path}: report {number} is none: {source}; give reports as JSON, one after the other")]
+    #[error("{path}: report {number} is invalid: {source}; give reports as JSON, one after the other")]
     NoReport {
         path: PathBuf,
         number: usize,
@@ -109,7 +109,7 @@ pub enum ScoreError {
     },
     #[error("{0} holds no report; give reports as JSON, one after the other")]
     Empty(PathBuf),
-    #[error("{path} is no truth of a visit: {source}; render the visits anew")]
+    #[error("{path} is not a ground truth of a visit: {source}; render the visits anew")]
     BadTruth {
         path: PathBuf,
         source: serde_json::Error,

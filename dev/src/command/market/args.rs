@@ -175,7 +175,7 @@ impl LiveArgs {
 fn listed(path: &Path) -> Result<OnDemand, Failure> {
     let wrong = |why: String| Failure::usage(why).at("--on-demand");
     let bytes = file::bytes(path);
-    let bytes = bytes.map_err(|error| wrong(format!("{error}; or write TYPE=USD, as m4.large=0.1")))?;
+    let bytes = bytes.map_err(|error| wrong(format!("{error}; or write TYPE=USD, such as m4.large=0.1")))?;
     let parsed = feed::parse(&file::name(path), bytes, &ZoneNames::new(), None);
     match parsed.map_err(|error| wrong(error.to_string()))? {
         (_, Parsed::OnDemand(list)) => Ok(list),
@@ -246,7 +246,7 @@ impl MarketArgs {
         let mut own = OnDemand::new(None);
         for text in &self.on_demand {
             let bad = |why: &str| {
-                Failure::usage(format!("{why}: write TYPE=USD, as m4.large=0.1")).at("--on-demand")
+                Failure::usage(format!("{why}: write TYPE=USD, such as m4.large=0.1")).at("--on-demand")
             };
             let price = text.split_once('=').filter(|_| !Path::new(text).is_file());
             let Some((kind, price)) = price else {

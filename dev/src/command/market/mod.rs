@@ -352,7 +352,7 @@ fn files(played: &Played, photo: u64, own: &MarketArgs, dir: &Path) -> Result<Ma
         );
         let (_, slots) = slots(&catalogue, kind).ok_or_else(|| {
             Failure::usage(format!(
-                "{kind} is no type that is known, or has no room for a photo"
+                "{kind} is not a known instance type, or has no room for a photo"
             ))
             .at("--pools")
         })?;

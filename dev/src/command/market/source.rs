@@ -56,7 +56,7 @@ impl Source {
             Some(_) => {
                 let name = market.display();
                 return Err(Failure::usage(format!(
-                    "--market {name} is no market: write {GENERATED}auction or {GENERATED}modern, or ./{name} for a file \
+                    "--market {name} is not a market: write {GENERATED}auction or {GENERATED}modern, or ./{name} for a file \
                      of that name"
                 ))
                 .at("--market"));

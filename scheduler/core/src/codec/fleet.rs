@@ -54,7 +54,7 @@ pub fn ahead_words(ahead: &Ahead) -> String {
             format!("{day} {hour:02}:{minute:02} took up to {rate} photos an hour in past weeks")
         }
         Ahead::Burst { hot, stopped } => {
-            format!("{hot} machines that run and {stopped} that stand still are kept for a burst")
+            format!("{hot} machines that run and {stopped} that are stopped are kept for a burst")
         }
         Ahead::Cheaper { machine, extra } => {
             let extra = usd(*extra);

@@ -127,12 +127,12 @@ impl Schedule {
             Err(Rejected::Invalid { field, why })
         };
         let Ok(zone) = TimeZone::get(&self.time_zone) else {
-            let why = format!("is {:?}: write one as Europe/Berlin or UTC", self.time_zone);
+            let why = format!("is {:?}: write one such as Europe/Berlin or UTC", self.time_zone);
             return no("schedule.time_zone", why);
         };
         let Ok(cron) = Cron::from_str(&self.cron) else {
             let why = format!(
-                "is {:?}: {}; write one as 45 8 * * 1-5",
+                "is {:?}: {}; write one such as 45 8 * * 1-5",
                 self.cron,
                 mistake(&self.cron)
             );
@@ -158,7 +158,7 @@ impl Schedule {
         match self.types.iter().find(|one| !is_type(one)) {
             Some(one) => no(
                 "schedule.types",
-                format!("have {one:?}, which is no instance type; write one as m4.large"),
+                format!("have {one:?}, which is not an instance type; write one such as m4.large"),
             ),
             None if self.types.iter().enumerate().any(again) => {
                 no("schedule.types", "name one twice".to_owned())

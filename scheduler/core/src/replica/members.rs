@@ -336,7 +336,7 @@ impl Replica {
             .count();
         if voters.len() > 1 && voters.contains(&to.id) && alive <= voters.len() / 2 {
             let why = format!(
-                "without server {}, {alive} of {} voters are alive, which is no majority: start or add others first",
+                "without server {}, {alive} of {} voters are alive, which is not a majority: start or add others first",
                 to.id,
                 voters.len()
             );
@@ -445,7 +445,7 @@ impl Replica {
         };
         if member.peer != new.peer {
             let why = format!(
-                "server {id} was added with the address {}, and listens on {}; correct either",
+                "server {id} was added with the address {}, and listens on {}; correct one of them",
                 member.peer, new.peer
             );
             return Err(invalid("peer", why));

@@ -133,7 +133,7 @@ pub fn event(names: &Names, event: &Event) -> String {
         }
         Fact::MemberBuild { server, build } => format!("server {server} runs {build}"),
         Fact::MemberLeaving { server } => format!("server {server} goes: joint from here"),
-        Fact::MemberRemoved { server } => format!("server {server} is no member any more"),
+        Fact::MemberRemoved { server } => format!("server {server} is no longer a member"),
         Fact::MembersSettled { voters } => {
             let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
             format!("voters are {}", voters.join(" "))

@@ -74,7 +74,7 @@ impl Failed {
                 Failed {
                     meaning: meaning(code, status),
                     why: match code {
-                        "" => format!("an answer that is none of EC2's, with HTTP status {status}"),
+                        "" => format!("an answer that is not EC2's, with HTTP status {status}"),
                         _ => format!("{code}: {words}"),
                     },
                 }
@@ -152,8 +152,9 @@ impl Ec2 {
             | CloudCall::List { region } => region,
         };
         let Some(own) = self.regions.get(region) else {
-            let why =
-                format!("{region} is no region of this server's configuration: add it to [[cloud.region]]");
+            let why = format!(
+                "{region} is not a region of this server's configuration: add it to [[cloud.region]]"
+            );
             tracing::warn!(why, "a call was not made");
             return match call {
                 // An earlier leader may have had this region in its configuration, and may already have made this

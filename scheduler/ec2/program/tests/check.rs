@@ -280,7 +280,7 @@ async fn an_account_without_values_of_its_own_has_the_default_quotas() {
     let found = found(answers, 5).await;
     let spot = says(&found, "quota, spot");
     assert_eq!(spot, Ok("standard: 0 of 5 vCPUs used (L-34B43A08)".to_owned()));
-    let on_demand = says(&found, "quota, on-demand").expect("an unknown value is no fault");
+    let on_demand = says(&found, "quota, on-demand").expect("an unknown value is not a fault");
     assert!(
         on_demand.starts_with("standard: not told (L-1216C47A"),
         "{on_demand}"

@@ -203,7 +203,7 @@ async fn a_build_that_the_cluster_has_outgrown_is_refused_by_name_and_for_good()
         status.message(),
         "server 3 runs build \"0.1.0\": the cluster runs at version 2, but this build only knows version 1: it is too \
          old. Start a build that knows version 2; since the upgrade was finalized there is no way back to this one but \
-         a backup of before"
+         an earlier backup"
     );
     assert_eq!(super::super::refused_for_good(&status), Some(Kind::OtherVersion));
     let said_nothing = v1::PeerHello {

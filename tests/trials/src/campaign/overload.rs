@@ -150,7 +150,7 @@ fn check(args: &OverloadArgs) -> Result<(), Failure> {
     let own = [WORK, "noop"].contains(&args.recogniser.as_str());
     match (&args.photo, own) {
         (None, false) => Err(Failure::usage("is needed for such a recogniser").at("--photo")),
-        (Some(photo), false) if !photo.is_file() => Err(Failure::usage("is no file").at("--photo")),
+        (Some(photo), false) if !photo.is_file() => Err(Failure::usage("is not a file").at("--photo")),
         _ => Ok(()),
     }
 }

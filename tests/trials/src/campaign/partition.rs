@@ -40,7 +40,7 @@ pub enum Break {
     Ring,
     /// The leader is isolated and reconnected, every second
     Flap,
-    /// 30 of a hundred packets among servers and agents are lost
+    /// 30 % of the packets among servers and agents are lost
     Loss,
     /// The agents and the leader cannot reach each other
     Agents,

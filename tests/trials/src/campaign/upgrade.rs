@@ -52,7 +52,7 @@ pub async fn run(ctx: &mut Context, args: UpgradeArgs) -> Result<Exit, Failure> 
     let beside = args.next.with_file_name("rebound-agent");
     for file in [&args.next, &beside] {
         if !file.is_file() {
-            return Err(Failure::usage(format!("{} is no program", file.display())).at("--next"));
+            return Err(Failure::usage(format!("{} is not a program", file.display())).at("--next"));
         }
     }
     let work = async |stage: Stage<'_, '_, Step, ()>| upgrade(stage, &args).await;

@@ -170,10 +170,10 @@ fn what_cannot_be_scored_is_named() {
     };
     let good = report(1, json!([])).to_string();
     refused("", "holds no report");
-    refused(&format!("{good}{{}}"), "report 2 is none");
+    refused(&format!("{good}{{}}"), "report 2 is invalid");
     refused(&good.replace("\"format\":1", "\"format\":99"), "has format 99");
     refused(&good.replace("S0001", "S0002"), "no visit to store \"S0002\"");
     let truth = folder.path().join("visit-0001/truth.json");
     std::fs::write(&truth, "{}").expect("writes");
-    refused(&good, "is no truth");
+    refused(&good, "is not a ground truth");
 }

@@ -158,7 +158,7 @@ pub(super) fn check_regives(state: &State, seen: &Observation, plan: &Plan) -> R
                 && (tail.first..=tail.last).contains(&piece.first)
                 && piece.first + piece.count - 1 <= tail.last
         });
-        prop_assert!(tail.is_some(), "{piece:?} is no tail");
+        prop_assert!(tail.is_some(), "{piece:?} is not a tail");
         let Some(tail) = tail else { continue };
         let place = tail.before + (piece.first - tail.first);
         prop_assert!(place >= u64::from(tail.slots), "{piece:?} is about to start");

@@ -316,7 +316,11 @@ fn a_token_for_calls_is_not_redeemed_and_its_last_use_is_known() {
     for hash in [[2; 32], [3; 32]] {
         let changed = log.state.access().changed();
         log.apply(Command::SecretUsed { hash }).unwrap();
-        assert_eq!(log.state.access().changed(), changed, "it is no token for calls");
+        assert_eq!(
+            log.state.access().changed(),
+            changed,
+            "it is not a token for calls"
+        );
     }
 }
 
