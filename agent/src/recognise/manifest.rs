@@ -106,7 +106,7 @@ pub struct FileEntry {
     pub sha256: String,
 }
 
-/// Limits of a recogniser for the photos that it gets.
+/// A recogniser's limits on the size of a photo and on the time to process it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {

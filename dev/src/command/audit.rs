@@ -30,8 +30,8 @@ pub struct Audit {
     pub recorded_twice: u64,
     /// How many results may be recorded, according to the audit's own model of the cluster.
     pub allowed: u64,
-    /// How many results that workers reported the servers should have refused, according to the audit's own model of
-    /// the cluster.
+    /// Number of reported results that the servers should have refused, according to the audit's own model of the
+    /// cluster.
     pub refused: u64,
     /// Whether each server's state has the same digest as the state that the audit gets by replaying the log. Digests
     /// are compared at each server's last applied index and at every 1 000th index.

@@ -1,4 +1,4 @@
-//! Loads the buying policy of a run, and puts it in force.
+//! Loads the buying policy for `rebound dev --market`, and applies it to the cluster.
 
 use rebound_client::Client;
 use rebound_console::exit::Failure;
@@ -8,7 +8,7 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use crate::local::asked;
 
 /// Loads a buying policy from a file, or by the name of one that ships with the program. A file without a mode gets the
-/// mode `act`, since a run is meant to buy machines.
+/// mode `act`, since `rebound dev --market` is meant to buy machines.
 pub fn load(name: &str) -> Result<BuyingPolicy, Failure> {
     let policy = rebound_console::policy::load(name).map_err(|failure| failure.at("--policy"))?;
     Ok(policy.or(Mode::Act))
@@ -23,8 +23,8 @@ pub async fn apply(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure
     Ok(())
 }
 
-/// Called at the end of a run: applies `policy` again without its spare machines (idle machines kept for bursts), so
-/// that the cluster releases all machines. Does nothing if the policy keeps no spares.
+/// Applies `policy` again without its spare machines (idle machines kept for bursts), so that the cluster releases all
+/// machines. `rebound dev --market` calls this at its end. Does nothing if the policy keeps no spares.
 pub async fn keep_nothing(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure> {
     if policy.spares.is_none() {
         return Ok(());

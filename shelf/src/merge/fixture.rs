@@ -13,8 +13,9 @@ use crate::shelf::{Place, Shelf};
 pub struct Fixture {
     /// Its photos from left to right, as indexes into the list that [`fixtures`] was given.
     pub photos: Vec<u32>,
-    /// Its shelves from the top, and on each the facings that count, from left to right. A shelf on which only tags or
-    /// gaps were found is there too, and is empty.
+    /// The fixture's shelves from top to bottom, each with its facings from left to right. Duplicates, and facings that
+    /// a photo's edge cuts off, are left out. A shelf on which only tags or gaps were found is listed too, and is
+    /// empty.
     pub rows: Vec<Vec<Place>>,
 }
 

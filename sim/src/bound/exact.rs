@@ -1,4 +1,5 @@
-//! The cheapest plan with whole machines for one wave. The [bound](super::bound) may use fractions of machines.
+//! Finds the cheapest plan with whole machines for one wave: photos that arrive together and share a deadline. The
+//! [bound](super::bound), in contrast, may use fractions of machines.
 
 use rebound_core::limits::BILLED_MIN;
 use rebound_core::policy::{Step, bill};
@@ -65,7 +66,7 @@ fn room(pool: &PoolCase, from: Time, until: Time) -> u32 {
 /// Prices of a pool's machines between two times.
 fn prices(pool: &PoolCase, from: u64, until: u64) -> Vec<Step> {
     let before = |instant: u64| pool.prices.partition_point(|step| step.at.0 <= instant);
-    // The pool's first price also holds before its own time.
+    // If `from` is earlier than the pool's first known price, use that first price.
     let first = before(from).saturating_sub(1);
     let mut during = pool.prices[first..before(until).max(first + 1)].to_vec();
     during

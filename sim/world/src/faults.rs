@@ -74,7 +74,8 @@ impl Faults {
     /// Draws faults, load and limits. `rng` is the random generator that was derived from the seed for this purpose.
     fn draw(rng: &mut Rng, choice: &Choice) -> Faults {
         let style = rng.within(0, 99);
-        // Leave out the fault of the queue that announces photos. It is drawn below, together with the queue itself.
+        // Leave out `Kind::Queue`, the faults of the queue that announces photos. Whether they occur is drawn below,
+        // together with whether the simulation has such a queue.
         let all = Kind::ALL.iter().map(|(kind, ..)| *kind);
         let all: Vec<Kind> = all.filter(|kind| *kind != Kind::Queue).collect();
         let mut chosen = BTreeSet::new();
@@ -135,7 +136,8 @@ impl Faults {
         self.kinds.get(&kind).copied()
     }
 
-    /// The field `ppm` of the `Strength` that was drawn for this kind of fault; 0 if the kind does not occur.
+    /// The strength of this kind of fault in parts per million, such as the share of messages that it affects. Returns
+    /// 0 if the kind does not occur.
     pub fn ppm(&self, kind: Kind) -> u64 {
         self.of(kind).map_or(0, |strength| strength.ppm)
     }

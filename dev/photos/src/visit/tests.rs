@@ -30,7 +30,8 @@ fn photos_show_the_whole_fixture_and_overlap() {
                 truth.seed
             );
         }
-        // Each photo overlaps the next one on its right side: the facings that both show must be there.
+        // The right side of each photo overlaps the next photo. The facings that both show must lie in that part of the
+        // photo.
         for photo in 0..truth.photos.len() as u32 - 1 {
             let both = truth.facings.iter().filter_map(|facing| {
                 let on = |photo| facing.views.iter().find(|view| view.photo == photo);

@@ -138,7 +138,7 @@ impl Plan {
         }
     }
 
-    /// Cost of the plan, minus what commitments already pay for.
+    /// Cost of the plan in millionths of USD, minus the price of reserved machines, which are already paid for.
     fn micro_usd(&self) -> u64 {
         let each = (0..self.pools.len()).map(|pool| self.micro_usd_in(pool));
         each.sum()
@@ -155,7 +155,7 @@ impl Plan {
         let cost =
             |run: &Range<u64>| bill(&Terms::default(), &prices, at(run.start), at(run.end), false).total();
         let all: u64 = runs.iter().map(cost).sum();
-        // Add up what commitments pay, second by second, since prices change.
+        // Add up what the reserved machines save. Do so second by second, since prices change.
         let mut saved = 0;
         for second in (0..2_400).filter(|_| pool.paid > 0) {
             let is_billed = |run: &&Range<u64>| run.start <= second && second < run.end.max(run.start + 60);

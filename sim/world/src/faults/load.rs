@@ -35,7 +35,8 @@ pub struct Load {
     /// Longest time for which a server gathers inputs before it handles them together; 0: it handles each input at
     /// once.
     pub gather_max: u64,
-    /// Longest time of a sync. Installed snapshots take longer, and so do disks that a fault slows down.
+    /// Longest time that a disk sync takes. A sync may take longer if it installs a snapshot, or if a fault slows the
+    /// disk down.
     pub sync_max: u64,
     /// Longest time that the policy takes for a plan.
     pub plan_max: u64,

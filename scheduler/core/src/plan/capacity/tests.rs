@@ -93,7 +93,8 @@ fn scaling() -> BuyingPolicy {
         mode: Mode::Act,
         ready: MINUTE,
         caps,
-        // Time has no value here, so only deadlines count. The tests of the value of time are in the module `worth`.
+        // Finishing photos sooner is worth no money here, so only deadlines count. The module `worth` tests policies
+        // that pay to finish sooner.
         minute: Some(MicroUsd(0)),
         ..BuyingPolicy::default()
     }

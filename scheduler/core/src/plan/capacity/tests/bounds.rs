@@ -112,7 +112,7 @@ fn what_it_takes_to_have_no_caps_is_told_while_they_make_photos_late() {
     let then = lifted(NOW, &fleet).expect("they still are");
     assert_eq!(then.cap, Capped::Instances);
     assert!(then.instances.abs_diff(wanted.into()) <= 1, "{then:?}");
-    // During a freeze, no cap is reported as the reason for late photos.
+    // A freeze stops all launches, so `lifted` does not blame a cap for the late photos.
     fleet.control.frozen = Some(Freeze {
         by: "ann".into(),
         at: NOW,
