@@ -1,5 +1,5 @@
-//! `rebound-agent bench`: measures how many photos a second a machine recognises, and what each takes. Start with
-//! [`run`].
+//! `rebound-agent bench`: measures how many photos a second a machine recognises, and the processor time and memory
+//! that this takes. Start with [`run`].
 //!
 //! It works on photos with the agent's own [`Runner`], so with the same processes, but without a cluster. The speed can
 //! be written to a [`table`] that the pricer, the servers and the simulator read.

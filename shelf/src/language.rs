@@ -46,7 +46,7 @@ pub struct Texts {
     pub date: fn(Date) -> String,
 
     // Sentences.
-    /// What to do with the product of this name, and why.
+    /// Tells the rep what to do with a product, and why. Takes the product's name and the rep's task.
     pub action: fn(&str, &Task) -> String,
     /// Asks the rep to take a photo again. Takes the photo's number, from 1, and the reasons: texts of
     /// [`Texts::fault`], separated by commas.
@@ -66,8 +66,8 @@ pub struct Texts {
     pub not_checked: &'static str,
     pub photos: &'static str,
 
-    // The state of the report.
-    /// How many of the photos have been read.
+    // Texts about the state of the report.
+    /// Says how many of the visit's photos have been read.
     pub photos_read: fn(u32, u32) -> String,
     /// The report is preliminary.
     pub incomplete: &'static str,

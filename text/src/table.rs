@@ -55,7 +55,8 @@ pub struct Row<'a> {
 }
 
 impl<'a> Table<'a> {
-    /// Finds the table whose header `is_header` accepts, below any titles. `None` if there is none.
+    /// Finds the table whose header `is_header` accepts, or returns `None`. Skips lines above the header, such as the
+    /// title of an export.
     pub fn find(file: &'a str, text: &'a str, is_header: impl Fn(&Row<'a>) -> bool) -> Option<Self> {
         Self::search(file, text, LINES_ABOVE_MAX + 1, is_header)
     }
@@ -273,11 +274,11 @@ impl Row<'_> {
             .unwrap_or(0)
     }
 
-    /// The number in a cell, with a point before its decimals and nothing between thousands. Other text stays as it is.
+    /// The number in a cell, with `.` as its decimal mark and no thousands separators. Other text stays as it is.
     ///
     /// # Errors
     ///
-    /// If neither the number nor the rest of the table says whether its mark is before decimals or between thousands.
+    /// If a number such as `1,234` is ambiguous, and the rest of the table does not show the decimal mark either.
     pub fn number(&self, column: usize, field: &str) -> Result<Cow<'_, str>, FileError> {
         self.plain_number(self.get(column), field)
     }

@@ -76,7 +76,7 @@ pub struct ClassifierSettings {
     pub channels: Channels,
     /// Subtracted from each colour value (0 to 255); one number per channel.
     pub mean: [f32; 3],
-    /// After the subtraction each colour value is divided by this; one number per channel.
+    /// Each colour value is divided by this after `mean` has been subtracted; one number per channel.
     pub scale: [f32; 3],
     /// Number of labels in a result, most probable first.
     pub top: usize,

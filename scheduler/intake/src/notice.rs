@@ -54,7 +54,8 @@ pub type Marker<'a> = Option<&'a str>;
 ///
 /// # Errors
 ///
-/// What is wrong with the message, for people, if it cannot be parsed, all its parts are faulty, or it has too many.
+/// Returns an error text if the message cannot be parsed, if all its parts are faulty, or if it contains more than
+/// `NOTICES_MAX` notices.
 pub fn read(body: &str, marker: Marker) -> Result<Heard, String> {
     let value: Value = serde_json::from_str(body).map_err(|error| format!("is not JSON: {error}"))?;
     let heard = heard(value, marker, true)?;

@@ -134,7 +134,8 @@ impl Page<'_> {
         section(texts.planograms, &content)
     }
 
-    /// The products that were not checked, by reason, and the displays.
+    /// The page's section on what could not be checked. It lists the unchecked products, grouped by reason, and then
+    /// each unchecked display with its reason.
     pub fn not_checked(&self) -> Markup {
         let mut reasons: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for product in &self.report.not_checked {

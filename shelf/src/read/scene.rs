@@ -12,7 +12,8 @@ const EACH_MAX: usize = 500;
 /// A number without a decimal separator is a price only if its height is at least this fraction of the median height of
 /// the other prices.
 const PRICE_HEIGHT: f64 = 0.75;
-/// Least space without text between two rows on a photo without price tags, in heights of a line of text.
+/// On a photo without price tags, a vertical gap between texts separates two rows of products if it is more than this
+/// many times as high as the median line of text.
 const BETWEEN_ROWS: f64 = 2.5;
 
 /// A photo's words and objects.
@@ -129,7 +130,8 @@ impl<'a> Scene<'a> {
         self.edges.add_missing(&things.collect::<Vec<_>>());
     }
 
-    /// Leaves out prices that are on no edge, and the smaller ones of several prices on one tag, such as the old price.
+    /// Drops prices that are not on the edge of a shelf. If a tag shows several prices, such as an old and a new one,
+    /// keeps only the price in the largest print.
     fn keep_largest_prints(&mut self) {
         let mut tags = std::mem::take(&mut self.tags);
         tags.sort_by(|one, other| {
@@ -174,7 +176,7 @@ impl<'a> Thing<'a> {
         }
     }
 
-    /// The price tag that this object is. If several prices are printed on it, the largest print counts.
+    /// Reads this object as a price tag. If it shows several prices, takes the one in the largest print.
     fn label(&self) -> Label {
         let prices =
             self.texts

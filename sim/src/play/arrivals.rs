@@ -154,10 +154,11 @@ impl Arrivals {
         })
     }
 
-    /// The photos that arrive in a played period, and remarks for people.
+    /// Returns the photos that arrive in the simulated period from `from` to `until`, and notes for the user.
     ///
-    /// Photos keep their dates if the recording overlaps that period, else their time of day. If the period ends before
-    /// that time of day, or the recording has only numbers of minutes, its first photos come when the period begins.
+    /// If the recording overlaps the period, the photos keep their dates. Otherwise they keep only their time of day.
+    /// The first photos arrive at `from` instead if the period ends before their time of day, or if the recording has
+    /// minute numbers and no dates.
     ///
     /// # Errors
     ///
@@ -239,7 +240,7 @@ mod tests {
 
     const SPAN: (Time, Time) = (Time(1_000 * SECOND), Time(1_180 * SECOND));
 
-    /// The photos that are played, as pairs of the second and the number of photos, and the notes for people.
+    /// What `play` returns: the arrivals as pairs (time in seconds, number of photos), and the notes for the user.
     type Heard = (Vec<(u64, u64)>, Vec<String>);
 
     fn play(text: &str, each: f64, span: (Time, Time)) -> Result<Heard, String> {

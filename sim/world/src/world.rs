@@ -225,7 +225,7 @@ pub(crate) enum Happening {
     },
     /// The storm ends: no more faults begin.
     Calm,
-    /// After the storm, checks whether everything has converged.
+    /// Checks whether everything has converged, once the period of faults (the storm) has ended.
     Look,
 }
 

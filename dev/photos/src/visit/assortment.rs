@@ -22,7 +22,7 @@ pub const HIGH_UNITS: f32 = 234.0;
 const MM_PER_UNIT: f32 = 0.8;
 /// The number of manufacturers. Brands are assigned to them round-robin.
 const MANUFACTURERS: usize = 7;
-/// The first this many manufacturers belong to the customer. The others are competitors.
+/// How many of the manufacturers belong to the customer. They come first; the others are competitors.
 const OWN_MANUFACTURERS: usize = 3;
 
 /// The products of all stores. Their sizes and prices depend on the random seed of the whole set of visits.

@@ -45,7 +45,8 @@ pub struct Noise {
     pub misread: usize,
     /// How many pixels boxes are off at most.
     pub off: f64,
-    /// How much the camera is rolled and turned at most, as slopes.
+    /// The camera's maximum rotation around its line of sight (`roll`) and to the left or right (`turn`). Both are
+    /// slopes, not angles.
     pub roll: f64,
     pub turn: f64,
 }

@@ -86,8 +86,8 @@ impl State {
         validate::secret(purpose, lasts, uses)?;
         purpose.subject().map_or(Ok(None), |user| self.role_of(user))?;
         match self.access.secret(hash) {
-            // Reject a valid secret that is added again for another purpose: one user could get the certificate of
-            // another.
+            // Reject a valid secret that is added again for another purpose. Otherwise one user could get the
+            // certificate of another user.
             Some(one) if one.is_valid(context.at) && one.purpose != *purpose => {
                 return Err(Rejected::Conflict { what: "hash" });
             }
