@@ -45,8 +45,8 @@ impl Shelf {
     }
 }
 
-/// Packs that a side of the photo cuts off, and price tags beside that side. They do not count, because the next photo
-/// should show them whole.
+/// Packs that the photo's left or right edge cuts off, and price tags near these edges that belong to no whole pack or
+/// gap. The report does not count them, because the next photo should show them whole.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cut {
     pub facings: Vec<Part>,

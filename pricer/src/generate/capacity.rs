@@ -1,8 +1,9 @@
-//! Capacity that comes and goes independently of the price.
+//! Generates spot capacity that comes and goes independently of the price.
 //!
-//! Periods with and without a machine alternate, and each length is drawn independently. A generated series has the
-//! recording's share of time with a machine and its losses per instance-hour, but no daily patterns and no correlation
-//! between zones. Zones fail mostly independently, so each series needs a random generator of its own.
+//! A generated series alternates between periods in which a machine is available and periods in which none is. The
+//! length of each period is drawn independently. The series matches the recording that the model was fitted to in two
+//! figures: the share of time with a machine, and the losses per instance-hour. It has no daily patterns and no
+//! correlation between zones. Zones fail mostly independently, so each series needs a random generator of its own.
 
 use rand::RngCore;
 use rebound_core::types::SECOND;
@@ -22,7 +23,7 @@ const BY_CHANCE: [u64; 16] = [
 /// Maximum number of periods in one series, so that very short periods cannot fill the memory.
 const SPELLS_MAX: usize = 4_000_000;
 
-/// Fitted lengths of the periods with and without a machine.
+/// A model of a zone's spot capacity: how long a machine stays available, and how long none is available after that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Spells {
@@ -33,8 +34,8 @@ pub struct Spells {
 }
 
 impl Spells {
-    /// Fits the lengths of the periods with and without a machine to a recording. If it has several machines, their
-    /// lifetimes are pooled. `None` if no machine was ever lost, or capacity never returned.
+    /// Fits the model to a recording of spot capacity. If the recording has several machines, their lifetimes form one
+    /// sample. Returns `None` if no machine was ever lost, or if capacity never returned.
     pub fn fit(all: &Capacity) -> Option<Self> {
         let began = all.points.first()?.0;
         let (up, some) = uptime(all);
@@ -53,11 +54,11 @@ impl Spells {
         })
     }
 
-    /// Checks whether these lengths can generate a capacity series.
+    /// Checks that a capacity series can be generated from this model.
     ///
     /// # Errors
     ///
-    /// Why no series can be generated.
+    /// Returns an error message if `up_s` or `down_s` has no period lengths to draw from.
     pub fn check(&self) -> Result<(), String> {
         if self.up_s.is_empty() || self.down_s.is_empty() {
             return Err("up_s or down_s is empty, or not as long as its sample says".into());

@@ -413,8 +413,8 @@ impl State {
     }
 
     /// Takes tasks back out of the queue if, by the state's clock, their retry backoff has not ended. This server may
-    /// have queued them as an earlier leader, when its clock was ahead of the last entry's time. A new leader's clock
-    /// continues from that entry's time.
+    /// have queued such tasks while it led in an earlier term, because its clock then ran ahead of the last entry's
+    /// time. A new leader's clock continues from that entry's time, so the tasks must wait again.
     pub fn unripen(&mut self) {
         for (env, job) in self.retries.unripen(self.now()) {
             self.requeue(env, job);

@@ -30,7 +30,7 @@ struct Detail {
 ///
 /// # Errors
 ///
-/// What is wrong with the message, for people.
+/// Returns an error message if the JSON or the time of an interruption warning cannot be parsed.
 pub fn read(body: &str) -> Result<Option<News>, String> {
     let event: Event = serde_json::from_str(body).map_err(|error| error.to_string())?;
     let what = match event.kind.as_str() {

@@ -90,8 +90,8 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// The number that stands for this product or brand. `None` unless a facing has this product, or has this brand and
-    /// no known product.
+    /// The number that stands for this product or brand. A product has a number if a facing shows it. A brand has one
+    /// if a facing of an unknown product shows it. Returns `None` for all other names.
     pub fn name(&self, name: &str) -> Option<u32> {
         self.names.get(name).copied()
     }

@@ -12,8 +12,8 @@ use super::{NotChecked, Task, WhyNotChecked};
 /// What was found out about the must-stock products.
 #[derive(Default)]
 pub struct Stock {
-    /// Number of must-stock products that were seen. A product counts only if the photos are sufficient to report it as
-    /// missing, had it not been seen.
+    /// Number of must-stock products that were seen. A product counts only if the photos cover enough of the shelves to
+    /// tell whether it is missing. The same condition applies to `missing`.
     pub seen: u32,
     pub missing: u32,
     pub not_checked: Vec<NotChecked>,

@@ -139,8 +139,8 @@ fn late_photos_wait_for_a_machine_that_boots_anyway() {
     // Nine machines finish the 5 400 photos that must be in time in 300 s, and then the 600 late ones in 33 s.
     is_near(of(&one).boot_aware_micro_usd, 9 * 330 * 100 + 300 * 100);
     one.late = 6_000;
-    // A single machine has 3 000 s until the end, enough for all photos. So only one boot is added to the cost of the
-    // work.
+    // The simulated hour ends 3 000 s after the photos arrive, which is enough for one machine to process them all. So
+    // only one boot is added to the cost of the work.
     let all = of(&one).boot_aware_micro_usd;
     assert!((300_000..303_700).contains(&all), "{all}");
     // Photos that may be late wait until the price falls.
@@ -154,7 +154,8 @@ fn machines_that_are_there_boot_no_more() {
     let mut one = case(6_000);
     one.waves[0].at = at(0);
     one.pools[0].there = 4;
-    // No machine can boot before the beginning, so new ones have only 270 s for the remaining photos.
+    // The photos arrive as the simulation begins, so no machine can boot in advance. After a boot of 30 s, new machines
+    // have only 270 s for the photos that the four running machines cannot do.
     let left = 6_000 - 4 * 600;
     is_near(
         of(&one).boot_aware_micro_usd,
@@ -174,8 +175,9 @@ fn machines_that_are_paid_for_cost_nothing_more() {
 
 #[test]
 fn the_second_of_two_machines_is_paid_for_only_while_there_are_two() {
-    // Two machines are needed for ten seconds, but only one is prepaid. In the cheapest plan the first machine ends
-    // after these seconds, and the prepayment then covers the second. So only ten seconds cost extra.
+    // Two machines work for ten seconds, and each is billed for a minute. A reservation pays for one machine at a time.
+    // In the cheapest plan, the first machine ends after the ten seconds, and the reservation then pays for the rest of
+    // the second machine's minute. So only ten seconds cost extra.
     let mut one = case(40);
     one.deadline_us = 10 * SECOND;
     one.pools[0].boot_us = 0;
@@ -224,7 +226,8 @@ fn what_no_machines_can_do_in_time_may_be_late() {
     let found = of(&one);
     assert!((3_000..3_100).contains(&found.late), "{found:?}");
     is_near(found.boot_aware_micro_usd, 5 * 630 * 100);
-    // A single machine has 3 000 s until the end: enough for 6 000 photos, but not for 6 100.
+    // The simulated hour ends 3 000 s after the photos arrive. In that time, one machine can process 6 000 photos, but
+    // not 6 100.
     (one.vcpus, one.waves[0].photos) = (2, 6_100);
     assert!(
         bound(&one)
@@ -321,8 +324,9 @@ fn who_ends_within_the_first_minute_pays_for_it_but_leaves_the_place() {
     let mut case = case(20);
     case.pools[0].boot_us = 0;
     let steps = Steps::new(&case);
-    // A machine can process twenty photos in ten seconds, and they are worth more than its minimum charge of a minute.
-    // Before and after these seconds, the rent for the pool's capacity is very high.
+    // From second 600 to 610, a machine can process twenty photos. Their value exceeds the machine's minimum charge of
+    // one minute. At all other times, the rent (the price that the bound puts on the pool's scarce capacity) is very
+    // high.
     let mut photo = vec![0; steps.count];
     photo[600..610].fill(400 * HOUR);
     let mut worth = Worth::of(photo, 0, &steps);

@@ -1,5 +1,5 @@
-//! Submits the photos of a run on a replayed market, each job at its time by the market's clock, and keeps what was
-//! acknowledged.
+//! Submits photos to a cluster that runs on a replayed market. Each job is submitted when it is due by the market's
+//! clock. The acknowledged jobs are recorded.
 
 use std::sync::Arc;
 

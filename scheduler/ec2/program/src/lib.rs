@@ -57,7 +57,7 @@ struct Own {
 /// Why a request to EC2 failed.
 struct Failed {
     meaning: Meaning,
-    /// What went wrong, for people: EC2's error code and message, if it gave any.
+    /// The error message. It consists of EC2's error code and message, if EC2 gave any.
     why: String,
 }
 
@@ -96,8 +96,8 @@ impl Failed {
             Meaning::Throttled => CloudOutcome::Retry { after: THROTTLED_FOR },
             Meaning::Later | Meaning::OfOne => CloudOutcome::Retry { after: 0 },
             Meaning::Refused => CloudOutcome::Refused { why: self.why },
-            // A report of missing capacity must name the requested machines, which only the caller knows. So the caller
-            // must handle `Lacks` itself; here it counts as an unknown outcome.
+            // The outcome for missing capacity must name the requested machines, which only the caller knows. So the
+            // caller must handle `Lacks` itself; here it counts as an unknown outcome.
             Meaning::Lacks(_) | Meaning::Unknown => CloudOutcome::Unknown,
         }
     }

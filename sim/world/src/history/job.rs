@@ -1,8 +1,9 @@
-//! A sequential model of one job: which answers about it are possible, one after another.
+//! A sequential model of one job. It decides whether calls about the job, made one after another, could get the answers
+//! that they got.
 //!
 //! Between the calls, workers finish the job's tasks, and an open job may close by itself when its time is over. The
-//! history does not contain these steps. They are never undone, so the model keeps the progress that calls have seen as
-//! a lower bound.
+//! history of calls does not contain these steps, but they are never undone. So the model assumes that the job has
+//! progressed at least as far as earlier answers showed.
 
 use rebound_core::state::Phase;
 use rebound_core::types::Index;
@@ -54,8 +55,8 @@ pub enum Stage {
     Unknown,
     Open,
     Closed,
-    /// A cancel took effect when the job was closed, or may have been. The job is now either done (if all its photos
-    /// had ended before the cancel) or cancelled. No answer has shown yet which.
+    /// The job got a cancel at a time when it may already have been closed. If it was closed and all its photos had
+    /// ended, it is done; otherwise it is cancelled. No answer has shown yet which of the two it is.
     Over,
     Done,
     Cancelled,

@@ -1,13 +1,14 @@
-//! How soon photos should be done where no deadline asks for more speed: what a minute is worth, compared with what it
-//! costs.
+//! Decides how soon photos should be done when no deadline demands more speed. It weighs the value of finishing a
+//! minute sooner against the cost of the extra machines.
 //!
-//! Photos need the same machine time, however many machines share it. To be done faster, they need more machines, and
-//! each costs a boot. If photos cost `c` each, and machines need the time `b` to be ready and then work for the time
-//! `t`, the boots cost `c·b/t` for each photo. Photos wait for `t/2` on average while machines work, which costs
-//! `v·t/2` if their time is worth `v`. The sum is least for `t = √(2·b·c/v)`, for a burst of any size.
+//! Photos need the same machine time, however many machines share it. Finishing sooner takes more machines, and each
+//! must be paid for while it boots. Suppose that a photo costs `c`, and that machines boot for the time `b` and then
+//! work for the time `t`. The boots then add `c·b/t` to the cost of each photo. A photo waits for `t/2` on average
+//! while the machines work. If waiting costs `v` per unit of time, that adds `v·t/2`. The sum is least for `t =
+//! √(2·b·c/v)`, for a burst of any size.
 //!
-//! [`works_for`] is this time. [`worthwhile`] finds the purchase with the least sum, given whole machines, present ones
-//! and several prices.
+//! [`works_for`] computes this time. [`worthwhile`] finds the purchase with the least sum. It also considers that
+//! machines are bought whole, that some exist already, and that their prices differ.
 
 use std::collections::BTreeMap;
 
@@ -72,8 +73,9 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
 }
 
 /// How many more photos of a burst are expected within seconds. The result is capped at the number of unfinished
-/// photos, because cancelled or finished photos are no sign of a burst. It is 0 if finishing sooner has no value: if
-/// the expected photos never arrive, the extra machines only speed up other photos.
+/// photos, because cancelled or finished photos are no sign of a burst. The result is 0 if finishing sooner has no
+/// value. Machines bought for the expected photos would then be wasted if those never arrive, since all they could do
+/// is finish other photos sooner.
 pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
     let expected = fleet.haste.soon.get(&need.spec).copied();
     let expected = expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0);
@@ -131,8 +133,9 @@ pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Op
     Sums::new(fleet, need, queue).best(&rows, &Room::new(now, fleet), need.env, least)
 }
 
-/// Like [`worthwhile`], but buys at least enough machines to meet a deadline; `want` is the work that they must do.
-/// `None` if the caps allow too few machines of every size, or if finishing sooner has no value.
+/// Like [`worthwhile`], but buys at least enough machines to meet a deadline. `want` is the work that the new machines
+/// must finish by then. Returns `None` if no machine size can do that work within the caps, or if finishing sooner has
+/// no value.
 pub fn in_time(fleet: &Fleet, gap: &Gap, rows: &[Row], room: &Room, want: Want) -> Option<Worthwhile> {
     let need = fleet.needs.iter().find(|need| need.spec == gap.spec)?;
     let queue = Queue {
@@ -224,8 +227,9 @@ impl Sums<'_> {
             return u128::MAX;
         };
         let works = ends.saturating_sub(ready);
-        // Photos wait for half the time until the last one is done, on average. But new machines do nothing before they
-        // are ready.
+        // Sum the waiting times of all photos. Present and coming machines count as working from now until `ends`, so
+        // their photos wait `ends / 2` on average. New machines start at `ready`, so their photos wait `(ready + ends)
+        // / 2`.
         let waits = (self.rate * ends).saturating_mul(ends) + (new * works).saturating_mul(ends + ready);
         let waits = (waits / (2 * RATE)).saturating_mul(self.minute) / u128::from(MINUTE);
         let photos = self.rate * ends / RATE * self.costs + new * works / RATE * u128::from(row.total);

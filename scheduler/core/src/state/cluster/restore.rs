@@ -16,9 +16,11 @@ impl State {
     /// Gives the state a new cluster id and new servers.
     ///
     /// All sessions end, because each session belongs to one cluster. The tasks that their workers held go back into
-    /// the queue, however many attempts they lost before. Only late tasks of jobs that drop late photos fail. New
-    /// fences are greater than this entry's index. The old cluster may have given the same fences after the backup, but
-    /// those are valid in no session of the new cluster.
+    /// the queue, however many attempts they lost before. There is one exception: a late task fails if its job drops
+    /// late photos.
+    ///
+    /// New fences are greater than this entry's index. The old cluster may have given the same fences after the backup,
+    /// but those are valid in no session of the new cluster.
     pub(crate) fn restore(
         &mut self,
         context: &mut Context,
