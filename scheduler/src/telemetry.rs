@@ -349,8 +349,8 @@ pub(crate) fn peer_dropped(to: ReplicaId) {
     counter!("rebound_peer_messages_dropped_total", "peer" => to.to_string()).increment(1);
 }
 
-/// Lengths of the queues in front of the replica, and the numbers of open questions and streams. `peer_bytes` counts
-/// the bytes queued for other servers, and `ask_bytes` the bytes of questions queued for the replica.
+/// Lengths of the queues in front of the replica, and the numbers of unanswered requests and open streams. `peer_bytes`
+/// counts the bytes queued for other servers, and `ask_bytes` the bytes of requests queued for the replica.
 pub(crate) struct Queues {
     pub peers: usize,
     pub asks: usize,

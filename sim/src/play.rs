@@ -194,8 +194,8 @@ pub fn measured_photo(
     Some(((mean as f64 / mean_to_median) as u64).max(1))
 }
 
-/// What the pricer knows about a market at the start: prices on demand, and speeds. `photo` returns the time of a photo
-/// in a slot of an instance type, in µs.
+/// What the pricer knows about a market at the start: the on-demand price and the throughput of each instance type.
+/// `photo` returns how many µs one slot of the given instance type needs for a photo.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Tests that each house rule finds a breach, and accepts similar text that is fine.
+//! Tests the checks of the project's coding rules. Each check must report a violation, and accept similar text that
+//! follows the rule.
 
 use super::*;
 

@@ -106,7 +106,7 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
     let begins = Time(now.0.saturating_sub(KEPT_FOR));
     let mut since = known.last().map_or(begins, |last| last.at);
     for told in &known {
-        // Ignore it if the price book rejects this price: the price was checked when it was written to the file.
+        // Ignore any error from the price book: this price was already checked when it was written to the file.
         let _ = book.note(&told.pool, told.at, told.micros, now);
     }
     let history = History::new(region, &args.ask.access()).await;

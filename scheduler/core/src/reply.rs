@@ -47,7 +47,8 @@ pub enum Reply {
     /// The answer to a probe, with which a client tests whether the cluster accepts writes. `count`: the environment's
     /// number of probes so far. `index`: the log index of this probe.
     Counted { count: u64, index: Index },
-    /// How many pieces of the plan were adopted, and how many were dropped because they no longer fitted.
+    /// A plan was applied. `runs` counts its decisions that took effect, such as assignments of tasks or launches.
+    /// `dropped` counts those that were skipped because the current state no longer allows them.
     Adopted { runs: usize, dropped: usize },
     /// What the cluster's clock shows after the command to set it forward.
     Clock { now: Time },
@@ -67,8 +68,8 @@ pub enum Reply {
     },
 }
 
-/// Why an entry was rejected, or a request before it became an entry. Asking again gives the same answer until
-/// something else changes.
+/// Why a log entry was rejected, or why a request was rejected before it reached the log. Asking again gives the same
+/// answer until something else changes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
     /// The item does not exist, or it belongs to another environment. Both get the same answer.

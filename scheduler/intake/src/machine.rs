@@ -78,8 +78,9 @@ impl Machine {
         HELD_MAX.saturating_sub(self.held.len())
     }
 
-    /// Takes a message. Returns the number of its irrelevant parts, such as deletions. `kept`: ignore the faulty parts
-    /// of the message, because the caller has dealt with them already.
+    /// Processes a message from the queue. Returns how many of its parts are irrelevant, such as S3 events about
+    /// deleted objects. If `kept` is true, ignores the message's faulty parts, because the caller has dealt with them
+    /// already.
     ///
     /// # Errors
     ///

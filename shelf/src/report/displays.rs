@@ -1,4 +1,4 @@
-//! Compares the displays on the photos with those that were agreed. Start with [`checks`].
+//! Compares the displays on the photos with the displays that the store has agreed to set up. Start with [`checks`].
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use crate::visit::{Outcome, Photo};
 use super::rules::Rules;
 use super::{DisplayCheck, Retake, WhyNoDisplays};
 
-/// Compares displays by brand. `shelves` has what was read on `photos`. The result is empty if displays were neither
-/// agreed nor found.
+/// For each brand, compares the number of displays found with the number that the store has agreed to set up. `shelves`
+/// holds what was read on `photos`. The result is empty if no displays were agreed and none were found.
 pub fn checks(
     photos: &[&Photo],
     shelves: &[Option<Shelf>],
@@ -61,8 +61,8 @@ pub fn checks(
     checks.collect()
 }
 
-/// Whether a detector that knows displays has looked at all photos that were read. All photos of a job go through one
-/// recogniser, so a display on one photo proves this for the whole job.
+/// True if a detector that can find displays has processed every photo that was read. All photos of a job go through
+/// one recogniser. So a display on one photo proves that the whole job had such a detector.
 fn were_sought(photos: &[&Photo], shelves: &[Option<Shelf>]) -> bool {
     let knows = |(photo, shelf): &(&&Photo, &Option<Shelf>)| {
         let has_display = shelf.as_ref().is_some_and(|shelf| !shelf.displays.is_empty());

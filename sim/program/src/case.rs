@@ -419,8 +419,8 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
         day: a.day.max(b.day),
         committed: a.committed.max(b.committed),
     });
-    // A commitment (a reservation or a savings plan) is paid for whether it is used or not. So policies without
-    // commitments get those of the policy that has the most.
+    // A commitment (a reservation or a savings plan) is paid for whether it is used or not. To keep costs comparable,
+    // each policy without commitments gets a copy of the longest list of commitments among the policies.
     let paid = all.iter().map(|policy| policy.scaling.commitments.clone());
     let paid = paid.max_by_key(Vec::len).unwrap_or_default();
     for policy in all

@@ -53,8 +53,9 @@ pub struct Played {
 }
 
 impl Played {
-    /// Reads a price recording with the pools that match `pools`, and returns remarks about irregularities. On-demand
-    /// prices come from `on_demand`, or else from the recording. Without `era`, the last price's time decides.
+    /// Reads the pools that match `pools` from a price recording. Also returns remarks about irregularities in the
+    /// file. On-demand prices come from `on_demand`, or else from the recording. If `era` is `None`, the market gets
+    /// the era in which its last price was recorded.
     ///
     /// # Errors
     ///

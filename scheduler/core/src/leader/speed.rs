@@ -375,7 +375,8 @@ mod tests {
     fn what_photos_keep_busy_follows_from_their_own_progress() {
         let mut speed = speed(&[7, 8], Some(10_000));
         assert_eq!(speed.kept_busy(SpecId(7)), None);
-        // The four slots could do 400 photos a second. Half of the time goes to photos that are not counted here.
+        // The four slots could complete 400 photos a second, but complete only 200 of spec 7. The other half of their
+        // time goes to photos that this test does not report.
         run(&mut speed, 7, 60, 200);
         let slots = speed.kept_busy(SpecId(7)).unwrap();
         let photo = u128::from(speed.each(SpecId(7)).unwrap()) * u128::from(WHOLE) / u128::from(slots);

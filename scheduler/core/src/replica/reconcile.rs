@@ -17,20 +17,20 @@ pub enum Brings {
     Machines,
     /// No: no call had an effect.
     Nothing,
-    /// Unknown: a call got no answer, or an earlier leader may have made one.
+    /// Unknown: a call got no answer, or an earlier leader may have made a call.
     Unknown,
 }
 
 /// Compares a list of all machines of a region (`found`) with the state, and returns the differences to write to the
-/// log. `begun`: when the list was requested, by the cluster's clock. `gone`: when machines that are missing from the
-/// list count as ended, since their exact end is unknown. In a leader's first list this is the time of the last entry
-/// before that leader. So if there was no leader for hours, these hours are not charged for machines that ended
-/// meanwhile.
+/// log. `begun` is when the list was requested, by the cluster's clock. `gone` is the end time to record for machines
+/// that are missing from the list, since their exact end is unknown. For a leader's first list, `gone` is the time of
+/// the last entry before that leader's term. So if there was no leader for hours, these hours are not charged for
+/// machines that ended meanwhile.
 ///
 /// A list can lack new machines for up to [`SIGHT_DELAY_MAX`]. So a machine that is not in the list counts as ended
 /// only if the cluster had known it for longer than that when the list was requested. A launch without a call under way
-/// expires when its time for calls is over (`not_after`). If a call may have had an effect, it expires
-/// [`SIGHT_DELAY_MAX`] later, when its machines must be in the list.
+/// expires at `not_after`, its deadline for calls to the cloud. If a call may have had an effect, the launch expires
+/// [`SIGHT_DELAY_MAX`] later. By then the list would show any machine that the call started.
 pub fn reconcile(
     state: &State,
     region: &str,
@@ -42,9 +42,9 @@ pub fn reconcile(
     let mut listed: BTreeSet<&InstanceId> = BTreeSet::new();
     for one in found {
         listed.insert(&one.started.id);
-        // Skip a new machine whose launch is not applied here yet: another leader made the launch, and its log entry
-        // will arrive. Do not skip an old one: its entry will never arrive, because the cluster was restored from an
-        // earlier backup.
+        // This replica may not have applied the machine's launch. If the machine started recently, skip it: another
+        // leader made the launch, and its log entry will arrive. If the machine is older, do not skip it: the entry
+        // will never arrive, because the cluster was restored from an earlier backup.
         let since = one.running.or(one.stopped);
         let is_old = since.is_some_and(|since| begun.0 >= since.0.saturating_add(SIGHT_DELAY_MAX));
         if one.launch.0 / LAUNCHES_PER_PLAN_MAX > state.applied() && !is_old {

@@ -191,8 +191,8 @@ fn pictures_are_read_before_they_are_enlarged() {
     let nodes = vec![
         node("Resize", &["x", "part", "twice"], "middle"),
         node("Resize", &["x", "part", "four times"], "large"),
-        // Multiply the large picture by one factor per channel (its gates), then add the middle-sized picture, enlarged
-        // to twice its size.
+        // Multiply each channel of the large picture by its own factor (the tensor `gate`). Then enlarge the
+        // middle-sized picture to twice its size, and add it.
         node("Conv", &["large", "mixture"], "mixed"),
         node("GlobalAveragePool", &["mixed"], "means"),
         node("Sigmoid", &["means"], "gate"),

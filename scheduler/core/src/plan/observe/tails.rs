@@ -67,10 +67,10 @@ pub(super) struct Loaded<'a> {
     pub known: Known<'a>,
 }
 
-/// Finds the tails of workers that hold more tasks than slots; at most `most` are shown. Workers that have not reported
-/// their progress are left alone. Some tasks keep their worker, and so do all tasks before them in their run: photos
-/// whose recogniser crashed or timed out (suspects), photos that failed on another worker, and tasks that have been
-/// moved as often as allowed.
+/// Adds to `seen` the tails of workers that hold more tasks than slots, up to `most` tails in total. Skips workers that
+/// have not reported their progress. Three kinds of task never move: photos whose recogniser crashed or timed out
+/// (suspects), photos that failed on another worker, and tasks that have been moved as often as allowed. The tasks
+/// before them in their run do not move either.
 pub(super) fn tails(
     state: &State,
     most: usize,

@@ -56,8 +56,8 @@ pub struct Environment {
     pub jobs: u64,
     /// The environment's own limits. Where a limit is 0, the cluster's setting applies.
     pub own: Allotment,
-    /// The environment's booked cost of machines, in millionths of USD. It pays for the time that its photos took, and
-    /// for the idle time of machines that were bought or started for it.
+    /// The machine costs charged to the environment, in millionths of USD. The environment pays for the time that its
+    /// photos took, and for the idle time of machines that were bought or started for it.
     pub cost: u64,
     /// The last day (counted from 1970, UTC) on which a cost of the environment was booked, and the part of the booked
     /// costs that belongs to this day, in millionths of USD.
