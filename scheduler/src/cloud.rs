@@ -18,7 +18,7 @@ pub trait Cloud: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The reason why prices are unavailable, for people.
+    /// An error message that says why prices are unavailable.
     async fn prices(&self, since: Time) -> Result<Vec<Told>, String>;
 
     /// What the cloud billed for recent complete hours, as pairs of hour (since 1970) and millionths of USD. Empty if
@@ -26,7 +26,7 @@ pub trait Cloud: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// The reason why the bill is unavailable, for people.
+    /// An error message that says why the bill is unavailable.
     async fn bill(&self) -> Result<Vec<(u64, u64)>, String> {
         Ok(Vec::new())
     }

@@ -118,7 +118,8 @@ fn boxed<'a>(thing: &Thing<'_>, index: &'a Index) -> Pack<'a> {
     }
 }
 
-/// A text without spaces, in a form in which equal texts are equal however they were written or read.
+/// Normalises a text for comparison. Removes spaces, and differences in case, accents, punctuation and letters that
+/// text recognition mixes up.
 pub fn letters(text: &str) -> String {
     terms::terms(text).into_iter().map(|term| term.text).collect()
 }
@@ -140,7 +141,8 @@ fn words(thing: &Thing<'_>, index: &Index) -> Vec<Read> {
         .collect()
 }
 
-/// Compares the packs of each row with each other and with the tags. Empty rows at the bottom are left out.
+/// Groups the equal packs of each row, gives each group its price tag, and finds gaps. Sets aside packs that the
+/// photo's sides cut off, and sorts each row from left to right. Drops empty rows at the bottom.
 fn arranged(mut rows: Vec<Row<'_>>) -> Vec<Row<'_>> {
     let habits = Habits::of(&rows);
     for row in &mut rows {

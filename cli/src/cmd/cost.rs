@@ -103,8 +103,9 @@ struct PoolCost {
 
 #[derive(Serialize)]
 struct EnvironmentCost {
-    /// The environment's name. `None` in the row for costs that belong to no environment. That row has the cost of
-    /// machines bought before there was work for them, minus machine time that the cloud did not charge.
+    /// The environment's name. `None` in the row for costs that belong to no environment, such as the idle time of
+    /// machines that were bought before their work arrived. The cloud's refunds for machines that it took back early
+    /// are subtracted from that row.
     environment: Option<String>,
     usd: f64,
 }

@@ -17,13 +17,13 @@ use crate::version::Build;
 /// Something that happened when a log entry was applied, with that entry's index and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Index of the log entry from which the fact follows.
+    /// Index of the log entry that caused this event.
     pub index: Index,
     /// The log entry's time, by the cluster's clock.
     pub at: Time,
-    /// The environment that the fact concerns; `EnvId(0)` if it concerns the whole cluster.
+    /// The environment that this event concerns; `EnvId(0)` if it concerns the whole cluster.
     pub env: EnvId,
-    /// The job that the fact concerns, if any.
+    /// The job that this event concerns, if any.
     pub job: Option<JobId>,
     /// The job's trace id, if the event concerns a job that is still in the state. Otherwise the log entry's trace id.
     pub trace: TraceId,
@@ -307,7 +307,7 @@ pub enum Fact {
 }
 
 impl Fact {
-    /// The cap that limited this launch or caused this shortage; `None` for all other facts.
+    /// The cap that limited this launch or caused this shortage; `None` if no cap did, and for other kinds of events.
     pub fn cap(&self) -> Option<Capped> {
         match self {
             Fact::Launched { because, .. } => because.capped,

@@ -117,7 +117,7 @@ impl Receivers {
     ///
     /// # Errors
     ///
-    /// Why the address cannot be used, for people.
+    /// An error message that says why the address cannot be used.
     pub fn check(&self, url: &str) -> Result<Url, String> {
         let url = Url::parse(url).map_err(|error| format!("{url:?} is not a URL: {error}"))?;
         match places::check(&url, &self.allowed) {
@@ -136,7 +136,7 @@ impl Receivers {
     ///
     /// # Errors
     ///
-    /// Why the receiver has not confirmed the call (with a status from 200 to 299), for people.
+    /// An error message, unless the receiver confirms the call with an HTTP status from 200 to 299.
     async fn call(&self, hook: &Hook, message: &Message<'_>, now: u64) -> Result<String, String> {
         let url = self.check(&hook.url)?;
         let body = message.body().map_err(|error| error.to_string())?;

@@ -9,7 +9,7 @@ use super::actions::answer_to;
 
 impl Retake {
     /// Whether the photo may show something that was not read. False for a clear photo without a shelf. Also false once
-    /// the rep has answered, because the rep has then taken another photo or moved on.
+    /// the rep has answered this request for a retake, because the rep has then taken another photo or moved on.
     pub(super) fn may_hide(&self) -> bool {
         self.answer.is_none() && self.faults != [Fault::NoShelf]
     }

@@ -18,8 +18,8 @@ const LOADS_MAX: usize = 8_192;
 /// Photos that arrive at about the same time, so that they can be processed in the same steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Load {
-    /// The steps in which the photos can be processed in time: from the earliest submission of the first photo to the
-    /// deadline of the last one.
+    /// The steps in which the photos can be processed in time. The range begins at the earliest time at which the first
+    /// photo may be submitted, and ends at the last photo's deadline.
     pub within: Range<usize>,
     /// Number of photos in the load.
     pub photos: u64,

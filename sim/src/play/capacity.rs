@@ -125,8 +125,8 @@ pub fn place(
     placed
 }
 
-/// The changes of a pool's capacity, as far as the given period needs them. The recording starts at `first` and
-/// repeats.
+/// Lists the changes of a pool's capacity between `from` and `until`, with a margin before and after. The recording
+/// starts at `first` and repeats.
 fn rooms(capacity: &Capacity, machines: u32, first: Time, (from, until): (Time, Time)) -> Vec<(Time, u32)> {
     let most = capacity.points.iter().map(|(_, units)| *units).max();
     let of_one = most.is_none_or(|most| most <= 1);

@@ -45,9 +45,9 @@ impl Weather {
 
 /// The delays of the copies of one message, in µs.
 pub struct Ways {
-    /// Delay of the first copy; `None`: that copy is lost.
+    /// Delay of the original message; `None` if it is lost.
     pub first: Option<u64>,
-    /// Delay of the second copy; `None`: there is no second copy.
+    /// Delay of the message's duplicate; `None` if the network does not duplicate it.
     pub copy: Option<u64>,
 }
 

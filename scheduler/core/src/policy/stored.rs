@@ -72,7 +72,8 @@ enum Stored {
     Off(Rules),
     Observe(Rules),
     Act(Rules),
-    /// A policy with values of time (`minute`): first the policy's own, then one for each rule in `environments`.
+    /// A policy that says what it is worth to finish photos sooner (`minute`). The fields are the mode, the policy's
+    /// own `minute`, the `minute` of each rule in `environments`, and the remaining settings.
     Valued(Mode, Option<MicroUsd>, Vec<Option<MicroUsd>>, Rules),
 }
 

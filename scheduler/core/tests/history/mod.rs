@@ -184,7 +184,7 @@ pub fn step() -> impl Strategy<Value = Step> {
 
 /// Turns steps into log entries; the meaning of a step depends on the entries so far.
 pub struct History {
-    /// Timestamp of the last entry, in µs, plus the waits since.
+    /// The current time in µs: the last entry's timestamp, plus the time that later steps have waited.
     pub now: u64,
     /// All jobs that ever existed.
     pub jobs: Vec<JobId>,

@@ -164,9 +164,9 @@ impl World {
             && self.role_of(new) == Some(Role::Voter)
             && self.role_of(old) == Some(Role::Voter)
         {
-            // A new server normally becomes a voter only when the server that it replaces stops being one. Both may be
-            // voters only if an earlier request took effect late, and that request added the new server to replace a
-            // different server, or none.
+            // The new server should get its vote in the same step in which the old server loses its vote. Both may be
+            // voters only if an earlier request to add the new server took effect late. That request must have named a
+            // different server to replace, or no server.
             let otherwise = |(one, of): &(u64, Option<u64>)| *one == new && *of != Some(old);
             if !self.operator.added.iter().any(otherwise) {
                 let violation = format!("members: server {new} was added for server {old}, and both vote");
@@ -219,8 +219,8 @@ impl World {
         }
     }
 
-    /// Minimum number of voters that must remain. If servers may lose their disks, it is three, so that one lost disk
-    /// is never a majority.
+    /// Minimum number of voters that must remain. It is three if servers may lose their disks, so that a majority
+    /// survives the loss of one disk.
     fn least_voters(&self) -> usize {
         match self.faults.of(Kind::LostDisk).is_some() {
             true => 3,
@@ -293,8 +293,8 @@ impl World {
         lost.or_else(|| self.newest_state()?.members.under_way())
     }
 
-    /// Lets the operator ask to add, remove or replace a server, often the leader. If servers lose disks, enough voters
-    /// remain that one lost disk is never a majority.
+    /// Lets the operator ask to add, remove or replace a server, often the leader. If servers may lose their disks, the
+    /// operator keeps enough voters that a majority survives the loss of one disk.
     pub(super) fn change_members(&mut self) {
         let kind = Kind::Members;
         if self.operator.aim.is_some() || self.lost_member().is_some() {
@@ -322,9 +322,9 @@ impl World {
         }
     }
 
-    /// A server loses its disk for good, and restarts under its id with an empty one. This happens only if the other
-    /// servers can replace the server. For that, no change of members may be under way, and all of them must have
-    /// recorded the number of the lost disk, so that they refuse the server with its new disk.
+    /// A server loses its disk for good, and restarts under its id with an empty one. This happens only if the cluster
+    /// can then replace that server. So no change of members may be under way. Also, all other servers must have
+    /// recorded the incarnation of the old disk, so that they refuse the server when it returns with a new one.
     pub(super) fn lose_disk(&mut self) {
         let kind = Kind::LostDisk;
         let (id, down) = (self.leader_or_any(kind), self.length(kind));

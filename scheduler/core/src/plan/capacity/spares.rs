@@ -94,9 +94,9 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
     }
 }
 
-/// Machines that are bought only when a burst arrives (cold machines) count only if the burst's time limit is at least
-/// `SLACK / 10` times their boot time. This margin is needed because one machine in ten boots more slowly than
-/// measured, and with a shorter limit each machine would do only a few photos.
+/// Cold machines are bought only when a burst arrives. The plan relies on them only if the burst's time limit is at
+/// least `SLACK / 10` times their boot time. This margin has two reasons. One machine in ten boots more slowly than
+/// measured. And with a shorter time limit, each machine would have time for only a few photos.
 const SLACK: u64 = 20;
 /// Replaces [`SLACK`] while stopped machines are kept; also in tenths. The higher value gives hysteresis: a small
 /// change of the measured time must not release or buy all stopped machines.
@@ -150,9 +150,9 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     })
 }
 
-/// The minimum numbers of machines (floors) to keep for a burst: one for running machines of any market, one for
-/// on-demand machines that can be stopped, and one for the sum of both. The floors do not depend on the number of
-/// present machines, so releasing a machine causes no purchase.
+/// The minimum numbers of machines (floors) to keep for a burst. There are up to three: `mix.hot` running machines,
+/// spot or on demand; `mix.stopped` on-demand machines, running or stopped; and `mix.hot + mix.stopped` machines in
+/// total. The floors do not depend on how many machines exist, so releasing a machine causes no purchase.
 pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
     let (Some(spares), Some(mix)) = (&fleet.control.scaling.spares, mix) else {
         return Vec::new();

@@ -8,14 +8,14 @@ use crate::state::work::outcomes::Ended;
 use crate::state::{Context, State};
 use crate::types::{Time, WorkerId};
 
-/// The time from the entry of a launch until the machine's agent joined, in parts, in µs.
+/// The time from the log entry that ordered a launch until the machine's agent joined, split into phases, in µs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ready {
-    /// Time from the entry of the launch until the cluster knew the machine, in µs.
+    /// Time from the log entry that ordered the launch until the cluster learnt of the machine, in µs.
     pub call: u64,
-    /// Time from when the cluster knew the machine until the machine ran, in µs.
+    /// Time between the cluster learning of the machine and the machine starting to run, in µs.
     pub pending: u64,
-    /// Time from when the machine ran until its agent started, in µs.
+    /// Time between the machine starting to run and its agent starting, in µs.
     pub boot: u64,
     /// Time from the agent's start until it joined, in µs. 0 if the agent's start is not known: then this time is in
     /// `boot`.
@@ -78,15 +78,16 @@ pub fn p90(all: impl Iterator<Item = u64>) -> Option<u64> {
 }
 
 impl PoolRecord {
-    /// How long a new machine takes until it works, in µs: the 90th percentile of the time until the agent joined, plus
-    /// that of the time to load the model. `None` before any machine has joined.
+    /// How long a new machine needs before it can process photos, in µs. This is the sum of two 90th percentiles: the
+    /// time until the agent joined, and the time to load the model. `None` if no machine of this pool has joined yet.
     pub fn ready_p90(&self) -> Option<u64> {
         let joined = p90(self.ready.iter().map(Ready::sum))?;
         Some(joined.saturating_add(self.load_p90()))
     }
 
-    /// How long a stopped machine takes until it works again, in µs: the 90th percentile of the time until the agent
-    /// joined, plus that of the time to load the model. `None` before any was started again.
+    /// How long a restarted machine needs before it can process photos, in µs. This is the sum of two 90th percentiles:
+    /// the time until the agent joined, and the time to load the model. `None` if no stopped machine of this pool has
+    /// been restarted yet.
     pub fn restart_p90(&self) -> Option<u64> {
         let joined = p90(self.restarted.iter().copied())?;
         Some(joined.saturating_add(self.load_p90()))

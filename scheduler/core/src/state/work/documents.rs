@@ -41,9 +41,9 @@ pub struct Document {
     pub basis: EntryId,
     /// A note from the revision's writer, which is shown when documents are listed.
     pub note: String,
-    /// When the revision expires; `None`: never. It is then deleted, unless a visit still needs it: then this time is
-    /// extended. Regardless of this time, the oldest revisions are deleted if a document has more than
-    /// [`DOCUMENT_REVISIONS_MAX`].
+    /// When the revision expires; `None` if it never does. An expired revision is deleted. If a visit still needs it,
+    /// its expiry is postponed instead. A document with more than [`DOCUMENT_REVISIONS_MAX`] revisions loses its oldest
+    /// ones, even if they have not expired.
     pub expires: Option<Time>,
     /// Whether the revision was sent to its receiver outside the cluster; `None`: it is not for sending.
     pub sent: Option<Sent>,
@@ -218,8 +218,8 @@ impl Documents {
     }
 
     /// Deletes expired revisions and uploads. If `is_needed` is true for a document, its newest revision is kept for
-    /// another [`DOCUMENT_STAYS`] instead: a visit whose report was deleted would get a new report. `rows` is the most
-    /// that may be handled, and is lowered by the number handled.
+    /// another [`DOCUMENT_STAYS`] instead. Otherwise a visit could lose its report, and the report would be made again.
+    /// Handles at most `rows` revisions and uploads, and subtracts their number from `rows`.
     pub(crate) fn expire(
         &mut self,
         context: &mut Context,
