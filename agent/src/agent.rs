@@ -136,8 +136,8 @@ fn machine_up_us() -> u64 {
         .map_or(0, |up| u64::try_from(up.as_micros()).unwrap_or(0))
 }
 
-/// Gets the machine's identity document, signed by EC2. The agent also starts without the document, because only the
-/// servers know whether one is required.
+/// Gets the machine's identity document, signed by EC2. If it is unavailable, the agent starts anyway, because only the
+/// servers know whether the document is required.
 async fn identity(config: &Config) -> Result<Option<v1::Identity>, StartError> {
     let Some(at) = &config.imds else {
         return Ok(None);

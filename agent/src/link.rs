@@ -354,8 +354,9 @@ async fn direct(
 
 /// How a stream ended.
 struct Ended {
-    /// True if the server sent at least one message, or if a relayed stream was closed in order to connect directly to
-    /// the leader. False if the agent's loop closed the stream.
+    /// Whether the stream counts as a success, which resets the backoff. It does if the server sent at least one
+    /// message, or if a relayed stream was closed in order to connect directly to the leader. A stream that the agent's
+    /// loop closed never does.
     heard: bool,
     status: Option<tonic::Status>,
 }

@@ -35,7 +35,7 @@ pub enum Nat {
     /// Only photos from another region pass through NAT: the agents are in private subnets with S3's gateway endpoint.
     #[default]
     Away,
-    /// Always: private subnets without S3's gateway endpoint.
+    /// All photos pass through NAT: the agents are in private subnets without S3's gateway endpoint.
     Always,
 }
 

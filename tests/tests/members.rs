@@ -12,8 +12,8 @@ use rebound_tests::port::free_ports;
 use rebound_tests::{Cluster, Deadline, wait_until};
 use serde_json::Value;
 
-/// The test waits for this many more acknowledged jobs three times: before a server is lost, while it is missing, and
-/// after it was replaced.
+/// Number of acknowledged jobs that the test waits for in each of three phases: before a server is lost, while it is
+/// missing, and after it was replaced.
 const JOBS_EACH: usize = 5;
 /// Photos in each of these jobs.
 const PHOTOS: usize = 20;

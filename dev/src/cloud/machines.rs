@@ -12,7 +12,7 @@ use super::{Inside, LocalCloud, What, crossings};
 use crate::local::{Place, Process};
 
 /// Time between a rebalance recommendation and the loss of capacity that it announces, in µs by the market's clock. The
-/// local cloud announces only every second loss, because EC2 does not announce all losses either.
+/// local cloud announces only half of the losses, because EC2 does not announce all losses either.
 const RISK: u64 = 300 * SECOND;
 
 /// What the local cloud knows of a machine, in addition to what [`SimCloud`](rebound_sim::cloud::SimCloud) keeps.

@@ -20,8 +20,8 @@ fn photos(count: usize, deadline: Deadline) -> Request {
     })
 }
 
-/// What environment `north` is told while it has a queue: when its job will be done, and the answer to an urgent job.
-/// Environment `south` has a queue too if `south_is_busy` is set.
+/// Queues a job in environment `north`. Returns the job's expected completion time, and the refusal that `north` then
+/// gets for a second, urgent job. Environment `south` has queued photos too if `south_is_busy` is set.
 fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
     let mut stage = Stage::new(1, |_| {});
     stage.tenants = as_tenant;

@@ -1,15 +1,16 @@
 //! Detects two processes that run as the same server. If a data directory is copied, both copies have the same id and
 //! incarnation; only the random number that each process draws at its start (`boot`) distinguishes them.
 //!
-//! The process that connected first has the server id until a newer process takes it over. There are two cases:
+//! The process that connected first has the server id until a newer process takes it over. Each stream that the newer
+//! process opens is a try to take it over. There are two cases:
 //! - The old process has ended, and the newer one is the restarted server. It must get the id, even if old connections
-//!   still seem open. So it gets the id at once if the old process has no open stream, and else after several tries
-//!   without a frame from the old process.
+//!   still seem open. It gets the id at once if the old process has no open stream. Otherwise it gets the id once it
+//!   has tried several times in a row and the old process has sent no frame meanwhile.
 //! - Both processes are alive. Then frames of the old one keep arriving between the tries, and the newer one is refused
 //!   for good.
 //!
-//! Only the order of frames and tries decides, never the clock alone: this server may have been paused itself, and may
-//! then read old frames from its buffers.
+//! The decision depends on whether the old process's frames arrive between the tries, never on the clock alone. The
+//! reason is that this server may have been paused itself, and may then read old frames from its buffers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,5 @@
-//! Turns facts that follow from applied log entries into metrics and log lines. Start with [`events`].
+//! Applying a log entry produces events, such as a job's end. This module turns those events into metrics and log
+//! lines. Start with [`events`].
 
 use std::sync::LazyLock;
 
@@ -128,7 +129,8 @@ fn count(fact: &Fact) {
     }
 }
 
-/// Logs a fact. Frequent and minor ones, such as facts about photos, are logged only at debug level.
+/// Logs an event from an applied log entry. Frequent and minor events, such as those about single photos, are logged
+/// only at debug level.
 fn log(event: &Event) {
     let (index, trace) = (event.index, event.trace);
     let job = event.job.map_or(0, |job| job.0);

@@ -12,7 +12,7 @@ use crate::price::Price;
 pub struct Rules<'a> {
     /// By the product's number.
     pub must_stock: BTreeMap<&'a str, &'a MustStock>,
-    /// By the product's number. Only for must-stock products and those on the photos.
+    /// The price rules, by SKU. Only must-stock products and products seen on the photos have an entry.
     prices: BTreeMap<&'a str, &'a PriceRule>,
     /// The displays that were agreed, by brand. The empty key stands for all other brands. Rules for 0 displays are
     /// left out.
@@ -20,7 +20,8 @@ pub struct Rules<'a> {
 }
 
 impl<'a> Rules<'a> {
-    /// Selects the rules for a store and a day: prices only for must-stock products and those in `seen`.
+    /// Selects the rules that apply to a store on a day. Keeps price rules only for must-stock products and for the
+    /// SKUs in `seen`.
     pub fn new(
         catalogue: &'a Catalogue,
         store: &Store,

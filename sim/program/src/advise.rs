@@ -250,8 +250,8 @@ fn other_types(case: &Case) -> Result<Vec<String>, Failure> {
         return Ok(Vec::new());
     }
     let whole = case.changed(|play| play.market.pools.clear());
-    // The whole market may contain a type without an on-demand price. Then the market cannot be opened, and no other
-    // type is tried.
+    // Loading the market with all its pools fails if one of its instance types has no on-demand price. In that case,
+    // try no other types.
     let Ok(whole) = whole else { return Ok(Vec::new()) };
     let types = |case: &Case| -> BTreeSet<String> {
         let pools = case.played.spot.keys();

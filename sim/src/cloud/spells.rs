@@ -45,8 +45,8 @@ struct Spell {
 pub enum Manner {
     /// The launch gets the available machines, and the reasons for missing ones.
     Plain,
-    /// The launch's first pool seems to have run out: if the launch names other pools, its first machine comes from one
-    /// of them. The answer gives the reason.
+    /// If the launch names several pools, its first pool refuses the first machine, and another pool is tried instead.
+    /// The answer reports that the first pool lacked capacity.
     Elsewhere,
     /// The launch gets at most half of the machines, rounded up, and no reason for the other half.
     Half,

@@ -121,8 +121,8 @@ impl Axis {
         }
     }
 
-    /// The values with a label. On a logarithmic axis they are one, two or five times a power of ten; on a linear one
-    /// they are multiples of such a number.
+    /// The values at which the axis gets a label. On a logarithmic axis they are one, two or five times a power of ten.
+    /// On a linear axis they are multiples of such a number.
     fn labels(&self) -> Vec<f64> {
         let power = |value: f64| 10f64.powf(value.log10().floor());
         if self.log {

@@ -94,8 +94,8 @@ impl WouldBook {
 }
 
 /// Makes a policy in `observe` mode plan as if an agent with the current machine image had joined. A policy buys only a
-/// few machines until such an agent joins. In `observe` mode it buys none, so the agent may never join, and people
-/// would not see the whole purchase.
+/// few machines until such an agent joins. In `observe` mode it buys none, so that agent may never join. Without this
+/// function, the policy would then show only those few machines instead of the whole purchase.
 pub fn as_if_proven(mut fleet: Fleet) -> Fleet {
     let control = &mut fleet.control;
     if control.scaling.mode == Mode::Observe {

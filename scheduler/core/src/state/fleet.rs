@@ -1,5 +1,5 @@
-//! Machines that the cluster buys, and the money for them: launches, pools, prices, books, brakes. Start with
-//! [`launches::Launch`] and [`machines::Machine`].
+//! The state of the machines that the cluster buys, and of their costs: launches, pools, prices, cost accounting and
+//! brakes. Start with [`launches::Launch`] and [`machines::Machine`].
 
 pub(crate) mod buying;
 pub(crate) mod control;

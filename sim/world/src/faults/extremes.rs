@@ -1,5 +1,5 @@
-//! Extreme values of limits, to test the cluster with them: limits of each server itself (`limits.rs`), of the
-//! placement policy, and of the replicated state.
+//! Draws extreme values for the cluster's limits, so that simulations test them. There are three kinds: per-server
+//! limits (`limits.rs`), limits of the placement policy, and limits of the replicated state.
 
 use std::fmt;
 
@@ -64,7 +64,8 @@ impl Extremes {
             regives_max: pick(&mut more, plain.1.regives_max, &[1, 2]),
         };
         // Whether the cluster deletes idempotency keys and ended jobs after only a minute. If so, clients stop retrying
-        // within that minute. They may leave jobs open, so open jobs must then close by themselves soon.
+        // within that minute. A client that gives up may leave a job open, so the cluster then closes open jobs after
+        // only 10 s (`open_for`).
         let forgets = rng.chance(300_000);
         let settings = Settings {
             key_for: if forgets { MINUTE } else { plain.2.key_for },

@@ -28,7 +28,8 @@ pub fn change(now: Time, fleet: &Fleet, gaps: &[Gap], nothing: bool) -> Option<O
         return None;
     }
     let (why, not_before) = lacking(now, fleet, &photos)?;
-    // Report the same obstacle again only if the reported time for another machine has passed and a new time is known.
+    // Each report may say when the next machine could be ready. Report the same obstacle again only if that time has
+    // passed and a new one is known.
     let again = |said: Short| said.not_before.is_some_and(|before| before <= now) && not_before.is_some();
     if said.is_some_and(|said| said.why == why && !again(said)) {
         return None;

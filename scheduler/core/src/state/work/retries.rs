@@ -117,7 +117,8 @@ impl Retries {
         self.later.insert((until, env, job, task));
     }
 
-    /// Notes that a waiting task was given again or dropped. In both cases it has a new fence.
+    /// Ends a task's wait for another attempt, and records its new fence. Called when the task is assigned to a worker
+    /// again, or when it is dropped as overdue.
     pub(crate) fn give(&mut self, env: EnvId, job: JobId, task: u64, given: Given) {
         let retry = self.table.get_mut(&(env, job, task)).expect("a waiting task");
         let until = retry.waiting.take().expect("a waiting task");
