@@ -224,7 +224,7 @@ pub fn time_text(at: Time) -> String {
 ///
 /// # Errors
 ///
-/// A message for people, if the text is no plausible time.
+/// Returns an error message if the text is not a plausible time.
 pub fn parse_time(text: &str) -> Result<Time, String> {
     let bad = || format!("`{}` is not a time", crate::money::shown(text));
     let micros = match text.trim().parse::<i64>() {

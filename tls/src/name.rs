@@ -49,9 +49,10 @@ pub enum Who {
 pub enum Role {
     /// Sees what belongs to its environment, such as jobs, reports and costs.
     Reader,
-    /// Also submits and cancels jobs, and responds to the actions that reports ask reps to take.
+    /// Has a reader's rights. May also submit and cancel jobs, and respond to the actions that reports ask reps to
+    /// take.
     Submitter,
-    /// Changes the environment's catalogue and webhook too.
+    /// Has a submitter's rights, and may also change the environment's catalogue and webhook.
     Operator,
     /// May make all calls in every environment, except those of workers and servers.
     Admin,

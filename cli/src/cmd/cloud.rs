@@ -86,7 +86,8 @@ async fn needs(config: &Config, limits: &Limits, login: Login) -> Needs {
     }
 }
 
-/// Checks how new machines will authenticate to the cluster. Makes no call to AWS, and finds the same for each region.
+/// Checks how new machines will authenticate to the cluster. The check makes no call to AWS, so it reports the same
+/// findings for each region.
 fn identity(config: &Config, region: Option<&str>, is_asked: bool) -> Vec<Finding> {
     if config.tls.mode == TlsMode::Off {
         return Vec::new();

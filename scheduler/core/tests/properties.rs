@@ -234,8 +234,8 @@ proptest! {
         }
     }
 
-    /// A photo list with some changed bytes is applied if it is still valid, and refused if not, by all replicas alike:
-    /// everything that is stored permanently can be read.
+    /// A photo list with some changed bytes is applied if it is still valid. Otherwise every replica refuses it. So the
+    /// cluster never stores a list that it cannot read back.
     #[test]
     fn unsound_photos_are_refused(
         uris in prop::collection::vec("[a-zä]{0,8}", 1..5),

@@ -17,7 +17,7 @@ pub struct Psa {
     pub name: String,
     /// Where each product stands. Products are identified by their barcode number here.
     pub places: Vec<Place>,
-    /// The customer's number of each product, by the number under its barcode.
+    /// Maps each product's barcode number (UPC) to the customer's own number for that product.
     pub numbers: BTreeMap<String, String>,
     /// How many products were left out because they are not on a shelf, but on hooks, for example.
     pub left_out: usize,
@@ -40,7 +40,7 @@ struct Position {
     facings: u32,
 }
 
-/// Reads a planogram. Shelves without products are not counted.
+/// Reads a planogram. Shelves without products are skipped when the shelves are numbered.
 ///
 /// # Errors
 ///

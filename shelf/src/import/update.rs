@@ -129,10 +129,11 @@ impl Catalogue {
         names
     }
 
-    /// Gives each store its planograms. `users` says which stores use which. If `users` is empty, a store without
-    /// planograms gets those that it had in `old`. Otherwise a store gets those from `users`, and keeps its existing
-    /// ones that are not in `renewed` (just imported). It keeps none if the list of stores was imported too
-    /// (`is_new_list`).
+    /// Gives each store its planograms. `users` says which stores use which planograms. If `users` is empty, a store
+    /// without planograms gets the ones that it had in the catalogue `old`. Otherwise each store gets the planograms
+    /// that `users` gives it. It also keeps its existing planograms, except those in `renewed`, which were just
+    /// imported. If `users` came with a new list of stores (`is_new_list`), a store keeps none of its existing
+    /// planograms.
     fn assign_planograms(
         &mut self,
         old: &Catalogue,

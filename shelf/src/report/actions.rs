@@ -34,8 +34,8 @@ impl Draft {
     fn id(&self) -> String {
         let sku = &self.sku;
         match &self.task {
-            // Both tasks share an id, because a new photo may show the product's empty place and turn one into the
-            // other.
+            // `Refill` and `Place` share an id. A new photo may show the product's empty place, so that `Place` becomes
+            // `Refill`, and the rep's answer must stay with the action.
             Task::Refill | Task::Place => format!("missing:{sku}"),
             Task::MoreFacings { .. } => format!("facings:{sku}"),
             Task::Move {

@@ -25,7 +25,8 @@ pub struct Fit<'a> {
     /// For each place of the planogram, how many facings stand there as planned.
     pub right: Vec<u32>,
     pub rows: Vec<Match>,
-    /// Where each product is planned: the first place in a bay that is compared, else the last place.
+    /// For each product, the index of its first planned place in a bay that is compared with the photos. If the product
+    /// is planned in no such bay, the index of its last place in the planogram.
     by_sku: BTreeMap<&'a str, usize>,
 }
 
@@ -44,12 +45,14 @@ pub struct Match {
 pub struct Span {
     row: [usize; 2],
     orders: Range<usize>,
-    /// A photo's index, and the area on it that covers the facings at the span's ends (one, if it shows only one).
+    /// A photo's index, and the area on that photo that covers the facings at both ends of the span. If the photo shows
+    /// only one of these facings, the area covers that one.
     pub area: (u32, Area),
 }
 
 impl<'a> Fit<'a> {
-    /// Compares the photographed fixtures with a planogram. `None`: they do not show what it plans.
+    /// Compares the photographed fixtures with a planogram. Returns `None` if the photos match no bay of the planogram
+    /// well enough for a comparison.
     pub fn new(planogram: &'a Planogram, layout: &Layout, catalogue: &Catalogue) -> Option<Fit<'a>> {
         let places = &planogram.places;
         let rows = matches(places, layout, catalogue);
@@ -97,7 +100,8 @@ impl<'a> Fit<'a> {
         self.bays.contains(&self.planogram.places[place].bay)
     }
 
-    /// Where a place is on the photographed fixtures: more than once if photos overlap and were not merged.
+    /// Finds a planned place on the photographed fixtures. Returns several spans if overlapping photos show the place
+    /// and were not merged.
     pub fn spans(&self, place: usize, layout: &Layout) -> Vec<Span> {
         let shelf = self.planogram.places[place].shelf;
         let rows = self.rows.iter().filter(|row| row.shelf == shelf);

@@ -18,7 +18,8 @@ pub struct Unknown<'a> {
     spot: Option<Spot>,
     /// The price on the tag that belongs to the facing.
     price: Option<Price>,
-    /// The products of the other facings above that tag. Without a tag, those of the facings on both sides.
+    /// The products of the other facings that share this facing's price tag. If it has no tag, the products of its left
+    /// and right neighbours.
     beside: Vec<&'a str>,
 }
 

@@ -49,7 +49,7 @@ struct SpotHedge {
     latency: u64,
     down: u64,
     wanted: u64,
-    /// Since when fewer slots than `wanted` have been needed; `None` if all of them are needed. `wanted` is lowered
+    /// The time at which the number of needed slots fell below `wanted`; `None` if it is not below. `wanted` is lowered
     /// only after the delay `down` has passed since this time.
     fewer: Option<Time>,
 }

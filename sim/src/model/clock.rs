@@ -1,4 +1,4 @@
-//! The cluster's clock and the ids of log entries, from the log alone.
+//! Computes the cluster's clock and the ids of log entries, using nothing but the log.
 
 use rebound_core::command::{Command, Entry};
 use rebound_core::types::{EntryId, Index, Time};

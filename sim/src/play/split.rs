@@ -13,8 +13,8 @@ use crate::cloud::SimCloud;
 /// Length of a day, in µs.
 const DAY: u64 = 24 * 3_600 * SECOND;
 
-/// Cost of all machines by what they did, in millionths of USD. A machine's cost is divided in proportion to the time
-/// of its slots.
+/// Cost of all machines by what they did, in millionths of USD. A machine's cost is divided among the fields in
+/// proportion to the time that its slots spent on each activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Split {
     /// Cost of boot time, including all running time of machines that never joined.

@@ -64,7 +64,7 @@ impl Scale {
         none && self.let_go.is_empty() && self.dear.is_empty() && self.short.is_none()
     }
 
-    /// True if the planner was shown the machines when it made this plan. If it was not, `at` is 0.
+    /// True if this plan comes from a look (one run of the buying policy on the fleet). In any other plan, `at` is 0.
     pub fn is_of_a_look(&self) -> bool {
         self.at > 0
     }

@@ -38,7 +38,7 @@ impl Ec2 {
     ///
     /// # Errors
     ///
-    /// Why there are no prices, for people; only if no region answers.
+    /// Fails only if no region answers. The error message names each region and why its request failed.
     pub async fn prices(&self, since: Time) -> Result<Vec<Told>, String> {
         let (mut all, mut silent) = (Vec::new(), Vec::new());
         for (name, own) in &self.regions {
@@ -90,7 +90,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// EC2's error, for people.
+    /// Returns a readable error message if the request to EC2 fails.
     pub async fn between(&self, since: Time, until: Time) -> Result<Vec<Told>, String> {
         let told = self.told(since, Some(until)).await;
         let mut told = told.map_err(|failed| failed.why)?;

@@ -14,7 +14,7 @@ pub const TYPES_MIN: usize = 3;
 ///
 /// # Errors
 ///
-/// EC2's error, for people.
+/// Returns a readable error message if the request to EC2 fails.
 pub async fn scores(
     region: &str,
     types: &[String],

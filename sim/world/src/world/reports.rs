@@ -30,7 +30,8 @@ const SENT_PPM: u64 = 500_000;
 /// Catalogues that the operator writes in two parts.
 #[derive(Default)]
 pub(super) struct Uploads {
-    /// The last parts of uploads that the operator must still send. It sends one part each time it acts.
+    /// The operator has sent the first part of some uploads, and must still send these final parts. It sends one each
+    /// time it acts.
     to_send: Vec<Part>,
     /// The revision that each upload became; 0: none yet.
     became: BTreeMap<EntryId, u64>,
@@ -173,8 +174,8 @@ impl World {
         }
     }
 
-    /// Sends a report to its receiver and has the outcome written to the log. If that fails, the server sends the
-    /// report again.
+    /// Sends a report to its receiver, and asks the cluster to record the delivery in the log. If the log has not
+    /// recorded it after a pause, the server sends the report again.
     fn sends(&mut self, server: u64, environment: String, name: String, revision: u64) {
         self.receives(server, &environment, &name, revision);
         let command = Command::DocumentSent {

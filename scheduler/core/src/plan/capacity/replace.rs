@@ -24,8 +24,8 @@ use crate::state::fleet::launches::Wanted;
 use crate::state::fleet::machines::EndWhy;
 use crate::types::{EnvId, InstanceId, Market, MicroUsd, SECOND, Time};
 
-/// A machine is replaced once it has cost more than a cheaper one would have, by over this many times the cost of
-/// booting the cheaper one.
+/// A machine's extra cost is how much more it has cost than a cheaper machine would have. It is replaced once its extra
+/// cost exceeds this many times the cost of booting the cheaper machine.
 const TIMES: u64 = 10;
 /// A spot machine is replaced only after it has worked for this many µs. Machines bought for a short burst of photos
 /// are released before then.
@@ -62,8 +62,8 @@ pub(super) fn home(fleet: &Fleet) -> Place {
     }
 }
 
-/// Machines that have cost enough more than machines of the spot pool in `row` to justify replacing them. The largest
-/// extra cost comes first.
+/// The machines whose extra cost, compared with machines of the spot pool in `row`, is high enough to justify replacing
+/// them. The largest extra cost comes first.
 fn dearer<'a>(
     now: Time,
     fleet: &'a Fleet,

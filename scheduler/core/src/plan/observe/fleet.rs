@@ -26,7 +26,8 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SpecId, Time, W
 pub struct Fleet {
     /// The buying policy in force, and what stops launches: an operator's freeze or a brake.
     pub control: Control,
-    /// Prices and speeds on the market. Recordings of decisions store them separately, and only when they changed.
+    /// Prices and speeds on the market. Serde skips this field, because a flight (a recording of the policy's
+    /// decisions) stores it separately, and only when it has changed.
     #[serde(skip)]
     pub market: Arc<MarketView>,
     /// Photos that have not ended, by spec, without specs that the current machine image cannot run.
@@ -47,21 +48,23 @@ pub struct Fleet {
     pub last_work: Option<Time>,
     /// Photos that ended in each of the last whole minutes, newest first, as far as this leader has seen them.
     pub done: Vec<Done>,
-    /// The speed that recognisers will need at about this time, forecast from past weeks. Also the present rate of
-    /// photos that keep coming, marked with [`Foreseen::NOW`].
+    /// The throughput that each recogniser will need now or soon, forecast from past weeks. If photos keep arriving,
+    /// further entries hold their present arrival rate. These are marked with [`Foreseen::NOW`].
     pub foreseen: Vec<Foreseen>,
     /// For environments with work and a daily limit on money: millionths of USD left for further machines today.
     pub left: BTreeMap<EnvId, u64>,
-    /// Reasons to buy more or sooner than deadlines require. Recordings of decisions store them separately.
+    /// Reasons to buy more or sooner than deadlines require. Serde skips this field, because a flight (a recording of
+    /// the policy's decisions) stores it separately.
     #[serde(skip)]
     pub haste: Haste,
 }
 
-/// Reasons to buy more or sooner than deadlines require. Values of time are millionths of USD for having a thousand
-/// photos one minute sooner.
+/// Reasons to buy more or sooner than deadlines require. A "value of time" is what it is worth to finish a thousand
+/// photos one minute sooner, in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Haste {
-    /// The value of time of each environment that has work and its own value.
+    /// What finishing a thousand photos one minute sooner is worth, for each environment that has work and sets this
+    /// value itself.
     pub minutes: BTreeMap<EnvId, MicroUsd>,
     /// The value of time of each spec whose jobs set one.
     pub asked: BTreeMap<SpecId, MicroUsd>,
@@ -208,7 +211,8 @@ impl Unit {
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
 const UNMEASURED: u64 = crate::types::SECOND;
 
-/// Observes machines and the work for them; `None` if the policy is off. For `done` see [`Fleet::done`].
+/// Builds the buying policy's view of the machines and of the unfinished photos. Returns `None` if the policy is off.
+/// The argument `done` becomes [`Fleet::done`].
 pub fn fleet<'a>(
     state: &State,
     now: Time,
@@ -252,7 +256,7 @@ pub fn fleet<'a>(
     })
 }
 
-/// See [`Haste::fell_short`]. The launches of one purchase have the same time.
+/// Computes [`Haste::fell_short`]. The last purchase consists of all launches with the same timestamp as the newest.
 fn fell_short(state: &State, now: Time) -> bool {
     let newest_first = || state.launches.iter().rev().map(|(_, launch)| launch);
     let last = newest_first().next().map(|launch| launch.at);
@@ -317,7 +321,8 @@ fn left(state: &State, now: Time, needs: &[Need]) -> BTreeMap<EnvId, u64> {
     needs.iter().filter_map(left).collect()
 }
 
-/// For each environment that has work and a value of time of its own: that value.
+/// What finishing a thousand photos one minute sooner is worth, for each environment that has work and sets this value
+/// itself.
 fn minutes(state: &State, needs: &[Need]) -> BTreeMap<EnvId, MicroUsd> {
     let minute = |need: &Need| Some((need.env, state.rule(need.env)?.minute?));
     needs.iter().filter_map(minute).collect()

@@ -1,4 +1,4 @@
-//! Machines that are bought to have photos before their deadlines.
+//! Tests of buying extra machines to finish photos sooner than their deadlines require.
 
 use super::*;
 use crate::plan::observe::fleet::Foreseen;
@@ -28,8 +28,9 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
         "without machines, all would be late"
     );
     assert_eq!(plan(&large).buy[0].because.due, later(3_600), "their deadline");
-    // A thousand photos cost 0.016 USD on the cheapest machine, so 2 400 equals the default value of a minute. Four
-    // times that value buys twice as many machines, which halves the time.
+    // By default, finishing a minute sooner is worth 15 % of the photos' cost. A thousand photos cost 0.016 USD on the
+    // cheapest machine, so the default is 2 400 millionths of USD. Four times that value buys twice as many machines,
+    // which halves the time.
     assert!((120..=123).contains(&machines(&valued(&hour(30_000), Some(2_400)))));
     assert_eq!(machines(&valued(&hour(30_000), Some(9_600))), 239);
     assert!(
@@ -52,8 +53,8 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
 
 #[test]
 fn a_value_of_time_never_hides_a_deadline() {
-    // The deadlines are spread over a minute. For some values of `first`, the target time that follows from the value
-    // of finishing sooner falls within that minute.
+    // The policy turns the value of finishing sooner into a target time for the photos. The deadlines are spread over a
+    // minute, and for some values of `first` the target time falls within that minute.
     for first in (100..900).step_by(20) {
         let due: Vec<_> = (0..60).map(|n| (Some(later(first + n)), 300)).collect();
         let (valued, plain) = (machines(&valued(&due, None)), machines(&valued(&due, Some(0))));
