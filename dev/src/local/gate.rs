@@ -1,6 +1,6 @@
-//! TCP proxies between agents and servers, called gates here. An agent connects to a gate instead of a server, and the
-//! gate can hold back what the agent sends. This allows killing a worker while it has results that no server has
-//! received.
+//! TCP proxies between agents and servers. An agent connects to a proxy instead of a server, and the proxy can hold
+//! back what the agent sends. This allows killing a worker while it has results that no server has received. This
+//! module calls the proxies gates; they are unrelated to the gate that checks each call on a server.
 
 use std::collections::BTreeSet;
 use std::io;

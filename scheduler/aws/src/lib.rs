@@ -1,5 +1,5 @@
-//! Access to AWS, with a module for S3, and a check of the URLs that programs call on behalf of people. This package
-//! depends on no other package of Rebound, so agents can use it too.
+//! Access to AWS, with a module for S3. Also checks whether a program may call a URL that a user has supplied. This
+//! package depends on no other package of Rebound, so agents can use it too.
 
 use std::error::Error;
 use std::iter::successors;

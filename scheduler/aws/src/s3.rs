@@ -121,7 +121,7 @@ impl Buckets {
     ///
     /// # Errors
     ///
-    /// Why the request cannot be signed, for people; usually there are no credentials.
+    /// An error message that says why the request cannot be signed. Usually there are no credentials.
     pub async fn url(&self, bucket: &str, key: &str) -> Result<Signed, String> {
         let region = lock(&self.regions).get(bucket).cloned();
         let client = self.client(region.as_deref().unwrap_or(&self.home)).await;
@@ -144,7 +144,7 @@ impl Buckets {
     ///
     /// # Errors
     ///
-    /// S3's error, for people.
+    /// An error message that describes the failed request to S3.
     pub async fn put_once(&self, bucket: &str, key: &str, body: &[u8]) -> Result<Option<Bytes>, String> {
         let mut moved = false;
         loop {

@@ -1,5 +1,5 @@
-//! What the rep should do: photos to take again, then actions, each with its place. The rep can tick these tasks off.
-//! The browser keeps the ticks while the tab is open, and sends them nowhere.
+//! The rep's to-do list: photos to take again, then actions, each with its place. The rep can tick the items off. The
+//! browser keeps the ticks while the tab is open, and sends them nowhere.
 
 use maud::{Markup, html};
 

@@ -213,7 +213,8 @@ fn what_a_detector_has_found_counts() {
     );
 }
 
-/// Reads 200 photos of one shop, after `change` has added what a detector has found.
+/// Reads 200 photos of one shop, and scores the results against the truth. Before a photo is read, the callback
+/// `change` may add a detector's findings to it.
 fn score(noise: Noise, change: impl Fn(&mut Seen, &Truth, u64)) -> Score {
     let shop = Shop::new(1, 60);
     let index = Index::new(shop.catalogue.clone());
@@ -238,7 +239,8 @@ fn most_of_a_shelf_is_read_from_its_words() {
         misread: 5,
         ..USUAL
     };
-    // At an angle, the photo's sides cut packs off. Most wrong prices are misread ones.
+    // The limits are lower for photos taken at an angle, because the photo's edges cut off some packs. More wrong
+    // prices than wrong products are allowed; most of these prices were misread.
     for (noise, right, wrong, gaps) in [
         (USUAL, [99, 98, 95], [2, 2, 12], [65, 5]),
         (angle, [94, 93, 90], [2, 2, 12], [60, 5]),

@@ -9,7 +9,7 @@ use super::rules::Rules;
 use super::scene::Scene;
 use super::{Retake, WhyNotChecked};
 
-/// What can be said about products that no photo shows.
+/// Decides whether a product that no photo shows may be reported as missing.
 pub struct Coverage<'a> {
     /// False while photos wait or more may come.
     complete: bool,
@@ -48,7 +48,8 @@ impl<'a> Coverage<'a> {
         {
             return Some(WhyNotChecked::RetakeNeeded);
         }
-        // If a planogram that was photographed has the product, the bay of its place must be on the photos.
+        // If planograms that match the photos list the product, one of the bays where they place it must be on the
+        // photos. Otherwise the product's category must have been photographed.
         let planned = self
             .fits
             .iter()

@@ -28,7 +28,8 @@ pub struct PlayArgs {
     /// A description of the scenario, shown to people.
     #[arg(skip)]
     pub about: String,
-    /// Where the times of photos and boots come from; shown to people. Empty if nobody said.
+    /// The source of the scenario's photo times and boot times, as text for the output. Empty if the scenario names no
+    /// source; the output then calls the times "assumed".
     #[arg(skip)]
     pub source: String,
     /// The market, and the photos that arrive.

@@ -47,8 +47,8 @@ pub struct PoolCase {
     pub there: u32,
 }
 
-/// The scenario to bound. The bound holds for every plan that finishes all photos by `end`, with at most `late` of them
-/// late.
+/// A scenario for which a lower bound on the cost is computed. The bound holds for every plan that finishes all photos
+/// by `end` and lets at most `late` photos miss their deadline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Case {
     /// No machine starts and no photo arrives before this time.
@@ -96,7 +96,7 @@ impl Case {
             .fold(0, u64::saturating_add)
     }
 
-    /// Checks whether the bound can handle the case.
+    /// Checks whether a lower bound on the cost can be computed for this case.
     ///
     /// # Errors
     ///

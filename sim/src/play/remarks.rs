@@ -36,8 +36,8 @@ impl Oddity {
     }
 }
 
-/// Remarks for people, each with its place in the file. `told` must be sorted by time, and by line within the same
-/// time.
+/// Describes the irregularities in a price recording, each with its place in the file. `told` yields the recorded
+/// prices. They must be sorted by time, and by line within the same time.
 pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a Told>) -> Vec<String> {
     let mut last: BTreeMap<&Pool, &Told> = BTreeMap::new();
     let [mut holes, mut again, mut other, mut unsorted, mut leaps] = [(); 5].map(|()| Oddity::default());

@@ -136,7 +136,7 @@ impl Replica {
     }
 
     /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
-    /// it must also know which servers are unreachable. Others depend on the cluster's version, so they wait until a
+    /// it must also know which servers are unreachable. Requests that depend on the cluster's version must wait until a
     /// new cluster is initialised.
     fn may_ask(&self, request: &Request) -> bool {
         let needs_version = matches!(

@@ -11,13 +11,14 @@ use crate::read::dictionary::TermId;
 const SURE: u32 = 97;
 /// Factor for the confidence if a word had a wrong letter, in percent.
 const AFTER_WRONG_LETTER: u32 = 92;
-/// Factor for the confidence if no other product fits as well but words of the product's name were not read, in
-/// percent.
+/// Factor for the confidence, in percent. It applies if the product was identified although some words of its name were
+/// not read.
 const AFTER_UNREAD: u32 = 88;
-/// Factor for the confidence if other products have the same read words plus words that were not read, in percent.
+/// Factor for the confidence, in percent. It applies if the product's whole name was read, but another product's longer
+/// name contains the same words.
 const AFTER_SHORTER_NAME: u32 = 80;
-/// The best product beats a rival only if its own read words weigh more than this many times the rival's. Words that
-/// both products have do not count.
+/// How clearly the best product must beat a rival. Take the read words that only the best product has, and those that
+/// only the rival has. The first group must weigh more than this many times as much as the second.
 const RIVAL: u32 = 2;
 
 /// What a pack is. [`Name::default`] stands for an unknown pack.
@@ -113,8 +114,9 @@ impl Index {
         best.name(rivals, is_exact)
     }
 
-    /// The products that the pack may be. If several match the same identifying phrase (`Mark`) and the same other
-    /// words, returns only the two with the fewest unread words: more would not change the result.
+    /// The products that the pack may be. Several products may match the same read words: an identifying phrase
+    /// (`Mark`) and any other words. Of such a group, only the two with the fewest unread words are returned. More
+    /// would not change the result of `Index::name`.
     fn candidates(&self, pack: &[Read]) -> Vec<Candidate<'_>> {
         let bits = (0..)
             .zip(pack)

@@ -57,8 +57,8 @@ impl World {
         if !dice.chance(ppm) {
             return None;
         }
-        // Look up the session of the agent's current stream, which `held_by_other` must exclude. If it excluded an
-        // older session of this agent instead, it could return a photo that the agent itself holds now.
+        // Look up the session of the agent's current stream. `held_by_other` below needs it to skip the agent's own
+        // photos. With an older session of this agent, `held_by_other` could return a photo that the agent holds now.
         let stream = self.agents[agent].stream?;
         let session = self
             .streams

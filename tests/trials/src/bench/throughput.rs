@@ -229,7 +229,7 @@ pub async fn through(
         compared += read(reader).await?;
     }
     let wall = begun.elapsed();
-    // Report a failed submit only after the tasks that read results have ended: their errors explain more.
+    // Report a failed submit only after the readers of results have ended, because their errors explain more.
     filled?;
     house.check_alive()?;
     if compared != tasks {

@@ -42,8 +42,8 @@ pub(super) struct Row<'a> {
     /// How this pool differs from the best pool (in zone or size, for example). Set only if nothing may be bought in
     /// the best pool.
     pub escape: Option<Escape>,
-    /// The position of this pool's difference from the best pool (`escape`) in the policy's ordered list of fallbacks.
-    /// Pools with a lower position are preferred.
+    /// The index of `escape` in the policy's ordered list of fallbacks; 0 if `escape` is `None`. Pools with a lower
+    /// index are preferred.
     pub step: usize,
 }
 

@@ -181,9 +181,9 @@ pub(super) fn check_regives(state: &State, seen: &Observation, plan: &Plan) -> R
     Ok(())
 }
 
-/// Checks that no more tasks of a spec are shown than its workers have room for, except tasks that some workers must
-/// not get. Also checks that each worker shown has room, and that a tail and the tasks before it are no more than its
-/// worker holds.
+/// Checks an observation. It must list no more waiting tasks of a spec than the workers have room for; tasks that some
+/// workers must not get are exempt. Each listed worker must have room. For each tail (the last tasks of a run), the
+/// worker must hold at least as many tasks as are in the tail and ahead of it.
 pub(super) fn check_seen(state: &State, seen: &Observation) -> Result<(), TestCaseError> {
     for spec in seen.specs.keys() {
         let shown = seen.demand.iter().filter(|demand| demand.spec == *spec);

@@ -96,8 +96,8 @@ impl World {
         wrong.into_iter().for_each(|wrong| self.checks.violated(wrong));
     }
 
-    /// Describes the launches and machines that the cluster or the cloud still has; `None` if there are none. A run
-    /// ends only when there are none.
+    /// Describes the launches and machines that the cluster or the cloud still has; `None` if there are none. A
+    /// simulation ends only when there are none.
     pub(crate) fn unbought(&self) -> Option<String> {
         let buying = self.buying.as_ref()?;
         let state = self.newest_state()?;
@@ -146,8 +146,8 @@ impl World {
         wrong.into_iter().for_each(|wrong| self.checks.violated(wrong));
     }
 
-    /// How much longer a run may take to end if the cluster buys machines, in µs. The cloud's list may omit a machine
-    /// for minutes, and an idle machine is kept for a while.
+    /// Extra time that a simulation may take to finish if the cluster buys machines, in µs. It needs this time because
+    /// the cloud's list may omit a machine for minutes, and the cluster keeps an idle machine for a while.
     pub(crate) fn buying_takes(&self) -> u64 {
         match self.buying {
             None => 0,
@@ -155,7 +155,7 @@ impl World {
         }
     }
 
-    /// Adds what the cloud counted to the counters of this run.
+    /// Adds the simulated cloud's call counters to the simulation's counters.
     pub(crate) fn count_cloud(&mut self) {
         let calls = self.buying.iter().flat_map(|buying| buying.cloud.calls.clone());
         for (what, count) in calls.collect::<Vec<_>>() {
