@@ -1,5 +1,6 @@
-//! Three servers in one process, with real sockets and directories: they stop and return without losing an acknowledged
-//! result, compare their states, refuse with typed reasons, hold their limits, and serve their metrics.
+//! Tests three servers in one process, with real sockets and directories. The servers stop and restart without losing
+//! an acknowledged result. They also compare their states, return typed errors when they refuse a request, enforce
+//! their limits, and serve their metrics.
 
 use rebound_core::limits::{
     APPEND_BYTES_MAX, APPEND_PHOTOS_MAX, DIGEST_EVERY, RESULT_BYTES_MAX, URI_BYTES_MAX,

@@ -1,6 +1,6 @@
-//! Customers' files become a catalogue. Start with [`read`], then [`Catalogue::with`].
+//! Imports customers' files into a catalogue. Start with [`read`], then [`Catalogue::with`].
 //!
-//! A file may be a CSV or other text table, a workbook (XLSX) or a planogram (`.psa`). The path of a file:
+//! A file may be a CSV or other text table, a workbook (XLSX) or a planogram (`.psa`). It passes these modules:
 //!
 //! 1. `file` turns its bytes into tables of text.
 //! 2. `columns` finds out what a table is about, and which column is which field. `words` has the names that customers
@@ -63,7 +63,7 @@ pub struct Import {
 pub struct TableReport {
     /// The file's name, plus the sheet's name if the file has several sheets.
     pub table: String,
-    /// `None`: the sheet has no table that we know, and was left out.
+    /// What the table is about. `None` if the import did not recognise the sheet's content, and skipped the sheet.
     pub kind: Option<Kind>,
     pub rows: usize,
     pub columns: Vec<ColumnReport>,

@@ -1,5 +1,5 @@
-//! The last step of a burst with the recogniser `shelf-text`: renders and submits the photos of a whole store visit,
-//! and shows the report that the sales rep gets. Start with [`show`].
+//! Renders and submits the photos of a whole store visit, and shows the report that the sales rep gets. `rebound dev`
+//! does this after its burst of photos if the recogniser is `shelf-text`. Start with [`show`].
 
 use std::path::{Path, PathBuf};
 

@@ -175,7 +175,7 @@ impl Writer {
     }
 }
 
-/// Fixes the current view of the disk, then sends its records from another thread.
+/// Takes a RocksDB snapshot of the current data, then sends its records from another thread.
 fn read_snapshot(disk: Arc<Disk>, out: mpsc::Sender<SnapshotChunk>) {
     let (pinned, wait) = sync_channel(1);
     let work = move || {

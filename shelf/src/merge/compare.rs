@@ -1,4 +1,4 @@
-//! Compares two photos that lie over each other. Start with [`compare`].
+//! Compares two photos under a given alignment, to judge whether they overlap. Start with [`compare`].
 //!
 //! Evidence is the natural logarithm of how much more likely the photos are if they overlap than if they do not. So the
 //! evidence of independent observations adds up.
@@ -17,7 +17,8 @@ const OUT_OF_PLACE: f64 = 2.0;
 /// The evidence against an overlap if an item of one photo is missing on the other, or has a conflicting label there.
 /// Recognisers miss or misname one item in twelve, and the logarithm of 12 is 2.5.
 const CONTRADICTION: f64 = 2.5;
-/// An item is fully on a photo if its centre is at least this many widths and heights from the photo's edges.
+/// An item is fully on a photo if its centre is far enough from the photo's edges. This is the minimum distance, as a
+/// fraction of the item's width (left and right edges) or height (top and bottom edges).
 const WHOLE: f64 = 0.65;
 
 /// The matching items of two photos, and the evidence for an overlap, for one way to align the photos.
@@ -33,7 +34,7 @@ impl Comparison {
         self.pairs.binary_search(&pair).is_ok()
     }
 
-    /// True if the two comparisons share at most half of their pairs, measured by the comparison with fewer pairs.
+    /// True if at most half of the pairs of the smaller comparison also occur in the larger one.
     pub fn differs(&self, other: &Comparison) -> bool {
         let common = self.pairs.iter().filter(|pair| other.has(**pair)).count();
         2 * common <= self.pairs.len().min(other.pairs.len())

@@ -19,8 +19,8 @@ pub const UNREAD: u8 = 50;
 /// The fraction of a pack's width that its words fill. This default applies if the photo has no adjacent equal packs to
 /// measure it on.
 const TEXT_PART: f64 = 0.75;
-/// Minimum fraction of a pack's place on the shelf that its words are assumed to fill. If neighbours are too far apart
-/// for that, there must be further places between them.
+/// A pack's words are assumed to fill at least this fraction of the shelf width that the pack takes. If two
+/// neighbouring packs are too far apart for that, there must be room for more packs between them.
 const TEXT_PART_LEAST: f64 = 0.62;
 /// A shop counts as putting tags in the middle of their groups if the median offset is at most this many pack widths.
 const CENTRED: f64 = 0.15;
@@ -110,8 +110,8 @@ impl Row<'_> {
         self.part();
     }
 
-    /// How far a group's tag is to the right of the group's middle, in widths of a pack; `None`: the group has no tag,
-    /// or may go on outside the photo.
+    /// How far a group's tag is to the right of the group's middle, in pack widths. `None` if the group has no tag, or
+    /// if a side of the photo cuts off one of its packs.
     pub fn off_centre(&self, group: &Group) -> Option<f64> {
         let packs = &self.packs[group.packs.clone()];
         let tag = self.tags.get(group.tag?)?.spot.x();
@@ -154,7 +154,8 @@ impl Row<'_> {
             .for_each(|hole| hole.tag = hole.tag.map(place));
     }
 
-    /// Gives packs their likely width if only their words are known.
+    /// Estimates the width of packs that were found only by their printed words. `text_part` is the fraction of a
+    /// pack's width that its words fill.
     fn widen(&mut self, text_part: f64) {
         for pack in self
             .packs
@@ -164,8 +165,8 @@ impl Row<'_> {
             pack.widen(pack.spot.width() / text_part);
         }
         let usual = self.usual_width().unwrap_or(0.0);
-        // A brand fills most of a pack's width, but other words say nothing about the width. So packs without a brand
-        // get at least the usual width.
+        // A brand name spans most of a pack's width, but other words say nothing about the width. So a pack on which no
+        // brand was read gets at least the usual width of this row's packs.
         for pack in self
             .packs
             .iter_mut()
@@ -246,7 +247,8 @@ impl Row<'_> {
     }
 }
 
-/// The width of equal packs, estimated from the distances between neighbours; `None` unless two neighbours are whole.
+/// The width of equal packs, estimated from the distances between neighbours. `None` unless there are two adjacent
+/// packs that the photo's sides do not cut off.
 fn group_width(packs: &[Pack<'_>]) -> Option<f64> {
     let pairs = packs
         .windows(2)

@@ -71,7 +71,8 @@ fn shares_count_facings_and_widths_and_keep_unknown_facings_in_the_total() {
         ("cereals", "Dorn", 100, 0),
         ("tea", "Velda", 1, 9),
     ];
-    // The known facings are 600 mm wide on 400 pixels, so the unknown one, with 100 pixels, is 150 mm wide.
+    // The known facings are 600 mm wide in total and span 400 pixels. The unknown facing spans 100 pixels, so it is 150
+    // mm wide.
     let report = Visited::new(catalogue().targets(&targets), &["oat nut ? corn*2"]).report();
     let shares: Vec<_> = report
         .shares
@@ -98,7 +99,8 @@ fn shares_count_facings_and_widths_and_keep_unknown_facings_in_the_total() {
             (ShareKind::Unknown, "", fifths(1), Some(0.2), None),
         ]
     );
-    // Holmara reaches its target, Dorn does not, and tea was not photographed. Holmara's target counts three times.
+    // Holmara reaches its target, Dorn does not, and tea was not photographed. In the score `perfect_store`, Holmara's
+    // target weighs three times as much as Dorn's.
     assert_eq!(report.figures.share_targets, ratio(1, 2));
     assert_eq!(report.figures.perfect_store, Some(0.75));
 }
@@ -134,8 +136,8 @@ fn an_unknown_facing_counts_in_the_category_beside_it() {
     let unknown: Vec<_> = unknown
         .map(|share| (share.category.as_str(), share.facings))
         .collect();
-    // An unknown facing takes the category of the nearest known one. The first is equally near to oat and mint, so its
-    // left neighbour wins. The one on the row below is nearest to oat.
+    // An unknown facing takes the category of the nearest known facing. The first `?` is equally near to oat and mint,
+    // so its left neighbour, oat, wins. The `?` on the row below is nearest to oat.
     assert_eq!(
         unknown,
         [("cereals", Ratio::new(2, 4)), ("tea", Ratio::new(2, 4))]
@@ -233,7 +235,7 @@ fn one_product_too_many_does_not_misplace_its_neighbours() {
     let report = Visited::new(catalogue.clone(), &["wheat*2 oat*2 nut*2 bran*2 corn*2"]).report();
     assert_eq!(report.figures.planogram_compliance, ratio(8, 8));
     assert_eq!(texts(&report), [""; 0]);
-    // A shelf with other products is not filled by this planogram.
+    // A shelf that holds mostly other products is not matched with this planogram.
     let report = Visited::new(catalogue, &["mint*4 lemon*4 oat"]).report();
     assert_eq!((report.planograms.len(), texts(&report).len()), (0, 0));
 }
@@ -246,7 +248,7 @@ fn a_planogram_tells_which_product_of_its_brand_a_facing_is() {
     let report = Visited::new(catalogue.clone(), &["oat*2 ?Holmara*2 corn*2"]).report();
     assert_eq!(report.figures.availability, ratio(1, 1));
     assert_eq!(report.figures.planogram_compliance, ratio(6, 6));
-    // If not even the brand is known, nothing is claimed.
+    // If not even the facings' brand is known, the report calls NUT neither present nor missing.
     let report = Visited::new(catalogue, &["oat*2 ?*2 corn*2"]).report();
     assert_eq!(not_checked(&report), [("nut", WhyNotChecked::NotRecognised)]);
     assert_eq!(report.figures.planogram_compliance, ratio(4, 6));
@@ -258,7 +260,7 @@ fn nothing_is_called_missing_that_an_unread_photo_may_show() {
     let visited = Visited::new(catalogue, &["oat"]);
     let why = |visited: &Visited| {
         let report = visited.report();
-        // Availability is reported only when the report can also say that nut is missing.
+        // The report must have a figure for availability exactly when it says that NUT is missing.
         let checked = report.figures.availability.is_some();
         assert_eq!(
             checked,
@@ -399,7 +401,7 @@ fn a_missing_product_is_refilled_where_its_price_tag_is() {
         refill(0, [100, 210, 160, 240]),
         "only the tag is left"
     );
-    // The photos do not overlap: the place is to the right of oat on one, and to the left of corn on the other.
+    // The two photos do not overlap. The place for NUT is right of oat on the first, and left of corn on the second.
     assert_eq!(text(&["oat=199", "_=249 corn=149"]), refill(1, [0, 0, 100, 200]));
     // Without a tag, or with another product's tag, no empty place is found. The action then points to the planned
     // place between oat and corn.
@@ -419,13 +421,14 @@ fn a_misread_price_is_not_a_wrong_price() {
         texts(&Visited::new(catalogue.clone(), &["oat=1990"]).report()),
         [""; 0]
     );
-    // Two photos, each with its own tag: the tag with 1.89 must be corrected.
+    // Two photos show two different tags for oat. The rep must correct the tag that says 1.89.
     let mut visited = Visited::new(catalogue, &["oat=189", "oat=199"]);
     assert_eq!(
         texts(&visited.report()),
         ["Correct the price of OAT: 1.99, not 1.89."]
     );
-    // Now both photos show the same tag. One reads the agreed price, so the other counts as misread.
+    // Now both photos show the same tag. The agreed price was read on one photo, so the 1.89 on the other counts as a
+    // misreading.
     visited.shelves[1].as_mut().unwrap().tags[0].duplicate_of = Some(Place { photo: 0, index: 0 });
     let report = visited.report();
     assert_eq!(texts(&report), [""; 0]);
@@ -434,8 +437,8 @@ fn a_misread_price_is_not_a_wrong_price() {
 
 #[test]
 fn what_costs_the_most_sales_comes_first() {
-    // Expected order: rice has a must-stock priority; nut's lack of facings ranks above oat's wrong price; corn is a
-    // competitor's product; wheat is not must-stock.
+    // Rice's action comes first, because rice has a must-stock priority. Nut's lack of facings ranks above oat's wrong
+    // price. Corn follows, because it is a competitor's product. Wheat is last, because it is not must-stock.
     let catalogue = catalogue()
         .must_stock(&[("rice", 2, 1), ("nut", 2, 0), ("oat", 1, 0), ("corn", 1, 0)])
         .prices(&[("oat", 199), ("corn", 149), ("wheat", 99)]);
@@ -465,7 +468,7 @@ fn answers_stay_with_their_actions_when_photos_come() {
     for (action, verdict) in [(0, Verdict::Done), (1, Verdict::Done), (1, Verdict::Wrong)] {
         visited.answer(&report.actions[action].id, verdict);
     }
-    // The next photo shows the empty place of nut, and comes before the other one in the report.
+    // A second photo arrives and shows that the place for NUT is empty. The report lists it before the first photo.
     visited.shelves.insert(0, Some(shelf("oat=? _=249 corn=199")));
     visited.visit.photos.insert(0, visited.visit.photos[0].clone());
     let report = visited.report();

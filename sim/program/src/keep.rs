@@ -33,8 +33,8 @@ const DAYS: [&str; 7] = [
 pub struct Keep {
     /// The name of this way to keep machines, shown to people.
     pub name: String,
-    /// The burst of photos for which the policy keeps spare machines, stopped or running. It keeps the fewest and
-    /// cheapest machines that meet the deadline.
+    /// The burst of photos for which the policy keeps spare machines, stopped or running. The policy keeps the fewest
+    /// and cheapest machines that finish this burst by its deadline.
     pub spares: Option<Spares>,
     /// The schedule of machines that are kept running.
     pub floor: Option<Schedule>,
@@ -176,9 +176,9 @@ impl std::fmt::Display for Open {
     }
 }
 
-/// The ways to keep machines that are tried for a scenario. One kind keeps spare machines that suffice for 50, 90 or
-/// 100 % of the waves (photos that arrive soon after each other). Another keeps machines running, all day or in the
-/// busy hours. The last combines a few running machines with spares for 90 % of the waves.
+/// The ways to keep machines that are tried for a scenario. There are three kinds. The first keeps enough spare
+/// machines for 50, 90 or 100 % of the waves (groups of photos that arrive close together). The second keeps machines
+/// running, all day or in the busy hours. The third combines a few running machines with spares for 90 % of the waves.
 pub fn ways(scenario: &Scenario) -> Vec<Keep> {
     let mut waves: Vec<u64> = scenario.waves.iter().map(|wave| wave.photos).collect();
     waves.sort_unstable();
@@ -206,8 +206,8 @@ pub fn ways(scenario: &Scenario) -> Vec<Keep> {
     };
     let stopped: BTreeSet<u64> = [5, 9, 10].map(size).into();
     let stopped = stopped.into_iter().map(spares);
-    // `work` is the number of vCPUs that suffice for nine in ten waves of photos. Two numbers of running machines are
-    // tried: one that is enough if each machine has 8 vCPUs, and one for 2 vCPUs each.
+    // `work` is the number of vCPUs that suffice for nine in ten waves of photos. Try two fleet sizes that provide this
+    // many: one assumes 8 vCPUs per machine, the other 2.
     let work = size(9) * scenario.photo / scenario.deadline.max(1);
     let few = work.div_ceil(8);
     let some: BTreeSet<u64> = [few, work.div_ceil(2)].into();

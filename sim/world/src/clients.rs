@@ -45,7 +45,7 @@ pub struct Client {
     pub closed: bool,
     /// A server has acknowledged the client's cancel.
     pub cancelled: bool,
-    /// The id of the client's last request; `None` once a useful answer has arrived.
+    /// The id of the client's last request. `None` once a server has applied or rejected it, or has named the leader.
     pub ask: Option<u64>,
     /// The server that the client asks.
     pub server: u64,
@@ -53,7 +53,7 @@ pub struct Client {
     pub tries: u64,
     /// The position of the client's unanswered call in the history of its job.
     pub call: Option<usize>,
-    /// Number of tries in a row that got no useful answer.
+    /// Number of consecutive tries in which no server applied or rejected the request, or named the leader.
     pub unanswered: u32,
     /// When the client first sent its current request, in µs.
     pub asks_since: Option<u64>,

@@ -7,7 +7,8 @@ use crate::faults::{Choice, Kind};
 use crate::fuzz::run_seed;
 use crate::world::Outcome;
 
-/// The faults that are left after shrinking: the seed still fails with them, and needs each of them for that.
+/// The kinds of faults that are left after shrinking. The seed still shows its original failure with them, but not if
+/// one of them is switched off.
 pub struct Shrunk {
     /// The kinds of faults that the failure needs.
     pub kinds: BTreeSet<Kind>,

@@ -13,7 +13,7 @@
 //!
 //! - x + x · *gate*, where the gate is one number for each channel, becomes x · (gate + 1).
 //! - The detector's last two layers become 1 × 1 convolutions; see [`doublings`].
-//! - The detector reads small pictures before it enlarges them; see [`pyramid`].
+//! - The detector convolves small feature maps at their own size instead of enlarging them first; see [`pyramid`].
 
 mod doublings;
 mod pyramid;

@@ -37,7 +37,7 @@ pub struct Opened {
 pub enum Source {
     /// Recorded spot prices, or recordings of capacity: a file or a folder.
     Recorded(PathBuf),
-    /// A market generated from a seed, by the rules of an era.
+    /// A market generated from a seed. The era selects the rules: EC2's former auctions, or its modern spot market.
     Generated(Era),
 }
 

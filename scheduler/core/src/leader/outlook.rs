@@ -25,8 +25,8 @@ pub struct Outlook {
     /// When the photos that the job has so far will have ended; `None` until a worker that could run the job has
     /// measured how long such photos take.
     pub expected_done: Option<Time>,
-    /// `ahead` and `expected_done`, estimated with [`Basis::Own`]; `None` if only machines that were bought for other
-    /// environments could run the job.
+    /// `ahead` and `expected_done`, estimated with [`Basis::Own`]. `None` if all machines that could run the job were
+    /// bought for other environments.
     pub by_own: Option<(u64, Option<Time>)>,
     /// The job's deadline; the greatest possible time if the job has none.
     pub deadline: Time,
@@ -149,7 +149,7 @@ impl Line {
     }
 }
 
-/// The number of places in front of `key`, with the sum of their photos and work.
+/// Returns how many entries of `places` come before the queue position `key`, and their total photos and work.
 fn up_to(places: &[Place], key: &QueueKey) -> (usize, (u64, u128)) {
     let at = places.partition_point(|place| place.key < *key);
     let last = at
@@ -180,8 +180,8 @@ pub(super) struct Estimate {
     pub own: u64,
     /// Total time that the photos of this estimate take in slots, in µs.
     pub work: u128,
-    /// True if a worker that can run the photos has a free slot. In this case the environment's waiting photos can only
-    /// run on other workers, and so do not delay these photos.
+    /// True if a worker that can run these photos has a free slot. The environment's waiting photos would have filled
+    /// that slot if they could run there. So they wait for other workers, and do not delay these photos.
     pub has_free_slot: bool,
 }
 
@@ -447,8 +447,8 @@ mod tests {
             busy,
             ..Line::default()
         };
-        // A scan takes about 1 µs for each job. So the scans of all environments together take at most 1/17 of the time
-        // for which their results are reused.
+        // Scanning one job takes about 1 µs. Check that a scan's result is reused at least 17 times as long as it takes
+        // to scan the queues of all environments.
         for busy in [1, 7, 50, 900] {
             let (jobs, stays) = (jobs_of(busy), of(busy).stays());
             assert!((busy * jobs) as u64 * 17 <= stays, "{busy} environments");

@@ -52,7 +52,8 @@ struct World {
     wishes: Vec<Wish>,
     machines: Vec<Machine>,
     credit: u32,
-    /// What each machine measured: the time to an answer, and the time of a photo for each recogniser; 0: not measured.
+    /// For each machine: how long it waits for an answer to a result, and how long a photo takes with each recogniser.
+    /// Times are in µs; 0 means not measured.
     paces: Vec<(u64, [u64; 3])>,
     /// Maximum number of tasks of each run that the worker has started when the plan is made.
     started: u64,
@@ -92,7 +93,7 @@ fn world() -> impl Strategy<Value = World> {
             listens,
         },
     );
-    // Some photos take long, so moving the tasks behind them saves time.
+    // Make some photos slow, so that a plan can save time by moving tasks that wait behind them to other workers.
     let service = prop_oneof![2 => 0u64..20_000, 1 => 0u64..4_000_000];
     (
         prop::collection::vec(wish, 0..12),
@@ -402,8 +403,8 @@ proptest! {
         prop_assert_eq!(plan(&policy(&world), &seen), plan(&policy(&world), &again));
     }
 
-    /// The state accepts every piece of a fresh plan. After that the next plan is empty, unless the plan said that
-    /// there may be more to do. Such a series of plans comes to an end too.
+    /// The state accepts every assignment of a fresh plan. The next plan is then empty, unless the previous one said
+    /// that there may be more to do. Even then, repeated planning must end with an empty plan.
     #[test]
     fn planning_reaches_a_fixed_point(world in world()) {
         let mut log = build(&world);

@@ -47,7 +47,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> OnceTable<K, V> {
     /// Removes the row with this key and returns it.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let value = self.rows.remove(key)?;
-        // A row that was inserted since the last call of `settle` is not in the digest.
+        // Subtract the row's hash only if the digest includes it. The digest does not include rows that were inserted
+        // since the last call of `settle`; their keys are already in `dirty`.
         if self.dirty.insert(key.clone()) {
             self.removed
                 .add(record_hash(&key_bytes(self.number, key), &encode(&value)));

@@ -246,7 +246,8 @@ pub enum Command {
         fetch: Option<Span>,
         #[arg(key)]
         service: Option<Span>,
-        /// How far the worker is in a run: it has started all tasks of the run up to the last one named here.
+        /// The worker's progress in a run. The worker has started every task of the run up to the last task in this
+        /// range.
         #[arg(key)]
         started: Option<Tasks>,
     },

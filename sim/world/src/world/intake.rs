@@ -341,7 +341,7 @@ impl World {
         heard
     }
 
-    /// Carries out what a server's reader wants from the queue and from the cluster.
+    /// Advances the state machine of a server's reader, and sends its resulting calls to the queue and to the cluster.
     fn reader_goes_on(&mut self, server: u64) {
         let now = self.now;
         let Some(intake) = &mut self.intake else { return };
@@ -402,8 +402,8 @@ impl World {
         self.inputs(server, vec![Input::Client(Box::new(question))]);
     }
 
-    /// Passes the cluster's answer on to the reader that asked. If the answer is that a list of photos is only on disk,
-    /// reads the list there.
+    /// Passes the cluster's answer on to the reader that asked. If the answer only refers to a list of photos on the
+    /// server's disk, this function reads that list and passes it on instead.
     pub(super) fn visit_answered(&mut self, server: u64, ask: AskId, answer: Result<Answer, Refused>) {
         let told = match answer {
             Ok(Answer::Applied { reply, .. }) => Ok(Told::Applied(reply)),

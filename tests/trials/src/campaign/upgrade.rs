@@ -38,7 +38,8 @@ struct Step {
     /// The name of the process that this step changed. For a request to finalize the upgrade: `cluster` if it
     /// succeeded, `finalize` if it was refused.
     who: String,
-    /// The build that the process now runs, or else the outcome of the step.
+    /// The build that the process runs after the step. For a request to finalize, or a server that refused to run, this
+    /// text describes the outcome instead.
     build: String,
     /// Duration of the step, in milliseconds. A step ends when its server has caught up or was refused, its agent has
     /// joined, or its request is answered.

@@ -187,9 +187,9 @@ fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<Order<'a>> {
 pub struct Held<'a> {
     fleet: &'a Fleet,
     floors: Vec<&'a Floor>,
-    /// For each floor (a minimum of machines): the number and total throughput of the machines that count for it and,
-    /// for a schedule, the sort key of the most expensive machine kept. Computed on first use, since most plans release
-    /// nothing.
+    /// One entry for each floor (a minimum of machines). It has the number of machines that count for the floor, and
+    /// their total throughput. For a schedule, it also has the sort key of the most expensive machine that the schedule
+    /// keeps. Computed on first use, since most plans release nothing.
     have: Option<Vec<(u32, u128, Option<Order<'a>>)>>,
 }
 
@@ -205,7 +205,8 @@ impl<'a> Held<'a> {
     }
 
     /// True if all floors (minimums of machines) are still met without this machine, and it is not among the cheapest
-    /// machines that a schedule keeps. The remaining rate must exceed a floor's rate by the policy's spare percentage.
+    /// machines that a schedule keeps. The remaining machines must provide each floor's rate plus the reserve that the
+    /// policy's setting `spare` asks for.
     pub fn without(&mut self, unit: &Unit) -> bool {
         let Held { fleet, floors, have } = self;
         let works = |unit: &&Unit| unit.worker.is_some();

@@ -18,7 +18,8 @@ use crate::types::{MicroUsd, Pool, Time};
 struct Change {
     /// The log lacks the pool's prices after this time.
     from: Time,
-    /// The pool's current price, and the earliest time from which it may apply; `None` if no running machine needs it.
+    /// The pool's current price, and the earliest start time that the log may record for it. `None` if no running
+    /// machine needs the current price.
     now: Option<(MicroUsd, Time)>,
 }
 
@@ -90,8 +91,9 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
         }
         told.extend(of_pool);
     }
-    // If there are too many prices for one log entry, drop the front of the list. Some pools then lose all their
-    // prices, and one pool may lose only its oldest. Pools that lose all are logged at the next update of the market.
+    // If there are too many prices for one log entry, omit those at the front of the list. This may omit some pools
+    // entirely, and the oldest prices of one more pool. Pools that are omitted entirely are logged at the next update
+    // of the market.
     let over = told.len().saturating_sub(PRICES_PER_ENTRY_MAX);
     told.drain(..over);
     told
