@@ -1,9 +1,9 @@
-//! Shelf reports on a server. The core orders them ([`Order`]) when all jobs of a visit have ended. This module gathers
-//! what a report needs, computes it on a thread of its own, and writes it as the next revision of the visit's document.
-//! After that, [`delivery`] sends it to its receivers.
+//! Makes shelf reports on a server. The core asks for a report ([`Order`]) when all jobs of a visit have ended. This
+//! module gathers the report's input, computes the report on a separate thread, and writes it as the next revision of
+//! the visit's document. After that, [`delivery`] sends the report to its receivers.
 //!
-//! Start with [`Reports::write`]. Each step can be repeated: if a leader dies in between, the next one gets the same
-//! orders.
+//! Start with [`Reports::write`]. Each step is safe to repeat: if a leader dies before it has finished, the next
+//! leader's core asks for the same work again.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ const REPORT_LASTS: u64 = 90 * 24 * 3600 * SECOND;
 /// zstd's level for reports: they are small, and speed counts.
 const LEVEL: i32 = 3;
 
-/// A message from the node (the task that owns the replica) to [`Reports::run`].
+/// A message to [`Reports::run`] from the node, which is the async task that owns the replica.
 #[derive(Debug)]
 pub enum Told {
     /// Carry out this order.
@@ -94,7 +94,7 @@ impl Reports {
         }
     }
 
-    /// Carries out the core's orders until the node has ended.
+    /// Makes and sends the reports that the core asks for. Runs until the node has ended.
     pub async fn run(self, mut told: mpsc::UnboundedReceiver<Told>) {
         let mut work = JoinSet::new();
         while let Some(one) = told.recv().await {
@@ -104,7 +104,7 @@ impl Reports {
                 Told::Do(Order::Report { environment, visit }) => {
                     let reports = self.clone();
                     work.spawn(async move {
-                        // No retry is needed here: the core orders the report again if none gets written.
+                        // No retry is needed here: if the report is not written, the core asks for it again.
                         if let Err(why) = reports.make(&environment, &visit).await {
                             tracing::warn!(environment, visit, %why, "a report could not be made; it is tried again");
                         }
@@ -386,7 +386,8 @@ impl Reports {
         }
     }
 
-    /// Reads a document; `None`: there is none. Revision 0 is the newest.
+    /// Reads one revision of the stored document `name`; revision 0 means the newest. Returns `None` if that revision
+    /// does not exist.
     pub async fn open(
         &self,
         environment: &str,

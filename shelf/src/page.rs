@@ -1,7 +1,7 @@
 //! A report as one HTML page, for the phone of a rep who stands in front of the shelf. Start with [`render`].
 //!
-//! The page loads nothing, and its only script keeps the rep's ticks. Photos are drawn as sketches of what was found on
-//! them, because their addresses may need a signature.
+//! The page loads nothing. Its only script remembers which checkboxes the rep has ticked. The page shows a sketch of
+//! what was found on each photo instead of the photo itself, because loading the photo may need a signed URL.
 //!
 //! Names of products, stores and photos can contain anything. [`maud`] escapes every text and attribute. Only our own
 //! files may be `PreEscaped`.

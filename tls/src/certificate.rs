@@ -16,8 +16,8 @@ use crate::name::Name;
 pub struct Certificate {
     /// Who the certificate belongs to.
     pub name: Name,
-    /// The certificate's serial number: the id of the log entry that ordered the certificate. 0 if no entry ordered it;
-    /// the real serial number is then longer than 64 bits.
+    /// The certificate's serial number, which is the id of the log entry that recorded its issue. 0 if the certificate
+    /// was issued without a log entry; its real serial number is then longer than 64 bits.
     pub serial: u64,
     /// When the certificate's validity begins.
     pub from: SystemTime,

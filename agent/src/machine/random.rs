@@ -1,4 +1,4 @@
-//! Property tests: random sequences of events must never break the machine's invariants.
+//! Property tests: random sequences of events must never break the invariants of the agent's state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 

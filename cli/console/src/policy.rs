@@ -519,8 +519,8 @@ impl File {
 }
 
 impl File {
-    /// Copies the fields that `scaling` does not handle itself from the policy file into `own`. Most of them decide in
-    /// which pools machines are bought.
+    /// Copies the policy file's remaining fields into the policy `own`; the method `scaling` converts the other fields.
+    /// Most of the fields here decide in which pools machines are bought.
     fn choice(&self, own: &mut BuyingPolicy) -> Result<(), Wrong> {
         own.photo_kb = self.photo_kb.unwrap_or(own.photo_kb);
         own.away_saving = percent("away_saving_percent", self.away_saving_percent, own.away_saving)?;

@@ -33,7 +33,7 @@ struct Progress {
     jobs: BTreeMap<u64, Counts>,
 }
 
-/// Maximum number of job ids that a message lists. For further jobs, the message gives only their number.
+/// Maximum number of job ids that a message lists. If there are more jobs, the message says how many more.
 const NAMED: usize = 5;
 
 #[derive(Clone, Copy, Default)]

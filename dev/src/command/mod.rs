@@ -318,8 +318,9 @@ fn layout(ctx: &mut Context, args: &DevArgs) -> Result<Layout, Failure> {
     })
 }
 
-/// Folders to search for the built-in recognisers. The first is beside the program, as in a package. The others are
-/// `agent/recognisers` in the clone where the program was built, and in the working directory.
+/// The folders to search for the built-in recognisers, in order. The first is beside the program, as in a package. The
+/// second is `agent/recognisers` in the clone where the program was built, if that folder exists. The last is
+/// `agent/recognisers` in the working directory.
 fn shipped(beside: PathBuf) -> Vec<PathBuf> {
     let in_clone = |clone: &Path| clone.join("agent/recognisers");
     let above = beside.ancestors().skip(1).map(in_clone);
@@ -370,7 +371,8 @@ fn recognisers(ctx: &mut Context, args: &DevArgs) -> Result<Option<PathBuf>, Fai
     }
 }
 
-/// The right labels of the user's photos, if a `labels.csv` is beside them.
+/// Reads the expected labels of the user's photos from `labels.csv` in their folder, if that file exists. The labels
+/// serve to measure the recogniser's accuracy.
 fn labels(ctx: &mut Context, args: &DevArgs, photos: &[PathBuf]) -> Result<Option<Labels>, Failure> {
     let Some(dir) = &args.photos else { return Ok(None) };
     let labels = Labels::read(dir)?;

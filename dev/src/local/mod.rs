@@ -54,7 +54,7 @@ pub struct Layout {
     /// Whether connections are encrypted. The certificate authority is made for this cluster, and is kept with its
     /// data.
     pub tls: TlsMode,
-    /// Whether agents reach the servers through gates: proxies in this process that can hold back what agents send.
+    /// Whether agents reach the servers through proxies in this process. The proxies can hold back what agents send.
     pub gates: bool,
     /// Where each server's process runs, such as its network namespace, in the order of the servers. Servers without an
     /// entry get the default: directly on this machine.

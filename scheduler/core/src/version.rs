@@ -43,16 +43,17 @@ pub const DOCUMENTS: u16 = 5;
 ///
 /// [`BuyingPolicy::minute`]: crate::policy::BuyingPolicy::minute
 pub const MINUTES: u16 = 6;
-/// From this version on, no two entries have the same time, and ids come from these times. So users of one environment
-/// cannot tell from its ids how much other environments have written ([`State::id_of`](crate::state::State::id_of)).
+/// From this version on, each log entry has a unique time, and ids are derived from these times
+/// ([`State::id_of`](crate::state::State::id_of)). So an id does not reveal to a user how many entries other
+/// environments have written.
 pub const IDS: u16 = 7;
 /// From this version on, a job can put its own price on finishing its photos sooner ([`Spec::minute`]).
 ///
 /// [`Spec::minute`]: crate::command::Spec::minute
 pub const JOB_MINUTES: u16 = 7;
-/// From this version on, the state records the time of every restart of a machine by somebody outside the cluster.
-/// Also, if a stopped machine fails to start, it is no longer charged to the environment for which it was to be started
-/// ([`Sighting`](crate::state::Sighting)).
+/// From this version on, the state records the start time whenever somebody outside the cluster restarts a stopped
+/// machine ([`Sighting`](crate::state::Sighting)). Also, if the cluster fails to start a stopped machine for an
+/// environment, that environment stops paying for the machine.
 pub const STARTS: u16 = 7;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.

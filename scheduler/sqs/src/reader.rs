@@ -1,4 +1,5 @@
-//! The driver that reads a queue: it makes the calls that [`Machine`] decides on. Start with [`Reader::run`].
+//! Reads an SQS queue. A state machine ([`Machine`]) decides which calls to make to SQS and to the cluster, and this
+//! module makes them. Start with [`Reader::run`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +18,8 @@ const TAKES_MAX: usize = 16;
 /// While this many rounds are in progress, the reader starts no new call to receive messages. A round is a group of
 /// calls that delete, hide, move or copy messages.
 const ROUNDS_MAX: usize = 16;
-/// Maximum number of concurrent calls in one round; see [`ROUNDS_MAX`].
+/// Maximum number of concurrent calls in one round. A round is a group of calls that delete, hide, move or copy
+/// messages; see [`ROUNDS_MAX`].
 const ROUND_CALLS_MAX: usize = 4;
 /// Pause after a failed call to receive messages, before the next such call.
 const RETRY: Duration = Duration::from_secs(5);
@@ -55,7 +57,7 @@ enum Ended {
     Copied(Result<(), String>, Message),
 }
 
-/// Reads one queue: makes the calls that its [`Machine`] decides on.
+/// Reads one queue. It makes the calls to SQS and to the cluster that its state machine ([`Machine`]) asks for.
 pub struct Reader<'a> {
     queue: &'a Queue,
     cluster: &'a dyn Cluster,
@@ -75,7 +77,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Creates a reader of `queue` that follows the decisions of `machine`.
+    /// Creates a reader of `queue`. `machine` is the state machine that decides which calls the reader makes.
     pub fn new(queue: &'a Queue, cluster: &'a dyn Cluster, machine: Machine) -> Reader<'a> {
         Reader {
             queue,

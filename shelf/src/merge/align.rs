@@ -1,8 +1,9 @@
 //! Finds out how two photos of a shelf lie over each other. Start with [`align`].
 //!
-//! Two items that may be the same, one on each photo, suggest a shift. Rare products and prices are preferred. Only the
-//! ends of a group of equal facings are used, because the group's middle fits anywhere. The shifts that most pairs
-//! agree on are then tried: all items are compared, and an affine map is fitted to those that match.
+//! A pair of items that may be the same, one on each photo, suggests a shift between the photos. Pairs of rare products
+//! and prices are preferred. In a group of equal facings, only the two outer facings are used, because an inner one
+//! would match at many positions. The shifts that most of these pairs suggest are then tried. For each shift, all items
+//! are compared, and an affine map is fitted to those that match.
 
 use super::compare::{Comparison, compare};
 use super::view::{Beside, Item, Kind, Label, View};
@@ -12,8 +13,9 @@ use crate::geometry::Transform;
 const HINTS_MAX: usize = 64;
 /// Maximum number of items per product and photo that are used to guess the offset between two photos.
 const EQUAL_MAX: usize = 32;
-/// Two hints agree if their shifts differ by less than a tolerance: the first number times a facing's width, plus the
-/// second number times the distance between the hints. Perspective shifts distant items differently.
+/// Tolerance within which two hints (pairs of items that suggest a shift between the photos) agree on the shift. It is
+/// the first number times a facing's width, plus the second number times the distance between the hints. It grows with
+/// the distance because perspective shifts distant items differently.
 const AGREEMENT: (f64, f64) = (0.25, 0.08);
 /// How many candidate offsets between two photos are tried.
 const TRIES: usize = 10;
@@ -21,7 +23,8 @@ const TRIES: usize = 10;
 const ROUNDS: usize = 3;
 /// An offset between two photos is not refined further if its evidence for an overlap is below this value.
 const HOPELESS: f64 = -30.0;
-/// How strongly a fitted map keeps its initial scale and rotation, in widths of a facing. See [`Transform::fit`].
+/// The `stiffness` for [`Transform::fit`], in widths of a facing. The larger it is, the closer a fitted map stays to
+/// its initial scale and rotation.
 const STIFFNESS: f64 = 4.0;
 /// The evidence to expect by chance: even if two photos do not overlap, the best of all shifts fits a little.
 const CHANCE: f64 = 8.0;
@@ -36,8 +39,8 @@ pub struct Alignment {
     pub map: Transform,
     /// [`Comparison::evidence`] minus the evidence to expect by chance.
     pub evidence: f64,
-    /// How much more evidence there is than for the next best alignment that pairs other items. In a long group of
-    /// equal facings, a shift by one facing fits nearly as well.
+    /// This alignment's evidence minus that of the next best alignment that pairs other items. The lead is small in a
+    /// long group of equal facings, where a shift by one facing fits nearly as well.
     pub lead: f64,
 }
 
@@ -97,7 +100,8 @@ pub fn fit(first: &View, second: &View, pairs: &[[usize; 2]]) -> Option<Transfor
 }
 
 fn fit_near(start: &Transform, first: &View, second: &View, pairs: &[[usize; 2]]) -> Transform {
-    // Leave out gaps: a photo's edge may cut off a part of a gap, so its centre may differ between the two photos.
+    // Leave out empty spaces on the shelf. A photo's edge may cut off a part of such a space, so its centre may differ
+    // between the two photos.
     let is_gap = |&[ours, theirs]: &[usize; 2]| {
         first.items[ours].kind == Kind::Gap || second.items[theirs].kind == Kind::Gap
     };

@@ -54,7 +54,8 @@ impl Edges {
         }
     }
 
-    /// Boundaries between rows without tags: the middle of each empty strip that is higher than `least` pixels.
+    /// Finds the boundaries between rows without using price tags. A boundary lies in the middle of each empty
+    /// horizontal strip that is more than `least` pixels tall.
     pub fn between(things: &[Spot], least: f64) -> Edges {
         let mut spans: Vec<(f64, f64)> = things.iter().map(|thing| (thing.top, thing.bottom)).collect();
         spans.sort_by(|one, other| one.0.total_cmp(&other.0));

@@ -1,5 +1,5 @@
-//! Why photos were late: a brake, a cap, pools without machines, or machines that the cloud took back. And what it
-//! would cost to have no caps.
+//! Explains why photos were late in a simulation: a brake, a cap, pools without machines, or machines that the cloud
+//! took back. Also computes what the same scenario would cost without caps.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use super::case::usd;
 use super::run::late_percent;
 use super::{Case, Policy, Run};
 
-/// Maximum number of waves with late photos that a page explains for each policy.
+/// For each policy, the report explains the late photos of at most this many waves (groups of arriving photos).
 const EXPLAINED: usize = 10;
 
 /// Facts about machines, oldest first.
 type Story = [(Time, Fact)];
 
-/// The first policy's results if it had no caps. `None` in [`Played`](super::run::Played) if no photo was late, or if
-/// no cap prevented a purchase or made it smaller.
+/// The results of playing the first of the compared policies again without caps. `None` in
+/// [`Played`](super::run::Played) if no photo was late, or if no cap prevented a purchase or made it smaller.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Uncapped {
     /// The caps that prevented purchases or made them smaller: names of the policy's fields.
@@ -80,7 +80,8 @@ pub fn lift_caps(scaling: &mut BuyingPolicy) {
 }
 
 impl Uncapped {
-    /// Says, for people, what the caps of the policy cost. `run` has the results with caps.
+    /// Returns a message that says whether the policy's caps made photos late, and if so, what it would cost to lift
+    /// the caps. `run` has the results with caps.
     pub fn words(&self, run: &Run, caps: &Caps) -> String {
         let late = late_percent(&run.outcome);
         let names = self.caps.join(" and ");
@@ -100,8 +101,8 @@ impl Uncapped {
     }
 }
 
-/// Says, for people, how many machines and vCPUs at once and how many dollars a day were needed. Empty if the caps
-/// allow them.
+/// Returns a sentence that compares the peak use of machines, vCPUs and dollars a day with the caps. Returns an empty
+/// string if all three are within the caps.
 pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
     let capped = caps.day as f64 / 1e6;
     if machines <= u64::from(caps.instances) && vcpus <= u64::from(caps.vcpus) && day <= capped {
@@ -136,7 +137,8 @@ fn stopped((at, fact): &(Time, Fact)) -> Option<String> {
     Some(format!("a brake stopped all launches at {}: {why}", time(at.0)))
 }
 
-/// The waves with the most late photos, and what happened from their arrival until their photos were due.
+/// Lists the waves (groups of arriving photos) with the most late photos. For each wave, says what delayed its photos
+/// between their arrival and their deadline. `None` if no photo was late.
 pub fn latest(run: &Run, waves: &[rebound_sim::play::Wave], deadline: u64) -> Option<Part> {
     let mut all: Vec<(usize, u64)> = run.outcome.late_by_wave.iter().copied().enumerate().collect();
     all.retain(|(_, late)| *late > 0);

@@ -54,7 +54,7 @@ const SETTINGS: &[Setting] = &[
 const SOURCE: &str = "Amazon EC2 Auto Scaling User Guide, \"Scaling policy based on Amazon SQS\" and \"Target tracking scaling \
                       policies\"; without machines there is no backlog per machine, so a separate alarm adds machines according to the backlog";
 
-/// The baseline of target tracking with on-demand machines.
+/// The baseline policy that scales on-demand machines by EC2 Auto Scaling's target tracking.
 pub const ON_DEMAND: Known = Known {
     name: "tracking",
     about: "target tracking on the backlog per machine by CloudWatch, on demand",
@@ -64,7 +64,7 @@ pub const ON_DEMAND: Known = Known {
     make: |settings, scenario| Box::new(Tracking::new(settings, scenario, Market::OnDemand)),
 };
 
-/// The baseline of target tracking with spot machines.
+/// The baseline policy that scales spot machines by EC2 Auto Scaling's target tracking.
 pub const SPOT: Known = Known {
     name: "tracking-spot",
     about: "the same on spot, without a fallback if there is no spot",

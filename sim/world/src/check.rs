@@ -1,7 +1,15 @@
-//! Checks invariants while a simulation runs. Among them are these, with their ids: C1 no job is deleted early; C2 the
-//! same log gives the same state; C3 a server promises only what is on its disk; C4 one leader a term; J2 one recorded
-//! outcome a task; J3 one worker holds a task; J4 a worker that speaks in time keeps its session; J5 bounded attempts;
-//! Q1 quotas of environments; Q2 limits of the whole cluster. Start with [`Checks::see`].
+//! Checks invariants while a simulation runs. Start with [`Checks::see`]. The invariants include:
+//!
+//! - C1: no job is deleted early.
+//! - C2: the same log gives the same state.
+//! - C3: a server promises only what is on its disk.
+//! - C4: each term has at most one leader.
+//! - J2: each task has at most one recorded outcome.
+//! - J3: at most one worker holds a task at a time.
+//! - J4: a worker whose messages arrive in time keeps its session.
+//! - J5: a task has a bounded number of attempts.
+//! - Q1: each environment stays within its quotas.
+//! - Q2: the cluster stays within its overall limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +39,7 @@ use quorums::Quorums;
 /// fast, and its gradual correction (slew) adds up to 5 %.
 const FASTEST: (u64, u64) = (111, 100);
 
-/// What all replicas together have shown so far, to check invariants.
+/// Checks invariants across replicas. It remembers what each replica has reported so far.
 pub struct Checks {
     settings: Settings,
     /// The highest quotas that each environment may ever have had; the default ones if it is not in this map.
@@ -52,7 +60,8 @@ pub struct Checks {
     pub leases: Leases,
     /// The voting servers after each membership change.
     pub quorums: Quorums,
-    /// What servers answered to stale reads, and what each server knew to be committed, and when.
+    /// Data for checking stale reads, which a server answers without asking the others. It holds the servers' answers,
+    /// and when each server knew which entries to be committed.
     pub fresh: Fresh,
     /// When each job ended, by the cluster's clock.
     ended: BTreeMap<JobId, Time>,
@@ -78,8 +87,9 @@ pub struct Checks {
 
 /// [`Checks::violated`] keeps no more violations once there are this many.
 const VIOLATIONS_KEPT: usize = 20;
-/// Maximum number of times that a task may be assigned, under any settings that a simulation draws. It covers the most
-/// failed attempts and lost workers that such settings allow, plus the allowed moves to another worker.
+/// Maximum number of times that a task may be assigned in any simulation. Simulations choose their settings at random,
+/// so this bound adds up the highest possible limits on failed attempts, on lost workers and on moves to another
+/// worker.
 const GIVEN_MAX: u32 = 10 + 11 + 1 + REGIVES_MAX;
 
 impl Checks {
@@ -118,7 +128,8 @@ impl Checks {
         }
     }
 
-    /// Checks what a replica shows after each of its calls. `at` is the simulated time, in µs.
+    /// Checks a replica's status and events. Call this after each call into the replica. `at` is the simulated time, in
+    /// µs.
     pub fn see(&mut self, id: ReplicaId, at: u64, status: &Status, events: &[Event]) {
         if status.role == "leader" {
             let leader = *self.leaders.entry(status.term).or_insert(id);
@@ -228,8 +239,8 @@ impl Checks {
     }
 
     /// Checks that the cluster's clock runs no faster than [`FASTEST`], apart from a jump to a server's wall clock. The
-    /// first value that was seen may come from an old log entry. So the allowed advance is computed from the start of
-    /// the simulation, not from when that value was seen.
+    /// clock's advance is measured from its first reported value, which may come from an old log entry. So the limit on
+    /// the advance counts all time since the simulation began, not only the time since that report.
     fn see_clock(&mut self, at: u64, now: Time) {
         if now == Time(0) {
             return;
@@ -269,9 +280,9 @@ impl Checks {
             .hard_state()
             .and_then(|bytes| parse_hard_state(bytes).ok());
         match promise {
-            // The server's disk is already at a later term than this acknowledgement, so a new leader may have replaced
-            // the acknowledged entries. That is no violation: it is the same as a delayed message, and any vote of this
-            // server in the later term took these entries into account.
+            // The server acknowledges entries in one term, but its disk already has a later term. A new leader may have
+            // replaced these entries meanwhile. That is no violation: the acknowledgement acts like a delayed message,
+            // and any vote of this server in the later term took the entries into account.
             Promise::Has { term, .. } if hard.is_some_and(|(at, ..)| at > term) => {}
             Promise::Has { index, .. } if durable.last_index() < index => {
                 let last = durable.last_index();
@@ -431,8 +442,8 @@ impl Checks {
         }
     }
 
-    /// Marks a photo as suspect if its recogniser crashed or timed out. If a worker is lost that holds a suspect photo,
-    /// notes until when that worker may still process it.
+    /// Marks a photo as suspect if its recogniser crashed or timed out. If the cluster loses a worker that holds a
+    /// suspect photo, notes until when that worker may still process the photo.
     fn suspected(&mut self, at: Time, task: (JobId, u64), cause: Cause) {
         if cause.is_death() {
             self.suspects.insert(task, Time(0));

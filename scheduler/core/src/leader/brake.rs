@@ -1,7 +1,7 @@
 //! Finds workers on which photos fail although they succeed elsewhere, for example because a mount is gone, a
 //! recogniser does not load, or a rule forbids access to the photos. Such photos fail at once, so the worker nearly
 //! always has free slots. Placement fills free slots first, so it would send most photos there, and they would use up
-//! their attempts. (The brakes here stop photos of one spec on one worker. They are not the brakes that stop launches.)
+//! their attempts.
 //!
 //! Two rules prevent that:
 //!
@@ -11,6 +11,9 @@
 //!
 //! A failure counts against the worker when the photo succeeds on another one. A photo with a single attempt is not
 //! tried again: its failure counts if other photos of its spec succeed elsewhere.
+//!
+//! The code calls such a pause a brake. It affects one spec on one worker, and is unrelated to the brake that stops all
+//! launches.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -22,13 +25,13 @@ use crate::types::{JobId, SpecId, WorkerId};
 /// Failures in a row of photos of one spec on one worker.
 #[derive(Clone, Copy, Debug)]
 struct Streak {
-    /// Time of the streak's first failure, in µs since the leader's server started. It is reset whenever a failure that
-    /// is blamed on the worker begins a pause, in which the worker gets no photos of the spec.
+    /// Time of the streak's first failure, in µs since the leader's server started. It is reset whenever a failure is
+    /// blamed on the worker and starts a pause. During a pause, the worker gets no photos of the spec.
     since: u64,
     /// Number of failures.
     count: u32,
-    /// Number of the streak's failures that are blamed on the worker, because photos succeeded elsewhere; see the
-    /// module.
+    /// How many of these failures are blamed on the worker. A failure is blamed on it if photos succeed on other
+    /// workers; the module's documentation has the exact rule.
     proved: u32,
     /// End of the last pause in which the worker gets no photos of the spec, in µs since the leader's server started.
     until: u64,

@@ -9,14 +9,15 @@ use crate::command::Command;
 use crate::limits::{CLOCK_LEAP_MAX, CLOCK_OFF_MAX, TIME_TOLD_EVERY};
 use crate::types::{Mono, ReplicaId, Time};
 
-/// What this server needs to estimate the cluster's clock: the time stamp of the last entry applied here, and what it
-/// has noted since its start.
+/// What this server needs to estimate the cluster's clock: the time stamp of the last entry applied here, when that
+/// entry was applied, whether there has been a leader, and the offsets of the other servers' wall clocks.
 pub(super) struct Stamps {
     /// The cluster's clock after the last entry that was applied here; `Time(0)` before the first one.
     last: Time,
     /// When `last` changed on this server most recently, or when the server started if it has not changed since.
     at: Mono,
-    /// True once this server has had a leader since its start. Until then all servers may have been off.
+    /// True once this server has had a leader since its start. Until then, the whole cluster may have been down for an
+    /// unknown time, so the cluster's clock may jump to the wall clock.
     led: bool,
     /// How far other servers' wall clocks were ahead of this one's when they last connected, in µs; negative: behind.
     walls: BTreeMap<ReplicaId, i64>,
@@ -61,9 +62,10 @@ impl Replica {
     /// The cluster's clock now: the time stamp of the last entry applied here, plus the time since. `Time(0)` before
     /// the first entry.
     ///
-    /// After a stop of all servers, this sum lacks the time of the stop, which no server knows. So until there is a
-    /// leader again, the result is the wall clock, if a majority of the voters agree on it and it is ahead of the sum
-    /// by [`CLOCK_OFF_MAX`] to [`CLOCK_LEAP_MAX`]. A leader corrects smaller differences slowly.
+    /// After all servers were down, this sum lacks the downtime, whose length no server knows. So until there is a
+    /// leader again, the result is the wall clock if two conditions hold. A majority of the voters must agree on the
+    /// wall clock, and its lead over the sum must be between [`CLOCK_OFF_MAX`] and [`CLOCK_LEAP_MAX`]. A leader
+    /// corrects smaller differences slowly.
     pub(super) fn clock(&self) -> Time {
         let Stamps { last, at, led, .. } = self.stamps;
         if last == Time(0) {

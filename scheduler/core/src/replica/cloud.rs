@@ -1,5 +1,5 @@
-//! Calls to the cloud. Calls that change something follow from committed state. A leader makes such a call only after a
-//! quorum has confirmed its leadership, and repeats the call until the outcome is known or the call's time is over. In
+//! Calls to the cloud. A call that changes something carries out a committed decision. A leader makes such a call only
+//! after a quorum has confirmed its leadership, and repeats it until the outcome is known or the call has expired. In
 //! `observe` mode machines are only listed.
 //!
 //! Start with [`Replica::order_calls`].
@@ -139,8 +139,8 @@ struct Ordered {
 }
 
 impl Calls {
-    /// The calls to the cloud of one leadership. Their numbers differ from those of all earlier terms, so that late
-    /// answers are ignored.
+    /// Creates an empty record of calls for the leader of `term`. Its calls get numbers that no earlier term has used,
+    /// so that late answers to earlier calls are ignored.
     pub(crate) fn of(term: Term) -> Calls {
         Calls {
             next: term << CALLS_PER_TERM_BITS,
@@ -173,7 +173,7 @@ impl Calls {
         }
     }
 
-    /// Whether calls for a launch may start machines that the state does not have yet.
+    /// Whether this launch's calls to the cloud may start machines that the cluster has not recorded yet.
     fn brings(&self, launch: LaunchId) -> Brings {
         match self.launches.get(&launch) {
             Some(one) if one.under_way => Brings::Machines,
@@ -356,8 +356,8 @@ impl Replica {
                 (Outcome::Answered { got }, started, lacked)
             }
             CloudOutcome::Refused { why } => {
-                // Mark all pools that the cloud refused. Otherwise the same machines are requested and refused again,
-                // until a brake stops all launches.
+                // Record every pool of this launch as refused. Otherwise the same machines are requested and refused
+                // again, until a brake stops all launches.
                 let choices = wanted.into_iter().flat_map(|wanted| &wanted.choices);
                 let refused = |one: &Choice| (one.zone_id.clone(), one.instance_type.clone(), Lack::Refused);
                 (
@@ -425,8 +425,8 @@ impl Replica {
         }
     }
 
-    /// About once a second: asks for a decision about machines, terminates machines that never joined, forgets calls
-    /// that are done, and records measured speeds and the load of the last quarter hour.
+    /// About once a second: requests a run of the buying policy, terminates machines that never joined, drops the retry
+    /// state of finished calls, and records measured speeds and the load of the last quarter hour.
     pub(super) fn fleet_duties(&mut self) {
         let (elapsed, state) = (self.elapsed_by_clock(), &self.state);
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
@@ -562,7 +562,7 @@ fn any_due(state: &State, calls: &mut Calls, elapsed: u64) -> bool {
     calls.machines.wanted.iter().any(due)
 }
 
-/// Orders the lists of machines that are due, for each region that has or may have some.
+/// Asks the cloud to list the machines of each region that has or may have some, if that region's listing is due.
 fn list(state: &State, calls: &mut Calls, elapsed: u64, now: Time, out: &mut Output) {
     calls.machines.update(state);
     let of_launches = state.launches.live().map(|(_, launch)| &launch.wanted.region);

@@ -136,8 +136,8 @@ impl Stage {
         for id in 1..=count {
             let mut config = Config::new(ReplicaId(id), founders.clone(), ClusterId("stage".into()));
             config.election = Election::Seeded(SEED);
-            // Use the first cluster version. At later versions, servers also write log entries about their builds,
-            // which no script needs.
+            // Use the first cluster version. At later versions, servers also write log entries about their builds, and
+            // these tests do not need such entries.
             let versions = Versions {
                 oldest: FIRST,
                 newest: FIRST,
@@ -491,7 +491,7 @@ impl Stage {
         }
     }
 
-    /// Number of requests that are not answered yet and may still be.
+    /// Number of requests that have no answer yet and can still get one.
     pub fn open_asks(&self) -> usize {
         self.asks.len()
     }

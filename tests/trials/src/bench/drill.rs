@@ -31,7 +31,7 @@ const UNDER_WAY: usize = 8_192;
 /// Number of jobs whose results are read back at the same time.
 const READS_AT_ONCE: usize = 32;
 
-/// Checks that a load can submit this many jobs a second.
+/// Checks that `--rate`, in jobs a second, is within the allowed range.
 pub fn check_rate(rate: u64) -> Result<(), Failure> {
     match (1..=RATE_MAX).contains(&rate) {
         true => Ok(()),

@@ -274,7 +274,7 @@ async fn peak(
     }
 }
 
-/// Keeps this many photos waiting or running, for this long.
+/// Submits jobs for the duration `length`, so that `backlog` photos are always waiting or running.
 async fn fed(
     client: &Client,
     leader: &str,

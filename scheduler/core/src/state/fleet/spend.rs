@@ -1,4 +1,5 @@
-//! Money spent, by the hour. The spending caps are checked against these sums and the cost that is not booked yet.
+//! Records the money spent in each hour. The check of the spending caps adds the costs that are not booked yet to these
+//! sums.
 
 use std::ops::RangeInclusive;
 
@@ -26,7 +27,8 @@ pub fn day_of(at: Time) -> u64 {
 pub struct Hour {
     /// Money spent on machines in this hour, in millionths of USD.
     pub money: u64,
-    /// What the same machines could have cost at most, in millionths of USD: spot machines at the on-demand price.
+    /// The most that this hour's machines could have cost, in millionths of USD. It counts spot machines at the
+    /// on-demand price.
     pub at_most: u64,
     /// Photos that succeeded on bought machines in this hour.
     pub photos: u64,
@@ -102,8 +104,8 @@ impl Spend {
                 record.money = record.money.saturating_sub(money);
             }
         }
-        // If the price changed during the period, its hours may have less money than is to be subtracted. Then subtract
-        // the rest from other hours up to `to`, the latest first.
+        // The loop above subtracts evenly. If the price changed during the period, an hour may hold less money than its
+        // share. Subtract the remainder from other hours up to `to`, the latest first.
         while elsewhere > 0 {
             let some = self
                 .table
@@ -201,7 +203,8 @@ mod tests {
     #[test]
     fn what_is_taken_back_was_noted_where_it_is_found() {
         let mut spend = Spend::new(1);
-        // Spend over 60 minutes that span two clock hours: much in the first 30 minutes, almost nothing in the last 30.
+        // Book costs for 60 minutes that span two clock hours: most of the money in the first 30 minutes, and little in
+        // the last 30.
         spend.note(Time(HOUR / 2), Time(HOUR), 90, 100);
         spend.note(Time(HOUR), Time(HOUR + HOUR / 2), 10, 100);
         spend.take_back(Time(HOUR / 2), Time(HOUR + HOUR / 2), 100, 0);

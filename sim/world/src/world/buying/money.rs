@@ -1,8 +1,9 @@
-//! Checks invariant M3: the true cost of machines stays below the caps on money, and the policy refuses machines for
-//! lack of money only once half of a cap is spent or reserved.
+//! Checks invariant M3: the true cost of machines stays below the spending caps, and the policy refuses to buy for lack
+//! of money only once half of a cap is spent or reserved.
 //!
-//! A launch reserves what its machines may cost until they can be released, so that no cap is exceeded. What machines
-//! cost while the cluster could not release them, for example because the cloud did not answer, may exceed the caps.
+//! To keep within the caps, a launch reserves what its machines may cost until they can be released. Sometimes the
+//! cluster cannot release machines, for example because the cloud does not answer. The bill may exceed the caps by what
+//! the machines cost during that time.
 
 use rebound_core::plan::Fleet;
 use rebound_core::plan::{Capped, Lacking, Scale};
@@ -23,7 +24,7 @@ const FAR_BELOW: u64 = 2;
 
 /// What machines truly cost, computed independently of the costs that the cluster records.
 pub(super) struct Purse {
-    /// True prices of machines. Their times are virtual times.
+    /// The history of the machines' true prices. Its time stamps are in the simulation's virtual time.
     market: Played,
     /// What machines cost while the cluster could not release them, in millionths of USD: in this hour, and in total.
     /// The bills may exceed the caps by this much.
@@ -87,7 +88,8 @@ fn hour_began(now: u64) -> u64 {
     now.saturating_sub(wall(now).0 % HOUR)
 }
 
-/// Says in words what the policy refused or released for lack of money; `None` if nothing.
+/// Describes how a spending cap affected the policy's decision: it released a machine, bought fewer machines or bought
+/// none. `None` if no spending cap affected the decision.
 fn for_money(fleet: &Fleet, scale: &Scale) -> Option<&'static str> {
     let money = |capped: Capped| matches!(capped, Capped::Hour | Capped::Day);
     let caps = &fleet.control.scaling.caps;
@@ -159,8 +161,9 @@ impl World {
         }
     }
 
-    /// Checks a part of invariant M3: the policy refuses machines for lack of money only once half of a cap is spent or
-    /// reserved. To avoid false alarms, the check assumes the highest prices and one machine more than were bought.
+    /// Checks a part of invariant M3: the policy may refuse to buy for lack of money only once half of a cap is spent
+    /// or reserved. To avoid false alarms, the check assumes the highest prices, and adds one machine to those that
+    /// were bought.
     pub(super) fn check_thrift(&mut self, fleet: &Fleet, scale: &Scale) {
         let Some(what) = for_money(fleet, scale) else {
             return;
