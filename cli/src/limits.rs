@@ -13,7 +13,7 @@ pub const SUBMIT_PHOTOS_MAX: usize = 1_000_000;
 pub const PHOTO_FOLDERS_DEEP_MAX: usize = 16;
 /// Jobs that `job list` shows by default.
 pub const LIST_DEFAULT: u32 = 20;
-/// Labels or words that `job report` shows by default.
+/// Number of labels or words that `job report` shows by default.
 pub const REPORT_TOP_DEFAULT: usize = 20;
 /// Maximum number of distinct labels that `job report` counts separately. The same limit applies to distinct words.
 /// Labels and words beyond the limit go into one total.

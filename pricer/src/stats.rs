@@ -92,7 +92,8 @@ pub struct CapacityStats {
     pub longest_down_s: u64,
 }
 
-/// Computes the statistics of a recorded or generated capacity. `None` if it covers no time.
+/// Computes the statistics of a capacity series (the number of running machines over time), whether recorded or
+/// generated. `None` if the series covers no time.
 pub fn capacity(all: &Capacity) -> Option<CapacityStats> {
     let began = all.points.first()?.0;
     let span = all.end.checked_sub(began).filter(|span| *span > 0)?;

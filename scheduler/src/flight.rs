@@ -1,12 +1,12 @@
-//! Flight recordings: what a leader saw of machines and money and what it decided, in files in its data directory.
-//! `rebound sim replay` reads them.
+//! Flight recordings: files in a leader's data directory. They record what the leader knew about machines, prices and
+//! costs, and what it decided. `rebound sim replay` reads them.
 //!
 //! A file is a zstd stream: a head, then entries in postcard format, each preceded by its length in 4 bytes,
 //! little-endian. If the stream has no proper end, for example because the server was killed, the entries before the
 //! break are still readable.
 //!
-//! In the entry of a decision, the fleet's [`Haste`](rebound_core::plan::Haste) follows the decision. Older recordings
-//! lack it, and older builds ignore it.
+//! An entry for a decision ends with the fleet's [`Haste`](rebound_core::plan::Haste): the reasons to buy more or
+//! sooner than deadlines require. Older recordings lack this part, and older builds ignore it.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};

@@ -82,8 +82,8 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
     }
 }
 
-/// Lists the permitted calls of each role below admin independently of `RULES`, to catch a wrong rule for a single
-/// call.
+/// Lists the permitted calls of each role below admin. The lists are not derived from `RULES`, so that they catch a
+/// wrong rule for a single call.
 #[test]
 fn each_role_has_its_calls() {
     let readers = [

@@ -113,8 +113,8 @@ pub const CREDIT_TASKS_MAX: u32 = 4_096;
 pub const TURN_ANSWERS: u64 = 2;
 /// Maximum number of times that a task is moved to a faster worker. The count survives a change of leader.
 pub const REGIVES_MAX: u32 = 3;
-/// Maximum number of pieces (parts of runs) that one plan takes back. A plan that stops at this limit says so in
-/// `more`.
+/// Maximum number of pieces (parts of runs) that one plan takes back from workers to move them to other workers. A plan
+/// that stops at this limit sets `Plan::more`.
 pub const REGIVES_PER_PLAN_MAX: usize = 64;
 /// Tasks are taken back only if another worker would finish them sooner by more than this, in µs.
 pub const REGIVE_MARGIN: u64 = 500 * MILLISECOND;
@@ -211,7 +211,7 @@ pub const PAGE_TASKS: u64 = 4_096;
 /// Maximum number of results in one message of a worker.
 pub const RESULTS_PER_REPORT_MAX: usize = 1_024;
 
-/// Maximum number of runs that one plan assigns. A plan that stops at this limit says so in `more`.
+/// Maximum number of runs that one plan assigns. A plan that stops at this limit sets `Plan::more`.
 pub const RUNS_PER_PLAN_MAX: usize = 1_024;
 /// Maximum number of ranges of waiting tasks that the planner sees in one observation: twice the number of runs that
 /// one plan can assign.
@@ -237,15 +237,17 @@ pub const LINE_STAYS_SAME: u64 = 100 * MILLISECOND;
 pub const LINES_MAX: usize = 1_024;
 /// Maximum number of specs for which a leader remembers how fast workers process photos.
 pub const SPEED_SPECS: usize = 1_024;
-/// Shortest time over which a leader measures the yield (the part of busy slots' time that produces photos), in µs. The
-/// first measurement may end after a quarter of this time.
+/// A leader measures the yield: the fraction of their time that busy slots spend on photos instead of waiting. A
+/// measurement takes at least this many µs, except that the first may end after a quarter of this time.
 pub const SPEED_WINDOW: u64 = SECOND;
-/// A measurement of the yield waits until this many photos have ended, even if [`SPEED_WINDOW`] is over, but not for
-/// longer than [`SPEED_WINDOW_MAX`].
+/// A measurement of the busy slots' yield (see [`SPEED_WINDOW`]) continues past that window until this many photos have
+/// ended. It never waits longer than [`SPEED_WINDOW_MAX`].
 pub const SPEED_PHOTOS: u64 = 32;
-/// Longest time for which a measurement of the yield waits for [`SPEED_PHOTOS`] photos to end, in µs.
+/// Longest time for which a leader waits for [`SPEED_PHOTOS`] photos to end, in µs, when it measures how much of their
+/// time busy slots spend on photos.
 pub const SPEED_WINDOW_MAX: u64 = 60 * SECOND;
-/// A measurement of the yield is discarded if the leader did not look at the workers for longer than this, in µs.
+/// A leader measures how much of their time busy slots spend on photos. It discards the measurement if it has not
+/// checked the workers for longer than this, in µs.
 pub const SPEED_GAP_MAX: u64 = SECOND;
 /// Safety factor, in quarters, for the estimated time until a submit's photos are done. In an overloaded environment,
 /// the leader refuses a submit if the estimate times `SHED_CAUTION`/4 exceeds the time to the deadline. It does not
@@ -533,7 +535,8 @@ pub struct Limits {
     pub raft_inflight_messages: usize,
     /// Maximum number of bytes proposed and not yet committed; see [`RAFT_UNCOMMITTED_BYTES`].
     pub raft_uncommitted_bytes: u64,
-    /// Maximum number of bytes of committed entries handed over at once; see [`RAFT_COMMITTED_BYTES_PER_READY`].
+    /// Maximum number of bytes of committed entries that raft hands to the replica at once to be applied; see
+    /// [`RAFT_COMMITTED_BYTES_PER_READY`].
     pub raft_committed_bytes_per_ready: u64,
     /// How long a snapshot in progress keeps log entries, in µs; see [`SNAPSHOT_HOLDS_LOG`].
     pub snapshot_holds: u64,

@@ -65,8 +65,8 @@ fn the_time_of_slots_is_that_of_their_photos_and_all_other_time_that_of_who_want
     let id = run.machines(1).remove(0);
     run.pass(HOUR);
     run.environment = "depots";
-    // The job uses one of the machine's two slots for half an hour, so it pays a quarter of the hourly price. No
-    // measured speed of this instance type exists that could raise the charge.
+    // The job uses one of the machine's two slots for half an hour, so it pays a quarter of the hourly price. A
+    // measured speed of the instance type could raise this charge, but this test records none.
     let job = run.done_in(&id, 1, HOUR / 2);
     let depots = run.state.environments.find("depots").unwrap();
     assert_eq!(run.state.jobs.get_in(depots, job).unwrap().cost, PRICE / 4);
@@ -279,7 +279,8 @@ fn machines_that_end_before_their_agent_comes_are_counted_like_those_that_never_
     }
     assert_eq!(run.brake(), brake);
     run.apply(Command::Thaw);
-    // Machines that the cloud takes back do not count as never joined: their agents might still have joined.
+    // If the cloud takes a booting machine back, the counter `never_joined` does not rise: given more time, the
+    // machine's agent might have joined.
     for id in run.booting(2) {
         run.gone(&id, true);
     }
@@ -295,7 +296,8 @@ fn machines_that_end_before_their_agent_comes_are_counted_like_those_that_never_
     assert_eq!(run.state.control.get().never_joined, 2);
     run.machines(1);
     assert_eq!(run.state.control.get().never_joined, 0);
-    // A faulty image may also stop an on-demand machine instead of ending it.
+    // With a faulty machine image, an on-demand machine may stop instead of terminating. It then counts as a machine
+    // whose agent never joined, too.
     run.market = Market::OnDemand;
     for id in run.booting(3) {
         let at = run.at;

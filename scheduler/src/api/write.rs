@@ -1,5 +1,6 @@
-//! Commands that a follower accepts and forwards to the leader. There are two kinds: orders for certificates, whose
-//! caller may be unable to reach the leader, and the server's own notes ([`crate::notes`]). Start with `Api::write`.
+//! Commands that a follower accepts and forwards to the leader. There are two kinds. Requests for certificates are
+//! forwarded because their caller may be unable to reach the leader. The others are the server's own notes of used
+//! tokens and of calls for the audit log ([`crate::notes`]). Start with `Api::write`.
 
 use rebound_core::command::Command;
 use rebound_core::records::table::{decode, encode};
@@ -19,7 +20,7 @@ use crate::peers;
 /// Maximum number of commands that this server passes on to the leader at once: each needs a connection.
 static PASSED_ON: Semaphore = Semaphore::const_new(16);
 
-/// The holder of an ordered certificate, and the holder's role if it is a user.
+/// The user or worker for whom a certificate was requested, and the role if it is a user.
 type Ordered = (Subject, Option<Role>);
 
 impl Api {
@@ -115,7 +116,8 @@ impl Api {
         }
     }
 
-    /// Writes a note of this server to the log. Returns false if the note must be sent again.
+    /// Writes one of this server's notes (used tokens, or calls for the audit log) to the cluster's log. Returns false
+    /// if the note must be sent again.
     pub(crate) async fn note(&self, command: &Command) -> bool {
         let from = From {
             caller: Caller {

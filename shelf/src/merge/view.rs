@@ -38,7 +38,8 @@ pub struct Item {
     pub label: Label,
     /// How certain the label of a facing is, in percent.
     pub confidence: u8,
-    /// The evidence for an overlap if another photo shows the same label here: the rarer the label, the higher.
+    /// How strongly it suggests that two photos overlap if this item matches an item with the same label on the other
+    /// photo. The rarer the label, the higher the weight.
     pub weight: f64,
     pub centre: [f64; 2],
     /// Width and height.
@@ -87,7 +88,8 @@ pub struct Row {
     pub foot: [f64; 2],
 }
 
-/// Fewest letters that are enough to know the brand of a pack that a side of the photo cuts off.
+/// A pack at the photo's edge may show only part of its brand's name. That part must have at least this many letters to
+/// identify the brand.
 const LEAST_LETTERS: usize = 3;
 
 /// The numbers of products and brands.
@@ -98,7 +100,8 @@ fn number<'a>(name: &'a str, names: &mut Names<'a>) -> u32 {
     *names.entry(name).or_insert(next)
 }
 
-/// The brands of the facings that a visit's photos show whole, each with its name as [`letters`] writes it.
+/// The brands of a visit's facings, except facings that a photo's edge cuts off. Maps each brand to its name as
+/// normalised by [`letters`].
 struct Brands<'a>(BTreeMap<&'a str, String>);
 
 impl<'a> Brands<'a> {
@@ -133,7 +136,8 @@ impl Label {
         }
     }
 
-    /// What is known of a pack that a side of the photo cuts off. The letters that are left may name the brand.
+    /// The label of a pack that the photo's left or right edge cuts off. If the pack was not recognised, its visible
+    /// letters may still identify the brand.
     fn of_part<'a>(part: &'a Part, brands: &Brands<'a>, names: &mut Names<'a>) -> Label {
         let label = Label::of(&part.facing, names);
         let brand = brands.with_part(&part.words).filter(|_| label == Label::Unknown);
@@ -210,7 +214,8 @@ impl View {
                 *brands.entry(Label::Brand(brand)).or_default() += count;
             }
         }
-        // A pack of which only the brand is known may be any pack of that brand, so its weight uses the brand's total.
+        // A pack of which only the brand is known may be any pack of that brand. So compute its weight from the number
+        // of all packs of that brand.
         counts.extend(brands);
         for item in views.iter_mut().flat_map(|view| &mut view.items) {
             item.weight = counts

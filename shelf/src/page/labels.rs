@@ -7,7 +7,7 @@ pub struct Labels {
     pub preliminary: &'static str,
     /// Names the report's revision.
     pub revision: fn(u32) -> String,
-    /// Photos are still missing, and there is nothing to do yet.
+    /// Says that there is nothing to do yet. The page shows this text while photos are still missing.
     pub no_actions_yet: &'static str,
     /// Writes a fraction by its parts: `3 of 5`.
     pub of: fn(&str, &str) -> String,

@@ -11,8 +11,9 @@ impl Fit<'_> {
     pub fn check(&self, scene: &Scene) -> PlanogramCheck {
         let places = self.planogram.places.iter().zip(&self.right);
         let places = places.filter(|(place, _)| self.bays.contains(&place.bay));
-        // `products` and `on_shelves` count planned facings, by product and by shelf and product. `shelves` counts
-        // correctly placed and planned facings, by bay and shelf.
+        // `products` counts the planned facings of each product. `on_shelves` counts them for each pair of shelf and
+        // product. `shelves` has two counts for each pair of bay and shelf: correctly placed facings and planned
+        // facings.
         let mut products: BTreeMap<&str, u32> = BTreeMap::new();
         let mut on_shelves: BTreeMap<(u32, &str), u32> = BTreeMap::new();
         let mut shelves: BTreeMap<(u32, u32), [u32; 2]> = BTreeMap::new();

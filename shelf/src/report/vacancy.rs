@@ -154,9 +154,9 @@ fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) 
 }
 
 impl Vacancy<'_> {
-    /// True if the empty place belongs to a neighbouring product that has too few facings. Without a price, this holds
-    /// if both neighbours are the same product. With a price, it holds if that is the agreed price of a neighbour that
-    /// has no tag of its own.
+    /// True if the empty place belongs to a neighbouring product that has too few facings. If no price was read at the
+    /// place, both neighbours must be the same product. Otherwise the price must be the agreed price of a neighbour
+    /// that has no tag of its own.
     fn belongs_to_neighbour(&self, scene: &Scene, rules: &Rules) -> bool {
         let [left, right] = self.beside.map(|pack| pack?.sku);
         let Some(price) = self.price else {
@@ -164,7 +164,8 @@ impl Vacancy<'_> {
         };
         let mut beside = self.beside.iter().flatten();
         beside.any(|pack| {
-            // The neighbour's tag may be outside this photo. If the neighbour is a duplicate, check its original too.
+            // The neighbour's tag may be outside this photo. If the neighbour is counted on another photo that also
+            // shows it, look for its tag there too.
             let counted = pack.facing.duplicate_of.and_then(|place| scene.pack(place));
             let has_tag = pack
                 .facing

@@ -194,9 +194,10 @@ impl<'a> Sketch<'a> {
         photos
     }
 
-    /// Adds the value of each load (photos that arrive together) to the program. It is the smaller of two amounts: the
-    /// lowest photo value from arrival to deadline, and the lowest photo value from arrival on plus a penalty for
-    /// lateness. Returns the unknown for that penalty; `None` if no photo may be late.
+    /// Adds the value of each load (photos that arrive together) to the program. That value is the smaller of two
+    /// amounts. The first is the lowest photo value between the load's arrival and its deadline. The second is a
+    /// penalty for lateness plus the lowest photo value at or after the arrival. Returns the unknown for that penalty;
+    /// `None` if no photo may be late.
     fn loads(&mut self, photos: &[u32]) -> Option<u32> {
         let steps = self.steps;
         let late = (steps.late > 0).then(|| self.unknown(usize::MAX, -(steps.late as f64) / self.load));

@@ -1,5 +1,5 @@
-//! Answers calls about documents (such as catalogues and reports) and store visits. On the leader, it also tells the
-//! server which reports to compute and which documents to send to their receivers. Start with
+//! Answers calls about visits to stores and about documents, such as catalogues and reports. On the leader, it also
+//! tells the server which reports to compute and which documents to send to their receivers. Start with
 //! [`Replica::order_reports`].
 
 use super::Replica;

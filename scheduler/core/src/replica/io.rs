@@ -222,9 +222,9 @@ pub struct Output {
     pub hang_up_all: bool,
     /// An observation for the policy; `Input::Planned` answers it.
     pub plan: Option<Observation>,
-    /// Snapshots for followers, of the state as `persist` leaves it.
+    /// Snapshots to send to followers. They must contain the state as it is after `persist` is written.
     pub snapshots: Vec<SnapshotOrder>,
-    /// Reports to make and documents to send, for the programs around the core.
+    /// Reports to compute and documents to send. The server does this work outside the core.
     pub orders: Vec<Order>,
     /// Calls to the cloud; [`Input::CloudDone`] answers each.
     pub calls: Vec<(CallId, CloudCall)>,
@@ -337,8 +337,8 @@ pub enum Answer {
     Jobs { jobs: Vec<JobView>, next: Option<JobId> },
     /// The replica's caller must read the answer from the disk, after it has written `persist`.
     Fetch(Fetch),
-    /// The answer to a read from what this replica has applied, up to `index`. `age`: the state may lack changes of the
-    /// last `age` µs; `None`: this is unknown.
+    /// The answer to a read from this replica's own state, which includes the entries up to `index`. That state may
+    /// lack the changes of the last `age` µs. `age` is `None` if the replica does not know how far it is behind.
     Stale {
         answer: Box<Answer>,
         index: Index,
@@ -372,7 +372,7 @@ pub enum Answer {
     Decisions(Box<DecisionsView>),
     /// The last buying policies, and the one on trial, which buys nothing.
     Policies(Box<PoliciesView>),
-    /// All users and workers, and all secrets, each identified by its SHA-256.
+    /// All users, workers and secrets. Each secret is identified by its SHA-256 hash.
     Access {
         holders: Vec<(Subject, Holder)>,
         secrets: Vec<([u8; 32], Secret)>,
@@ -528,7 +528,7 @@ pub struct Heard {
     pub spooled: u32,
     /// True if the worker takes no new work, because its spool is full.
     pub full: bool,
-    /// True if the worker said that it is about to end, and not only because it was drained.
+    /// True if the worker said that it is about to end. Stays false if the worker ends only because it was drained.
     pub leaving: bool,
     /// True if there is a raised risk that the cloud takes the worker's machine back.
     pub at_risk: bool,

@@ -293,7 +293,7 @@ async fn p5_has_a_spot_quota_of_its_own_and_shares_that_on_demand() {
     answers[8] = types("p5.48xlarge");
     answers[14] = running("p5.48xlarge", 2);
     answers.truncate(15);
-    // The quotas of P5 and of the standard class: first for spot, then for on-demand machines.
+    // The vCPU quotas for P5 instances and for standard instances: first both spot quotas, then both on-demand quotas.
     answers.extend([quota(0.0), quota(5.0), quota(192.0), quota(5.0)]);
     let found = found(answers, 5).await;
     let spot = says(&found, "quota, spot");

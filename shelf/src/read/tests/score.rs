@@ -9,7 +9,7 @@ pub struct Score {
     packs: u32,
     /// Number of real packs for which a facing was found in the right place and row.
     found: u32,
-    /// Packs with the right product, and with the right price.
+    /// Number of packs whose product was read correctly. `prices` counts those whose price was read correctly.
     products: u32,
     prices: u32,
     wrong_products: u32,

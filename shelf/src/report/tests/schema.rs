@@ -14,7 +14,7 @@ use crate::visit::{Outcome, Verdict};
 /// has.
 struct Checker {
     schema: Value,
-    /// Pointers to properties, and to values of enumerations.
+    /// JSON pointers to the schema's properties and `enum` values that have occurred in the checked values.
     used: BTreeSet<String>,
 }
 
@@ -98,7 +98,7 @@ fn is(value: &Value, kind: &str) -> bool {
     }
 }
 
-/// Pointers to all properties and values of enumerations in a schema.
+/// Adds to `names` a JSON pointer for each property and each `enum` value in `schema`. `at` points to `schema` itself.
 fn named(schema: &Value, at: &str, names: &mut BTreeSet<String>) {
     for (keyword, rule) in schema.as_object().into_iter().flatten() {
         let at = format!("{at}/{keyword}");

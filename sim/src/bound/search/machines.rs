@@ -95,8 +95,9 @@ impl Sketch<'_> {
         }
     }
 
-    /// Times at which the gain of a machine may change: when a span begins, a price changes, or the pool closes or
-    /// opens; and when the minimum running time ends for a machine that started or became ready at such a time.
+    /// The steps at which the gain of a machine may change. The gain may change when a span begins, a price changes, or
+    /// the pool closes or opens. If a machine starts or becomes ready at one of those steps, the gain may also change
+    /// when its minimum billed time ends.
     fn times(&self, pool: &Pool, least: usize, shut: &[Range<usize>]) -> Vec<usize> {
         let count = self.steps.count;
         let works = least - pool.boot;

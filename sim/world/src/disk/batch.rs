@@ -25,7 +25,7 @@ pub struct Batch {
 const HEAD: usize = 12;
 
 impl Batch {
-    /// Takes from a replica's request to persist data the part that may need a sync: log entries, hard state, and a
+    /// Moves the writes that may need a sync out of `order` into a batch. These are log entries, hard state, and a
     /// received snapshot.
     pub(super) fn first(order: &mut Persist, received: Option<Image>) -> Batch {
         let install = order.install.map(|at| {
@@ -43,7 +43,7 @@ impl Batch {
         }
     }
 
-    /// Takes from a replica's request to persist data the part that needs no sync: changes of the state and of kept
+    /// Moves the writes that need no sync out of `order` into a batch. These are the changes of the state and of kept
     /// records, and the index up to which the log was compacted.
     pub(super) fn second(order: &mut Persist) -> Batch {
         Batch {

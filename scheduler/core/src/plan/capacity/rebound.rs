@@ -15,7 +15,7 @@ pub fn is_dear(fleet: &Fleet, pool: &Pool) -> bool {
 /// Spot pools to mark as too expensive, and marked pools that lose the mark. Prices that are too old change no mark.
 pub fn flips(now: Time, fleet: &Fleet) -> Vec<Flip> {
     let Some(threshold) = fleet.control.scaling.threshold else {
-        // The policy has no threshold: clear all pools that an earlier policy marked.
+        // The policy has no price threshold. Unmark all pools that an earlier policy marked as too expensive.
         let dear = fleet.pools.iter().filter(|(_, record)| record.dear.is_some());
         let over = |(pool, _): (&Pool, _)| Flip {
             pool: pool.clone(),
@@ -48,10 +48,10 @@ pub fn flips(now: Time, fleet: &Fleet) -> Vec<Flip> {
     spot.filter_map(flip).collect()
 }
 
-/// True if the pool's mark as too expensive must change; `dear`: it has the mark now. A pool gets the mark once its
-/// price has been at or above the upper threshold for long enough. It loses the mark once its price has been at or
-/// below the lower threshold for long enough. Both times are capped at [`PRICES_KNOWN`], because older prices are
-/// unknown.
+/// True if the pool must get or lose its mark as too expensive. `dear` says whether the pool has the mark now. A pool
+/// gets the mark once its price has been at or above the upper threshold for long enough. It loses the mark once its
+/// price has been at or below the lower threshold for long enough. Both times are capped at [`PRICES_KNOWN`], because
+/// older prices are unknown.
 fn crosses(now: Time, quote: &crate::plan::market::Quote, threshold: &Threshold, dear: bool) -> bool {
     let of = |share: u32| part(quote.on_demand, share);
     let range = |long: u64| quote.range_since(Time(now.0.saturating_sub(long.min(PRICES_KNOWN))));
