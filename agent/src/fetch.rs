@@ -58,8 +58,8 @@ pub struct Fetcher {
 }
 
 impl Fetcher {
-    /// Creates a fetcher that downloads only from below the `allowed` URLs, into `folder`. If any URL is allowed,
-    /// empties `folder` first.
+    /// Creates a fetcher that downloads into `folder`. It accepts only URLs that lie under one of the `allowed` URLs.
+    /// Empties `folder` first, unless `allowed` is empty.
     pub fn open(
         folder: PathBuf,
         allowed: Vec<Url>,

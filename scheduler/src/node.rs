@@ -1,8 +1,8 @@
-//! The task that owns the replica. [`Node::run`] is its loop: gather the queued inputs, pass them to the replica in one
-//! call, and carry out the call's output in order (`dispatch.rs`).
+//! The tokio task that owns the replica. [`Node::run`] is its loop: gather the queued inputs, pass them to the replica
+//! in one call, and carry out the call's output in order (`dispatch.rs`).
 //!
-//! The call itself never blocks, and questions, reports and messages wait for it in bounded queues (`doors.rs`). While
-//! the store syncs, inputs accumulate; the next call takes them together.
+//! A call of the replica never blocks. Callers' questions, workers' reports and other servers' messages wait for the
+//! next call in bounded queues (`doors.rs`). While the store syncs, inputs accumulate; one call takes them together.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub const INPUTS_MAX: usize = 1_024;
 const STANDING_EVERY: Duration = Duration::from_millis(1);
 /// How long a stopping leader waits for another server to take over.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the node updates the metrics of its condition and of its queues.
+/// How often the node updates the metrics of this server and of its queues.
 const FIGURES_EVERY: Duration = Duration::from_millis(500);
 /// How often the pricer gets what the cluster has learned by running machines, such as measured speeds.
 const EXPERIENCE_EVERY: Duration = Duration::from_secs(1);
@@ -133,7 +133,7 @@ pub struct Node {
     persists_in_flight: usize,
     /// A received snapshot that the replica has not seen yet.
     staged: Option<Received>,
-    /// Handles for ending the tasks that send snapshots to followers.
+    /// Handles that abort the tokio tasks that send snapshots to followers.
     sending: Vec<AbortHandle>,
     /// Where to send a backup, for each caller that waits for one.
     backups: Vec<oneshot::Sender<doors::Backup>>,
@@ -159,7 +159,7 @@ pub struct Outside {
     pub reports: mpsc::UnboundedSender<Told>,
     /// Sends raft messages and snapshots to the other servers.
     pub peers: Arc<Peers>,
-    /// Gets the state's users and secrets, with which callers are checked.
+    /// The users and secrets that the server checks callers against. The node copies them here from the state.
     pub known: Known,
     /// Writes what the policy sees and decides to the flight recording, if recording is on.
     pub recorder: Option<Recorder>,
@@ -352,9 +352,9 @@ impl Node {
     }
 
     async fn call(&mut self, mut inputs: Vec<Input>) {
-        // Pass a received snapshot to the replica only if the limit on disk writes in flight allows another write.
-        // Otherwise the replica could not order the installation in this call, and the call's output would not say
-        // whether the snapshot is installed.
+        // Installing a snapshot takes a disk write. So pass a received snapshot to the replica only while fewer than
+        // `PERSISTS_IN_FLIGHT` writes are in flight. Otherwise the replica could not request that write in this call,
+        // and the call's output would not say whether the snapshot is installed.
         let mut received = None;
         if self.persists_in_flight < PERSISTS_IN_FLIGHT
             && let Some(Received {

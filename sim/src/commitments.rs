@@ -47,7 +47,7 @@ pub struct Used {
 /// On-demand use by region, zone id and instance type.
 pub type Base = BTreeMap<(String, String, String), Used>;
 
-/// The best purchase of one kind of commitment in one place.
+/// The best purchase of one kind of commitment, for the region, zone and instance type in `of`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Advice {
     /// The kind of commitment to buy.
@@ -111,7 +111,8 @@ pub struct Discounts {
     pub savings_plan: f64,
 }
 
-/// The best purchase of each kind of commitment in each place, sorted by kind and then by use.
+/// The best purchase of each kind of commitment, for each region or zone and instance type that the kind is bound to.
+/// The list is sorted by kind, and then by utilisation, highest first.
 pub fn advise(base: &Base, discounts: Discounts, seed: u64) -> Vec<Advice> {
     let hours = base.values().map(|used| used.hours.len()).max().unwrap_or(0);
     let mut regions: Base = BTreeMap::new();
@@ -321,8 +322,8 @@ mod tests {
             machines.clone().all(|one| one.units == 0.0 && one.saves <= 0.0),
             "{half:?}"
         );
-        // A small savings plan pays off: it covers money, not machines, and some money is spent in every hour, although
-        // no machine runs for a full one.
+        // No machine runs for a full hour, yet a small savings plan pays off. A savings plan commits to an hourly spend
+        // instead of a number of machines, and some money is spent in every hour.
         assert_eq!(of(&half, Kind::SavingsPlan).units, 0.03);
         assert!((of(&half, Kind::Zonal).used - 25.0).abs() < 1e-9);
     }

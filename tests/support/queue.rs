@@ -124,7 +124,7 @@ impl State {
     }
 }
 
-/// Answers one HTTP request; none if the connection has ended or the request cannot be read.
+/// Answers one HTTP request. Returns `None` if the connection has ended or the request cannot be read.
 fn answer(stream: &TcpStream, state: &State) -> Option<()> {
     let mut reader = BufReader::new(stream);
     let (mut action, mut length) = (String::new(), 0);

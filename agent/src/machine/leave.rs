@@ -70,8 +70,9 @@ impl Machine {
             leave.work_until_us = leave.work_until_us.min(work_until_us);
             leave.told = hurried;
             if was_drain && hurried {
-                // A drained worker waits for its last results to be acknowledged without a timeout, but after a signal
-                // there is one. Restart the timer, so that the time already waited does not count.
+                // During a drain, the worker waits without a time limit for its last results to be acknowledged. After
+                // a signal, that wait has a time limit. Restart its timer, so that the time already waited does not
+                // count.
                 leave.idle_us = None;
                 // Tell the leader that this agent leaves for good, so that the leader does not try to cancel the drain.
                 self.say_leaving(now, out);

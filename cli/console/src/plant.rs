@@ -13,11 +13,11 @@ pub struct PlantArgs {
 }
 
 impl PlantArgs {
-    /// Refuses every name, because this build has no planted bugs.
+    /// Fails if `--plant` names any bug, because this build has no planted bugs.
     ///
     /// # Errors
     ///
-    /// What to do instead.
+    /// An error message that says how to get a build with planted bugs, and how to choose a bug in it.
     pub fn check(&self) -> Result<(), String> {
         let name = &self.plant;
         match name.is_empty() {

@@ -133,8 +133,8 @@ pub enum Command {
         scaling: Box<BuyingPolicy>,
         check: Option<Index>,
     },
-    /// Begins a freeze, for this reason: no machine is launched, and none is released only to save money. `None` ends
-    /// the freeze.
+    /// Begins a freeze, with `why` as the operator's reason. During a freeze no machine is launched, and none is
+    /// released only to save money. `None` ends the freeze.
     Freeze { why: Option<String> },
     /// Releases the brake that stops launches.
     Thaw,

@@ -41,8 +41,9 @@ impl Part {
     }
 }
 
-/// The shares in each category that was photographed: first brands, then manufacturers, each from the largest, and then
-/// what was not recognised. Brands with a target are there even if they have no facing.
+/// The shelf shares in each category that was photographed. A category lists brands, then manufacturers, then
+/// unrecognised packs. Brands and manufacturers are sorted by facings, most first. A brand with a target is listed even
+/// if it has no facing.
 pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Share> {
     let mut categories = count(scene);
     let mut agreed = BTreeMap::new();
@@ -95,7 +96,8 @@ fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
     categories
 }
 
-/// The categories that are on both of two photos that seem to overlap and were not merged.
+/// The categories whose facings may be counted twice. Such a category appears on two photos that seem to overlap but
+/// were not merged.
 fn uncertain<'a>(scene: &Scene<'a>, overlaps: &[Overlap]) -> BTreeSet<&'a str> {
     let categories = |photo: u32| -> BTreeSet<&'a str> {
         let packs = scene.packs.get(photo as usize).into_iter().flatten();

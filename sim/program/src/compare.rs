@@ -63,13 +63,14 @@ pub struct Line {
     pub boot_percent: f64,
     /// Share of the cost for slots that were idle or ran a photo that was aborted, in percent.
     pub idle_percent: f64,
-    /// Cost as a multiple of the least that any policy must pay to have as few late photos as this one.
+    /// Cost as a multiple of a lower bound: the lowest cost at which any policy could have as few late photos as this
+    /// policy.
     pub times_least: Option<f64>,
     /// Cost as a multiple of the least possible cost if machines needed no boot and were billed only while they process
     /// photos.
     pub times_plain_least: Option<f64>,
-    /// Cost as a multiple of the lowest possible cost if each wave (photos that arrive soon after each other) starts
-    /// its own whole machines and ends them afterwards.
+    /// Cost as a multiple of a lower bound. The bound assumes that each wave (photos that arrive soon after each other)
+    /// starts machines only for itself, in whole numbers, and ends them afterwards.
     pub times_whole: Option<f64>,
     pub photos: f64,
     pub late_photos: f64,
@@ -105,8 +106,8 @@ pub fn by_cost(a: &Line, b: &Line) -> Ordering {
     cost.then(a.late_photos.total_cmp(&b.late_photos))
 }
 
-/// A sentence that names the best of several results: the cheapest one without late photos or, if all have late
-/// photos, the one with the fewest and the cheapest one.
+/// A summary that names the cheapest policy without late photos. If all policies have late photos, it names the policy
+/// with the fewest, and also the cheapest policy if that costs less.
 pub fn conclusion(lines: &[Line]) -> Option<String> {
     let few = |a: &&Line, b: &&Line| a.late_photos.total_cmp(&b.late_photos).then(by_cost(a, b));
     let best = lines.iter().min_by(few)?;
@@ -148,9 +149,9 @@ pub fn unbettered<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<bool> {
 pub struct Pair {
     pub first: String,
     pub second: String,
-    /// How many dollars more the second policy costs under one seed: the mean, and the ends of its 95 % confidence
-    /// interval. The interval is computed from the differences on each day. Its ends are null if only one day was
-    /// played, under one seed.
+    /// How many dollars more the second policy costs per seed: the mean, then the lower and upper end of its 95 %
+    /// confidence interval. Each simulated day is one sample for the interval. The ends are null if there is only one
+    /// sample (one day and one seed).
     pub dearer_by_usd: [f64; 3],
     /// How many more photos are late under the second policy: the mean and the ends of its interval, as in
     /// `dearer_by_usd`.
@@ -182,7 +183,8 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// The comparison's title: the scenario's name, or the market's name if the scenario has no description.
+    /// The comparison's title. A scenario with a description (`about`) gives its own name; otherwise the title is the
+    /// market's name.
     pub fn name(&self) -> &str {
         match self.about.is_empty() {
             true => &self.market,
@@ -306,7 +308,8 @@ fn slack(case: &Case, runs: &[&Run]) -> Option<f64> {
     (mean > 0.0).then(|| case.asked.deadline as f64 / mean)
 }
 
-/// A hint for people, if machines that are bought when photos arrive are ready too late.
+/// A hint that advises the user to keep machines ready. `None` unless photos were late and the deadline is short
+/// compared with the time that new machines take to get ready.
 pub fn hurry(case: &Case, runs: &[&Run]) -> Option<String> {
     let is_late = runs.iter().any(|run| run.outcome.late_photos > 0);
     let slack = slack(case, runs).filter(|slack| is_late && *slack < SLACK_MIN);
@@ -359,7 +362,7 @@ fn interval(all: &[f64]) -> [f64; 3] {
     [mean, mean - error, mean + error]
 }
 
-/// Describes the difference between two policies, for people.
+/// Formats the difference between two policies in cost and in late photos as one line of text.
 fn difference(pair: &Pair) -> String {
     let [usd, low, high] = pair.dearer_by_usd;
     let [late, from, to] = pair.later_by_photos;

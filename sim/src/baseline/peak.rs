@@ -27,7 +27,8 @@ pub const ALWAYS: Known = Known {
     make: |settings, scenario| Box::new(Peak::new(settings, scenario, None)),
 };
 
-/// Keeps on-demand machines for the peak on weekdays, from one hour of the day to another; none at other times.
+/// Keeps enough on-demand machines for the peak on weekdays, between the hours `open` and `close` (UTC). Keeps none at
+/// other times.
 pub const HOURS: Known = Known {
     name: "peak-hours",
     about: "the same from `open` to `close` o'clock (UTC) on weekdays, and nothing else",
@@ -60,7 +61,7 @@ struct Peak {
     span: (Time, Time),
     share: f64,
     hours: Option<(u64, u64)>,
-    /// Number of slots to keep. `None` until the speed of machines is known, from which it is calculated.
+    /// Number of slots to keep. It is calculated from the machines' speed, so it is `None` until that speed is known.
     slots: Option<u64>,
 }
 
@@ -138,7 +139,8 @@ mod tests {
             photos,
             over: 0,
         };
-        // Of 100 minutes, 18 need slots. In two of them the waves overlap and need 8 slots together.
+        // The two waves need 3 and 5 slots. Slots are needed in 18 of the 100 minutes. In 2 of those minutes the waves
+        // overlap and need 8 slots together.
         let waves = [wave(10, 3), wave(18, 5)];
         let of = |share| {
             let span = (Time(0), Time(99 * MINUTE));

@@ -75,7 +75,7 @@ pub struct Server {
     pub unsyncable_until: u64,
     /// The disk is full until this time, in µs.
     pub full_until: u64,
-    /// Syncs of the disk take seconds until this time, in µs.
+    /// The disk is slow until this time, in µs: a sync takes seconds.
     pub slow_until: u64,
     /// The server's process is paused until this time, in µs.
     pub paused_until: u64,
@@ -91,8 +91,8 @@ pub struct Server {
     pub received_at: Option<u64>,
     /// When the replica's timer fires next, in µs; `u64::MAX`: it is not set.
     pub wake_at: u64,
-    /// Number of unfinished photos plus number of unapplied log entries, counted before the last call of the replica.
-    /// The check of invariant O5 needs it when the server refuses a job because of the job's deadline.
+    /// The backlog before the last call of the replica: unfinished photos plus unapplied log entries. The check of
+    /// invariant O5 uses it: a server must not refuse a job for its deadline while no work waits.
     pub waited: u64,
     /// The voters that the replica knew after its last call, and the log entry that set them.
     pub voters: (Index, Voters),

@@ -3,8 +3,9 @@
 //! - A submit that does not fit the cluster's limits is refused. `apply` enforces these limits too; the check here also
 //!   counts accepted submits that are not applied yet.
 //! - An overloaded environment refuses submits that cannot meet their deadline, and says when to retry. It is
-//!   overloaded while its waiting work takes longer than the setting `shed_after` and all workers that can run the new
-//!   photos are full, or while requests wait too long to be proposed or commands of too many bytes wait.
+//!   overloaded in two cases. In the first, its waiting work takes longer than the setting `shed_after`, and all
+//!   workers that can run the new photos are full. In the second, the leader is behind with proposing commands:
+//!   requests wait too long, or the waiting commands are too large in total.
 //!
 //! In all other cases, and always while the cluster buys machines, a late submit is accepted, and its answer says that
 //! it will be late. A submit whose idempotency key is known skips these checks, because it opens no new job.

@@ -1,5 +1,5 @@
 //! Derives from the state what each worker shall do. The result is the same on every replica; only the leader acts on
-//! it. So a new leader has nothing to take over.
+//! it. So a new leader needs no handover from the old one: it derives the same result from its own state.
 //!
 //! Start with [`desired`].
 
@@ -74,13 +74,13 @@ fn set_suspects_apart(state: &State, whole: DesiredRun, runs: &mut Vec<DesiredRu
     }
 }
 
-/// What a worker holds, in the order in which to do it. Within an environment the queue's order counts: a later but
-/// more urgent job goes first.
+/// The runs that a worker holds, in the order in which it must do them. The runs of one environment follow that
+/// environment's queue, so a later but more urgent job goes first.
 ///
-/// Environments share the worker in proportion to their weights, as if each had a part of the worker for itself. The
-/// run that would end first in this way goes first. This keeps the many photos that one environment has prefetched from
-/// delaying the few of another. A run that was assigned `n` log entries later is placed as if it had `n` more photos
-/// before it. So new runs cannot delay an old one for ever.
+/// Environments share the worker by weighted fair queueing. Each run is sorted by when it would end if its environment
+/// had its own part of the worker, in proportion to its weight. So an environment with many prefetched photos does not
+/// delay another that has only a few. A run that was assigned `n` log entries later is placed as if it had `n` more
+/// photos before it. So new runs cannot delay an old one for ever.
 pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
     let mut held = state.runs.of_worker(worker);
     let place = |key: &RunKey, run: &Run| {

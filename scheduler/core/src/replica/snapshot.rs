@@ -118,8 +118,8 @@ pub(super) struct Sending {
 }
 
 impl Replica {
-    /// The head of a backup: the message that a follower would get, without a receiver. It describes the state on disk
-    /// after all writes that were ordered so far.
+    /// The head of a backup: the snapshot message that raft would send to a follower, with its `to` field unset. It
+    /// describes the state on disk after all writes that were ordered so far.
     pub fn backup_head(&self) -> Bytes {
         let mut message = Message {
             from: self.config.id.0,
@@ -130,9 +130,9 @@ impl Replica {
         write(&message)
     }
 
-    /// Returns the order to send a snapshot to a follower. raft's message describes the state at the time of raft's
-    /// request. Here it gets a new description, of the state that will be on disk when the snapshot is read. Pending
-    /// changes go into `persist` first, since the digest includes them.
+    /// Returns the instruction to send a snapshot to a follower. `message` describes the state at the time when raft
+    /// asked for the snapshot. This function replaces that description with one of the state that will be on disk when
+    /// the snapshot is read. Pending changes go into `persist` first, since the digest includes them.
     pub(super) fn snapshot_order(&mut self, mut message: Message, persist: &mut Persist) -> SnapshotOrder {
         persist.state.extend(self.state.settle());
         let (to, index) = (ReplicaId(message.to), self.state.applied());

@@ -107,8 +107,8 @@ mod tests {
             meaning("InsufficientInstanceCapacity", 500),
             Meaning::Lacks(Lack::Capacity)
         );
-        // These two codes look alike: the first one names a used-up quota, so other pools must be tried. The second one
-        // means that there were too many calls.
+        // Two codes look alike. `ResourceLimitExceeded` means that a quota is used up, so other pools must be tried.
+        // `RequestLimitExceeded` means that there were too many calls.
         assert_eq!(meaning("ResourceLimitExceeded", 400), Meaning::Lacks(Lack::Quota));
         assert_eq!(meaning("RequestLimitExceeded", 503), Meaning::Throttled);
         assert_eq!(meaning("UnauthorizedOperation", 403), Meaning::Refused);

@@ -18,7 +18,7 @@ const REPLIES_MAX: usize = 256;
 ///
 /// # Errors
 ///
-/// What went wrong with the input or the output, for people.
+/// An error message, if setting up the EC2 client, reading a question or writing a reply fails.
 pub async fn serve(
     setup: Setup,
     questions: BufReader<impl AsyncRead + Unpin>,

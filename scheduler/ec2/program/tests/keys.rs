@@ -1,5 +1,5 @@
-//! Tests the check of volumes that are encrypted with an account's own keys: whoever starts the machines needs
-//! permission to use the keys.
+//! Tests the account check for volumes that are encrypted with the account's own KMS keys. The identity that launches
+//! the machines must have permission to use those keys.
 
 use crate::wire::{Answer, Wire, caller, ec2, refuses, said};
 use rebound_ec2::driver::{Finding, Needs};
@@ -84,11 +84,13 @@ fn grant() -> Answer {
     grants("{\"GrantId\": \"g-1\", \"Operations\": [\"Decrypt\", \"CreateGrant\"]}")
 }
 
-/// Checks an account with these answers. Returns the findings about keys, and the requests that were made.
+/// Runs the account check against prepared answers from AWS: `first` describes the launch template and its volumes, and
+/// `then` answers the later requests about keys. Returns the findings about keys, and the requests that were made.
 async fn keys(first: Vec<Answer>, then: Vec<Answer>) -> (Vec<Finding>, String) {
     let prices = said("DescribeSpotPriceHistory", "<spotPriceHistorySet/>");
     let answers = [caller(), zones(), prices].into_iter().chain(first).chain(then);
-    // The prepared answers end with the checks of the keys. So all later checks fail, which does not matter here.
+    // No answers are prepared for the checks that follow the key checks. Those later checks fail, which does not matter
+    // here.
     let wire = Wire::start(answers).await;
     let found = ec2(&wire).await.check(None, &Needs::default()).await;
     let of_keys = found

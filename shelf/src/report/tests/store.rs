@@ -1,4 +1,5 @@
-//! A small customer, and photos of its shelves written as text. Start with [`Visited`].
+//! Test data for reports: a customer with a small catalogue, and photos of its shelves written as text. Start with
+//! [`Visited`].
 
 use jiff::civil::{Date, date};
 
@@ -15,7 +16,8 @@ use crate::visit::{Answer, Outcome, Photo, Verdict, Visit};
 
 pub const DAY: Date = date(2026, 12, 1);
 
-/// Products of the small customer: number, brand, manufacturer, category, width in mm. Holm's products are its own.
+/// The test catalogue's products: SKU, brand, manufacturer, category, width in mm. The customer is the manufacturer
+/// Holm; the other products are a competitor's.
 const PRODUCTS: [(&str, &str, &str, &str, u32); 9] = [
     ("oat", "Holmara", "Holm", "cereals", 200),
     ("nut", "Holmara", "Holm", "cereals", 200),
@@ -28,7 +30,7 @@ const PRODUCTS: [(&str, &str, &str, &str, u32); 9] = [
     ("black", "Dorn", "Grain", "tea", 50),
 ];
 
-/// The small customer's catalogue: products, and a store without rules.
+/// The test catalogue: the products, and one store without rules.
 pub fn catalogue() -> Catalogue {
     let product = |(sku, brand, manufacturer, category, width_mm): (&str, &str, &str, &str, u32)| Product {
         sku: sku.into(),

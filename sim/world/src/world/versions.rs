@@ -49,8 +49,8 @@ impl World {
         self.host(id).config.build.versions.newest
     }
 
-    /// True once a third of the time with faults is over. From then on, builds mostly get newer, so that the upgrade
-    /// can be completed.
+    /// True after the first third of the period in which faults are injected. From then on, servers mostly draw the
+    /// newer build, so that the upgrade can be completed.
     fn is_upgrading(&self) -> bool {
         self.now > self.faults.load.storm / 3
     }
@@ -130,8 +130,8 @@ impl World {
         }
     }
 
-    /// Stops so many other servers that nothing can be committed without server `id`. Otherwise the others would finish
-    /// the upgrade while `id` is down, and would then refuse it before it receives the upgrade's log entry.
+    /// Stops enough other servers to make server `id` necessary for any commit. Otherwise the others would finish the
+    /// upgrade while `id` is down, and would then refuse `id` before it receives the upgrade's log entry.
     fn leaves_alone(&mut self, id: u64, leader: Option<u64>) {
         let present = self.present();
         let spare = (present.len() - 1) / 2;

@@ -1,5 +1,5 @@
-//! Estimates which machines would be bought without caps, while caps make photos late. People are shown the estimate;
-//! the plan itself never exceeds a cap.
+//! When caps make photos late, this module estimates which machines the policy would buy without the caps. The estimate
+//! is only shown to users; the plan itself never exceeds a cap.
 
 use super::pick::{Obstacle, obstacle, pick};
 use super::{Buy, Capped, size};
@@ -17,7 +17,7 @@ pub struct Lifted {
     pub instances: u64,
     /// vCPUs of these machines.
     pub vcpus: u64,
-    /// How much more these machines cost than those that the caps allow, in millionths of USD an hour.
+    /// How much more the fleet would cost without caps than with them, in millionths of USD an hour.
     pub an_hour: u64,
 }
 

@@ -42,8 +42,8 @@ pub struct PoolRecord {
     /// The times at which the cluster learnt that EC2 takes back a machine of the pool, the newest last; at most
     /// [`TAKEN_KEPT`].
     pub taken: Vec<Time>,
-    /// The total time that the pool's machines ran, in µs. In the state, this field, `paid` and `at_most` include only
-    /// what is booked.
+    /// The total time that the pool's machines ran, in µs. In the replicated state, this field, `paid` and `at_most`
+    /// count each machine only up to the time when its cost was last booked in the ledger.
     pub ran: u64,
     /// What the pool's machines cost, in millionths of USD, stopped ones included.
     pub paid: u64,
@@ -55,7 +55,7 @@ pub struct PoolRecord {
     pub ready: Vec<Ready>,
     /// How long the pool's stopped machines took from the entry that started them until their agent joined, in µs.
     pub restarted: Vec<u64>,
-    /// How long the first photos on the pool's machines took.
+    /// For the pool's recent machines: how long each took to process its first photos, including loading the model.
     pub warmed: Vec<Warming>,
 }
 
@@ -110,9 +110,9 @@ impl Pools {
         self.table.iter()
     }
 
-    /// Mutable access to the record of a pool, which is created if it is new. If there are too many, another pool is
-    /// forgotten: of those that are neither banned nor closed nor dear, the one that gave the fewest machines. If there
-    /// is none of these, any pool is forgotten.
+    /// Mutable access to a pool's record, which is created if it does not exist. If the table is full, a new record
+    /// evicts another one. Of the pools that are not banned, closed or dear, the one that started the fewest machines
+    /// is evicted. If there is no such pool, an arbitrary one is evicted.
     pub(crate) fn of(&mut self, pool: &Pool, now: Time) -> &mut PoolRecord {
         if self.table.get(pool).is_none() {
             if self.table.len() >= POOLS_KEPT {
@@ -150,7 +150,7 @@ impl Pools {
         push(&mut self.of(pool, now).restarted, took);
     }
 
-    /// Records how long the first photos on a machine took.
+    /// Records how long a machine took to process its first photos, including loading the model.
     pub(crate) fn note_warming(&mut self, pool: &Pool, warming: Warming, now: Time) {
         push(&mut self.of(pool, now).warmed, warming);
     }

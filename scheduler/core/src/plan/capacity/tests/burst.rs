@@ -69,9 +69,10 @@ fn known_beforehand(photos: u64, over: u64, deadline: u64) -> u32 {
     bought.iter().map(|buy| buy.wanted.count).sum()
 }
 
-/// The fewest machines with which a policy can meet every deadline without knowing when a burst ends. The unit is
-/// thousandths of the machines needed if all arrivals are known (`docs/internals/buying.md`, "A burst whose end is not
-/// known"). The burst lasts `over` µs. `time` is the µs allowed for a photo minus a machine's boot time.
+/// A lower bound on the machines that a policy needs to meet every deadline if it does not know when a burst ends. The
+/// result is relative: 1 000 is the number of machines needed if all arrivals are known (`docs/internals/buying.md`, "A
+/// burst whose end is not known"). `over`: the burst's length, in µs. `time`: the time from a photo's arrival to its
+/// deadline, minus a machine's boot time, in µs.
 fn least_online(over: u64, time: u64) -> u64 {
     let x = over as f64 / time as f64;
     (1_000.0 * x / (x / (1.0 + x) + x - x.ln_1p())) as u64
@@ -112,7 +113,8 @@ fn a_burst_takes_few_calls_and_about_as_many_machines_as_if_it_had_been_known() 
 
 #[test]
 fn what_the_caps_leave_is_bought_at_once() {
-    // Ten machines work, and eight more are missing: too few for another purchase so soon.
+    // Ten machines work, and eight more are needed. That shortfall is too small to justify another purchase so soon
+    // after the last one.
     let mut fleet = fleet(&[(Some(later(300)), 4_500)]);
     fleet.units = (0..10).map(|n| working(n, spot("a"), None)).collect();
     (fleet.last_launch, fleet.last_work) = (Some(NOW), Some(NOW));
@@ -121,7 +123,8 @@ fn what_the_caps_leave_is_bought_at_once() {
     fleet.control.scaling.caps.instances = 14;
     let bought: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 4, "waiting would only make photos later");
-    // If the caps allow no further machine, the delay between purchases still applies, also for other specs.
+    // If the caps allow no further machine at all, the policy does not skip the delay between purchases. Skipping it
+    // would also end the delay for other specs.
     fleet.control.scaling.caps.instances = 10;
     assert!(!size::is_time(NOW, &fleet, &size::gaps(NOW, &fleet)));
 }

@@ -10,9 +10,9 @@ const HOME: &str = "us-east-1";
 const AWAY: &str = "eu-west-1";
 const ENV: EnvId = EnvId(7);
 
-/// A market with the usual three zones and one zone in another region. `away`: cost of a machine in the other region,
-/// in thousandths of the cheapest of the three. `way`: transfer price to there in millionths of USD per GB; `None` if
-/// unknown.
+/// A fleet whose market has the usual three zones, and one zone in another region. `away`: the price of a machine in
+/// the other region, in thousandths of the price in the cheapest usual zone. `way`: the price of transferring photos to
+/// the other region, in millionths of USD per GB; `None` if unknown.
 fn two_regions(away: u64, way: Option<u64>, place: Place) -> Fleet {
     let mut fleet = fleet(&[(Some(later(180)), 1_000)]);
     fleet.needs[0].place = place;
@@ -149,8 +149,8 @@ fn an_environments_money_buys_no_more_than_it_has() {
         .map(|buy| buy.wanted.count)
         .sum();
     let mut fleet = two_regions(1_000, None, at(HOME, &[]));
-    // For each machine, the cost of five minutes is reserved: 16 667 millionths of USD at 0.2 USD an hour. So the
-    // environment's 40 000 are enough for two.
+    // For each machine, the cost of five minutes is reserved: 16 667 millionths of USD at 0.2 USD an hour. The
+    // environment may still spend 40 000 millionths, which is enough for two machines.
     fleet.left.insert(ENV, 40_000);
     let scale = plan(&fleet);
     let bought: u32 = scale.buy.iter().map(|buy| buy.wanted.count).sum();

@@ -1,8 +1,8 @@
 //! The texts of audit records.
 //!
-//! The replicated state has hashes of these texts, so servers of different builds must write the same ones. A text can
-//! change only with a new cluster version, and so can the name of a setting. For the same reason nothing here uses the
-//! `Display` or `Debug` of the core's own types. The tests named `…_words` have nearly all texts.
+//! The replicated state has hashes of these texts, so servers of different builds must write the same ones. Changing a
+//! text or the name of a setting therefore needs a new cluster version. For the same reason nothing here uses the
+//! `Display` or `Debug` of the core's own types. The tests named `…_words` check the wording of nearly all texts.
 
 use super::AuditRecord;
 use crate::command::{Allot, AuditedCall, Command};
