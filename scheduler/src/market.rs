@@ -104,7 +104,8 @@ impl Watch {
         }
     }
 
-    /// Whether spot prices are reliable now; `None` if that has not changed since the last call.
+    /// Detects a change in the reliability of spot prices since the last call. Returns whether they are reliable now,
+    /// or `None` if nothing changed.
     fn changes(&mut self, health: Health) -> Option<bool> {
         let is = health == Health::Live;
         (std::mem::replace(&mut self.believed, is) != is).then_some(is)

@@ -94,8 +94,8 @@ async fn call(cloud: &LocalCloud, request: Request<Incoming>) -> Response<Full<B
     }
 }
 
-/// Carries out a call from the cluster to the cloud. A `Trap` may block a launch call while the leader is killed. The
-/// caller of a blocked call gets an error instead of the outcome.
+/// Carries out a call from the cluster to the cloud. A `Trap` may hold up a launch call, so that the leader can be
+/// killed in the middle of the call. Such a call returns an error instead of the outcome.
 async fn done(cloud: &LocalCloud, call: &CloudCall) -> Result<CloudOutcome, &'static str> {
     let trap = cloud
         .trap

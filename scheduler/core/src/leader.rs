@@ -182,7 +182,8 @@ pub struct Leader {
     /// Visits for which this leader has requested a report that is not written yet. The value is the time of the
     /// request, in µs since this server started.
     pub(crate) reporting: BTreeMap<(EnvId, String), u64>,
-    /// True once this leader has requested the sending of all document revisions that were unsent when it took over.
+    /// True once this leader has ordered its server to send the document revisions that had not reached their receivers
+    /// when it took over.
     pub(crate) is_sending: bool,
     /// This leader's calls to the cloud.
     pub(crate) calls: Calls,

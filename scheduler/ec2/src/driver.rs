@@ -102,7 +102,7 @@ pub struct Reply {
 pub enum Answer {
     /// The outcome of a call to the cloud.
     Done(CloudOutcome),
-    /// The spot prices, or why there are none, for people.
+    /// The spot prices, or an error message that says why there are none.
     Prices(Result<Vec<Told>, String>),
     /// The findings of a check, one for each thing that was checked.
     Checked(Vec<Finding>),

@@ -22,8 +22,8 @@ pub enum FilesError {
     /// The file with market data cannot be read or parsed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The file is valid, but has data that does not belong in `market.files`, or more on-demand prices than fit into
-    /// their list.
+    /// The file is valid, but its kind of data does not belong in `market.files`. Or its on-demand prices, together
+    /// with those of earlier files, exceed the maximum size of the price list.
     #[error("{path}: {why}")]
     Other {
         /// Path of the unsuitable file.

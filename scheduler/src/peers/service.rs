@@ -326,8 +326,8 @@ fn stops() -> Status {
     Status::unavailable("this server stops")
 }
 
-/// Runs disk work on a thread that may block. An error describes a fault in the snapshot and goes to the snapshot's
-/// sender.
+/// Runs disk work on a thread that may block. If `work` fails, its error message must say what is wrong with the
+/// snapshot. The snapshot's sender receives that message.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, Status> {

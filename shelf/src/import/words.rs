@@ -154,8 +154,8 @@ pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
             &[PRODUCT, &[Brand, Manufacturer, Category, Width, Height, Own]],
         ),
         (Kind::Prices, &[PRODUCT, &[Price]]),
-        // Without a column for brand or period, a table with the stores' names is a list of stores that also counts
-        // displays.
+        // A table with both store names and display counts is a table of displays only if it also has a column for
+        // brand or period. Otherwise the next rule makes it a list of stores.
         (Kind::Displays, &[&[Displays], SCOPE, &[Brand, From, To]]),
         (Kind::Stores, &[&[Store], &[Name]]),
         (Kind::Displays, &[&[Displays], SCOPE]),

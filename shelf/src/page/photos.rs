@@ -1,5 +1,5 @@
-//! Sketches of the photos: what was found on them as boxes, and where to do something. The section of photos draws each
-//! photo once; all other sketches refer to that drawing.
+//! Draws sketches of the photos. A sketch shows what was found as boxes, and marks where the rep must act. The page's
+//! section of photos draws each photo once; all other sketches refer to that drawing.
 
 use std::fmt::Write;
 
@@ -12,7 +12,8 @@ use crate::shelf::Shelf;
 use super::{Page, name, section};
 
 impl Page<'_> {
-    /// The section with all photos: each action's number at its place on a photo, and which photos overlap.
+    /// The page's section that shows all photos. Each action that the rep must take is marked by its number on a photo.
+    /// The section also says which photos overlap.
     pub fn photos(&self) -> Markup {
         let numbers = |overlap: &Overlap| overlap.photos.map(|photo| photo as usize + 1);
         // Photos may overlap so little that they have no whole facing in common.

@@ -1,7 +1,8 @@
 //! Finds where products are missing in a row. Start with [`Row::find_holes`].
 //!
 //! Without a detector, a free place is only a place where no words were read. So it counts as a gap only if there is
-//! room for a pack. Among equal packs with few words, unread packs are assumed there instead.
+//! room for a pack. If the place is in a group of equal packs that show few words, the recogniser may have missed all
+//! words of a pack. Then the place is assumed to hold such packs instead of a gap.
 
 use std::iter::repeat_n;
 
@@ -27,7 +28,7 @@ const WORDS_BEFORE: (f64, f64) = (100.0, 1.0);
 pub struct Hole {
     pub left: f64,
     pub right: f64,
-    /// The tag that belongs to it, as an index into the row's tags.
+    /// The shelf tag that belongs to this gap, as an index into the row's tags.
     pub tag: Option<usize>,
 }
 
@@ -55,7 +56,8 @@ pub fn missed(rows: &[Row<'_>]) -> f64 {
 }
 
 impl<'a> Row<'a> {
-    /// Finds gaps, and adds packs of which nothing was read. `missed` is how often a word was not read on this photo.
+    /// Finds the gaps in this row. Where it is more likely that the recogniser missed all words of a pack, adds a pack
+    /// instead of a gap. `missed` is the rate of missed words on this photo, 0 to 1.
     pub fn find_holes(&mut self, habits: Habits, missed: f64) {
         let (mut holes, mut unread) = (Vec::new(), Vec::new());
         for free in (0..=self.packs.len()).flat_map(|next| self.free_before(next, habits)) {
@@ -118,8 +120,9 @@ impl<'a> Row<'a> {
         found
     }
 
-    /// The free places at the right (`side` is 1) or left (−1) end of a group whose tag is not in the middle of its
-    /// packs. `free` is where the free space there begins and ends.
+    /// Finds a gap at the right (`side` is 1) or left (−1) end of a group of packs. A tag normally stands below the
+    /// middle of its group. So if the tag is off centre towards this side, packs are missing there. `free` holds the
+    /// left and right edges of the free space on this side.
     fn free_end(&self, group: &Group, side: f64, free: (Option<f64>, Option<f64>)) -> Option<Hole> {
         let pack = self.packs[group.packs.clone()]
             .first()
@@ -140,8 +143,8 @@ impl<'a> Row<'a> {
         })
     }
 
-    /// The free places above tags without packs. `left` and `right` are where the free space begins and ends; `None`:
-    /// at the end of the row.
+    /// Finds the gaps above shelf tags that have no pack above them. `left` and `right` bound the free space to search;
+    /// `None` means that it reaches the end of the row.
     fn holes_above_tags(&self, (left, right): (Option<f64>, Option<f64>)) -> Vec<Hole> {
         let Some(usual) = self.usual_width() else {
             return Vec::new();
@@ -190,8 +193,8 @@ fn hole_between<'p, 'a>(
 }
 
 impl<'a> Free<'_, 'a> {
-    /// Packs that probably stand here although nothing was read. The fewer words the packs of a group have, the more
-    /// likely it is that all words were missed.
+    /// Returns the packs that probably stand in this free place although the recogniser read no words here. The fewer
+    /// words a group's packs show, the more likely it is that the recogniser missed all of them.
     fn unread(&self, missed: f64) -> Vec<Pack<'a>> {
         let Some(pack) = self.group else {
             return Vec::new();

@@ -1,11 +1,11 @@
-//! How shelves lie on a photo. Photos are taken at an angle, so shelves rise or fall, and not all to the same degree.
-//! Start with [`Tilt::fit`].
+//! Estimates the slope of the shelves on a photo. Photos are taken at an angle, so shelves rise or fall, and not all to
+//! the same degree. Start with [`Tilt::fit`].
 //!
-//! Everything after this works on straightened positions ([`Spot`]), where shelves are level.
+//! All later steps of reading a shelf work on straightened positions ([`Spot`]), where shelves are level.
 
 use crate::geometry::Area;
 
-/// Limit for the fitted slope at [`Tilt::centre`], as height over width: 17 degrees.
+/// The steepest slope that the fit may give at [`Tilt::centre`], as rise over run. It equals about 17 degrees.
 const STEEPEST: f64 = 0.3;
 /// The tilt is fitted in rounds, one for each tolerance. A round ignores directions whose slope differs from the
 /// current fit by more than its tolerance.
@@ -15,7 +15,7 @@ const TOLERANCES: [f64; 3] = [0.2, 0.08, 0.04];
 #[derive(Clone, Copy, Debug)]
 pub struct Direction {
     pub y: f64,
-    /// Height over width: positive if the line falls to the right.
+    /// Pixels down for each pixel to the right: positive if the line falls to the right.
     pub slope: f64,
     /// The direction's weight in the fit: the square of its length in pixels. Ends are off by a few pixels, so longer
     /// lines give more precise slopes.

@@ -3,14 +3,15 @@
 /// Pairs of one element of each sequence, by their indexes. Both indexes grow from pair to pair.
 pub type Pairs = Vec<(usize, usize)>;
 
-/// Pairs the elements of two sequences without changing the order of either, so that the pairs are worth most together.
-/// So one element that was moved, added or left out does not keep the others from their partners.
+/// Aligns two sequences of the lengths `first` and `second`. It pairs their elements in order, so that the total score
+/// of the pairs is highest. If one element was moved, added or left out, the other elements are still paired.
 ///
-/// `worth(i, j)` is the worth of a pair; elements whose pair is worth 0 stay alone. Also returns the worth of all
-/// pairs.
+/// `worth(i, j)` is the score of a pair; two elements with a score of 0 are never paired. Returns the total score and
+/// the pairs.
 pub fn align(first: usize, second: usize, worth: impl Fn(usize, usize) -> u32) -> (u32, Pairs) {
     let width = second + 1;
-    // At `i * width + j`: the most that pairs of elements from `i` and `j` on are worth.
+    // `most[i * width + j]` is the highest total score for aligning the first sequence from index `i` with the second
+    // from index `j`.
     let mut most = vec![0; (first + 1) * width];
     for i in (0..first).rev() {
         for j in (0..second).rev() {

@@ -1,5 +1,5 @@
-//! `rebound sim replay`: makes recorded decisions again, compares them with those of another policy, and plays the
-//! recorded hours to see what they would have cost.
+//! `rebound sim replay`: recomputes the decisions in flight recordings, and compares them with those of another policy.
+//! It also simulates the recorded period to see what each policy would have cost.
 
 use std::iter::Peekable;
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ struct Difference {
     other: String,
 }
 
-/// What the recorded hours cost when they are played in virtual time.
+/// What one policy costs in a simulation of the recorded period.
 #[derive(Serialize)]
 struct Cost {
     policy: String,
@@ -203,7 +203,8 @@ fn find(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> std::io::Result<
     Ok(())
 }
 
-/// Plays the recorded hours under the policy that was in force then, and under the policy to compare with.
+/// Simulates the recorded period to find its cost: under the policy that was in force then, and under `other`, if
+/// given.
 fn costs(
     ctx: &mut Context,
     replay: &Replay,

@@ -18,15 +18,17 @@ pub const RENT_MAX: u64 = 1_000_000_000_000;
 /// necessary. The margin doubles in each round and reaches 100 % after thirty rounds, so the loop ends.
 const LOST: f64 = 1e-9;
 
-/// Candidate photo values and rents. Any numbers are allowed; they give a bound once they are [proven](Worth::proven).
-/// Photo values are in millionths of USD an hour × µs, so that even the shortest photo has an integer value.
+/// Candidate photo values and rents. They may be any numbers, but give a lower bound on costs only once they are
+/// [proven](Worth::proven). Photo values are in millionths of USD an hour × µs, so that even the shortest photo has an
+/// integer value.
 #[derive(Clone, Debug)]
 pub struct Worth {
-    /// Value of a photo that is processed in each step, at most [`WORTH_MAX`].
+    /// For each time step, the value of a photo that is processed in that step. At most [`WORTH_MAX`].
     pub photo: Vec<u64>,
     /// How much less a late photo may be worth than one in time, at most [`WORTH_MAX`].
     pub late: u64,
-    /// Rent for one unit of each limit, in millionths of USD an hour, at most [`RENT_MAX`].
+    /// For each limit on capacity (a pool's size, or the cap on machines or vCPUs), the rent for one unit of that
+    /// capacity. In millionths of USD an hour, at most [`RENT_MAX`].
     pub rents: Vec<Series>,
 }
 

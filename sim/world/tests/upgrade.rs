@@ -8,7 +8,7 @@ use rebound_core::types::*;
 use rebound_core::version::{BUILDS, Build, FIRST, Versions};
 use rebound_world::disk::Disk;
 
-/// After this many calls of its replica, a server has finished its work.
+/// How many times a test calls a server's replica in one run. This is enough for the server to finish its work.
 const CALLS: u64 = 200;
 
 fn build(newest: u16) -> Build {

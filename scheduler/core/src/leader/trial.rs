@@ -17,7 +17,8 @@ pub struct Tally {
     pub machines: u64,
     /// Number of requested machines that are on demand.
     pub on_demand: u64,
-    /// Price of all requested machines, in millionths of USD an hour, as of each request.
+    /// Total price of all requested machines, in millionths of USD an hour. Each machine counts with the price that it
+    /// had when it was requested.
     pub an_hour: u64,
     /// Number of machines released.
     pub let_go: u64,
@@ -77,7 +78,7 @@ impl Wants {
 pub struct TrialBook {
     /// Index of the entry that set the policy on trial; 0 if there is none.
     pub of: Index,
-    /// When this leader began to count for the policy on trial.
+    /// When this leader began to record what the policy on trial would have done.
     pub begun: Time,
     /// How many times both policies have planned from the same observation.
     pub looks: u64,

@@ -79,18 +79,18 @@ pub enum Read {
     /// Which parts of an incomplete upload of a document's revision have arrived.
     Upload { name: String, upload: EntryId },
     /// Documents whose names begin with `prefix`, are longer than it and sort after `after`, each with its newest
-    /// revision. `limit` is at most [`LIST_MAX`](crate::limits::LIST_MAX); 0 means that maximum. With `unsent`, only
-    /// documents whose newest revision should have been sent but was not delivered, including those for which retries
-    /// have stopped.
+    /// revision. `limit` is at most [`LIST_MAX`](crate::limits::LIST_MAX); 0 means that maximum. With `unsent`, lists
+    /// only documents whose newest revision has a receiver but has not reached it. This includes revisions that the
+    /// cluster no longer tries to send.
     Documents {
         prefix: String,
         after: String,
         limit: u32,
         unsent: bool,
     },
-    /// The kept revisions of a document, the oldest first.
+    /// The revisions of a document that the cluster still stores, the oldest first.
     Revisions { name: String },
-    /// All jobs of a visit, and what its report must be based on.
+    /// All jobs of a visit, its newest report, and the number of the catalogue's newest revision.
     Visit { visit: String },
     /// Visits that still have jobs in the cluster, and whose names come after `after`. `limit` is as for documents.
     Visits { after: String, limit: u32 },

@@ -14,8 +14,8 @@ use crate::play::{RECOGNISER, Wave};
 const SUBMIT_MAX: u64 = APPEND_PHOTOS_MAX as u64;
 
 /// Photos of one wave that arrive within a time step. To speed up the simulation, they are submitted as one job. The
-/// statistics count them as one or more jobs of `photos_per_job` photos, here called visits. A visit is split over
-/// several batches only if it has more than [`SUBMIT_MAX`] photos.
+/// statistics still count them as separate visits of `photos_per_job` photos each. A visit is split over several
+/// batches only if it has more than [`SUBMIT_MAX`] photos.
 #[derive(Clone, Copy)]
 pub(super) struct Batch {
     pub wave: usize,

@@ -50,8 +50,8 @@ const THRESHOLD: Threshold = Threshold {
     low_for: 5 * SECOND,
     hold: 10 * SECOND,
 };
-/// Spending caps so high that no simulation reaches them, in millionths of USD. Each machine counts against the caps
-/// with what it would cost in `committed` µs.
+/// Spending caps so high that no simulation reaches them, in millionths of USD. The cost of running each machine for
+/// `committed` µs counts against the caps.
 const PLENTY: Money = Money {
     hour: 10_000_000,
     day: 50_000_000,
@@ -100,7 +100,8 @@ pub(crate) enum Step {
     Prices,
     /// The cloud's bill reaches the servers.
     Bill,
-    /// Notes which hosts are healthy. Checks the caps on money (M3), and machines that will be taken back (P1).
+    /// A periodic check. It notes which hosts are healthy, and checks that spending stays within its caps (invariant
+    /// M3). It also checks that machines that the cloud takes back get no new work and give up their photos (P1).
     Look,
 }
 

@@ -12,7 +12,7 @@ use super::{Asker, World};
 
 /// Each time the operator acts: the chance that it changes an environment's quotas, in ppm.
 const CHANGES_PPM: u64 = 40_000;
-/// Chance that, with a read of a job, a caller from another environment also asks about that job, in ppm.
+/// Each time a job is read: the chance that a caller from another environment also asks about that job, in ppm.
 pub(super) const STRANGERS_PPM: u64 = 80_000;
 
 impl World {

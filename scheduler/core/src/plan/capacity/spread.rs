@@ -44,9 +44,9 @@ impl Near {
     }
 }
 
-/// Some pools are limited to a small number of machines. A plan buys in at most this many such pools, and beyond that
-/// only in those that a commitment pays for. Each such pool takes its own call to the cloud, and enough calls must
-/// remain for the unlimited pools.
+/// Maximum number of limited pools that one plan buys in. A pool is limited if only a certain number of machines may be
+/// bought there. Each limited pool needs its own call to the cloud, and enough calls must remain for the unlimited
+/// pools. Pools that a commitment pays for may be used beyond this maximum.
 const PROBES: usize = LAUNCHES_PER_PLAN_MAX as usize / 2;
 /// If the work keeps at least this many whole machines busy, the rest of it gets one more machine of the same size.
 /// That costs relatively little and saves a call.
@@ -61,8 +61,8 @@ pub(super) enum Want {
     Machines(u32),
     /// A total rate in photos per 10^12 µs, and the number of µs for which that rate is needed.
     Rate(u128, u64),
-    /// Photos that are due `within` µs from now. Machines with a total rate of `rate`, in photos per 10^12 µs, do them
-    /// in `lasts` µs.
+    /// Photos that are due `within` µs from now. Their amount is given as a rate and a duration: processing them takes
+    /// `lasts` µs at the total rate `rate`, in photos per 10^12 µs.
     Photos { rate: u128, lasts: u64, within: u64 },
 }
 
@@ -91,7 +91,8 @@ impl Want {
     }
 }
 
-/// How many machines a plan has requested so far from each pool and type that limits the number of machines.
+/// How many machines a plan has requested so far, by pool and by instance type. Counts only pools in which the number
+/// of machines is limited.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     pools: BTreeMap<Pool, u32>,
@@ -172,8 +173,9 @@ impl Spread<'_, '_> {
         }
     }
 
-    /// µs for which a machine of a row's pool works on the wanted photos; 1 if a number of machines or a rate is
-    /// wanted. Pools whose machines would be ready too late to work for long get no share of a purchase.
+    /// How long a machine of the row's pool would work on the wanted photos, in µs. Returns 1 if a number of machines
+    /// or a rate is wanted. `beside` uses this to skip pools whose machines would work less than half as long as those
+    /// of the leading pool.
     fn works(&self, at: usize) -> u128 {
         match self.want {
             Want::Photos { lasts, .. } => {
@@ -214,8 +216,8 @@ impl Spread<'_, '_> {
             .collect()
     }
 
-    /// True if `row` is an equally good place as `first`: not further from the photos, at the same step of the policy's
-    /// escape order, and not paid for by a commitment.
+    /// True if a purchase in the pool `first` may also use the pool `row`. Both must have the same rank in the policy's
+    /// list of fallbacks, and no commitment may pay for `row`. If `first` is in the photos' region, `row` must be too.
     fn may_follow(&self, first: &Row, row: &Row) -> bool {
         row.step == first.step && (first.away || !row.away) && !row.committed
     }
@@ -233,8 +235,8 @@ impl Spread<'_, '_> {
         let vcpus = self.rows[first].quote.vcpus;
         for at in group {
             let does = self.does[at];
-            // Take at least one machine of each pool with the same size, so that a small purchase uses several pools
-            // too.
+            // If this pool's machines have as many vCPUs as those of `first`, take at least one, provided that the work
+            // left fills it. This spreads even a small purchase over several pools.
             let one = does <= left && self.rows[at].quote.vcpus == vcpus;
             left = self.add(at, (part.min(left) / does).max(u128::from(one)), left);
         }

@@ -136,7 +136,7 @@ impl State {
         covered < changed && jobs.iter().all(|job| !job.phase.is_live())
     }
 
-    /// Asserts that the index of visits follows from jobs and documents.
+    /// Asserts that the index of visits is consistent with the jobs and documents in the state.
     pub(crate) fn check_visits(&self) {
         let mut all = 0;
         for (env, id) in self.jobs.table.iter().map(|(key, _)| *key) {

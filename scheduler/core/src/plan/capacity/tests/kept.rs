@@ -6,7 +6,8 @@ use crate::policy::{Commitment, Foresight, Spares};
 
 const HOUR: u64 = 60 * MINUTE;
 
-/// An empty fleet that keeps machines for a burst of photos due `within` seconds; stopped machines start in 20 s.
+/// A fleet without machines, whose policy wants spares for a burst of `photos` photos. The burst must be done in
+/// `within` seconds. A stopped machine takes 20 s to start.
 fn keeping(photos: u32, within: u64, instances: u32) -> Fleet {
     let mut fleet = fleet(&[]);
     let scaling = &mut fleet.control.scaling;
@@ -64,9 +65,9 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
     measured.pools.insert(pool("a", Market::OnDemand), record);
     assert_eq!(grades(&measured), (0, 10, 0), "as measured, not as said");
     assert_eq!(mix(NOW, &fleet(&[])), None);
-    // A newly bought (cold) machine boots in a minute, exactly half of the burst's time limit. That is fast enough only
-    // while the fleet has no stopped machine. With this hysteresis, a small change of the measured boot time does not
-    // change which machines are kept.
+    // A newly bought (cold) machine boots in a minute, exactly half of the burst's time limit. The policy relies on
+    // such machines only if the fleet has no stopped machine yet. Here it has one, so the policy wants stopped
+    // machines. This hysteresis keeps a small change of the measured boot time from changing which machines are kept.
     let mut kept = keeping(600, 120, 10);
     kept.resting = vec![resting(0, true)];
     assert_eq!(grades(&kept), (0, 6, 0));
@@ -112,7 +113,7 @@ fn machines_on_demand_are_bought_to_stand_still_and_are_stopped_when_idle() {
     let because = plan(&fleet).buy[0].because.ahead.clone();
     assert_eq!(because, Some(Ahead::Burst { hot: 0, stopped: 5 }));
     // Five stopped machines are wanted, and three exist. So the two idle on-demand machines stop. The idle spot machine
-    // is released only after that.
+    // is not released until all five stopped machines exist.
     fleet.resting = (0..3).map(|n| resting(n, true)).collect();
     fleet.units = vec![
         idle(3, Market::OnDemand),
@@ -207,8 +208,8 @@ fn the_first_that_starts_does_not_put_the_others_off() {
         MicroUsd(200_000),
     )];
     // A stopped machine that is started now does 20 photos in time. So five are needed, and one of them is already
-    // starting. A machine bought now would be too late, but the plan must not move the deadline for that reason: with a
-    // later deadline, a single machine would seem enough.
+    // starting. A newly bought machine would miss the deadline. The plan must still aim at the real deadline: if it
+    // aimed at a later one, a single machine would seem enough.
     assert_eq!(plan(&fleet).start.len(), 4);
 }
 
@@ -270,7 +271,7 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
     let mut coming = dear_one(HOUR, 300);
     coming.units.push(unit(spot("a"), later(30)));
     assert!(plan(&coming).is_empty());
-    // The replacement works by now: the expensive machine is released.
+    // Once the replacement is working, the expensive machine is released.
     let mut there = dear_one(HOUR, 300);
     there.units.push(working(2, spot("a"), None));
     let scale = plan(&there);

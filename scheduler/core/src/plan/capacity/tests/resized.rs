@@ -101,8 +101,8 @@ fn a_large_machine_that_is_needed_stays() {
     assert!(plan(&paid).is_empty());
 }
 
-/// On-demand machines at 0.200 USD an hour that have worked for an hour, while spot costs 0.060. The spot pools had no
-/// machines until half an hour ago. Since then the cluster may ask them again.
+/// On-demand machines at 0.200 USD an hour that have worked for an hour, while spot costs 0.060. The spot pools were
+/// closed because they had no machines to give. Their closure ended half an hour ago.
 fn after_a_dry_spell(machines: u64) -> Fleet {
     let mut fleet = fleet(&[(Some(later(600)), 400 * machines)]);
     let dear = |number| Unit {
