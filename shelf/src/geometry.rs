@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An upright rectangle in pixels of the upright photo, whose top left corner is (0, 0). In JSON it is
-/// `[left, top, right, bottom]`.
+/// An axis-aligned rectangle, in pixels. (0, 0) is the top left corner of the photo after it was turned upright. In
+/// JSON the rectangle is `[left, top, right, bottom]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "[i32; 4]", into = "[i32; 4]")]
 pub struct Area {

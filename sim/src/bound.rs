@@ -9,10 +9,11 @@
 //!
 //! # Why no plan is cheaper
 //!
-//! The proof is the weak duality of linear programs. Choose any numbers for these values ([`worth`]): what a photo is
-//! worth if it is finished at a given time, how much less a late photo may be worth (`late`), and a rent for each place
-//! in a pool (the capacity for one machine), each machine under the cap, and each vCPU. Then the following holds for
-//! any plan:
+//! The proof is the weak duality of linear programs. Imagine that a machine earns money for each photo that it
+//! finishes, and pays rent for the limited resources that it uses. Choose any numbers for these amounts ([`worth`]):
+//! what a photo is worth if it is finished at a given time, how much less a late photo may be worth (`late`), and the
+//! rents. There is a rent for each place in a pool (the capacity for one machine), each machine under the cap, and each
+//! vCPU. Then the following holds for any plan:
 //!
 //! 1. A photo that is done in time earns at least the lowest photo worth within its time window. A late photo earns at
 //!    least the lowest worth from its arrival to the end. Define a photo's value as the smaller of the first amount and
@@ -26,15 +27,15 @@
 //! places. [`Worth::gains`](worth::Worth::gains) checks condition 2 for every start and end, in integers. The sum is
 //! computed in integers as well and rounded down. So the bound is valid however the numbers were found.
 //!
-//! *Machines that run at the beginning* are not bought. The most that such a machine can gain is subtracted for each of
-//! them.
+//! *Machines that run at the beginning* are not bought. For each of them, the most that it can gain is subtracted from
+//! the bound.
 //!
-//! *Machines that are already paid for* cost only their volume and address. They gain whenever photos are worth more
-//! than that and the machine's place, and this gain is subtracted. For the proof, number the machines of such a pool so
-//! that the n-th runs whenever at least n machines run. The first ones are covered by the commitment, and the others
-//! are billed as usual. At each moment, at least as many of these numbered machines have finished booting as of the
-//! real ones. But a numbered machine may run for less than a minute, so the minimum charge is not applied to such a
-//! pool.
+//! *Machines that are already paid for* cost only their volume and address. They gain whenever their photos are worth
+//! more than that cost plus the rent of their place. This gain is subtracted from the bound. For the proof, number the
+//! machines of such a pool so that the n-th runs whenever at least n machines run. The lowest numbers are the prepaid
+//! machines, and the others are billed as usual. At each moment, the count of booted machines is at least as high among
+//! the numbered machines as among the real ones. But a numbered machine may run for less than a minute, so the minimum
+//! charge is not applied to such a pool.
 //!
 //! *Steps*: time is divided into steps. A machine's gain is linear in its start and its end as long as neither they nor
 //! the end of its boot cross a step boundary. So the gain is largest at boundaries, and these were checked. Anything
@@ -67,8 +68,8 @@ use steps::Steps;
 
 /// Maximum number of iterations of the solver. It usually takes 20 to 80.
 const ROUNDS_MAX: usize = 200;
-/// If no plan can meet the limit on late photos, the solver estimates how many photos exceed it. The limit is then
-/// raised by that number times this factor.
+/// If no plan can meet the limit on late photos, the solver estimates how many more photos must be late. The limit is
+/// then raised by that number times this factor.
 const MORE_LATE: f64 = 1.01;
 /// Maximum number of runs of the solver for one case. Before each further run, more late photos are allowed; see
 /// [`MORE_LATE`].
@@ -81,7 +82,8 @@ pub struct Bound {
     pub plain_micro_usd: u64,
     /// The boot-aware bound: with boot times, minimum charges and limits. Never below the plain bound.
     pub boot_aware_micro_usd: u64,
-    /// The solver's estimate of the highest boot-aware bound that exists. The solver stops shortly before reaching it.
+    /// The solver's estimate of what the boot-aware bound would be with an exact solution. The solver stops shortly
+    /// before it reaches that value.
     pub solver_micro_usd: u64,
     /// Both bounds hold for plans with at most this many late photos. This is the case's own limit, or a higher one if
     /// caps and closed pools make the case's limit impossible to meet.

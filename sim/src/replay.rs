@@ -24,8 +24,8 @@ use crate::play::{Played, PlayedError, Timing, Wave};
 
 /// Maximum number of differences between the decisions of the two policies that a replay keeps.
 const DIFFERENCES_MAX: usize = 10_000;
-/// The id of the policy to compare with. A live cluster identifies a policy on trial by a log index; in a replay, any
-/// value except 0 will do.
+/// The id of the alternative policy that a replay compares with the recorded one. A live cluster uses a log index as
+/// the id of a policy that it tries out. In a replay, any value except 0 will do.
 const OTHER: u64 = 1;
 
 /// The state of a replay. Feed it with [`Replay::add`].
@@ -42,10 +42,10 @@ pub struct Replay {
     /// The first look (recorded decision) that this build decides differently: its time, the recorded decision, and the
     /// one of this build.
     pub first_unlike: Option<(Time, Scale, Scale)>,
-    /// The decisions of the policy to compare with, next to the recorded ones.
+    /// Compares the decisions of the alternative policy (`other`) with the recorded decisions.
     pub book: TrialBook,
-    /// The first looks (recorded decisions) that the policy to compare with would have decided differently, at most
-    /// `DIFFERENCES_MAX`.
+    /// The looks at which the alternative policy (`other`) would have decided differently. Only the first
+    /// `DIFFERENCES_MAX` are kept.
     pub differences: Vec<Difference>,
     /// Recorded cost of machines that ended, in millionths of USD.
     pub paid: u64,
@@ -123,8 +123,8 @@ impl Replay {
             since: OTHER,
             scaling: other,
         });
-        // The recorded fleet includes the spot pools that the recorded policy had marked as dear. The policy to compare
-        // with keeps its own marks in `book`, so use those, unless both policies are the same.
+        // `fleet` says which spot pools the recorded policy had marked as dear. The alternative policy must see its own
+        // marks instead, which `book` keeps. If both policies are the same, use the recorded marks.
         let seen = self.book.fleet(&fleet).filter(|_| !same).unwrap_or(fleet);
         let scale = capacity(look.at, look.now, &seen);
         let before = self.book.differed;
@@ -267,7 +267,8 @@ impl Replay {
         all.get(all.len() / 2).copied()
     }
 
-    /// The policy that was in force at the end of the recording, changed so that it really buys machines.
+    /// The policy that was in force at the end of the recording. Its mode is set to `Act`, so it buys machines whatever
+    /// the recorded mode was.
     pub fn in_force(&self) -> BuyingPolicy {
         BuyingPolicy {
             mode: Mode::Act,

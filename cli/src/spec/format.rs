@@ -38,8 +38,8 @@ fn converter(ending: &str) -> Option<&'static str> {
     known.map(|(_, command)| *command)
 }
 
-/// Counts files by their extensions, for notes to the user: files in folders that the job leaves out, and photos that
-/// the recogniser may be unable to read.
+/// Counts two kinds of files by extension, for notes to the user: files that were found in a folder but left out of the
+/// job, and photos in the job that the recogniser may be unable to read.
 #[derive(Debug, Default)]
 pub struct Odd {
     skipped: BTreeMap<String, u64>,
@@ -48,8 +48,8 @@ pub struct Odd {
 }
 
 impl Odd {
-    /// Counts a file in a folder that the job leaves out. Such a file is hidden, is not a photo, or is a photo that the
-    /// built-in recognisers cannot read.
+    /// Counts a file that was found in a folder but is left out of the job. Such a file is hidden, is not a photo, or
+    /// is a photo that the built-in recognisers cannot read.
     pub fn skip(&mut self, path: &Path) {
         match path
             .file_name()
@@ -60,8 +60,9 @@ impl Odd {
         }
     }
 
-    /// Counts a photo that the user chose by path, list or pattern, if its extension is in [`OTHERS`]: no built-in
-    /// recogniser reads it. The photo stays in the job, because the user's own recogniser may read it.
+    /// Call this for each photo that the user chose by path, list or pattern. If its extension is in [`OTHERS`], no
+    /// built-in recogniser reads it, and it is counted for a note to the user. The photo stays in the job, because the
+    /// user's own recogniser may read it.
     pub fn take(&mut self, path: &Path) {
         let ending = ending(path);
         if converter(&ending).is_some() {

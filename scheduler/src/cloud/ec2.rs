@@ -202,7 +202,8 @@ async fn read(from: ChildStdout, waiting: Waiting) {
 #[tonic::async_trait]
 impl Cloud for Ec2 {
     async fn call(&self, call: &CloudCall) -> CloudOutcome {
-        // A launch or a start is one request. Other calls may take dozens, one after the other.
+        // A launch or a start needs one request to EC2. Other calls may need dozens of requests in sequence, so they
+        // get a longer time limit.
         let limit = match call {
             CloudCall::Launch { .. } | CloudCall::Start { .. } => CALL_TIMEOUT,
             _ => LONG_TIMEOUT,

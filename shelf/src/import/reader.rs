@@ -32,7 +32,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads a sheet if it is a table of names, which explains column names. Read all such tables before any other.
+    /// Reads the sheet if it is a table of names, which maps the customer's column names to fields. Read all such
+    /// tables before any other table.
     pub fn read_names(&mut self, sheet: &Sheet) {
         let Some(table) = sheet.table(Names::is_header) else {
             return;

@@ -1,9 +1,9 @@
-//! Displays that several photos show. Start with [`mark`].
+//! Finds displays that appear on several photos, so that each is counted once. Start with [`mark`].
 //!
-//! Merged photos are mapped onto each other, so two displays in the same place are one display. Photos that were not
-//! merged may show one display from two sides, or two displays. The same doubt arises if a display stands so far in
-//! front of the shelf that the map does not fit. Then both displays count, and the later one is marked as a possible
-//! duplicate.
+//! Merged photos are aligned with each other, so two displays in the same place are one display. Photos that were not
+//! merged may show one display from two sides, or two different displays. The same doubt arises if a display stands so
+//! far in front of the shelf that the photos' alignment does not hold for it. In these doubtful cases both displays are
+//! counted, and the one on the later photo is marked as a possible duplicate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,8 +29,9 @@ enum Match {
     Different,
 }
 
-/// Marks displays that other photos show too. For each view, `photos` has its index in `shelves`, and `fixtures` has
-/// the number of its fixture.
+/// Marks the displays that are, or may be, duplicates of a display on another photo. `photos` and `fixtures` have one
+/// entry for each view. `photos[i]` is the index of view `i` in `shelves`, and `fixtures[i]` is the number of the
+/// shelving unit that it shows.
 pub fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], maps: &Maps, fixtures: &[usize]) {
     let finder = Finder {
         shelves,
@@ -103,8 +104,8 @@ impl Finder<'_> {
         groups
     }
 
-    /// Maps each duplicate to the display of its group that counts. A display with a known brand is preferred, and then
-    /// the largest in pixels.
+    /// Each group in `same` is one physical display, seen on several photos. Picks one member of each group as the
+    /// original, and maps the other members to it. Prefers a member with a known brand, then the largest in pixels.
     fn duplicates(&self, same: &Groups) -> BTreeMap<Place, Place> {
         let mut duplicates = BTreeMap::new();
         for group in same.iter() {

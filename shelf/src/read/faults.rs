@@ -11,12 +11,12 @@ use crate::shelf::Fault;
 const SHARPNESS_LEAST: f64 = 0.25;
 /// Below this brightness, dark packs look like the shadows between them.
 const BRIGHTNESS_LEAST: f64 = 0.12;
-/// Above this fraction of glare, whole packs are white.
+/// Largest fraction of a usable photo that glare may cover. With more glare, whole packs appear white.
 const GLARE_MOST: f64 = 0.12;
 /// A row counts as cut off only if it has at least this many packs. Fewer may be words on the floor or on a sign.
 const PACKS_LEAST: usize = 3;
-/// The first row is cut off if its visible height is less than this fraction of the smallest distance between two
-/// edges. The fraction is low because shelves for cans are much lower than those for bottles.
+/// The top row is cut off if its visible height is less than this fraction of the smallest distance between two shelf
+/// edges. The fraction is small because a row of cans needs much less height than a row of bottles.
 const FIRST_ROW: f64 = 0.5;
 
 /// What is wrong with a photo that shows these rows. Without the photo's measurements, only
@@ -45,7 +45,8 @@ pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, rows: &[Row<'_>]) -> Vec
         .collect()
 }
 
-/// True if the photo ends within the first or last row: it shows too little of it, compared with the other rows.
+/// True if the photo's border cuts off the top or the bottom row. A row counts as cut off if its visible height is too
+/// small compared with the other rows.
 fn is_cropped(edges: &Edges, rows: &[Row<'_>], height: f64) -> bool {
     let levels = edges.levels();
     let (Some(top), Some(bottom)) = (levels.first(), levels.last()) else {

@@ -10,12 +10,13 @@ use super::pack::Pack;
 
 /// Maximum number of packs of a group.
 const GROUP_MAX: usize = 24;
-/// If the first packs of a group are doubtful and do not match each other, the group needs a reliably recognised pack
-/// within this many packs from its start.
+/// A group may begin with doubtful packs that do not match each other, if a reliably recognised pack follows. The
+/// search for that pack gives up after this many packs from the start of the group.
 const UNSURE_MAX: usize = 3;
 
-// The surprise (the cost) of each irregularity. A value that is higher by 1 means about three times as rare.
-/// A pack with missing or misread words.
+// The constants below are the costs (surprises) of irregularities. An irregularity that costs 1 more than another is
+// about three times as rare.
+/// Cost of a pack with missing or misread words.
 const MISREAD: f64 = 4.0;
 /// Cost of a mismatching pack that the photo's edge cuts off. It is low because such a pack's words are unreliable.
 const CUT: f64 = 0.5;
@@ -106,8 +107,9 @@ pub fn groups(packs: &[Pack<'_>], tags: Tags<'_>) -> Vec<Group> {
 }
 
 impl Tags<'_> {
-    /// The groups that may come after the first `from` packs and the first `used` tags, each with its surprise. They
-    /// are the next tag alone (without packs), and each group in `members`, once without and once with the next tag.
+    /// Lists the candidates for the next group, given that the first `from` packs and the first `used` tags are already
+    /// in groups. Each candidate comes with its cost (surprise). One candidate is the next tag alone, without packs.
+    /// The others are the groups in `members`, each once without a tag and once with the next tag.
     fn next_groups(
         &self,
         packs: &[Pack<'_>],

@@ -32,7 +32,8 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// `shelves` has what was read on `photos`. `complete` is false while photos wait or more may come.
+    /// Compares a visit's shelves with the catalogue. `shelves` holds what was recognised on `photos`. `complete` is
+    /// false while some photos are not processed yet, or more photos may arrive.
     pub fn new(
         visit: &Visit,
         photos: &[&Photo],

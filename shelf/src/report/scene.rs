@@ -14,7 +14,8 @@ pub struct Scene<'a> {
     pub shelves: &'a [Option<Shelf>],
     /// For each photo its facings, in the order of [`Shelf::facings`].
     pub packs: Vec<Vec<Pack<'a>>>,
-    /// The facings that count, by product. Those whose product is not known are left out.
+    /// The facings of each product, without duplicates from overlapping photos. Facings of unknown products are left
+    /// out.
     pub by_sku: BTreeMap<&'a str, Vec<Place>>,
     pub layout: Layout<'a>,
 }
@@ -36,8 +37,8 @@ pub struct Pack<'a> {
 }
 
 impl<'a> Scene<'a> {
-    /// Looks up all facings in the catalogue. `planned` has products that are known from a planogram instead of from
-    /// the pack.
+    /// Looks up all facings in the catalogue. If a facing's product was not recognised from its pack, `planned` may
+    /// supply the SKU that a planogram has for that place.
     pub fn new(
         shelves: &'a [Option<Shelf>],
         catalogue: &'a Catalogue,

@@ -111,11 +111,11 @@ pub fn compared(all: &[Comparison]) -> Page {
     }
 }
 
-/// A page about one scenario under one seed, in detail.
+/// A detailed HTML page about one scenario, simulated with one random seed.
 ///
 /// # Errors
 ///
-/// When a seed's market cannot be drawn again.
+/// When the simulated market cannot be regenerated from the seed.
 pub fn played(case: &Case, played: &Played) -> Result<Page, Failure> {
     let policies = case.policies()?;
     let waves = counted(played.waves as u64, "wave");
@@ -169,14 +169,15 @@ pub fn played(case: &Case, played: &Played) -> Result<Page, Failure> {
     })
 }
 
-/// One sentence for a decision maker: what the first policy costs, whether photos are late, and what machines for the
-/// peak load would cost. If the baseline `peak` was not played, the best of the other policies is named instead.
+/// One sentence for a decision maker: what the first policy costs, and whether photos are late. It compares that with
+/// the cost of the baseline `peak`, which always runs enough machines for the busiest time. If `peak` was not
+/// simulated, it compares with the best of the other policies.
 fn conclusion(runs: &[Run], length: u64) -> String {
     let Some((first, others)) = runs.split_first() else {
         return String::new();
     };
-    // Costs of less than a day are not projected to a whole day: the number of photos differs between the hours of a
-    // day.
+    // If the simulation is shorter than a day, do not extrapolate its cost to a whole day: the number of photos varies
+    // with the time of day.
     let days_are_whole = length >= 24 * HOUR;
     let (days, span) = match length as f64 / (24 * HOUR) as f64 {
         days if days >= 1.0 => (days, "a day".to_owned()),
@@ -257,7 +258,7 @@ fn bought(run: &Run) -> Part {
     }
 }
 
-/// Hours from the beginning of the played time until `at`.
+/// Hours from the start of the simulation (`from`) until `at`.
 fn hours(from: Time, at: Time) -> f64 {
     at.0.saturating_sub(from.0) as f64 / HOUR as f64
 }
@@ -415,8 +416,8 @@ fn dearest(run: &Run, from: Time) -> Option<Part> {
             *cost as f64 / 1e6
         );
         let why = match why.due.0 {
-            // A launch without a due time is a baseline's. Its only reasons are the numbers of waiting photos and
-            // machines.
+            // Only baseline policies launch without a due time. The only reasons that they give are the numbers of
+            // waiting photos and of machines.
             0 => vec![format!(
                 "  photos waiting: {}, machines there: {}",
                 grouped(&why.photos.to_string()),

@@ -1,16 +1,17 @@
-//! Photo values for the plain lower bound on costs. In each time step, a photo's value is the lowest cost of processing
-//! it, without boot times. So no machine can earn more from its photos than it costs, which the proof in `bound.rs`
-//! requires.
+//! The plain lower bound on costs. The proof in `bound.rs` assigns each photo an amount of money, its *worth*. It
+//! requires that the photos of a machine are never worth more than the machine costs. Here a photo's worth in each time
+//! step is the lowest cost of processing it then, without boot times. That meets the requirement.
 
 use super::steps::Steps;
 use super::worth::{WORTH_MAX, Worth, later};
 
-/// Computes the photo values for the plain bound; see the module.
+/// Computes what a photo is worth in each time step for the plain bound: the lowest cost of processing it then.
 pub fn worth(steps: &Steps) -> Worth {
     let mut photo = least(steps);
     if steps.pools.iter().any(|pool| pool.paid > 0) {
-        // The bound subtracts the value of all photos that prepaid machines could process, even in steps without
-        // photos. Set the value to 0 in those steps, to keep the bound high.
+        // The proof subtracts from the bound the worth of all photos that prepaid machines could process. It does so
+        // even for time steps in which there are no photos. That would lower the bound needlessly, so set the worth to
+        // 0 in those steps.
         let mut idle = vec![true; steps.count];
         for load in &steps.loads {
             idle[load.within.clone()].fill(false);
@@ -48,8 +49,9 @@ fn least(steps: &Steps) -> Vec<u64> {
     least
 }
 
-/// The best value for `late` in the proof in `bound.rs`: how much less a late photo may be worth than one in time.
-/// Assumes that a plan delays those photos for which a delay saves the most.
+/// Chooses the amount `late` of the proof in `bound.rs` so that the bound is highest. `late` says how much less a late
+/// photo may be worth than a punctual one. The choice assumes that a plan delays those photos for which a delay saves
+/// the most money.
 fn late(steps: &Steps, photo: &[u64]) -> u64 {
     let later = later(photo);
     let saves = steps.loads.iter().map(|load| {

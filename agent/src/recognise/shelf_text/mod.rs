@@ -36,8 +36,8 @@ use detect::Detector;
 use print::Print;
 use read::Reader;
 
-/// Images of lines of text are scaled down before they are compared with each other. The divisor is the photo's longer
-/// side in pixels ÷ this number, rounded down.
+/// Images of lines of text are scaled down by an integer factor before they are compared with each other. That factor
+/// is the photo's longer side in pixels divided by this number, rounded down.
 const PRINTS_SIDE: u32 = 1280;
 
 /// Least confidence at which a line's text is reused for other lines that look the same.

@@ -68,8 +68,8 @@ pub struct ShareError {
     sum: f64,
 }
 
-/// How well the reports judge which facings stand where the planogram wants them. Reports give only a count for each
-/// shelf, so mistakes on one shelf may cancel out.
+/// How accurately the reports count the facings that stand in their planogram position. Reports give only one count for
+/// each shelf, so mistakes on one shelf may cancel out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Positions {
     pub planned: u64,

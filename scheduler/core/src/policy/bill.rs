@@ -95,8 +95,8 @@ pub struct Bill {
     pub volume: u64,
     /// Cost of the machine's public address.
     pub address: u64,
-    /// What the machine itself did not cost because EC2 took it back within its first hour. The other fields do not
-    /// include this amount.
+    /// The charge for the machine itself that EC2 waived, because it took the machine back within its first hour. The
+    /// other fields do not include this amount.
     pub free: u64,
 }
 

@@ -273,8 +273,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Whatever is inserted and removed, the digest is that of the rows that are there, and the changes rebuild the
-        /// table.
+        /// After any inserts and removals, the digest matches the remaining rows, and replaying the reported changes
+        /// rebuilds the table.
         #[test]
         fn digest_is_of_what_is_there(ops in prop::collection::vec((0u64..20, prop::option::of(0u32..5), any::<bool>()), 0..200)) {
             let mut table: Table<u64, u32> = Table::new(9);

@@ -3,7 +3,8 @@
 //! Every entry in the log gets written, even if its client has given up. If writing took longer than clients wait, the
 //! cluster would write only entries that clients have abandoned and sent again: a metastable failure (Bronson et al.,
 //! HotOS 2021). So while any entries are pending, a client's new entry is proposed only if it is expected to be applied
-//! before the client's time limit. A store that is slow but writes much at once counts as fast.
+//! before the client's time limit. The estimate depends on throughput, so a store with slow but large writes counts as
+//! fast.
 
 use std::collections::BTreeMap;
 
@@ -92,8 +93,8 @@ mod tests {
     use super::*;
     use crate::types::{AskId, SECOND};
 
-    /// A log of `n` entries, all proposed at time 0. During the first measurement one entry was applied every `each`
-    /// µs.
+    /// Proposes `n` entries at time 0, then applies one every `each` µs for one measuring interval
+    /// (`PENDING_MEASURED`). The remaining entries are still pending.
     fn old(n: u64, each: u64) -> Pending {
         let mut pending = Pending::default();
         (1..=n).for_each(|index| pending.insert(index, 1, Origin::Ask(AskId(index)), 0));

@@ -21,9 +21,10 @@ impl Quorums {
         }
     }
 
-    /// Describes the first change of voters after which some majority shares no server with a majority from before.
-    /// Compares each noted list of voters with the next one, unless a list between them may be missing. To detect that,
-    /// `changes` must tell whether the log entry at an index may have changed the voters.
+    /// Finds the first change of voters after which some majority shares no server with a majority from before, and
+    /// describes it. Compares consecutive lists of voters that `note` has recorded. Skips a pair of lists if an
+    /// unrecorded change may lie between them. `changes(index)` must return true if that log entry may have changed the
+    /// voters.
     pub fn broken(&self, changes: impl Fn(Index) -> bool) -> Option<String> {
         let pairs = self.seen.iter().zip(self.seen.iter().skip(1));
         let mut next_to = pairs.filter(|((from, _), (to, _))| !(*from + 1..**to).any(&changes));

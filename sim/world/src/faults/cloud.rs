@@ -1,6 +1,6 @@
 //! The cloud of a simulation: whether the cluster buys machines, how the cloud behaves without faults, and which policy
-//! the operator wants. All this is drawn from its own branch of randomness. The cloud's faults are [kinds](super::Kind)
-//! like all others.
+//! the operator wants. These choices come from a separate stream of random numbers. The cloud's faults are not chosen
+//! here: like all other faults, they are listed in [`Kind`](super::Kind).
 
 use std::fmt;
 
@@ -26,8 +26,8 @@ pub struct Money {
     pub hour: u64,
     /// Cap on money for one day, in millionths of USD.
     pub day: u64,
-    /// Each running or requested machine counts against the spending caps with what it would cost in this many µs: see
-    /// [`Caps`](rebound_core::policy::Caps).
+    /// A duration in µs. Each running or requested machine reserves its cost for this duration under the spending caps.
+    /// See [`Caps`](rebound_core::policy::Caps).
     pub committed: u64,
 }
 
@@ -54,7 +54,7 @@ pub struct Cloud {
     pub boot: (u64, u64),
     /// Time between two updates of the prices.
     pub prices_every: u64,
-    /// A photo takes this many times as long as without a cloud, so that there is work for many machines.
+    /// Factor by which photos take longer than in a simulation without a cloud. It creates work for many machines.
     pub photo_times: u64,
     /// The policy's caps on machines and on vCPUs.
     pub caps: (u32, u32),
@@ -70,7 +70,7 @@ pub struct Cloud {
     pub recap: u64,
     /// The burst of photos for which the policy keeps spare machines: number of photos, and time to finish them.
     pub spares: Option<(u32, u64)>,
-    /// Small caps on money; `None` if the simulation has none.
+    /// Low spending caps for the buying policy; `None` if the simulation has none.
     pub money: Option<Money>,
     /// The cluster gives up a machine that has not joined within this time.
     pub join_within: u64,

@@ -92,8 +92,8 @@ impl World {
             Kind::Transfer => self.hand_over(),
             Kind::NeverJoin | Kind::Throttle | Kind::LostAnswer | Kind::StaleList => self.befalls_cloud(kind),
             Kind::Dry | Kind::Reclaim | Kind::ZoneLost | Kind::Prices => self.befalls_cloud(kind),
-            // Nothing to start: these kinds of faults act all the time. Extreme limits and bad photos even remain after
-            // `calm_down` has ended the other faults.
+            // These kinds of faults are active all the time, so there is nothing to start. `Limits` (extreme limits)
+            // and `Poison` (bad photos) stay active even after `calm_down` has ended the other faults.
             Kind::Loss | Kind::Copies | Kind::Delay | Kind::Torn => {}
             Kind::SlowAgent | Kind::Liar | Kind::Poison | Kind::Limits | Kind::Queue => {}
         }
@@ -167,8 +167,9 @@ impl World {
         true
     }
 
-    /// Ends the storm: repairs disks, network and cloud, and starts all servers and agents. Extreme limits, wrong
-    /// clocks, bad photos and a long outage of the cloud may stay. From now on, the cluster must converge.
+    /// Ends the storm, the phase in which faults are injected. Repairs disks, network and cloud, and starts all servers
+    /// and agents. Some faults may remain: limits set to extreme values, wrong clocks, bad photos and a long outage of
+    /// the cloud. From now on, the cluster must converge.
     pub(super) fn calm_down(&mut self) {
         self.calm = true;
         self.net.heal();

@@ -26,7 +26,7 @@ pub struct Taken {
     pub part: JobPart,
 }
 
-/// Submits a load in jobs with this spec, using the clients in turn. `at_once` is the number of small jobs that are
+/// Submits all jobs of `load` with `spec`, using the clients in turn. `at_once` is the number of small jobs that are
 /// submitted at the same time. Sends each small job to the channel `small` when it is acknowledged, and each large job
 /// to the channel `large` when it is opened. Closed channels are ignored.
 pub async fn fill(

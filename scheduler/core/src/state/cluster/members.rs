@@ -111,9 +111,9 @@ pub enum Stranger {
     OtherDisk {
         /// The id that the server claims.
         id: ReplicaId,
-        /// The number of the server's data directory, as the cluster knows it.
+        /// The random id (incarnation) of the server's data directory that the cluster has recorded.
         known: u64,
-        /// The number of the data directory that the server reports.
+        /// The random id (incarnation) of its data directory that the server reports now.
         said: u64,
     },
 }

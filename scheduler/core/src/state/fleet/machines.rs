@@ -109,7 +109,7 @@ pub struct Machine {
     pub joined: Option<(WorkerId, Time)>,
     /// When the machine was given its first photos since it started.
     pub first_given: Option<Time>,
-    /// When the machine's first photos since it started succeeded.
+    /// The time of the first successful result since the machine started.
     pub first_result: Option<Time>,
     /// When EC2 will take the machine back, if it gave notice.
     pub notice: Option<Time>,
@@ -219,19 +219,19 @@ impl Machine {
         terms.is_free(ends.0.saturating_sub(began.0)) && now.0 < ends.0.saturating_add(RECLAIM_LATE)
     }
 
-    /// Records that the stopped machine runs again. `seen`: the latest time at which it can have started; this serves
-    /// as its start time if somebody outside the cluster started it.
+    /// Records that the stopped machine runs again. The machine is known to have started no later than `seen`. If
+    /// somebody outside the cluster started it, `seen` serves as its start time.
     pub(super) fn restart(&mut self, seen: Time, version: u16) {
         let by_cluster = matches!(self.spare, Some(Spare::Starting(..)));
-        // Before cluster version `STARTS`, `restarted` is not overwritten here once it is set.
+        // If the cluster's version is below `STARTS`, a restart from outside keeps an existing `restarted` time.
         if !by_cluster && version >= STARTS || self.restarted.is_none() {
             self.restarted = Some(seen);
         }
         self.spare = None;
     }
 
-    /// True if the cluster may terminate the machine when its agent fails to join, finishes or is lost. False if the
-    /// machine is already marked to be terminated, is stopped, is about to stop, or is [left to
+    /// Whether the cluster may terminate the machine after its agent has failed to join, has finished, or was lost. It
+    /// may not if the machine is already marked for termination, is stopped, is about to stop, or is [left to
     /// EC2](Self::is_left_to_cloud).
     pub fn may_end(&self, terms: &Terms, now: Time) -> bool {
         self.ending.is_none() && !self.rests() && !self.is_left_to_cloud(terms, now)

@@ -121,8 +121,8 @@ impl State {
         })
     }
 
-    /// The job that was opened with the request's key, and the digest of that first request; `None` if the key is not
-    /// remembered. An expired key is removed, so that it can be used again.
+    /// Looks up the request's idempotency key. Returns the job that was opened with it and the digest of that first
+    /// request, or `None` if the key is unknown. Removes an expired key, so that it can be used again.
     fn known_key(&mut self, context: &Context, env: EnvId, open: &Open) -> Option<(JobId, Hash)> {
         if open.key.is_empty() {
             return None;
@@ -135,8 +135,8 @@ impl State {
         Some((job, asked))
     }
 
-    /// Rejects a new key if the environment has reached its limit, and says when its oldest key expires. Removes that
-    /// key if it has expired already.
+    /// Checks that the environment has room for one more idempotency key. At the limit, removes the oldest key if it
+    /// has expired. If there is still no room, the rejection says when the oldest key expires.
     fn room_for_key(&mut self, context: &Context, env: EnvId) -> Result<(), Rejected> {
         let limit = self.meta().settings.keys_max;
         if self.keys.count(env) < limit {
@@ -161,9 +161,8 @@ impl State {
         }
     }
 
-    /// For a repeated request to open a job: false if its photos differ from those of the job's first append. Always
-    /// true if the request has no photos. Also true if it closes the job, because [`open_digest`] then covers the
-    /// photos.
+    /// Checks that a repeated request to open a job has the same photos as the job's first append. A request without
+    /// photos always passes. So does a request that also closes the job, because [`open_digest`] covers its photos.
     fn began_with(&self, env: EnvId, job: JobId, open: &Open) -> bool {
         let note = self.jobs.appends.get(&(env, job, 0));
         let same =
@@ -390,8 +389,8 @@ fn photos_digest(photos: &Photos) -> u128 {
     hash(&[photos.packed()])
 }
 
-/// The digest of a request to open a job: its canonical form without the key. The photos are included only if the
-/// request also closes the job, because then it has all of them.
+/// The digest of a request to open a job, computed from its canonical form without the idempotency key. The photos are
+/// included only if the request also closes the job, because then it contains all of the job's photos.
 fn open_digest(open: &Open) -> u128 {
     let Open {
         key: _,

@@ -232,7 +232,7 @@ impl Phase {
             }
             End::Refused(why) => {
                 self.refused_ms.push(sent.ms);
-                // Cut the message at its first number: numbers differ from one refusal to the next.
+                // Count refusals by the text before the first digit, because the numbers in the message vary.
                 let why = why
                     .split(|of: char| of.is_ascii_digit())
                     .next()

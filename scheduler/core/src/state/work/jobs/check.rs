@@ -92,7 +92,8 @@ impl Jobs {
         assert_eq!(queued.collect::<BTreeMap<_, _>>(), self.queued_as);
     }
 
-    /// Appends of live jobs with a deadline that is not marked as passed yet.
+    /// The appends to live jobs whose photos have a deadline and are not marked as late yet. Yields the deadline, the
+    /// environment, the job and the append's first task.
     pub(super) fn live_due(&self) -> impl Iterator<Item = (Time, EnvId, JobId, u64)> + '_ {
         self.appends.iter().filter_map(|((env, id, first), note)| {
             let job = self.table.get(&(*env, *id)).filter(|job| job.phase.is_live())?;
