@@ -40,7 +40,7 @@ pub enum ClientError {
         message: String,
         /// Name of the limited quantity.
         field: String,
-        /// When a retry may fit into the quota, in µs since 1970; 0: unknown.
+        /// The time at which the quota may allow a retry, in µs since 1970; 0 if unknown.
         retry_at_us: u64,
     },
     /// The caller may not make this request, or has not proved who it is.
@@ -78,7 +78,7 @@ pub enum ClientError {
     /// The time limit passed without a result. The request may still have taken effect.
     #[error("no answer in time: {message}")]
     Timeout {
-        /// Which server was asked last; if none was asked, the time limit.
+        /// Error message that names the server that was asked last. If no server was asked, it states the time limit.
         message: String,
     },
     /// The server failed, or sent an answer that this program cannot read.

@@ -180,7 +180,7 @@ proptest! {
 
 #[test]
 fn a_price_that_only_another_of_its_batch_makes_absurd_is_listed_as_refused() {
-    // Without an on-demand price, a price is compared with the last one of its pool.
+    // No on-demand price is known here. So a new price is checked for plausibility against its pool's previous price.
     let (mut book, mut feed) = (PriceBook::default(), Feed::new());
     let batch = [told(1, T0, 38_000), told(1, T0 + MINUTE, 38_000_000)];
     let intake = feed.judge(&mut book, &batch, Time(T0 + MINUTE));

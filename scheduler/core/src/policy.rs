@@ -24,7 +24,7 @@ const MINUTE: u64 = 60 * SECOND;
 const DAY: u64 = 24 * 60 * MINUTE;
 /// Upper limit for `spare`, in thousandths of the machines needed: a thousand times as many machines.
 const SPARE_MAX: u32 = 1_000_000;
-/// Upper limit for the hourly price of a machine's volume or address, and for the value of a minute: a million USD.
+/// Upper limit, a million USD, for the hourly price of a machine's volume or address, and for the policy's `minute`.
 pub(crate) const BESIDE_MAX: MicroUsd = MicroUsd(1_000_000_000_000);
 /// One whole in thousandths, the unit of all shares in the policy.
 pub const WHOLE: u32 = 1_000;
@@ -79,8 +79,8 @@ pub struct Caps {
     /// Maximum amount to spend in a day (UTC), in millionths of USD. It includes what is reserved for running and
     /// requested machines.
     pub day: u64,
-    /// Each running or requested machine reserves its cost for this many µs against the caps on money, because it still
-    /// costs money for a while after its release.
+    /// For each running or requested machine, the cost of this many µs is reserved and counts towards the spending
+    /// caps. The reason is that a machine still costs money for a while after its release.
     pub committed: u64,
 }
 
@@ -97,11 +97,12 @@ pub struct LaunchBrakes {
     pub join_within: u64,
     /// Launches stop once there were this many launches within an hour. The hour begins with the first of them.
     pub launches: u32,
-    /// Launches stop if photos of the current and the previous hour cost more than this many times as much as those of
-    /// the week before, unless little was spent or few photos were done; 0: no limit.
+    /// Launches stop if the recent cost per photo exceeds that of the week before by more than this factor. Recent
+    /// means in the current and the previous hour. The check is skipped if little was spent recently, or if few photos
+    /// were done in that week. 0 means no limit.
     pub photo_cost: u32,
-    /// Launches stop if the cloud's bill and the cluster's own books differ by more than this, in thousandths, and by
-    /// more than a few cents; 0: no limit.
+    /// Launches stop if the cloud's bill differs from the cost that the cluster recorded by more than this share of the
+    /// larger amount, in thousandths. A difference of a few cents is always tolerated. 0 means no limit.
     pub bill_apart: u32,
 }
 
@@ -110,11 +111,11 @@ pub struct LaunchBrakes {
 pub struct Breaker {
     /// A pool is avoided after the cloud took back this many of its machines within `within`; 0: never avoid a pool.
     pub taken: u32,
-    /// The machines taken back must also be at least this share of the pool's machines, in thousandths.
+    /// A pool is avoided only if the cloud also took back at least this share of its machines, in thousandths.
     pub share: u32,
-    /// µs in which the machines that the cloud took back are counted; see `taken`.
+    /// Length of the time window in which machines count towards `taken`, in µs.
     pub within: u64,
-    /// µs in which no machines are bought in the avoided pool. After that, a single machine is tried first.
+    /// How long the cluster avoids the pool, in µs. After that, it first asks the pool for a single machine.
     pub rest: u64,
 }
 
@@ -130,7 +131,8 @@ pub enum Foresight {
     Act,
 }
 
-/// How another pool may differ from the best one, if nothing may be bought in the best one now.
+/// A kind of alternative pool, for times when nothing may be bought in the best pool. Each variant says how the
+/// alternative differs from the best pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Escape {
     /// Buy in the other market: on-demand instead of spot, or the reverse.
@@ -169,8 +171,8 @@ impl Commitment {
     }
 }
 
-/// An unannounced burst of photos for which machines are kept. The plan keeps as few expensive ones as the burst's
-/// deadline permits.
+/// Describes a burst of photos that may arrive without warning. The cluster keeps spare machines for it, in the
+/// cheapest combination that meets the burst's deadline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spares {
     /// The recogniser for the burst's photos.
@@ -179,7 +181,7 @@ pub struct Spares {
     pub photos: u32,
     /// µs in which the photos must be done after they arrive.
     pub within: u64,
-    /// µs from the start of a stopped machine until it works, if that time was never measured.
+    /// Assumed time in µs from starting a stopped machine until it takes work. A measured time replaces this value.
     pub start: u64,
 }
 
@@ -190,17 +192,17 @@ pub struct Spares {
 pub struct BuyingPolicy {
     /// Whether machines are bought.
     pub mode: Mode,
-    /// Version of the machine image. Of a new version only a few machines are bought at first.
+    /// Version of the machine image. When the version is new, the cluster buys only a few machines at first.
     pub template: u32,
     /// Spot machines may be bought.
     pub spot: bool,
     /// On-demand machines may be bought.
     pub on_demand: bool,
-    /// Time in which photos without a deadline should be done, in µs. Each plan counts it anew, from the time of the
-    /// plan.
+    /// Target time for finishing photos that have no deadline, in µs. It is measured from the time of each plan, so the
+    /// target moves forward with every plan.
     pub within: u64,
-    /// Time in which photos that are late already should be done, in µs. For photos that no machine bought now could do
-    /// in time, this time begins when such a machine would be ready.
+    /// Target time for finishing photos that have already missed their deadline, in µs. It also applies to photos that
+    /// no machine bought now could finish in time. For those, it is measured from when such a machine would be ready.
     pub late_within: u64,
     /// µs from a launch until the machine takes work, for pools that have no measured time.
     pub ready: u64,
@@ -209,21 +211,23 @@ pub struct BuyingPolicy {
     /// The share of a purchase that one pool gets at most, in thousandths. A pool gets more if too few others cost
     /// about the same, or if only a few machines are bought.
     pub share: u32,
-    /// While the cluster has machines, it buys more only if the rate of photos that these cannot do in time is at least
-    /// this share of the machines' own rate, in thousandths. `is_time` in `plan/capacity/size.rs` lists the exceptions.
+    /// While the cluster has machines, it buys more only if the throughput that it lacks is at least this share of its
+    /// machines' throughput, in thousandths. `is_time` in `plan/capacity/size.rs` lists the exceptions.
     pub grown: u32,
-    /// Minimum time in µs since the last launch before the cluster buys without reaching the threshold `grown`. It then
-    /// buys if no work has arrived for this long, or if waiting this long again would require over 10 % more machines.
+    /// A wait in µs. Once this time has passed since the last launch, the cluster buys below the threshold `grown` in
+    /// two cases: no work has arrived for this long, or another wait of this length would raise the number of machines
+    /// needed by over 10 %.
     pub again: u64,
     /// When a spot pool is too expensive; `None`: never.
     pub threshold: Option<Threshold>,
-    /// µs until a pool that had no machine is asked for one again, if one is needed.
+    /// How long a pool stays closed after it had no machine to give, in µs. After that, the cluster asks the pool for
+    /// one machine, if it needs one.
     pub probe_first: u64,
     /// Each refusal in a row doubles the wait `probe_first`, up to this many µs.
     pub probe_max: u64,
-    /// How long an idle machine is kept at least, in thousandths of the time that a new machine takes to be ready. It
-    /// is released sooner if caps or prices require that, or if no photo has arrived for as long as a new machine
-    /// takes.
+    /// Minimum time for which an idle machine is kept, in thousandths of the time that a new machine needs to become
+    /// ready. The machine is released sooner if caps or prices require that, or if no photo has arrived for longer than
+    /// a new machine needs to become ready.
     pub keep: u32,
     /// If the price feed has failed for longer than this, in µs, only on-demand machines are bought.
     pub stale_after: u64,
@@ -233,7 +237,8 @@ pub struct BuyingPolicy {
     pub brakes: LaunchBrakes,
     /// Limits that close a spot pool for a while because the cloud takes its machines back.
     pub breaker: Breaker,
-    /// Times with a minimum or maximum number of machines, or with other instance types.
+    /// Time windows in which a minimum or maximum number of machines applies, or in which other instance types are
+    /// used.
     pub schedules: Vec<Schedule>,
     /// Whether past weeks' work is recorded, and whether machines are bought in advance for the work that it predicts.
     pub foresight: Foresight,
@@ -244,20 +249,21 @@ pub struct BuyingPolicy {
     /// A pool outside the photos' region is preferred to one inside only if it saves at least this much, in
     /// thousandths.
     pub away_saving: u32,
-    /// The order in which alternatives are tried if nothing may be bought in the best pool now. Kinds of alternatives
-    /// that are not listed come last. Empty: by cost alone.
+    /// The order in which other pools are tried if nothing may be bought in the best pool now. Each entry says how a
+    /// pool differs from the best one. Pools whose kind of difference is not listed come last. If the list is empty,
+    /// only cost decides the order.
     pub escape: Vec<Escape>,
     /// Machines that are paid for whether they run or not.
     pub commitments: Vec<Commitment>,
     /// Rules for single environments, sorted by name.
     pub environments: Vec<EnvRule>,
-    /// An unannounced burst for which machines are kept; `None`: no machines are kept.
+    /// The burst of photos for which the cluster keeps spare machines; `None` if it keeps no spares.
     pub spares: Option<Spares>,
     /// How machines are billed, and what they cost beyond their own price.
     pub billing: Terms,
-    /// What it is worth to have a thousand photos one minute sooner, in millionths of USD. 0: nothing, so only
-    /// deadlines count. `None`: 15 % of what the machines cost for these photos. Environments' rules and jobs
-    /// can have their own value.
+    /// What it is worth to finish a thousand photos one minute sooner, in millionths of USD. With 0, only deadlines
+    /// count. `None` means 15 % of what the machines cost for these photos. An environment's rule or a job can set its
+    /// own value.
     pub minute: Option<MicroUsd>,
 }
 
@@ -322,7 +328,8 @@ impl BuyingPolicy {
         much * u128::from(WHOLE + self.spare) / u128::from(WHOLE)
     }
 
-    /// True if the policy sets a value of time, for all photos or for those of an environment.
+    /// True if the policy sets `minute` (what it is worth to finish photos sooner), for all photos or for those of an
+    /// environment.
     pub fn has_minutes(&self) -> bool {
         self.minute.is_some() || self.environments.iter().any(|rule| rule.minute.is_some())
     }
@@ -520,7 +527,7 @@ impl BuyingPolicy {
         }
     }
 
-    /// µs until a stopped machine works if it is started now: the measured time, or else the configured one.
+    /// Time in µs from starting a stopped machine until it takes work: `measured` if known, else the configured time.
     pub fn restart(&self, measured: Option<u64>) -> u64 {
         let said = self.spares.as_ref().map_or(self.ready, |spares| spares.start);
         measured.unwrap_or(said)

@@ -21,9 +21,9 @@ use crate::telemetry;
 
 /// Maximum number of queued raft messages from other servers; when the queue is full, the servers' streams wait.
 pub const PEER_INPUTS_MAX: usize = 64;
-/// Maximum number of queued questions of callers; callers beyond this are told to retry.
+/// Maximum number of callers' requests that wait for the replica; further callers are told to retry.
 pub const ASKS_WAITING_MAX: usize = 512;
-/// Largest total size of queued questions, in bytes; callers beyond this are told to retry.
+/// Maximum total size of the callers' requests that wait for the replica, in bytes; further callers are told to retry.
 pub const ASK_BYTES_WAITING_MAX: u64 = 32 * 1024 * 1024;
 /// Maximum number of queued first messages of agents; agents beyond this are told to retry. The messages have a queue
 /// of their own, so that a crowd of clients cannot keep new workers out.
@@ -32,8 +32,8 @@ pub const GREETS_WAITING_MAX: usize = 256;
 pub const RETRY_AFTER: Range<u64> = 100 * MILLISECOND..300 * MILLISECOND;
 /// Maximum number of queued reports from workers; when the queue is full, the workers' streams wait.
 pub const REPORTS_MAX: usize = 64;
-/// How much longer than a question's time limit a caller waits. The replica itself answers when the limit expires, and
-/// that answer needs time to arrive.
+/// Extra time that a caller waits after its request's time limit has expired. The replica itself answers when the limit
+/// expires, and that answer needs time to arrive.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
 /// The answer to a question that a caller asked the replica.
@@ -51,12 +51,12 @@ pub enum Answered {
     Unreadable(String),
 }
 
-/// How fresh an answer is that came from a server which need not be the leader.
+/// The freshness of an answer to a stale read, which any server may give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// Index of the last log entry whose effect the answer includes.
     pub index: u64,
-    /// Time since a leader confirmed that no later entry was committed, in µs; `None` if unknown.
+    /// Time in µs since a leader confirmed that no entry after `index` was committed; `None` if unknown.
     pub age: Option<u64>,
 }
 
@@ -67,7 +67,7 @@ pub type Answering = oneshot::Sender<Result<Answered, Refused>>;
 pub enum Waiter {
     /// A caller waits for the answer to its question.
     Call(Answering),
-    /// An agent waits for its welcome. Its stream begins when the answer is sent.
+    /// An agent waits for the replica to accept it. The agent's stream begins when the answer is sent.
     Agent(Arc<Link>, oneshot::Sender<Result<(), Refused>>),
 }
 
@@ -132,7 +132,7 @@ pub struct Sums {
     pub lifted: Option<Lifted>,
 }
 
-/// This server's condition, published after calls of the replica.
+/// This server's status. The replica's task publishes it after it has run the replica.
 #[derive(Clone, Debug, Default)]
 pub struct Standing {
     /// This server's raft role, its leader and its log indexes.
@@ -283,7 +283,7 @@ impl Handle {
         self.standing.borrow().clone()
     }
 
-    /// A channel that holds this server's latest condition, and reports when it has changed.
+    /// A channel that holds this server's latest status, and reports when the status has changed.
     pub fn watch(&self) -> watch::Receiver<Standing> {
         self.standing.clone()
     }
@@ -320,7 +320,8 @@ impl From<Input> for Control {
     }
 }
 
-/// The head of a backup, and a channel with its chunks as they are read from disk.
+/// A backup: raft's encoded snapshot message, which describes the state, and a channel that delivers the state's chunks
+/// as they are read from disk.
 pub type Backup = (Bytes, mpsc::Receiver<v1::SnapshotChunk>);
 
 /// The receiving ends of the queues in front of the replica; the node reads them.

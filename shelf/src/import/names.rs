@@ -1,4 +1,4 @@
-//! The customer's own table of names: what the columns of the other files mean.
+//! A table in which the customer says what the column names in their other imported files mean.
 
 use std::collections::BTreeMap;
 

@@ -95,8 +95,8 @@ fn what_two_photos_show_counts_once_and_the_fixture_is_put_together() {
     assert_eq!(written(&fixtures[0], &shelves), rows);
 }
 
-/// Describes each display on a photo after merging: `photo.index` of its original if it is a duplicate, the same with
-/// `?` if it may be one, else `counts`.
+/// Describes each display on a photo after merging. A duplicate is described by the place of its original, such as
+/// `0.1` for photo 0, display 1. A possible duplicate gets a `?` after that place. Any other display gives `counts`.
 fn displays(shelves: &[Option<Shelf>], photo: usize) -> Vec<String> {
     let name = |place: Place| format!("{}.{}", place.photo, place.index);
     let displays = shelves[photo].iter().flat_map(|shelf| &shelf.displays);
@@ -149,8 +149,8 @@ fn a_display_on_overlapping_photos_counts_once() {
         .count();
     assert_eq!(doubtful, 1, "{said:?}");
 
-    // A photo without a shelf cannot be aligned. Two of its displays could each be the display on another photo, but
-    // not both at once.
+    // Photo 2 shows no shelf, so it cannot be aligned. Two of its displays could match the display on photo 1, but only
+    // one of them can be a duplicate of it.
     show(0, &[]);
     show(1, &[display("Dorn", 700, 900)]);
     let said = show(
@@ -188,7 +188,8 @@ fn photos_of_the_upper_and_lower_half_of_a_fixture_are_put_together() {
 
 #[test]
 fn packs_that_a_side_cuts_off_show_how_photos_overlap() {
-    // Both photos show `i` and `j` whole. Of the columns beside them, each photo shows one whole, and cuts one off.
+    // Both photos show the column with `i` and `j` completely. Each of its two neighbouring columns is complete on one
+    // photo and cut off on the other.
     let overlapping = [
         cut(photo(&["aabbbcddih", "ffgggkllje"]), true),
         cut(photo(&["dihqqrrsst", "ljeuuvvwwx"]), false),
@@ -290,7 +291,7 @@ fn photos_between_two_others_show_best_how_those_lie() {
 
 #[test]
 fn groups_without_an_end_in_sight_are_not_merged() {
-    // One of the photos shows where `c` begins, but nothing else says how far the photos overlap.
+    // The size of the overlap is unknown: the rows repeat one product, and only the first photo shows where `c` begins.
     let mut shelves = [
         photo(&["aaaaaaaaaa", "bbbbbbbbbb", "dddddccccc"]),
         photo(&["aaaaaaaaaa", "bbbbbbbbbb", "cccccccccc"]),
@@ -475,7 +476,8 @@ struct Figures {
     misaligned: f64,
 }
 
-/// Merges photos of 60 fixtures, whose groups have up to `longest` equal facings.
+/// Merges photos of 60 generated fixtures, and measures the accuracy. On these fixtures, up to `longest` facings of one
+/// product stand side by side.
 fn measure(longest: u32, overlap: f64) -> Figures {
     let (mut sum, mut merged, mut truth) = (0, 0, 0);
     let (mut neighbours, mut found, mut misaligned) = (0, 0, 0);

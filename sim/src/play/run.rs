@@ -38,8 +38,8 @@ use photos::{Batch, Job, batches};
 pub(super) const START: u64 = 60 * SECOND;
 /// Interval at which prices are reported to the cluster again even if they did not change, in µs.
 const TOLD_EVERY: u64 = 60 * SECOND;
-/// Time limit of a simulation, in µs: it ends at the latest this long after `until`, the last moment at which a wave of
-/// photos may begin. Photos of accepted jobs that are unfinished then count as late.
+/// How long a simulation may go on after `until`, in µs. `until` is the last moment at which a wave of photos may
+/// begin. Photos of accepted jobs count as late if they are unfinished when the simulation ends.
 pub(super) const DONE_WITHIN: u64 = 4 * 3_600 * SECOND;
 /// Interval at which unchanged prices are reported again while the cluster is idle, in µs. Prices must not be outdated
 /// when work arrives.
@@ -217,8 +217,8 @@ impl<'a> Play<'a> {
                 self.happens(what);
             }
             if idle && self.looks_ahead() {
-                // The simulation skips most ticks of an idle replica, so it would rarely plan. Report prices to make it
-                // plan, because this policy may buy machines before photos arrive.
+                // A policy with schedules or forecasts may buy machines before photos arrive. But an idle replica would
+                // rarely plan, because the simulation skips most of its ticks. Report prices to make it plan.
                 self.tell_prices();
             }
             self.handle();
@@ -539,7 +539,8 @@ impl<'a> Play<'a> {
 
     fn sum_up(mut self) -> Outcome {
         self.counts_unended();
-        // Calculate the bill under the policy's billing terms and, for comparisons, under the terms of the lower bound.
+        // Calculate two bills: one with the policy's billing terms, and one that is comparable with the lower bound on
+        // cost.
         let terms = &self.scenario.policy.billing;
         let paid = &self.scenario.policy.commitments;
         let by = |terms| cost_by(terms, paid, &self.cloud, &self.scenario.market, Time(self.now));

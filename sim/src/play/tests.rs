@@ -123,8 +123,8 @@ fn money_goes_to_photos_boots_and_empty_slots() {
     let bought = one.bought.values();
     let (machines, paid) = bought.fold((0, 0), |(n, usd), pool| (n + pool.machines, usd + pool.micro_usd));
     assert_eq!((machines, paid), (one.machines, one.micro_usd));
-    // Each boot takes 30 s, and another second passes until the session begins. A machine with its volume and address
-    // costs 0.087 USD an hour.
+    // A machine with its volume and address costs 0.087 USD an hour, so a boot of 30 s costs about 720 millionths of
+    // USD. The upper limit allows for the extra second that passes until the worker's session begins.
     let boots = one.machines * 720;
     assert!(
         (boots..boots * 11 / 10).contains(&split.boot_micro_usd),

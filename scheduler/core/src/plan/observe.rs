@@ -35,15 +35,16 @@ pub struct Observation {
     pub workers: Vec<WorkerView>,
     /// True if there are more tasks to assign than `demand` shows.
     pub more: bool,
-    /// True if `demand` leaves out tasks that might fit on workers that have no room for the tasks in `demand`.
+    /// True if `demand` was cut short by its size limit while workers still had room for a spec. The omitted tasks
+    /// might fit on workers that cannot take any task in `demand`.
     pub hides_some: bool,
     /// Tails that might move to another worker: the tasks at the end of a run that its worker has not started.
     pub tails: Vec<Tail>,
     /// True if `tails` leaves out some tasks that could be moved to another worker.
     pub more_tails: bool,
-    /// Machines and money, if a decision about machines is due.
+    /// What the buying policy sees of the machines and their costs. `None` unless a decision about machines is due.
     pub fleet: Option<Box<Fleet>>,
-    /// Machines and money as the policy on trial sees them, if a decision about machines is due.
+    /// Like `fleet`, but for the buying policy that is on trial.
     pub trial: Option<Box<Fleet>>,
 }
 
@@ -96,8 +97,8 @@ pub struct WorkerView {
     pub at_risk: bool,
     /// Index of the last log entry that assigned work to the worker.
     pub last_given: Index,
-    /// Of the specs that the plan may assign: those that the worker can run and is not paused for, and how many photos
-    /// of each it may hold.
+    /// For each spec, how many of its photos the worker may hold. Lists only specs that the plan may assign, that the
+    /// worker can run, and for which the worker is not paused.
     pub can: BTreeMap<SpecId, u32>,
     /// Maximum number of photos that the worker may hold in total. It is the lowest [`credit`] among these specs: those
     /// of the worker's photos, and those of each environment's next job that the worker can run. Slow photos have a
@@ -198,10 +199,11 @@ pub enum Look {
     Back,
 }
 
-/// Builds an observation that covers the workers for which `known` returns `Some`. For each spec, it shows no more
-/// tasks than these workers have room for, and no more than the spec's environment may still hold. Tasks that some
-/// workers must not get count separately against this limit. `coming` lists proposed jobs that will exist before the
-/// plan is applied; they queue after all present work. `failed` lists photos that should go to another worker.
+/// Builds an observation that covers the workers for which `known` returns `Some`. The number of tasks shown for each
+/// spec is limited by the room on these workers, and by how many more tasks the spec's environment may hold. Tasks that
+/// some workers must not get have a separate limit of the same size. `coming` lists proposed jobs that will exist
+/// before the plan is applied; they queue after all present work. `failed` lists photos that should go to another
+/// worker.
 pub fn observe<'a>(
     state: &State,
     now: Time,
@@ -430,8 +432,8 @@ fn demand(
                     let cut = cuts.entry(env).or_insert(key);
                     *cut = key.min(*cut);
                 }
-                // Later tasks of a job can have a later deadline, and so a later place in the queue than `key`. Drop
-                // those that were already found: they must not overtake the tasks that are left out.
+                // `found` may already hold tasks that come after `key` in the queue, because later tasks of a job can
+                // have a later deadline. Remove these tasks: they must not overtake the tasks that are left out.
                 let of_spec = found.split_off(start);
                 found.extend(of_spec.into_iter().filter(|(of, _)| *of < key));
                 break;

@@ -88,10 +88,10 @@ impl Replica {
         self.in_flight.len() < most && !self.is_installing()
     }
 
-    /// True if a slow store has kept raft from sending anything for a whole heartbeat interval. More writes may then be
-    /// in flight, because messages are only sent along with a write, and a slow sync must not make this server look
-    /// dead. False again once the disk has stalled for [`STALL_MAX`]: a leader that cannot write cannot serve, so it
-    /// should stop sending heartbeats.
+    /// True if a slow store has kept raft from sending anything for a whole heartbeat interval. raft's messages leave
+    /// only with a `Ready`, and a `Ready` is taken only if the store can accept another write. So more writes may be in
+    /// flight while this is true; otherwise a slow sync would make this server look dead. False again once the disk has
+    /// stalled for [`STALL_MAX`]: a leader that cannot write cannot serve, so it should stop sending heartbeats.
     fn is_overdue(&self) -> bool {
         let silent = self.elapsed.saturating_sub(self.spoke_at) >= HEARTBEAT_TICKS as u64 * self.config.tick;
         let oldest = self.in_flight.front().map_or(self.elapsed, |order| order.since);
@@ -460,8 +460,9 @@ fn write(message: &impl protobuf::Message) -> Bytes {
     Bytes::from(message.write_to_bytes().expect("a vector takes any message"))
 }
 
-/// Splits an append into messages of at most `most` bytes, or of one entry. raft's option `batch_append` puts more and
-/// more entries into a waiting append, without a limit.
+/// Splits a raft message with log entries into messages with at most `most` bytes of entries each. A larger entry gets
+/// a message of its own. This is needed because raft's option `batch_append` adds entries to an unsent message without
+/// any limit.
 fn split(mut message: Message, most: u64, to: &mut Vec<(ReplicaId, Bytes)>) {
     let receiver = ReplicaId(message.to);
     let mut rest: Vec<RaftEntry> = message.take_entries().into();

@@ -133,7 +133,7 @@ async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
             "Refused { why: \"UnauthorizedOperation: none\" }",
         ),
         // EC2 throttled the launch, which does not mean that the pool lacks machines. The launch is not retried,
-        // because a repeated request would get the same answer.
+        // because a request with the same idempotency token would get the same answer.
         (
             fleet(&lacks("RequestLimitExceeded", "subnet-0a"), ""),
             "Launched { started: [], lacked: [] }",

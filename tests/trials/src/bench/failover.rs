@@ -87,8 +87,8 @@ struct Figures {
     leaders: usize,
     jobs_per_s: u64,
     wall_s: f64,
-    /// Time without writes: from the last answer to a commit before a kill to the first answer to a commit that was
-    /// requested after the kill, in milliseconds.
+    /// Time without writes, in milliseconds. It starts at the last answered write before a kill. It ends at the first
+    /// answer to a write that was sent after the kill.
     gap_ms: Quantiles,
     /// `gap_ms` in multiples of the election timeout's upper bound.
     gap_in_timeouts: Quantiles,
@@ -101,7 +101,8 @@ struct Figures {
     jobs_acknowledged: u64,
     /// Number of jobs whose submit was not acknowledged: nothing is promised about them.
     jobs_unanswered: u64,
-    /// Time from when a submit was due to its acknowledgement, in milliseconds. Submits during a gap are included.
+    /// Time from when a submit was due to its acknowledgement, in milliseconds. This includes the submits that were due
+    /// while a kill had interrupted writes.
     acknowledged_ms: Quantiles,
     /// How far the load generator was behind its schedule at most, in milliseconds.
     lag_ms: f64,

@@ -27,7 +27,7 @@ use rebound_scheduler::config::TlsMode;
 
 use yardstick::{WithSyncs, measured_syncs};
 
-/// How long the cluster may take to elect a leader, or to become quiet.
+/// How long the cluster may take to elect a leader, or to finish all its work and become idle.
 pub const QUIET_WITHIN: Duration = Duration::from_secs(120);
 
 /// Checks that a cluster can have these numbers of servers, agents and slots.

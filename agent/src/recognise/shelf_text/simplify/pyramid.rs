@@ -4,9 +4,10 @@
 //! and reads the result with convolutions of 3 × 3 pixels. These take almost half of its time. But the convolution of a
 //! sum is the sum of the convolutions, so each picture can be read at its own size:
 //!
-//! - Where a picture was doubled, 3 × 3 pixels show only 2 × 2 different ones. So four convolutions of 2 × 2 pixels of
-//!   the small picture give the four pixels of the result; see [`Work::read_doubled`].
-//! - Where a picture's many channels were mixed from a few, the convolution reads those few; see [`Work::split_sum`].
+//! - If a picture was enlarged to twice its size, each 3 × 3 window covers only 2 × 2 pixels of the small picture. So
+//!   four 2 × 2 convolutions of the small picture give the same result; see [`Work::read_doubled`].
+//! - If a 1 × 1 convolution computed a picture's many channels from a few channels, the 3 × 3 convolution reads those
+//!   few channels directly; see [`Work::split_sum`].
 
 use super::{Attribute, Node, Tensor, Work};
 
@@ -79,13 +80,13 @@ impl Work {
         Some(())
     }
 
-    /// Splits the convolution at index `at` if it reads the sum of a doubled picture and a second picture. Each of the
-    /// two is then convolved separately.
+    /// Splits the convolution at index `at` if it reads the sum of two pictures, one of which was enlarged to twice its
+    /// size. Each of the two is then convolved separately.
     ///
-    /// The second picture has many channels, which a 1 × 1 convolution computes from the few channels of a third
-    /// picture. Each channel is then multiplied by its *gate*, a number that depends on the photo. New operations fold
+    /// The picture that was not enlarged has many channels. A 1 × 1 convolution computes them from an input with few
+    /// channels. Each channel is then multiplied by its *gate*, a number that depends on the photo. New operations fold
     /// the 1 × 1 convolution and the gates into the kernel while the model runs. So the convolution at `at` reads the
-    /// third picture's few channels directly.
+    /// input with few channels directly.
     fn split_sum(&mut self, at: usize) -> Option<()> {
         let kernel = self.window(at)?;
         let sum = self.maker(&self.nodes[at].inputs[0], "Add")?;

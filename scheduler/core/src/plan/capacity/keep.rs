@@ -1,7 +1,8 @@
-//! Which machines to release: those that are idle, too expensive or over the caps, and those that will do no more work.
-//! The idle timeout is a fraction (the policy's `keep`) of the time that a new machine takes to become ready. It is 0
-//! if no photos have arrived for longer than a new machine takes. In any case, an idle machine stays until its minimum
-//! billed time is over, and as long as releasing it would cause a purchase for the waiting photos.
+//! Decides which machines to release: those that are idle, too expensive or over the caps, and those that will do no
+//! more work. The idle timeout is a fraction (the policy's `keep`) of the boot time, which a new machine needs to
+//! become ready. The timeout is 0 if no photos have arrived for longer than the boot time. In any case, an idle machine
+//! stays until its minimum billed time is over. It also stays while releasing it would cause a purchase for the waiting
+//! photos.
 
 use super::floor::{self, Floor, Held};
 use super::replace::without;
@@ -19,8 +20,8 @@ pub fn let_go(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<L
     let mut all: Vec<LetGo> = Vec::new();
     let is_dear = |unit: &&Unit| super::rebound::is_dear(fleet, &unit.pool);
     if gaps.is_empty() {
-        // `gaps` (the work that lacks machines) is computed without the machines in pools that are too expensive. It is
-        // empty, so these machines are not needed and can be released.
+        // No work lacks machines, although `gaps` does not count the machines in pools that are too expensive. So these
+        // machines are not needed and can be released.
         let others_ready = fleet
             .units
             .iter()
@@ -136,9 +137,9 @@ pub fn let_go_of(unit: &Unit, why: EndWhy, grounds: Grounds) -> Option<LetGo> {
 pub fn idle_too_long(now: Time, fleet: &Fleet, unit: &Unit) -> Option<(u64, u64)> {
     let idle = now.0.saturating_sub(unit.idle?.0);
     let ready = offers::ready_in(fleet, &unit.pool);
-    // An idle machine costs as much per µs as a new one that is still booting. So compare the idle time with the boot
-    // time, instead of comparing costs. If no photos have arrived for longer than the boot time, the burst of photos is
-    // over, and keeping the machine is a waste.
+    // Keeping an idle machine costs as much per µs as booting a new one. So the idle timeout can be a share of the boot
+    // time, and prices do not matter. If no photos have arrived for longer than the boot time, the burst of photos is
+    // over. Keeping the machine is then a waste, so the timeout is 0.
     let quiet = fleet
         .last_work
         .is_some_and(|at| now.0.saturating_sub(at.0) > ready);

@@ -49,9 +49,10 @@ impl Gap {
         first.unwrap_or((0, due))
     }
 
-    /// The rate, in photos per 10^12 µs, at which new machines must work to do all photos of the gap in time, and the
-    /// deadline that determines this rate. The new machines are ready `ready_in` µs after `now`, and one photo takes up
-    /// to `last` µs there. Photos due before the machines are ready count as due `late_within` µs after that.
+    /// Returns the rate at which new machines must work to finish all photos of the gap in time, in photos per 10^12
+    /// µs. Also returns the deadline that determines this rate. The new machines are ready `ready_in` µs after `now`,
+    /// and need up to `last` µs for one photo. A photo that is due before the machines are ready gets a new deadline:
+    /// `late_within` µs after they are ready.
     pub fn rate(&self, now: Time, ready_in: u64, last: u64, late_within: u64) -> (u128, Time) {
         let ready = now.0.saturating_add(ready_in);
         let mut by_due: BTreeMap<u64, u64> = BTreeMap::new();
@@ -79,12 +80,14 @@ impl Gap {
 
 /// Rates are photos per this many µs.
 pub const RATE: u128 = 1_000_000_000_000;
-/// Maximum delay in µs between the last launch and a purchase that only serves to finish photos sooner.
+/// Longest wait after the last launch, in µs, before the cluster buys machines to speed up photos that would be in time
+/// anyway.
 const PAUSE: u64 = 15 * SECOND;
-/// Maximum delay in µs between the last launch and a purchase that is needed to meet deadlines.
+/// Longest wait after the last launch, in µs, before the cluster buys machines that are needed to meet deadlines.
 const LONGEST: u64 = 60 * SECOND;
-/// Minimum delay in µs between the last launch and a purchase that only serves to finish photos sooner. At the start of
-/// a burst only a few photos have arrived, so waiting helps to buy the right number of machines.
+/// Shortest wait after the last launch, in µs, before the cluster buys machines to speed up photos that would be in
+/// time anyway. At the start of a burst only a few photos have arrived, so waiting helps to buy the right number of
+/// machines.
 const SETTLES: u64 = 4 * SECOND;
 /// The slowest photo is assumed to take this many times the mean.
 const SLOWEST: u64 = 2;
@@ -97,9 +100,9 @@ pub fn last_photo(us_per_photo: u64, slots: u32) -> u64 {
         .saturating_mul(SLOWEST)
 }
 
-/// How many µs of `time` machines can work at their full rate. A photo that starts at the last moment ends up to `last`
-/// µs later (Graham, "Bounds for certain multiprocessing anomalies", 1966), so `last` is subtracted. The result is at
-/// least half of `time`.
+/// Returns the part of `time` during which machines can work at their full rate, in µs. A photo that starts at the last
+/// moment ends up to `last` µs later (Graham, "Bounds for certain multiprocessing anomalies", 1966), so `last` is
+/// subtracted. The result is at least half of `time`.
 pub fn but_the_last(time: u64, last: u64) -> u64 {
     time.saturating_sub(last).max(time.div_ceil(2)).max(1)
 }
@@ -119,7 +122,8 @@ pub fn gaps(now: Time, fleet: &Fleet) -> Vec<Gap> {
         let last = dues.chain(gap.missing.last().map(|(due, _)| *due)).max();
         gap.soon = (last.unwrap_or(now), worth::soon(fleet, need));
     }
-    // Machines bought to meet a spec's deadlines also speed up its other photos, so that spec gets no second gap.
+    // Add gaps for photos that would be in time but are worth finishing sooner. Skip the specs that already have a gap
+    // for late photos: the machines bought for those photos also speed up the spec's other photos.
     let of_late: BTreeSet<SpecId> = all.iter().map(|gap| gap.spec).collect();
     let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
     let sooner = missing(now, fleet, works).into_iter();
@@ -132,9 +136,9 @@ pub fn late(now: Time, fleet: &Fleet) -> Vec<Gap> {
     missing(now, fleet, |_, _| None)
 }
 
-/// Computes gaps as described at [`gaps`]. The callback `works` takes a spec's photos and the µs until new machines are
-/// ready. It returns how many µs the new machines should then take for these photos, even if the photos are due later.
-/// If it returns `None`, only deadlines count.
+/// Computes gaps as described at [`gaps`]. The callback `works` sets a target time that may be earlier than the photos'
+/// deadlines. It receives a spec's photos and the time until new machines are ready, in µs. It returns how long the new
+/// machines should then work to finish these photos, in µs. If it returns `None`, only deadlines count.
 fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) -> Vec<Gap> {
     let scaling = &fleet.control.scaling;
     let mut free: Vec<(&Unit, u64)> = fleet
@@ -145,8 +149,8 @@ fn missing(now: Time, fleet: &Fleet, works: impl Fn(&Need, u64) -> Option<u64>) 
         .collect();
     let (bought, started) = (slowest(fleet), super::spares::soonest(now, fleet));
     let coming = worth::coming(fleet);
-    // For each of the needs: when new machines are ready, and by when all its photos should be done, even if they are
-    // due later.
+    // Two times for each entry of `fleet.needs`: when new machines are ready, and the target time that `works` sets for
+    // all photos of the entry.
     let mut times: Vec<(u64, u64)> = Vec::new();
     let mut classes: BTreeMap<(u64, usize), u64> = BTreeMap::new();
     for (at, need) in fleet.needs.iter().enumerate() {
@@ -238,10 +242,10 @@ fn slowest(fleet: &Fleet) -> u64 {
     ready.max().unwrap_or(fleet.control.scaling.ready)
 }
 
-/// How many µs of `time` a machine can use for photos with a deadline, if it completes one every `us` µs. A purchase
-/// reserves time for a slow last photo, so nothing is subtracted for a machine that has not joined yet. For a working
-/// machine, half of that reserve is subtracted. With the full reserve, every slow photo near the deadline would cause
-/// another purchase.
+/// Returns the part of `time` that a machine can use for photos with a deadline, in µs. The machine completes one photo
+/// every `us` µs. Purchases are sized with a safety margin for a slow last photo. So nothing is subtracted for a
+/// machine that has not joined yet. For a working machine, half of the margin is subtracted. If the whole margin were
+/// subtracted, every slow photo near the deadline would cause another purchase.
 fn in_time(unit: &Unit, time: u64, us: u64) -> u64 {
     match unit.worker {
         Some(_) if time > 0 => but_the_last(time, last_photo(us, unit.slots) / 2),
@@ -274,13 +278,14 @@ fn work_off(
 }
 
 /// Whether to buy machines for `gaps` now. Without machines or an earlier launch, the cluster buys at once. Otherwise
-/// it waits until the missing rate reaches a share (the policy's `grown`) of the rate of present and coming machines.
-/// So a burst takes few calls to the cloud. It buys earlier:
+/// it waits until the throughput that it lacks reaches a share (the policy's `grown`) of the throughput of present and
+/// coming machines. So a burst takes few calls to the cloud. The cluster buys earlier:
 ///
-/// - once no more work arrives, or if waiting would require over a tenth more machines;
+/// - once no more work arrives, or if waiting would raise the number of machines needed by over 10 %;
 /// - if a pool could not deliver the last purchase: other pools replace it at once;
 /// - if the caps allow fewer machines than are missing: waiting would only make photos later;
-/// - after [`PAUSE`] for photos that are only wanted sooner, and after [`LONGEST`] for deadlines.
+/// - once [`PAUSE`] has passed since the last launch, if the machines speed up photos that would be in time anyway;
+/// - once [`LONGEST`] has passed since the last launch, if the machines are needed to meet deadlines.
 pub fn is_time(now: Time, fleet: &Fleet, gaps: &[Gap]) -> bool {
     if gaps.is_empty() {
         return false;

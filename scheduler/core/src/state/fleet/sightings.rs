@@ -39,8 +39,8 @@ pub enum Sighting {
     /// A stopped machine did not start: the cloud refused or had no capacity, or the machine is still stopped long
     /// after the call to start it.
     StartLacked { machine: InstanceId },
-    /// A launch timed out: the cloud gave no answer while calls for it were allowed, and the cloud's lists of machines
-    /// show no further machines of this launch.
+    /// A launch has expired: its deadline for calls to the cloud has passed, no call is under way, and the cloud lists
+    /// no further machines of this launch.
     Nothing { launch: LaunchId },
 }
 
@@ -117,8 +117,8 @@ impl State {
         // before the launch nor too far in the future.
         let since = since.max(machine.wanted).min(by_cloud(at));
         machine.running = Some(since);
-        // It may take a while until a restarted machine is seen running. By then, a part of its time since the start
-        // may be booked already, as if it were still stopped. Do not book this part twice.
+        // The cluster may notice late that a restarted machine is running. Meanwhile it may have recorded the cost of a
+        // stopped machine for some time after the start. Do not charge for that time twice.
         machine.paid_to = match machine.stopped {
             None => since,
             Some(_) => since.max(machine.paid_to),
