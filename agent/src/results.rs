@@ -14,7 +14,8 @@ const RETRY: Duration = Duration::from_millis(250);
 /// Longest pause before a result is sent to S3 again.
 const RETRY_MAX: Duration = Duration::from_secs(30);
 
-/// Place in S3 for copies of results. Clones share the connections.
+/// The S3 bucket and key prefix under which the agent stores copies of results. Clones of this value share their
+/// connections to S3.
 #[derive(Clone)]
 pub struct Results {
     bucket: String,

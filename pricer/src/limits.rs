@@ -23,9 +23,11 @@ pub const FILE_BYTES_MAX: u64 = 512 << 20;
 /// Maximum number of rejected prices that a message to the user lists individually.
 pub const FAULTS_TOLD_MAX: usize = 10;
 
-/// A spot price above this many times on-demand is an error in the feed. The highest recorded was 10.5 times (2016).
+/// A spot price counts as an error in the feed if it exceeds the on-demand price multiplied by this factor. The highest
+/// recorded spot price was 10.5 times the on-demand price (2016).
 pub const ABSURD_OVER_ON_DEMAND: u64 = 20;
-/// A spot price below on-demand divided by this is an error in the feed. The lowest recorded was about a thirtieth.
+/// A spot price counts as an error in the feed if it is more than this many times lower than the on-demand price. The
+/// lowest recorded spot price was about a thirtieth of the on-demand price.
 pub const ABSURD_UNDER_ON_DEMAND: u64 = 200;
 /// If the on-demand price is unknown: a price this many times above or below the last good one is an error in the feed.
 pub const ABSURD_STEP: u64 = 100;
@@ -56,7 +58,8 @@ pub const ON_DEMAND_OLD_AFTER: u64 = 400 * DAY;
 
 /// Half-life of the cluster's own interruption counts, in µs.
 pub const INTERRUPTION_HALF_LIFE: u64 = DAY;
-/// Half-life of the cluster's own launch counts, in µs. It is short because capacity comes and goes within minutes.
+/// Half-life of the cluster's own counts of successful and failed launches, in µs. It is short because capacity comes
+/// and goes within minutes.
 pub const LAUNCH_HALF_LIFE: u64 = 15 * MINUTE;
 /// The estimate of a pool's interruption rate uses the spot advisor's rate as a prior. This is the prior's weight, in
 /// instance-minutes: as much as observing one machine for about four days.
@@ -67,9 +70,9 @@ pub const LAUNCH_PRIOR_LAUNCHES: u64 = 2;
 /// Assumed interruptions per million instance-hours if the spot advisor has no data for a pool. It is the rate of the
 /// advisor's middle band.
 pub const INTERRUPTION_PRIOR_UNKNOWN: u64 = 223;
-/// Of a million machines asked for, how many are assumed not to start, if the placement score is unknown.
+/// Assumed launch failures per million requested machines if a pool's placement score is unknown.
 pub const LAUNCH_PRIOR_UNKNOWN: u64 = 100_000;
-/// Of a million on-demand machines asked for, how many are assumed not to start.
+/// Assumed launch failures per million requested on-demand machines.
 pub const LAUNCH_PRIOR_ON_DEMAND: u64 = 10_000;
 
 /// Assumed time for one photo on one vCPU, in µs, where nothing was measured.
@@ -91,7 +94,8 @@ pub const AWAY_SAVING_PERMILLE: u64 = 100;
 
 /// Longest generated series, in minutes: ten years.
 pub const GENERATED_MINUTES_MAX: u64 = 10 * 366 * 24 * 60;
-/// Maximum number of price changes in a generated series. Ten years of the most volatile pool have a million.
+/// Maximum number of price changes in a generated series. The most volatile pool changes its price a million times in
+/// ten years.
 pub const GENERATED_POINTS_MAX: usize = 5_000_000;
 /// Maximum number of machines in one sample of a SkyPilot trace.
 pub const MACHINES_MAX: u32 = 100_000;

@@ -121,8 +121,8 @@ impl Api {
         }
     }
 
-    /// Makes the services end an agent's stream when `known` no longer admits the agent's certificate. `notes` gets the
-    /// calls that handlers add to the audit log.
+    /// Makes the services check agents' certificates against `known`, and end an agent's stream once its certificate is
+    /// no longer accepted. Handlers use `notes` to record calls in the audit log.
     #[must_use]
     pub fn admitting(self, known: Known, notes: Notes) -> Api {
         Api { known, notes, ..self }

@@ -49,9 +49,9 @@ use crate::{figures, http, intake, notices, secure, telemetry};
 
 /// How long a removed server keeps answering the other servers before it stops, because they may still need its vote.
 const DISMISSED_LINGERS: Duration = Duration::from_secs(3);
-/// Timeout of two steps of a shutdown: listeners finish the calls in progress, and the tokio runtime ends.
+/// How long a shutdown waits for the listeners to finish their calls, and again for the tokio runtime to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout of two steps of a shutdown: the task that runs the replica finishes, and the database closes.
+/// How long a shutdown waits for the replica's tokio task to finish, and again for the database to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a server did not start.
@@ -296,7 +296,7 @@ impl RunningServer {
         &self.handle
     }
 
-    /// Resolves when the node's task has ended: after a stop, or after a panic.
+    /// Resolves when the tokio task that runs the replica has ended, because the server was stopped or it panicked.
     pub async fn ended(&mut self) {
         let _ = (&mut self.node).await;
     }
@@ -494,7 +494,8 @@ fn cloud(config: &Config, cluster: &str) -> Result<Arc<dyn Cloud>, StartError> {
     })
 }
 
-/// Loads the certificates that verify on which machine an agent runs, if the configuration names a file of them.
+/// Loads Amazon's certificates for instance identity documents, which prove which machine an agent runs on. Returns
+/// `None` if `cloud.identity` is not configured.
 fn certificates(config: &Config) -> Result<Option<Certificates>, StartError> {
     let Some(path) = &config.cloud.identity else {
         return Ok(None);

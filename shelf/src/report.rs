@@ -54,41 +54,42 @@ pub struct Report {
     pub visit: String,
     pub store: Store,
     pub day: Date,
-    /// Counts the reports of this visit from 1. A revision never changes: later photos, a new catalogue or an answer of
-    /// the rep lead to the next one. 0: preliminary, because a job has not ended.
+    /// The number of this report among the visit's reports, starting at 1. A revision never changes: later photos, a
+    /// new catalogue or an answer of the rep lead to the next one. The value 0 marks a preliminary report, made while a
+    /// job of the visit has not ended.
     pub revision: u32,
     /// The version of the catalogue that was used; 0: there is none.
     pub catalogue: u64,
-    /// True if no photo of the visit waits and no more may come. Only then does the report say what is out of stock,
-    /// has too few facings or stands in the wrong place. Photos that failed do not keep a report from being complete:
-    /// they are in [`Report::retakes`].
+    /// True if no photo of the visit is waiting for its result and no more photos can arrive. Only then does the report
+    /// say what is out of stock, has too few facings or stands in the wrong place. A report with failed photos can
+    /// still be complete; it lists them in [`Report::retakes`].
     pub complete: bool,
     pub photos: Photos,
     /// What the rep should do, the most important first.
     pub actions: Vec<Action>,
-    /// Photos that failed or are not good enough, so the rep should take them again. Answered ones come last. They are
-    /// listed before the report is complete, too.
+    /// Photos that the rep should take again, because they failed or are not good enough. Requests that the rep has
+    /// answered come last. An incomplete report has this list too.
     pub retakes: Vec<Retake>,
     pub figures: Figures,
     pub shares: Vec<Share>,
     pub prices: Vec<PriceCheck>,
     pub planograms: Vec<PlanogramCheck>,
-    /// Agreed displays by brand. If none were agreed, one entry counts all that were found. Reports of earlier versions
-    /// have none.
+    /// Agreed displays by brand. If no displays were agreed, one entry counts all that were found. The list is empty in
+    /// reports that older versions wrote.
     #[serde(default)]
     pub displays: Vec<DisplayCheck>,
     /// Must-stock products that no photo shows, but that may be in the store, and why.
     pub not_checked: Vec<NotChecked>,
     /// Pairs of photos that show, or seem to show, the same part of a shelf.
     pub overlaps: Vec<Overlap>,
-    /// What is on each photo: the evidence for everything above. Each photo is there once, sorted by URI.
+    /// What is on each photo, which is the evidence for the rest of the report. Lists each photo once, sorted by URI.
     pub shelves: Vec<PhotoShelf>,
 }
 
 /// The store that was visited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
-    /// The customer's number of the store; empty: not given.
+    /// The store's number in the customer's own records; empty if none was given.
     pub store: String,
     /// Empty: the catalogue gives none.
     pub name: String,
@@ -121,8 +122,8 @@ pub struct Action {
     pub sku: String,
     /// The product's name, or its number if it has none.
     pub name: String,
-    /// Where to do it: an index into [`Report::shelves`], and the place on that photo. `None`: no photo shows the
-    /// place.
+    /// The photo that shows where the rep should act, as an index into [`Report::shelves`]. `area` is the place on that
+    /// photo. `None` if no photo shows the place.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub photo: Option<u32>,
     #[serde(rename = "box", skip_serializing_if = "Option::is_none", default)]
@@ -139,8 +140,8 @@ pub struct Action {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "task", rename_all = "kebab-case")]
 pub enum Task {
-    /// The product is out of stock, and its place on the shelf is empty: its price tag is there, or a gap if the shelf
-    /// has no price tags.
+    /// The product is out of stock, and its empty place on the shelf was found. The product's price tag marks that
+    /// place. On a shelf without price tags, a gap marks it.
     Refill,
     /// The product is out of stock, and no empty place was found for it.
     Place,
@@ -173,31 +174,33 @@ pub struct Retake {
     pub answer: Option<Answer>,
 }
 
-/// The visit's key figures, as the photos show the store: answers to actions do not change them. Each is `None` if
-/// nothing of its kind could be checked.
+/// The visit's key figures. They describe what the photos show, so the rep's answers to actions do not change them. A
+/// figure is `None` if there was nothing that could be checked for it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Figures {
-    /// On-shelf availability: must-stock products that were seen, of those that were checked.
+    /// On-shelf availability: the share of the checked must-stock products that were seen.
     pub availability: Option<Ratio>,
-    /// Must-stock products that are out of stock, of those that were checked.
+    /// The share of the checked must-stock products that are out of stock.
     pub out_of_stock: Option<Ratio>,
-    /// Prices within their tolerance, of those in [`Report::prices`] that have an agreed price.
+    /// The share of prices that match the agreed price within its tolerance. Only entries of [`Report::prices`] that
+    /// have an agreed price count.
     pub price_compliance: Option<Ratio>,
     /// Price tags whose price could be read.
     pub prices_read: Option<Ratio>,
     /// Planned facings that are where the planogram wants them.
     pub planogram_compliance: Option<Ratio>,
-    /// Brands that reach their target for the share of facings, of the targets whose category was photographed.
+    /// How many of the brands' targets for their share of facings are met. A target counts only if its category was
+    /// photographed.
     pub share_targets: Option<Ratio>,
     /// Agreed displays that were found. More displays than agreed do not count.
     pub displays: Option<Ratio>,
     /// The perfect-store score, 0 to 1: the mean of availability, price compliance, planogram compliance, share targets
-    /// and displays, as far as they were measured. Within the score for share targets, each target counts by its
-    /// weight.
+    /// and displays. Figures that were not measured are left out of the mean. Within the score for share targets, each
+    /// target counts by its weight.
     pub perfect_store: Option<f64>,
 }
 
-/// A fraction with its parts, so that everybody can see what it is made of.
+/// A fraction that keeps its numerator and denominator, so that readers can see the counts behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ratio {
     pub count: u32,
@@ -211,7 +214,8 @@ pub struct Ratio {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Share {
     pub category: String,
-    /// `brand` or `manufacturer`; `unknown`: facings that were not recognised.
+    /// Whose share this is: that of a `brand` or of a `manufacturer`. The kind `unknown` stands for the facings that
+    /// were not recognised.
     pub kind: ShareKind,
     pub name: String,
     /// The share of facings.
@@ -222,7 +226,7 @@ pub struct Share {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<f64>,
     /// True if facings of the category may be counted twice, because photos that show it seem to overlap and were not
-    /// [merged](Overlap::merged). Reports of earlier versions do not say so.
+    /// [merged](Overlap::merged). Always false in reports that older versions wrote.
     #[serde(default)]
     pub uncertain: bool,
 }
@@ -263,7 +267,7 @@ pub struct PlanogramCheck {
     pub present: Ratio,
     /// Planned facings that are on the right shelf.
     pub right_shelf: Ratio,
-    /// Planned facings that are also in the right place on that shelf.
+    /// Planned facings that are both on the right shelf and in the right place on it.
     pub right_position: Ratio,
     /// `right_position` for each shelf of each bay.
     pub shelves: Vec<ShelfCheck>,
@@ -281,13 +285,13 @@ pub struct ShelfCheck {
 /// The displays of a brand: how many were agreed, and how many are on the photos.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DisplayCheck {
-    /// Empty: displays of all brands that have no agreement of their own.
+    /// The brand's name. If it is empty, this entry covers all brands that have no agreement of their own.
     pub brand: String,
     pub agreed: u32,
     pub found: u32,
     /// How many of `found` are certainly different displays. The others may be the same ones on other photos.
     pub certain: u32,
-    /// Why nothing can be said about the agreement. `None`: it was checked.
+    /// Why the displays found could not be checked against the agreed number; `None` if they were checked.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub why_not_checked: Option<WhyNoDisplays>,
 }
@@ -307,7 +311,7 @@ pub enum WhyNoDisplays {
     PhotosMissing,
     /// A display may be on a photo that failed or is not good enough.
     RetakeNeeded,
-    /// Not all photos went through a detector that knows displays.
+    /// Not all photos were processed by a detector that can find displays.
     NotSought,
     /// A display whose brand was not read may be the one that is missing.
     BrandNotRead,
@@ -357,7 +361,7 @@ pub struct PhotoShelf {
     pub task: u64,
     /// The photo's URI without its query.
     pub uri: String,
-    /// Why the photo has no usable result; `None`: it has one, or waits.
+    /// Why the photo has no usable result; `None` if it has a usable result or is still waiting for one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<String>,
     /// `None`: the photo waits or has failed.
@@ -402,7 +406,7 @@ impl Report {
         Report::compare(visit, &photos, shelves, overlaps, basis)
     }
 
-    /// Compares what was read on the distinct photos of a visit with what the customer wants.
+    /// Builds the report by comparing the shelves on the visit's distinct photos with the customer's catalogue.
     fn compare(
         visit: &Visit,
         photos: &[&Photo],

@@ -10,7 +10,7 @@ use crate::seen::Seen;
 pub struct Visit {
     /// The visit's name: the label `visit` of its jobs.
     pub name: String,
-    /// The customer's number of the store; empty: not given.
+    /// The store's number in the customer's own records; empty if none was given.
     pub store: String,
     /// The day on which the visit's first job was opened (UTC). Only catalogue rules that are valid on this day apply.
     pub day: Date,

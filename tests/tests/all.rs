@@ -1,5 +1,5 @@
-//! Tests with real processes on this machine, and the house rules for all files. The tests of this folder are one
-//! binary, so that everything is linked only once.
+//! Tests with real processes on this machine, and checks that all files follow the project's conventions. The tests of
+//! this folder are one binary, so that everything is linked only once.
 
 mod backup;
 mod bad_input;

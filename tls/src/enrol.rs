@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub struct Enrolled {
     /// The new certificate with its key, and the cluster's authorities.
     pub credentials: Credentials,
-    /// For servers only: the authority with which they sign.
+    /// The certificate authority with which servers sign certificates. Only servers receive it.
     pub authority: Option<Authority>,
     /// Addresses at which clients reach the cluster's servers.
     pub servers: Vec<String>,

@@ -23,8 +23,8 @@ pub const EC2: &str = "ec2";
 /// A server's secret begins with this.
 const SERVER: &str = "server-";
 
-/// What somebody needs for a first connection: where the servers are, how to recognise them, and a secret that proves
-/// who asks. As text: `10.0.1.5:7401,10.0.1.6:7401/FINGERPRINT/SECRET`.
+/// What a caller needs for its first connection to a cluster: the servers' addresses, a fingerprint to verify them, and
+/// a secret that identifies the caller. As text: `10.0.1.5:7401,10.0.1.6:7401/FINGERPRINT/SECRET`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Invitation {
     /// Addresses of servers, `host:port`.

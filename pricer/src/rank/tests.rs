@@ -93,9 +93,9 @@ fn each_part_is_its_own_column() {
     let far = stage.price("c5.large", "use1-az1", 18_000);
     let rows = stage.rank().rows;
     let find = |pool: &Pool| rows.iter().find(|row| row.pool == *pool).unwrap();
-    // At one photo a second and 0.036 USD an hour, a thousand photos cost 0.01 USD. Interruptions add 7 ppm: 222 per
-    // million hours, of two minutes each. Failed launches add 926 ppm: one in ten fails, so a machine that runs an hour
-    // needs 1/9 of a retry of 30 s.
+    // At one photo a second and 0.036 USD an hour, a thousand photos cost 0.01 USD. There are 222 interruptions per
+    // million hours, and each wastes two minutes, which adds 7 ppm. One launch in ten fails, so a machine needs 1/9 of
+    // a retry on average. A retry takes 30 s and the machine runs for an hour, which adds 926 ppm.
     let home = find(&near);
     assert_eq!(
         (home.machine_k.0, home.risk_k.0, home.total_k.0),
@@ -193,8 +193,8 @@ fn a_dry_home_or_a_large_saving_moves_photos() {
 
 proptest! {
     /// Each pool's total cost is the sum of its parts, and pools are sorted by that total. At its break-even price, a
-    /// pool costs as much as the best pool in the photos' region; that pool in turn costs as much as the best other
-    /// pool.
+    /// pool costs as much as its reference pool. The reference is the best pool in the photos' region. For that pool
+    /// itself, the reference is the best of all other pools.
     #[test]
     fn totals_and_break_even(prices in prop::collection::vec((0usize..3, 0usize..4, 1_000i64..200_000), 1..12)) {
         let mut stage = stage();

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Position in the replicated log, from 1. 0 means "before the first".
+/// Position of an entry in the replicated log. The first entry has index 1, and 0 means "before the first entry".
 pub type Index = u64;
 /// The id of a log entry as users see it; see [`State::id_of`](crate::state::State::id_of). Later entries have greater
 /// ids. 0 means "before the first".
@@ -53,19 +53,19 @@ id!(
     ReplicaId(u64)
 );
 id!(
-    /// The id of one request from outside to one replica. The replica's caller chooses it. It is unique among the
-    /// requests that are not answered yet.
+    /// Identifies an external request to one replica. The code that passes the request to the replica chooses the id,
+    /// which must be unique among the unanswered requests.
     AskId(u64)
 );
 id!(
-    /// The id of one write that a replica asks its disk store to make, from 1. 0: the store does not confirm this
-    /// write.
+    /// Identifies a write that a replica asks its disk store to make. Ids start at 1. The value 0 marks a write that
+    /// the store does not confirm.
     PersistId(u64)
 );
 id!(
-    /// A launch, which is a committed intent to start machines:
-    /// [`LAUNCHES_PER_PLAN_MAX`](crate::limits::LAUNCHES_PER_PLAN_MAX) × the log index of its plan + its position in
-    /// that plan. Never repeats in a cluster.
+    /// Identifies a launch, which is a committed decision to start machines. The id never repeats in a cluster. It is
+    /// [`LAUNCHES_PER_PLAN_MAX`](crate::limits::LAUNCHES_PER_PLAN_MAX) times the log index of the plan that contains
+    /// the launch, plus the launch's position in that plan.
     LaunchId(u64)
 );
 id!(
@@ -128,8 +128,8 @@ impl fmt::Display for TraceId {
 pub struct Caller {
     /// The name of the caller's environment; empty for the cluster's own commands and for the results of workers.
     pub environment: String,
-    /// The name of the person or program that makes the request. A leader that acts by itself is called `server 2`, for
-    /// example; results have the name of their worker.
+    /// The name of the person or program that makes the request. If a leader acts on its own, this is a name such as
+    /// `server 2`. If a worker reports results, this is the worker's name.
     pub actor: String,
     /// The IP address from which the request came, for the audit log; empty if it is not known. If an admin acts in
     /// another environment, the name of the admin's own environment follows after a space. From version

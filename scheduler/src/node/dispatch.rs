@@ -22,13 +22,13 @@ use crate::store::thread::{JOBS_FOR_WRITES, Read};
 /// Maximum number of a snapshot's or backup's chunks that wait in memory for their receiver.
 const CHUNKS_AHEAD: usize = 4;
 
-/// Size limit for plans that the node's own task computes. A plan's size is the number of job parts that wait for
-/// workers, times the number of workers. A plan of this size takes some tens of microseconds; larger ones are computed
-/// on another thread.
+/// Size limit for plans that are computed on the replica's own thread. A plan's size is the number of job parts that
+/// wait for workers, times the number of workers. A plan of this size takes some tens of microseconds; larger ones are
+/// computed on another thread.
 const PLAN_AT_ONCE: usize = 256;
 
-/// A received snapshot that was passed to the replica's last call, and the channel that reports whether it will be
-/// installed.
+/// A received snapshot that has just been offered to the replica, and the channel that reports whether the snapshot
+/// will be installed.
 pub(super) type Shown = (Aside, oneshot::Sender<bool>);
 
 /// True if this fact says that the cluster has moved to a newer version.
@@ -92,7 +92,8 @@ impl Node {
             let _ = self.reports.send(Told::StopAll);
         }
         for order in orders {
-            // Sending fails if no task for reports runs, as in some tests. The order is then dropped.
+            // Sending fails if the tokio task that makes shelf reports is not running, as in some tests. The request is
+            // then dropped.
             let _ = self.reports.send(Told::Do(order));
         }
         if let Some(seen) = plan {
@@ -305,8 +306,8 @@ impl Node {
         }
     }
 
-    /// Starts the requested backups. The store has by now received all writes of earlier calls, so it will read exactly
-    /// the replica's current state. On a new server without any state, callers wait.
+    /// Starts the requested backups. The store has already received all of the replica's writes, so it will read
+    /// exactly the replica's current state. If this server is new and has no state yet, the requests stay queued.
     pub(super) async fn back_up(&mut self) {
         if self.replica.state().members.is_empty() {
             return self.backups.retain(|answering| !answering.is_closed());
@@ -318,8 +319,8 @@ impl Node {
         }
     }
 
-    /// Makes each call to the cloud on a task of its own. The number of calls is bounded by the number of open
-    /// launches, of machines being ended, and of regions.
+    /// Spawns a tokio task for each call to the cloud. The number of calls is bounded: it depends only on how many
+    /// launches are open, how many machines are being ended, and how many regions there are.
     fn call_cloud(&self, calls: Vec<(CallId, CloudCall)>) {
         for (call, what) in calls {
             let (cloud, control) = (self.cloud.clone(), self.control.clone());

@@ -244,8 +244,8 @@ fn run(ops: Vec<Op>, archive: bool) {
             Op::Apply { count } => model.apply(count, &mut order),
             Op::Compact { behind } => model.compact(behind, &mut order),
             Op::Install { ahead } => {
-                // After the snapshot is installed, this server lacks the digests of skipped entries. Its log is empty:
-                // entries that were not archived before are gone.
+                // Installing a snapshot skips log entries, so this server gets no digests for them. It also empties the
+                // log, so the server keeps only the entries that it has already archived.
                 let (digests, hard) = (model.digests.clone(), model.hard_state.clone());
                 let mut aside = Aside::begin(store.disk()).expect("nothing else is there");
                 for chunk in snapshot_ahead(&mut model, ahead) {

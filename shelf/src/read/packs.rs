@@ -1,8 +1,8 @@
 //! Finds the packs in a row by the words on them. Start with [`packs`].
 //!
-//! Each pack prints its brand, and its other words stand above and below it. So the brands that were read in one column
-//! are one pack, which takes the other words there. Words that are left over are on packs whose brand is not known or
-//! was not read.
+//! Each pack shows a brand name, with its other words above and below that name. So all brand names in one column count
+//! as one pack, and the other words in that column belong to it. Words that are left over are on packs whose brand is
+//! not known or was not read.
 
 use super::index::{Index, Name, Read};
 use super::pack::Pack;
@@ -27,7 +27,7 @@ pub fn packs<'a>(lines: Vec<Line>, index: &'a Index) -> Vec<Pack<'a>> {
     let parts = lines.into_iter().flat_map(|line| line.cut(index));
     let (mut brands, mut others): (Vec<Line>, Vec<Line>) =
         parts.partition(|part| !index.brands(&part.words).is_empty());
-    // Sort each list by text height, largest first, so that large texts begin the packs and small texts join them.
+    // Sort each list by text height, largest first. That way, large texts create the packs and small texts join them.
     let size = |one: &Line, other: &Line| {
         let (one, other) = (one.spot, other.spot);
         other
@@ -66,7 +66,7 @@ pub fn packs<'a>(lines: Vec<Line>, index: &'a Index) -> Vec<Pack<'a>> {
     packs
 }
 
-/// Adds `line` to the first pack in whose column it is, or else begins a new pack.
+/// Adds `line` to the first pack that is in the same column as the line. Creates a new pack if there is none.
 fn join(packs: &mut Vec<Vec<Line>>, line: Line) {
     match packs
         .iter_mut()
@@ -95,9 +95,10 @@ fn pack<'a>(lines: Vec<Line>) -> Option<Pack<'a>> {
 }
 
 impl Line {
-    /// How far the line is from the middle of a brand, in widths of the brand.
+    /// Horizontal distance between the centres of this line and a printed brand name, divided by that name's width.
     fn distance(&self, brand: &Line) -> f64 {
-        // A text that the photo's side cuts off and that lies beside the brand is on the next pack, however near it is.
+        // If this line is cut off by the photo's edge and lies entirely left or right of the brand name, it belongs to
+        // the neighbouring pack, however near it is.
         let is_outside =
             self.is_cut && (self.spot.left > brand.spot.right || self.spot.right < brand.spot.left);
         match is_outside {
@@ -106,7 +107,8 @@ impl Line {
         }
     }
 
-    /// Cuts a line that runs over several packs: before each further brand, or where the same words begin again.
+    /// Splits a line of text that spans several packs into one part per pack. Splits before each brand name except the
+    /// first. If there are fewer than two brand names, splits where the same sequence of words repeats.
     fn cut(self, index: &Index) -> Vec<Line> {
         let words = &self.words;
         let mut cuts: Vec<usize> = index
@@ -129,7 +131,7 @@ impl Line {
         }
         cuts.insert(0, 0);
         cuts.push(words.len());
-        // Each part takes its share of the line's width by its number of letters.
+        // Divide the line's width among the parts in proportion to their numbers of letters.
         let letters = |words: &[Read]| {
             words
                 .iter()

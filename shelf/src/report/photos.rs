@@ -7,8 +7,8 @@ use crate::visit::{Outcome, Photo};
 
 /// The photos of a visit without repetitions, in an order that does not depend on how they arrived.
 ///
-/// Two photos are the same if they have the same URI or the same recorded content, if there is any. If a URI was read
-/// twice with different results, its photo was replaced, and the latest result counts.
+/// Two photos are the same if they have the same URI, or if the recogniser gave the same non-empty result for both. If
+/// a URI was read twice with different results, its photo was replaced, and the latest result counts.
 pub fn distinct(photos: &[Photo]) -> Vec<&Photo> {
     let mut sorted: Vec<&Photo> = photos.iter().collect();
     sorted.sort_by_key(|photo| (&photo.uri, photo.job, photo.task));
@@ -23,8 +23,8 @@ pub fn distinct(photos: &[Photo]) -> Vec<&Photo> {
         .collect()
 }
 
-/// Chooses the photo that counts among those with one URI. If several have the latest result, the first of them counts,
-/// so that sending a photo again changes nothing.
+/// Chooses which of several photos with the same URI the report uses: the one with the latest result. If several have
+/// that same result, chooses the first of them, so that sending a photo again changes nothing.
 fn latest<'a>(same: &[&'a Photo]) -> Option<&'a Photo> {
     let latest = same.iter().max_by_key(|photo| match photo.outcome {
         Outcome::Failed(_) => 0,
@@ -34,7 +34,7 @@ fn latest<'a>(same: &[&'a Photo]) -> Option<&'a Photo> {
     same.iter().find(|photo| photo.outcome == latest.outcome).copied()
 }
 
-/// What was recorded on a photo, in a form that can be sorted.
+/// Turns the recogniser's result for a photo into a sortable key, which is used to detect duplicate photos.
 fn content(seen: &Seen) -> impl Ord {
     let words: Vec<_> = seen
         .words

@@ -40,12 +40,13 @@ pub struct RunArgs {
     pub threads: Option<usize>,
 }
 
-/// The first policy's results if a photo or a boot takes more or less time than was measured or assumed.
+/// One result of the sensitivity check. The check replays the first of the compared policies with photos or boots that
+/// take more or less time than was measured or assumed.
 #[derive(Clone, Debug, Serialize)]
 pub struct Otherwise {
-    /// Which time differs: that of a `photo` or that of a `boot`.
+    /// Which duration was changed: `photo` for the time to process a photo, or `boot` for a machine's boot time.
     pub what: &'static str,
-    /// The time that was played, in percent of the measured or assumed time.
+    /// The changed duration, in percent of the measured or assumed one.
     pub percent: u64,
     pub cost_usd: f64,
     pub late_percent: f64,
@@ -70,14 +71,16 @@ pub struct Played {
     /// Sentences that say how long photos and boots are assumed to take, and who measured that.
     pub sources: Vec<String>,
     pub runs: Vec<Run>,
-    /// What the first policy's results would be without caps, if caps limited its purchases and photos were late.
+    /// The results of replaying the first policy in `runs` without its caps. Set only if caps limited that policy's
+    /// purchases and photos were late.
     pub uncapped: Option<Uncapped>,
-    /// Sentences that say which caps and brakes made the first policy's photos late.
+    /// Sentences that say which caps and brakes made photos late under the first policy in `runs`.
     pub causes: Vec<String>,
-    /// A hint that machines must be kept ready. It is set if machines that are bought on arrival of photos boot too
-    /// late.
+    /// Advice to keep machines ready. It is set if photos were late and machines boot too slowly to be bought only when
+    /// photos arrive.
     pub hurry: Option<String>,
-    /// How much the first policy's results depend on the measured or assumed times.
+    /// The sensitivity check: the results of the first policy in `runs` if photos or boots take more or less time than
+    /// was measured or assumed.
     pub otherwise: Vec<Otherwise>,
     /// What `-o html` shows: charts over time, the reasons for the most expensive launches, and what delayed late
     /// photos.
@@ -139,7 +142,7 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Sentences that say which caps and brakes made the first policy's photos late.
+/// Returns sentences that say which caps and brakes made photos late under the first policy in `runs`.
 fn causes(runs: &[Run], uncapped: Option<&Uncapped>, first: Option<&Policy>) -> Vec<String> {
     let (Some(run), Some(policy)) = (runs.first(), first) else {
         return Vec::new();
@@ -197,7 +200,8 @@ fn show(out: &mut Out, all: &Played) -> io::Result<()> {
     all.otherwise.iter().try_for_each(|one| out.line(&words(one)))
 }
 
-/// Says, for people, what the first policy costs if a photo or a boot takes less or more time.
+/// Formats one result of the sensitivity check as a sentence: the cost and the share of late photos if photos or boots
+/// take more or less time than assumed.
 pub fn words(one: &Otherwise) -> String {
     let what = match one.what {
         "photo" => "a photo takes",

@@ -47,7 +47,8 @@ pub struct SweepArgs {
 struct Tried {
     #[serde(flatten)]
     line: Line,
-    /// True if every cheaper combination has more late photos. Unlike in `frontier`, the median age does not count.
+    /// True if every cheaper combination has more late photos. Unlike `frontier`, this ignores the photos' median
+    /// latency.
     best: bool,
 }
 
@@ -60,10 +61,10 @@ struct Sweep {
     unchanged: Line,
     /// The results of all combinations, sorted by cost.
     tried: Vec<Tried>,
-    /// The policy without changes, and the combinations that no other beats in cost, median age and late photos; sorted
-    /// by cost.
+    /// The original policy and the Pareto frontier, sorted by cost. The frontier has the combinations that no other one
+    /// beats in cost, median latency of photos and late photos.
     frontier: Vec<Choice>,
-    /// What the frontier offers compared with the policy without changes, in words.
+    /// Sentences that compare the combinations in `frontier` with the original policy.
     advice: Vec<String>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// A number for each step. The last value continues for ever.
+/// A series with one number for each time step. The last value holds for all later steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Series {
     /// For each run of equal values, its first step and its value. The first run starts at step 0.

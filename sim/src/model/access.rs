@@ -1,4 +1,5 @@
-//! Who may use the cluster, from the log alone: which certificates are valid, and which secrets can be used.
+//! A reference model of who may use the cluster. It works out from the log alone which certificates are valid and which
+//! secrets can be used.
 
 use std::collections::BTreeMap;
 
@@ -109,7 +110,8 @@ impl Access {
         }
     }
 
-    /// Compares a state with what the log allows, and describes any difference.
+    /// Compares the users, workers and secrets in `state` with those that this model derived from the log. Returns an
+    /// error message if they differ.
     pub(super) fn differs(&self, state: &State) -> Option<String> {
         let (access, now) = (state.access(), state.now());
         let holders = access.holders().map(|(subject, one)| {

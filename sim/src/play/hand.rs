@@ -20,8 +20,8 @@ use crate::rng::Rng;
 const ANSWER: u64 = 20 * MILLISECOND;
 /// The time to fetch a photo, as the simulated worker reports it, in µs. The simulated fetch itself takes no time.
 const FETCH: u64 = 50 * MILLISECOND;
-/// A machine with an interruption notice returns its running photos this long before its end, in µs. Real agents keep
-/// the same margin.
+/// After an interruption notice, a worker hands back its running photos this many µs before EC2 takes its machine. Real
+/// agents keep the same margin.
 const HANDS_BACK: u64 = rebound_agent::machine::limits::NOTICE_MARGIN_US;
 
 /// A photo that the worker processes in a slot: end time, job, task, fence, start time.
@@ -165,8 +165,8 @@ impl Hand {
         says
     }
 
-    /// When the next photo ends, so that there is a result to report. The caller rounds this time up to a whole time
-    /// step, in which several results gather.
+    /// Returns the time at which the next photo finishes and its result can be reported. The caller rounds this time up
+    /// to a whole time step, so that several results are reported together.
     fn reports_at(&self) -> u64 {
         self.running.peek().map_or(u64::MAX, |Reverse(soonest)| soonest.0)
     }
@@ -216,7 +216,7 @@ impl Hand {
         true
     }
 
-    /// Draws the time of one photo, as the `noop` recogniser of real agents does.
+    /// Picks a random duration for one photo, in µs, in the same way as the `noop` recogniser of real agents.
     fn takes(&mut self) -> u64 {
         let took = rebound_agent::runner::noop_takes(self.photo, self.rng.draws());
         u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1)

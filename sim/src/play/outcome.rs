@@ -63,7 +63,7 @@ pub struct Moment {
 pub struct Day {
     /// Cost of machine time on this day, in millionths of USD.
     pub micro_usd: u64,
-    /// Number of late photos in waves that arrived on this day.
+    /// Number of late photos in the waves (bursts of photos) that arrived on this day.
     pub late_photos: u64,
 }
 
@@ -74,17 +74,18 @@ pub struct Outcome {
     pub events: u64,
     /// Number of submitted photos.
     pub photos: u64,
-    /// True if a cap made a purchase smaller, or prevented one that deadlines or a baseline asked for.
+    /// True if a cap reduced a purchase, or blocked a purchase that was needed to meet deadlines or the policy's
+    /// baseline.
     pub capped: bool,
     /// Number of submitted jobs.
     pub jobs: u64,
     /// How many times a submission was rejected. Each one is repeated until it is accepted.
     pub submits_refused: u64,
-    /// Number of photos recorded after their deadline, or never although their job was accepted.
+    /// Number of photos in accepted jobs whose result was recorded after the deadline or not at all.
     pub late_photos: u64,
     /// Number of jobs with at least one late photo.
     pub late_jobs: u64,
-    /// Number of photos in accepted jobs that had no result at the end of the run.
+    /// Number of photos in accepted jobs that had no result at the end of the simulation.
     pub unended: u64,
     /// Total cost of all machines, in millionths of USD.
     pub micro_usd: u64,
@@ -105,7 +106,7 @@ pub struct Outcome {
     pub machines: u64,
     /// Highest number of machines that ran or were starting at the same time.
     pub machines_most: u64,
-    /// Highest number of vCPUs that these machines had at the same time.
+    /// Highest total number of vCPUs of the machines that ran or were starting at the same time.
     pub vcpus_most: u64,
     /// Number of launches committed to the log.
     pub launches: u64,

@@ -1,11 +1,11 @@
-//! Checks whether the calls of clients are linearizable: whether a sequential model allows some order of all calls in
-//! which each takes effect between its beginning and its end. The search is Wing and Gong's, with Lowe's memory of
-//! visited states. Start with [`check`].
+//! Checks whether the calls of clients are linearizable. They are if a sequential model allows some order of all calls
+//! in which each takes effect between its beginning and its end. The search uses Wing and Gong's algorithm, with Lowe's
+//! cache of visited states. Start with [`check`].
 //!
 //! A call without an answer may have taken effect at any time after its beginning, or never. The search leaves it out
-//! where it would change nothing. If several calls without an answer ask the same, the search lets them take effect
-//! only in the order in which they began. Otherwise there would be too many orders to try when a client keeps asking
-//! without an answer.
+//! where it would change nothing. If several unanswered calls have the same question, the search lets them take effect
+//! only in the order in which they began. Otherwise a client that keeps retrying an unanswered call would create too
+//! many orders to try.
 
 use std::collections::BTreeSet;
 
@@ -107,10 +107,10 @@ struct Search<'a, M: Sequential> {
     model: &'a M,
     /// All calls, sorted by their beginnings.
     calls: Vec<&'a Call<M::Ask, M::Answer>>,
-    /// For each call without an answer, the next unanswered call that asks the same: see [`next_of_same`].
+    /// For each call without an answer, the next unanswered call with the same question: see [`next_of_same`].
     next: Vec<Option<usize>>,
-    /// Calls that may still be added to the order. If several unanswered calls ask the same, only the first of them is
-    /// in this set.
+    /// Calls that the search may still add to the sequential order that it is building. If several unanswered calls
+    /// have the same question, only the first of them is in this set.
     left: BTreeSet<usize>,
     /// Identifies the set of calls that were added to the order so far: the XOR of the calls' hashes. Two different
     /// sets collide with a probability of 2^-128.

@@ -1,8 +1,8 @@
-//! Moves tasks that a slow worker had not started by its last report: the tail of its run goes to a worker that would
-//! complete it sooner.
+//! Moves tasks from a slow worker to a worker that would finish them sooner. Only the tail of a run moves: its last
+//! tasks, which the slow worker had not started by its last report.
 //!
-//! A plan either assigns or moves tasks: it moves some only if no worker has room for a waiting one. It sets `more` if
-//! a plan of the other kind may follow.
+//! One plan either assigns waiting tasks or moves assigned tasks, never both. It moves tasks only if no worker has room
+//! for a waiting task. It sets `more` if the next plan may have further tasks to assign or move.
 
 use std::cmp::Reverse;
 
@@ -12,15 +12,16 @@ use crate::limits::{REGIVE_MARGIN, REGIVE_TURN};
 use crate::plan::observe::Observation;
 use crate::plan::observe::tails::Tail;
 
-/// The tasks of a tail that may still move while the plan is made.
+/// Tracks how much of a tail (the unstarted tasks at the end of a run) this plan has not moved yet.
 struct Left<'a> {
     tail: &'a Tail,
-    /// Number of the tail's tasks that have not been moved; they are taken from the end.
+    /// Number of the tail's tasks that have not been moved. Each move takes tasks from the end of the tail.
     count: u64,
 }
 
 impl Left<'_> {
-    /// µs until the task at position `at` of the tail would end at its present worker.
+    /// Time until a task would finish on its present worker, in µs. `at` is the task's offset in the tail, the
+    /// unstarted end of its run.
     fn ends_in(&self, at: u64) -> u64 {
         let tail = self.tail;
         tail.wait
@@ -28,8 +29,9 @@ impl Left<'_> {
             .saturating_add(tail.service)
     }
 
-    /// The first position in the tail from which tasks are worth moving to another worker. `there`: µs until a task
-    /// would end on that worker. A move must save more than [`REGIVE_MARGIN`].
+    /// Returns the offset of the first task in the tail (the unstarted end of a run) that is worth moving to another
+    /// worker. `there` is the time that the other worker needs to finish a task, in µs. A move must save more than
+    /// [`REGIVE_MARGIN`].
     fn worth_from(&self, there: u64) -> u64 {
         let tail = self.tail;
         // The tasks that the worker's slots take next are about to start: leave them with the worker.
@@ -83,7 +85,8 @@ pub fn regive(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
     plan.more |= !plan.regive.is_empty() && (!seen.demand.is_empty() || seen.more_tails);
 }
 
-/// The first worker that would complete the tail's last task sooner, and in how many µs.
+/// Finds the first worker that has room and would finish the last task in `left` sooner than its present worker.
+/// Returns that worker's index in `rooms`, and the time until it would finish the task, in µs.
 fn best_room(seen: &Observation, rooms: &[Room], left: &Left) -> Option<(usize, u64)> {
     let tail = left.tail;
     let each = seen.specs.get(&tail.spec)?;
@@ -99,7 +102,8 @@ fn best_room(seen: &Observation, rooms: &[Room], left: &Left) -> Option<(usize, 
     })
 }
 
-/// Moves the last tasks of a tail to another worker: as many as end sooner there and fit.
+/// Moves tasks from the end of a tail to the worker of `room`. Moves only tasks that would finish sooner there, and no
+/// more than that worker has room for.
 fn move_tails(seen: &Observation, left: &mut Left, room: &mut Room, there: u64, plan: &mut Plan) {
     let tail = left.tail;
     let each = seen.specs.get(&tail.spec).copied().unwrap_or_default();

@@ -174,7 +174,7 @@ pub fn result_key(env: EnvId, job: JobId, task: u64) -> Vec<u8> {
     kept_key(Kept::Results, env, job, task)
 }
 
-/// Key of an attempt that did not end its task. `index` is that of the entry that ended the attempt.
+/// Key of an attempt that did not end its task. `index` is the log index of the entry that ended the attempt.
 pub fn attempt_key(env: EnvId, job: JobId, task: u64, index: Index) -> Vec<u8> {
     let mut key = kept_key(Kept::Attempts, env, job, task);
     index.put(&mut key);

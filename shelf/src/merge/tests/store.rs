@@ -22,7 +22,7 @@ pub struct Store {
     things: Vec<Thing>,
 }
 
-/// What a recogniser found on a photo, and for each facing which thing of the fixture it is.
+/// What a recogniser found on a photo. For each facing found, `truth` has the index of the real object on the fixture.
 pub struct Photo {
     pub shelf: Shelf,
     pub truth: Vec<usize>,

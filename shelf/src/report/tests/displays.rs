@@ -44,7 +44,8 @@ fn visited(catalogue: Catalogue, photos: &[&[&str]]) -> Visited {
     visited
 }
 
-/// By brand: how many displays were found, how many were agreed, and why that was not checked.
+/// Returns for each brand its name, the displays found, the displays agreed, and the reason if the two numbers were not
+/// compared.
 fn found(report: &Report) -> Vec<(&str, u32, u32, Option<WhyNoDisplays>)> {
     let checks = report.displays.iter();
     checks
@@ -124,7 +125,7 @@ fn no_display_is_called_missing_that_may_be_there() {
     blurred.answer(&retake, Verdict::NotPossible);
     assert_eq!(why(&blurred), None);
 
-    // The photo's own result does not say that a detector looked for displays.
+    // Give one photo an empty result. It counts as searched for displays only if another photo of its job was searched.
     let mut elsewhere = checked.clone();
     elsewhere.visit.photos[1].outcome = Outcome::Seen(Seen::default());
     assert_eq!(why(&elsewhere), None, "the other photo of the job was searched");

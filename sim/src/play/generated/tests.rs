@@ -61,7 +61,7 @@ fn every_pool_has_a_price_before_the_first_hour_and_prices_of_its_own() {
     }
 }
 
-/// Fewer pools or hours change no price in the rest of the market.
+/// A market that is generated with fewer pools or hours has the same prices as the matching part of the full market.
 #[test]
 fn a_part_of_a_market_is_the_same_market() {
     for era in [Era::Auction, Era::Modern] {

@@ -1,5 +1,5 @@
-//! Whether a simulation has a queue that announces photos, and which visits (groups of photos that become one job) the
-//! queue announces. Both are drawn with a random generator of their own.
+//! Decides at random whether a simulation has a queue that announces photos, and which visits (groups of photos that
+//! become one job) the queue announces. These choices use a separate random number generator.
 
 use std::fmt;
 
@@ -18,14 +18,15 @@ pub struct Visits {
     pub count: u64,
     /// Maximum number of photos in a visit.
     pub photos: u64,
-    /// All photos of one visit arrive within this time; some are overwritten later.
+    /// All photos of one visit arrive within this many µs. Some of them may be overwritten after that.
     pub within: u64,
     /// A visit is complete once no message about it has arrived for this long.
     pub idle: u64,
 }
 
 impl Visits {
-    /// Draws the visits that a queue announces; `None` if the simulation has no queue. If `needed` is true, it has one.
+    /// Picks at random the visits that a queue announces. Returns `None` if the simulation gets no queue. If `needed`
+    /// is true, the simulation always gets a queue.
     pub fn draw(rng: &mut Rng, needed: bool) -> Option<Visits> {
         (rng.chance(WITH_QUEUE) || needed).then(|| Visits {
             count: rng.within(1, 20),

@@ -2,11 +2,12 @@
 //! gets a few photos a minute is never idle for long enough to be released as an idle one.
 //!
 //! A machine is too large if less than half of its capacity was needed in the last minutes, and smaller machines could
-//! have done its work for half its price or less. The difference in price is wasted. The smaller machines are bought
-//! once this waste exceeds [`TIMES`] times the cost of booting the large machine, because a large machine must be
-//! booted again if more photos come. [`replace`](super::replace) follows the same rule. When the smaller machines work,
-//! the large one is released. If the other machines could have done all of a machine's work, its whole price is wasted.
-//! It is then released without a replacement, once the waste reaches the same threshold.
+//! have done its work for half its price or less. The difference in price is wasted. But a replacement has a cost too:
+//! if more photos come, the cluster must boot a large machine again. So the smaller machines are bought only once the
+//! waste exceeds [`TIMES`] times the cost of that boot. [`replace`](super::replace) follows the same rule. The large
+//! machine is released once the smaller ones are working. If the existing machines could have done all of a machine's
+//! work, its whole price is wasted. It is then released without a replacement, once the waste reaches the same
+//! threshold.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,7 @@ use crate::policy::{BuyingPolicy, WHOLE};
 use crate::state::fleet::machines::EndWhy;
 use crate::types::{Market, MicroUsd, Pool, Time};
 
-/// A large machine is replaced once the money wasted on its unused size exceeds this many times the cost of booting it.
+/// A large machine is replaced once the money wasted on its unused capacity exceeds its boot cost times this factor.
 const TIMES: u64 = 2;
 /// Maximum number of small machines that may replace one large machine.
 const FOR_ONE: u32 = 4;
@@ -65,7 +66,8 @@ impl<'a> Loads<'a> {
     }
 }
 
-/// True if machines with these rates can do a load within a minute and still have the policy's spare percentage left.
+/// True if machines with these rates can process the photos in `load` within a minute, even if the load is increased by
+/// the policy's safety margin (`scaling.spare`).
 fn do_it(rates: &Rates, load: &BTreeMap<&str, u64>, scaling: &BuyingPolicy) -> bool {
     // Assume that the photos of each recogniser are spread over all machines, and take the same share of each machine's
     // time.
@@ -78,7 +80,7 @@ fn do_it(rates: &Rates, load: &BTreeMap<&str, u64>, scaling: &BuyingPolicy) -> b
     all * u128::from(WHOLE + scaling.spare) <= PARTS * u128::from(WHOLE)
 }
 
-/// Raises `rates` by what one machine of a pool can do. `halves`: 2 adds the whole machine, 1 only half of it.
+/// Adds the throughput of one machine of `pool` to `rates`. Pass `halves` = 2 to add all of it, or 1 to add half.
 fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
     for (name, speeds) in &fleet.market.speeds {
         let rate = speeds
@@ -97,8 +99,9 @@ struct Without<'a> {
     long: u64,
 }
 
-/// Busy machines that could be released or replaced: one per pool, the most expensive first. Leaves out machines that
-/// are paid for in advance, and those needed for a floor (a minimum of machines) that the predicate `asked` selects.
+/// Returns busy machines that could be released or replaced: one per pool, the most expensive first. Leaves out
+/// machines that are paid for in advance, and machines that a floor (a minimum of machines) needs. Only floors for
+/// which `asked` returns true are considered.
 fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> bool) -> Vec<Without<'a>> {
     let works = |unit: &&Unit| unit.worker.is_some() && !unit.leaves;
     let paid = paid_for(fleet);
@@ -126,7 +129,8 @@ fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> 
     all.into_iter().take(KINDS).map(without).collect()
 }
 
-/// At most one machine to release, because the other machines could have done its work for the last `Without::long` µs.
+/// Chooses at most one unneeded machine to release. A machine is unneeded if the other machines could have done its
+/// work for the last `Without::long` µs.
 pub fn outgrown(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<LetGo> {
     if fleet.done.is_empty() || fleet.needs.is_empty() {
         return Vec::new();
@@ -152,11 +156,13 @@ struct Smaller<'r, 'a> {
     machines: u32,
     /// Price of all the smaller machines, in millionths of USD an hour.
     price: u64,
-    /// Length of the recent period, in µs, whose load the smaller machines must be able to handle to be bought.
+    /// How far back the load is examined, in µs. The smaller machines are bought only if they could have handled the
+    /// load of this period.
     long: u64,
 }
 
-/// One launch to replace a machine that is too large, unless a machine is on its way.
+/// Plans at most one launch, which replaces a machine that is too large. Plans none while any requested machine has not
+/// joined yet.
 pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
     if fleet.done.is_empty() || fleet.needs.is_empty() || fleet.units.iter().any(comes) {
         return Vec::new();
@@ -190,8 +196,9 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         .collect()
 }
 
-/// The fewest machines of the pool in `row` that can replace the machine `large`. Together they must cost at most half
-/// its price. They must also have been able to do its work for long enough that the saving justifies the replacement.
+/// Finds the fewest machines of the pool in `row` that can replace the machine `large`. Together they must cost at most
+/// half its price. With the other working machines, they must also be able to handle the peak load of a recent period.
+/// That period is as long as the saving would take to pay for the replacement.
 fn smaller<'r, 'a>(
     now: Time,
     fleet: &Fleet,

@@ -2,8 +2,8 @@
 //! that made it.
 //!
 //! All environments share one log, so the log indexes of an environment's entries reveal how much other environments
-//! have written in between. Up to version 6 of the cluster, the ids are log indexes. From version [`IDS`] on, an
-//! entry's id is the time, in µs, since the cluster came to that version, added to the last id at that moment.
+//! have written in between. Up to version 6 of the cluster, the ids are log indexes. From version [`IDS`] on, ids count
+//! time instead. They continue from the last id before the cluster reached that version, and grow by one with every µs.
 //! [`State::apply`] gives no two entries the same time. So an id tells only when its entry was written. Like log
 //! indexes, ids never repeat, and later entries have greater ones.
 

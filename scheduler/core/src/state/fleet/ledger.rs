@@ -2,9 +2,9 @@
 //! the latest when its price changes, and when the machine stops or ends. Queries add the cost that is not booked yet.
 //! Start with [`State::books`] and [`State::pay`].
 //!
-//! The time of a machine's slots that photos used is charged to those photos' environment. All other time is charged to
-//! the environment that the machine was bought or last started for ([`Machine::env`]). If there is none, it is charged
-//! to no environment ([`Books::shared`]).
+//! While a photo occupies a slot of a machine, that slot's time is charged to the photo's environment. All other time
+//! is charged to the environment that the machine was bought or last started for ([`Machine::env`]). If the machine has
+//! no such environment, the time counts as shared cost ([`Books::shared`]).
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -21,7 +21,8 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Time};
 /// The books at an instant, including costs that are not booked yet. Money in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Books {
-    /// The most recent hours that had spending, photos or a bill, the oldest first. The number counts hours since 1970.
+    /// Totals for each recent hour in which money was spent, photos were processed or a bill was recorded, oldest
+    /// first. Each hour is identified by the number of hours since 1970.
     pub hours: Vec<(u64, Hour)>,
     /// Pools in which machines ran, with all that is remembered of each.
     pub pools: Vec<(Pool, PoolRecord)>,
@@ -188,8 +189,8 @@ impl State {
         }
     }
 
-    /// Refunds the cost of an ended machine if the cloud does not charge for it after all. Its volume and address still
-    /// cost money.
+    /// Refunds the booked cost of a spot machine if EC2 took it back so soon after its start that it is free. Its
+    /// volume and its IP address are still charged.
     pub(crate) fn forgive(&mut self, id: &InstanceId) {
         let terms = self.terms();
         let machine = self.machines.get(id).filter(|one| one.is_free(&terms));
@@ -255,8 +256,8 @@ impl State {
     }
 
     /// The machine time that attempts took, in µs: the sum of their durations, divided by the machine's number of
-    /// slots. For successful attempts, the result is at least their number times the instance type's measured time per
-    /// photo. This is for simulations that run faster than real time, where agents report durations that are too short.
+    /// slots. Successful attempts are charged at least the instance type's measured time per photo, on average. This
+    /// minimum is for simulations that run faster than real time, where agents report durations that are too short.
     fn took(&self, ended: &Ended, machine: &Machine) -> u64 {
         let slots = self
             .workers
@@ -287,8 +288,8 @@ impl State {
         }
     }
 
-    /// Refunds money to an environment. `from`: the beginning of the time for which the money was charged. What exceeds
-    /// the environment's cost is subtracted from [`Books::shared`].
+    /// Refunds money to an environment. `from` is the start of the period for which the money was charged. If the
+    /// refund is larger than the environment's cost, the rest is subtracted from [`Books::shared`].
     fn refund(&mut self, env: EnvId, money: u64, from: Time) {
         if money == 0 {
             return;

@@ -49,8 +49,8 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Sets a [`Freeze`], which stops launches and the release of machines to save money. `why` is the reason; `None`
-    /// ends the freeze.
+    /// Sets a [`Freeze`]. During a freeze, the cluster launches no machines and does not try to save money by releasing
+    /// any. `why` is the reason; `None` ends the freeze.
     pub(crate) fn freeze(&mut self, context: &mut Context, why: Option<&String>) -> Result<Reply, Rejected> {
         let (by, at) = (context.by.actor.clone(), context.at);
         let freeze = why.map(|why| Freeze {

@@ -18,7 +18,7 @@ use crate::bench::drill::joined;
 const READS_AT_ONCE: usize = 32;
 /// Number of jobs on one page of the job list.
 const PAGE: u32 = 1_000;
-/// Length of a time window, in µs. Photos are grouped into windows by when their submits were due.
+/// Length of a time window, in µs. Photos are grouped into windows by their job's scheduled submission time.
 pub const WINDOW_US: u64 = 1_000_000;
 
 /// One photo, as the servers recorded it. Times are µs of the wall clock.
@@ -97,14 +97,14 @@ pub fn in_time(photos: &[Photo], from_us: u64, to_us: u64) -> u64 {
     photos.iter().filter(within).count() as u64
 }
 
-/// Quantiles of the times from when a submit was due until its photos started, in ms.
+/// Quantiles of the photos' waiting times, in ms: from the job's scheduled submission time until the photo started.
 pub fn starts(photos: &[Photo]) -> Quantiles {
     Quantiles::of(photos.iter().map(Photo::start_ms).collect(), 1)
 }
 
-/// Groups photos by the second in which their submits were due, from `from_us` on. Returns for each second the 99th
-/// percentile of the time from when the submit was due until the photo started, in ms; `None` for a second without
-/// photos.
+/// Groups photos into windows of one second by their job's scheduled submission time, starting at `from_us`. Returns
+/// for each window the 99th percentile of the wait from that time until the photo started, in ms; `None` for a window
+/// without photos.
 pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
     let mut windows: Vec<Vec<f64>> = vec![Vec::new(); count as usize];
     for photo in photos.iter().filter(|photo| photo.submit_us >= from_us) {

@@ -12,17 +12,18 @@ use super::records;
 use crate::bench::figures::Machine;
 use crate::bench::load::SMALL_TASKS;
 
-/// Least rate of photos done in time under overload, as a share of the peak.
+/// Under overload, the rate of photos done in time must be at least this share of the measured peak rate.
 const GOODPUT_MIN: f64 = 0.9;
-/// Limit for the 99th percentile of the time from when a submit was due until the generator had its refusal, in
-/// milliseconds.
+/// Limit for the 99th percentile of the latency of refusals, in milliseconds. The latency runs from a job's scheduled
+/// submission time until the load generator receives the refusal.
 const REFUSED_MS_MAX: f64 = 50.0;
 /// Maximum memory that a process may hold, in MiB.
 const RSS_MIB_MAX: f64 = 512.0;
 /// The cluster counts as recovered when the p99 wait for photos to start is at most this multiple of the p99 before the
 /// overload.
 const BACK_TIMES: f64 = 1.5;
-/// After the overload, the wait for photos to start must meet the limit [`BACK_TIMES`] for this many seconds in a row.
+/// After the overload, the p99 wait for photos to start must stay within [`BACK_TIMES`] times its value before the
+/// overload. It must do so for this many seconds in a row.
 const BACK_FOR: usize = 10;
 /// Deadline for recovery, in seconds after the overload. The [`BACK_FOR`] seconds of normal latency must end by then.
 const BACK_WITHIN: usize = 30;
@@ -48,8 +49,8 @@ pub struct Report {
     /// Recovery time in seconds: from the end of the overload until photos start with normal latency again, and keep
     /// doing so for [`BACK_FOR`] seconds. `None` if that never happened.
     pub back_after_s: Option<usize>,
-    /// 99th percentile of the time from when a submit was due until its photos started, for each second after the
-    /// overload, in milliseconds.
+    /// For each second after the overload, the 99th percentile of the wait from a job's scheduled submission time until
+    /// its photos started, in milliseconds.
     pub after_p99_ms: Vec<Option<f64>>,
     pub processes: Vec<Process>,
     /// True if all accepted photos were done in the end.
@@ -85,7 +86,7 @@ pub struct Stretch {
 pub struct Process {
     pub name: String,
     pub peak_rss_mib: f64,
-    /// Share of the core that the process used under overload, without its child processes.
+    /// CPU use of this process under overload, as a fraction of one core. Child processes are not counted.
     pub core: f64,
 }
 

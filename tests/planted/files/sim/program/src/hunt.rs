@@ -42,12 +42,12 @@ struct Hunted {
     /// The first seed that found the bug; `None` if no seed did.
     seed: Option<u64>,
     violation: Option<String>,
-    /// The type of record that a consistency check of the cluster's state found wrong, if such a check found the bug.
+    /// If a consistency check of the cluster's state found the bug, the type of the record that failed the check.
     record: Option<&'static str>,
     wall_s: f64,
 }
 
-/// A type of record of the cluster's state, and the bugs that its consistency check found.
+/// The bugs that one consistency check found. The cluster's state has one such check for each type of record.
 #[derive(Serialize)]
 struct Tripped {
     record: &'static str,
@@ -63,7 +63,7 @@ struct Report {
     records: Vec<Tripped>,
 }
 
-/// For each type of record of the cluster's state, the bugs that its consistency check found.
+/// Groups the bugs by the consistency check that found them. The cluster's state has one check for each type of record.
 fn tripped(hunted: &[Hunted]) -> Vec<Tripped> {
     let of = |record| hunted.iter().filter(move |one| one.record == Some(record));
     let records = State::CHECKS.iter().map(|(_, record, _)| *record);
@@ -181,8 +181,8 @@ fn report(ctx: &mut Context, args: &HuntArgs, hunted: Vec<Hunted>) -> Result<Exi
     Ok(if all { Exit::Ok } else { Exit::Failed })
 }
 
-/// Prints each type of record with the bugs that made its own check fail. If no bug made a check fail, nothing shows
-/// that the check works.
+/// Prints a table with each type of record and the bugs that the consistency check for that type found. A check that
+/// found no bug is not proven to work.
 fn tell_records(out: &mut Out, records: &[Tripped], some: bool) -> io::Result<()> {
     let columns = [("RECORD", Align::Left), ("ITS CHECK FOUND", Align::Left)];
     let mut table = Table::new(&columns);
