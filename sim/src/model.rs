@@ -63,6 +63,10 @@ pub struct Model {
     keys: BTreeMap<(String, Vec<u8>), (JobId, Time)>,
     /// Bytes that the cluster keeps for each job and its photos. They count for the limit `open_bytes_max`.
     bytes: BTreeMap<JobId, u64>,
+    /// The sum of `bytes`. Summing anew for each submit would make an audit quadratic in the number of jobs.
+    all_bytes: u64,
+    /// The sum of `tasks`, kept for the same reason.
+    all_tasks: u64,
     /// For each job, one more than the highest task index that was ever assigned. First attempts are assigned in order.
     fresh: BTreeMap<JobId, u64>,
     /// The worker that holds each task, and the fence (the log index of the assignment).
@@ -126,10 +130,8 @@ impl Model {
             Command::Append { job, offset, photos } if self.takes_photos(*job) => {
                 let bytes = bytes_of(photos);
                 let room = self.has_room(&entry.by.environment, photos.len(), bytes);
-                let tasks = self.tasks.get_mut(job).expect("known");
-                if *offset == *tasks && room {
-                    *tasks += photos.len();
-                    *self.bytes.entry(*job).or_default() += bytes;
+                if *offset == self.tasks[job] && room {
+                    self.grow(*job, photos.len(), bytes);
                     self.photos_came(*job, *offset, photos.len());
                 }
             }
@@ -201,8 +203,7 @@ impl Model {
         }
         self.environments.insert(job, environment.clone());
         self.keys.insert(key, (job, self.clock.now));
-        self.tasks.insert(job, open.photos.len());
-        self.bytes.insert(job, bytes);
+        self.grow(job, photos, bytes);
         let close_at = Time(self.clock.now.0 + self.settings.open_for);
         self.close_at.insert(job, close_at);
         let lasts = match open.deadline {
@@ -339,13 +340,20 @@ impl Model {
         own.map(|(job, _)| job)
     }
 
+    /// Adds photos and their bytes to a job, and to the sums of all jobs.
+    fn grow(&mut self, job: JobId, photos: u64, bytes: u64) {
+        *self.tasks.entry(job).or_default() += photos;
+        *self.bytes.entry(job).or_default() += bytes;
+        self.all_tasks += photos;
+        self.all_bytes += bytes;
+    }
+
     /// Whether `more` photos with `bytes` bytes may be added. There are limits on waiting photos (for the environment
     /// and for the cluster) and on kept bytes.
     fn has_room(&self, environment: &str, more: u64, bytes: u64) -> bool {
-        let kept: u64 = self.bytes.values().sum();
-        // `kept` includes the bytes of ended jobs, which do not count for the limit. Summing without them is slower, so
-        // do that only if the limit seems to be exceeded.
-        if kept + bytes > self.settings.open_bytes_max {
+        // The sums include ended jobs, which do not count for the limits. Summing without them is slow, so do that only
+        // if a limit seems to be exceeded.
+        if self.all_bytes + bytes > self.settings.open_bytes_max {
             let live = self.bytes.iter().filter(|(job, _)| !self.is_over(**job));
             if live.map(|(_, bytes)| bytes).sum::<u64>() + bytes > self.settings.open_bytes_max {
                 return false;
@@ -353,7 +361,7 @@ impl Model {
         }
         let own_most = self.allotment(environment).waiting;
         let most = own_most.min(self.settings.photos_waiting_max);
-        if more == 0 || self.tasks.values().sum::<u64>() + more <= most {
+        if more == 0 || self.all_tasks + more <= most {
             return true;
         }
         let own = self.waiting(self.of(environment));
