@@ -33,15 +33,15 @@ const INSTRUCTIONS: [&str; 5] = ["avx512_vnni", "avx_vnni", "amx_int8", "asimddp
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Int8 {
-    /// If the processor has instructions for 8-bit integers, and a check at the start finds that the models are faster
-    /// and read the same.
+    /// If the machine has no GPU, its processor has instructions for 8-bit integers, and a check at the start finds
+    /// that the quantised models are faster and give the same results.
     #[default]
     Auto,
     /// Without a check.
     Always,
     /// Never.
     Never,
-    /// If they read the same, on any processor and at any speed. For tests, which must not depend on either.
+    /// If the quantised models give the same results, on any processor and at any speed. Tests use this value.
     #[value(hide = true)]
     Equal,
 }
