@@ -42,7 +42,7 @@ pub enum Command {
     Server(cmd::server::ServerArgs),
     /// Run a whole cluster on this machine, send a burst of photos through it, and print its figures
     Dev(Box<rebound_dev::command::DevArgs>),
-    /// Measure a cluster of real processes on this machine: throughput, latency, queue, failover, reports
+    /// Measure a cluster of real processes on this machine: throughput, latency, queue, failover, agents, reports
     Bench(Other),
     /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,
     /// overload, soak, upgrade

@@ -203,6 +203,15 @@ fn what_cannot_be_run_is_refused() {
 }
 
 #[test]
+fn all_agents_reconnect_after_each_kill() {
+    let figures = bench(&["agents", "--workers", "5", "--kills", "2"]);
+    assert_eq!(figures["reconnected_ms"].as_array().map(Vec::len), Some(2));
+    for time in ["/first_photo_ms", "/reconnected_ms/0", "/reconnected_ms/1"] {
+        assert!(number(&figures, time) > 0.0, "{figures}");
+    }
+}
+
+#[test]
 fn all_visits_get_their_reports() {
     let figures = bench(&["reports", "--visits", "6", "--products", "500"]);
     assert_eq!(

@@ -82,7 +82,7 @@ impl Secrets {
 
 impl House {
     /// Gives all agents one invitation, with which each gets its certificate at its first start.
-    pub(super) async fn invite_workers(&mut self) -> Result<(), Failure> {
+    pub async fn invite_workers(&mut self) -> Result<(), Failure> {
         self.invite(self.agents.len() as u32).await?;
         if let Some(file) = self.invitation() {
             let file = file.display().to_string();

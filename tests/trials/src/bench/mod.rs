@@ -1,6 +1,7 @@
 //! `rebound bench`: measures servers and agents that run as real processes on loopback. `docs/BENCHMARKS.md` says what
 //! each figure means.
 
+pub mod agents;
 pub mod collect;
 mod command;
 pub mod drill;

@@ -4,6 +4,7 @@ use clap::Subcommand;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 
+use crate::bench::agents::{self, AgentsArgs};
 use crate::bench::failover::{self, FailoverArgs};
 use crate::bench::latency::{self, LatencyArgs};
 use crate::bench::queue::{self, QueueArgs};
@@ -21,6 +22,8 @@ pub enum BenchCommand {
     Queue(QueueArgs),
     /// The leader killed again and again: how long no writes are taken, and whether anything is lost
     Failover(FailoverArgs),
+    /// How soon a new agent does its first photo, and how soon many agents reconnect after the leader is killed
+    Agents(AgentsArgs),
     /// Reports of shelf visits: one alone, and many that are due at the same moment
     Reports(ReportsArgs),
 }
@@ -32,6 +35,7 @@ pub async fn run(ctx: &mut Context, command: BenchCommand) -> Result<Exit, Failu
         BenchCommand::Latency(args) => latency::run(ctx, args).await,
         BenchCommand::Queue(args) => queue::run(ctx, args).await,
         BenchCommand::Failover(args) => failover::run(ctx, args).await,
+        BenchCommand::Agents(args) => agents::run(ctx, args).await,
         BenchCommand::Reports(args) => reports::run(ctx, args).await,
     }
 }

@@ -1,0 +1,149 @@
+//! `rebound bench agents`: measures how soon a new agent completes its first photo, and how soon many agents are
+//! connected to the next leader after the leader is killed. All connections use TLS. Start with [`run`].
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use rebound_console::context::Context;
+use rebound_console::exit::{Exit, Failure};
+use rebound_console::output::{Align, Table};
+use rebound_core::limits::WORKERS_MAX;
+use rebound_dev::local::{DataDir, House, Layout, Quantiles, asked, round};
+use rebound_proto::v1::JobSpec;
+use rebound_scheduler::config::TlsMode;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::figures::Machine;
+use super::fill::submit_small;
+use super::load::{JobPart, Photos};
+use super::scrape::Scrape;
+use super::yardstick::ms;
+use super::{QUIET_WITHIN, or_logs};
+
+/// Interval for polling the leader's number of streams.
+const POLL: Duration = Duration::from_millis(20);
+
+/// Options of `rebound bench agents`.
+#[derive(Clone, Debug, Args)]
+pub struct AgentsArgs {
+    /// Number of agents; each is a process of its own
+    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=WORKERS_MAX as u64))]
+    pub workers: u64,
+    /// Number of times that the leader is killed
+    #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u64).range(1..))]
+    pub kills: u64,
+    /// Folder for the data of all processes; a temporary one if not given
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+}
+
+/// The results of `rebound bench agents`. Times are in milliseconds.
+#[derive(Debug, Serialize)]
+struct Figures {
+    bench: &'static str,
+    machine: Machine,
+    workers: u64,
+    /// Time from the start of an agent without a certificate until the client knows that its first photo is done.
+    first_photo_ms: f64,
+    /// For each kill: the time from the kill until all agents have a stream to the new leader. The leader updates
+    /// that count twice a second, so the time can be up to 500 ms too long.
+    reconnected_ms: Vec<f64>,
+}
+
+/// Runs `rebound bench agents`.
+pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
+    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let machine = Machine::here(dir.path());
+    let layout = Layout {
+        cluster: "bench".into(),
+        servers: 3,
+        workers: args.workers,
+        slots: 1,
+        tls: TlsMode::Required,
+        ..Layout::default()
+    };
+    let mut house = House::start(&layout, dir.path()).await?;
+    let measured = measure(&mut house, &args).await;
+    house.stop().await;
+    let (first_photo_ms, reconnected_ms) = or_logs(ctx, dir, measured)?;
+    let figures = Figures {
+        bench: "agents",
+        machine,
+        workers: args.workers,
+        first_photo_ms,
+        reconnected_ms,
+    };
+    ctx.out.one(&figures, |out, figures| {
+        let all = Quantiles::of(figures.reconnected_ms.clone(), 0);
+        let mut table = Table::new(&[("AGENTS", Align::Left), ("MS", Align::Right)]);
+        for (what, ms) in [
+            ("from an agent's start to its first photo", figures.first_photo_ms),
+            ("from the kill until all have reconnected, median", all.p50),
+            ("from the kill until all have reconnected, longest", all.max),
+        ] {
+            table.row([what.to_owned(), format!("{ms:.0}")]);
+        }
+        out.table(&mut table)
+    })?;
+    Ok(Exit::Ok)
+}
+
+/// Returns [`Figures::first_photo_ms`] and [`Figures::reconnected_ms`].
+async fn measure(house: &mut House, args: &AgentsArgs) -> Result<(f64, Vec<f64>), Failure> {
+    house.leader(QUIET_WITHIN).await?;
+    house.invite_workers().await?;
+    let first_photo = first_photo(house).await?;
+    for at in 1..args.workers as usize {
+        house.start_agent(at)?;
+    }
+    let mut reconnected = Vec::new();
+    for _ in 0..args.kills {
+        house.quiet(QUIET_WITHIN).await?;
+        let leader = all_connected(house, args.workers).await?;
+        let killed = Instant::now();
+        house.kill_server(leader);
+        all_connected(house, args.workers).await?;
+        reconnected.push(round(ms(killed.elapsed()), 1));
+        house.all_up()?;
+    }
+    Ok((round(first_photo, 1), reconnected))
+}
+
+/// Submits one photo, and starts the first agent. Returns the time from that start until the job is done, in ms.
+async fn first_photo(house: &mut House) -> Result<f64, Failure> {
+    let client = house.client();
+    let spec = JobSpec {
+        recogniser: "noop".into(),
+        ..JobSpec::default()
+    };
+    let job = submit_small(&client, &Photos::Numbered, JobPart { first: 0, count: 1 }, &spec)
+        .await
+        .map_err(asked("submit"))?;
+    let started = Instant::now();
+    house.start_agent(0)?;
+    let done = tokio::time::timeout(QUIET_WITHIN, client.wait_for(job)).await;
+    done.map_err(|_| Failure::timeout("the first photo was not done in time"))?
+        .map_err(asked("watch"))?;
+    Ok(ms(started.elapsed()))
+}
+
+/// Waits until there is a leader to which all agents have a stream. Returns the leader's index.
+async fn all_connected(house: &mut House, agents: u64) -> Result<usize, Failure> {
+    let until = Instant::now() + QUIET_WITHIN;
+    loop {
+        let (leader, _) = house.leader(QUIET_WITHIN).await?;
+        let streams = Scrape::of(house.http(leader)).await?.count("rebound_streams");
+        if streams >= agents {
+            return Ok(leader);
+        }
+        if Instant::now() > until {
+            return Err(Failure::timeout(format!(
+                "only {streams} of {agents} agents have connected to the leader"
+            )));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
