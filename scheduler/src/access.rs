@@ -109,7 +109,7 @@ impl Known {
             return Err("the access of this user was revoked; ask an admin".to_owned());
         }
         // A certificate's serial number is the id of the log entry that ordered it, or 0 if no entry did. A certificate
-        // with serial 0 counts only if its validity begins after the holder's record was created.
+        // with serial 0 counts only if its validity begins after `holder.made`, such as a user's last change of role.
         let is_current = match certificate.serial {
             0 => certificate.from > time(holder.made),
             serial => serial >= holder.since,

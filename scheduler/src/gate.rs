@@ -1,7 +1,7 @@
 //! Who may make which call. [`RULES`] lists every call with its rule; a call without a rule is refused. [`Gate`]
 //! authenticates the caller and applies the rule. If the caller has credentials, the gate overwrites the name and the
 //! environment in the request's metadata with those from the credentials; only admins may act in another environment.
-//! So handlers can rely on the name and the environment in the metadata.
+//! So handlers use the name and the environment in the metadata. Those of a [`Principal::Local`] are not checked.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};

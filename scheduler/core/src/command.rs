@@ -385,7 +385,7 @@ pub struct Spec {
     pub drop_late: bool,
     /// The region of the photos' bucket; empty: unknown. Transfer to a machine in another region costs money.
     pub region: String,
-    /// How much to pay for finishing a thousand photos one minute sooner; `None`: the buying policy's value applies.
+    /// What it is worth to finish a thousand photos one minute sooner; `None`: the buying policy's value applies.
     pub minute: Option<MicroUsd>,
 }
 

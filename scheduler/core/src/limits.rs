@@ -24,9 +24,10 @@ pub const WORKER_LEASE: u64 = 10 * SECOND;
 pub const FAILOVER_GRACE: u64 = 60 * SECOND;
 /// Shortest worker lease that can be set, in µs: two heartbeats of a worker.
 pub const WORKER_LEASE_MIN: u64 = 2 * WORKER_HEARTBEAT;
-/// How long a suspect photo waits after its worker was lost, before another worker gets it, in µs. This is both the
-/// default and the minimum. An agent that hears no leader stops such a photo after 10 s. The other 20 s allow for
-/// messages in flight, clock differences, and the time that the recogniser's process takes to exit.
+/// How long a suspect photo (its recogniser crashed or timed out earlier) waits after its worker was lost, before
+/// another worker gets it, in µs. This is both the default and the minimum. An agent that hears no leader stops such a
+/// photo after 10 s. The other 20 s allow for messages in flight, clock differences, and the time that the recogniser's
+/// process takes to exit.
 pub const SUSPECT_WAIT: u64 = 30 * SECOND;
 /// How long a job may stay open by default before the cluster closes it, in µs.
 pub const OPEN_FOR: u64 = 15 * 60 * SECOND;
@@ -111,7 +112,8 @@ pub const CREDIT_TASKS_MAX: u32 = 4_096;
 /// Number of log entries that are written between a worker's result and its new work: one with the result, and one with
 /// the plan. Each is assumed to take as long as the worker waits for the answer to a result.
 pub const TURN_ANSWERS: u64 = 2;
-/// Maximum number of times that a task is moved to a faster worker. The count survives a change of leader.
+/// Maximum number of times that a task is moved to a worker that would finish it sooner. The count survives a change of
+/// leader.
 pub const REGIVES_MAX: u32 = 3;
 /// Maximum number of pieces (parts of runs) that one plan takes back from workers to move them to other workers. A plan
 /// that stops at this limit sets `Plan::more`.
@@ -387,8 +389,8 @@ pub const CALL_BACKOFF_MAX: u64 = 60 * SECOND;
 /// quarter of what EC2 allows an account for `CreateFleet`, because others use the account too (EC2 developer guide,
 /// "Request throttling").
 pub const LAUNCH_CALLS: (u64, u64) = (12, 1_250);
-/// Rate limit of calls that start stopped machines in one region: the burst size, and the initial rate in calls per 1
-/// 000 s. This is all that EC2 allows an account, because photos are already waiting for these machines, and other
+/// Rate limit of calls that start stopped machines in one region: the burst size, and the initial rate in calls per
+/// 1 000 s. This is all that EC2 allows an account, because photos are already waiting for these machines, and other
 /// users of the account rarely make such calls.
 pub const START_CALLS: (u64, u64) = (5, 2_000);
 /// Highest rate of launch or start calls, in calls per 1 000 s.
@@ -544,7 +546,7 @@ pub struct Limits {
     pub snapshot_log_bytes: usize,
     /// Once the log has more bytes than this, its applied entries are deleted, on disk too; see [`LOG_CACHE_BYTES`].
     pub log_cache_bytes: usize,
-    /// Once a log entry has this many results, it takes no further worker's message; see [`RESULTS_PER_REPORT_MAX`].
+    /// Once a log entry has this many results, it takes no further `Report`; see [`RESULTS_PER_REPORT_MAX`].
     pub entry_results: usize,
     /// Maximum number of jobs that a leader plans for while they are proposed but not yet applied; see [`COMING_MAX`].
     pub coming: usize,
