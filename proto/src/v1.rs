@@ -43,10 +43,10 @@ pub struct Refusal {
     pub leader: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub retry_after_us: u64,
-    /// After an append that left a gap: the offset that the server expects.
+    /// If an append was refused because it would leave a gap in the job's photos: the offset that the server expects.
     #[prost(uint64, tag = "6")]
     pub expected_offset: u64,
-    /// For KIND_QUOTA: when there may be room again; 0: unknown.
+    /// For KIND_QUOTA: when the quota may allow the request again; 0: unknown.
     #[prost(uint64, tag = "7")]
     pub retry_at_us: u64,
     /// Current use of the limit that was reached. Set for KIND_QUOTA, and for KIND_OVERLOADED if a limit of the whole
@@ -75,8 +75,7 @@ pub mod refusal {
         Unspecified = 0,
         /// This server is not the leader; `leader` is the leader's address, if known.
         NotLeader = 1,
-        /// The request breaks a rule; `field` names the part at fault, if it is known. Repeating the call at once does not
-        /// help.
+        /// The request is invalid; `field` names the invalid part, if it is known. An immediate retry does not help.
         Rejected = 2,
         /// The request contradicts what the cluster already has: for example, its idempotency key was used before with
         /// different content.
@@ -86,7 +85,7 @@ pub mod refusal {
         /// the current use and `limit` the maximum. Callers who may see only their own environment do not get these three.
         Overloaded = 5,
         /// The outcome is unknown, for example because leadership was lost during the call. Repeat the call with the same
-        /// key.
+        /// idempotency key.
         Unknown = 6,
         Denied = 7,
         /// The request's own time limit passed. The request had no effect and never will.
@@ -174,7 +173,8 @@ pub enum Cause {
     Crashed = 3,
     /// The recogniser did not answer within the photo's time limit and was killed.
     Timeout = 4,
-    /// The recogniser reported an error or gave no valid answer, or the worker does not have it as the job wants it.
+    /// The recogniser reported an error or gave no valid answer, or the worker lacks the recogniser in the version that
+    /// the job requires.
     Recogniser = 5,
     /// The result exceeded the size limit. Never retried.
     ResultTooLarge = 6,
@@ -286,14 +286,14 @@ pub struct PeerHello {
     pub protocol_min: u32,
     #[prost(uint32, tag = "6")]
     pub protocol_max: u32,
-    /// The sender's address for other servers. The receiver may not know it yet, if it has not applied the entry that
-    /// added the sender.
+    /// The address at which other servers reach the sender. The receiver may not know this address yet, if it has not
+    /// applied the log entry that added the sender.
     #[prost(string, tag = "7")]
     pub peer_address: ::prost::alloc::string::String,
     /// The sender's address for clients and agents.
     #[prost(string, tag = "8")]
     pub client_address: ::prost::alloc::string::String,
-    /// The incarnation of the receiver's data directory, according to the sender's state; 0: not known yet.
+    /// The random id (`incarnation`) that the sender's state records for the receiver's data directory; 0: not known yet.
     #[prost(uint64, tag = "9")]
     pub to_incarnation: u64,
     /// Name of the sender's build.
@@ -308,18 +308,19 @@ pub struct PeerHello {
     /// Cluster version at which the sender runs.
     #[prost(uint32, tag = "13")]
     pub version: u32,
-    /// Drawn at random at each start of the process, to reveal two processes that run on copies of one data directory. If
-    /// it is 0, the build does not draw one.
+    /// A random number drawn at each start of the sender's process. It reveals two processes that run on copies of one
+    /// data directory. 0: the sender's build does not send this number.
     #[prost(uint64, tag = "14")]
     pub boot: u64,
-    /// The address on which the sender really listens, whatever the cluster has recorded; for people.
+    /// The address on which the sender really listens, which may differ from the one that the cluster has recorded. It is
+    /// only shown to people.
     #[prost(string, tag = "15")]
     pub listens: ::prost::alloc::string::String,
     /// What the sender's wall clock shows, in µs since 1970; 0: the build does not say.
     #[prost(uint64, tag = "16")]
     pub wall_us: u64,
 }
-/// Why a hello was refused permanently. Sent in the details of the gRPC status.
+/// Why a server permanently refused another server's hello message. Sent in the details of the gRPC status.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerRefusal {
     #[prost(enumeration = "peer_refusal::Kind", tag = "1")]
@@ -343,7 +344,7 @@ pub mod peer_refusal {
         Unspecified = 0,
         /// The caller was removed from the cluster.
         Removed = 1,
-        /// The cluster knows the caller's id with another data directory.
+        /// The cluster has recorded a different data directory for the caller's server id.
         OtherDisk = 2,
         /// The cluster runs at a version that the caller's build does not support.
         OtherVersion = 3,
@@ -389,7 +390,7 @@ pub struct RaftFrame {
 pub struct NotedDigest {
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// 16 bytes, as in `StatusReply.digest`.
+    /// Hash of the replicated state: 16 bytes, as in `StatusReply.digest`.
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
 }
@@ -427,7 +428,8 @@ pub struct SnapshotChunk {
     pub number: u64,
     #[prost(message, repeated, tag = "3")]
     pub pairs: ::prost::alloc::vec::Vec<SnapshotPair>,
-    /// xxh3 over all pairs of the chunk, in order: family, length of the key, key, length of the value, value.
+    /// xxh3 hash over all pairs of the chunk, in order. For each pair it covers the column family, the key's length, the
+    /// key, the value's length and the value.
     #[prost(uint64, tag = "4")]
     pub checksum: u64,
     #[prost(bool, tag = "5")]
@@ -471,7 +473,7 @@ pub struct RelayHead {
     pub environment: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub actor: ::prost::alloc::string::String,
-    /// The machine that the agent's certificate names; empty: the agent has none.
+    /// The machine that the agent's certificate names; empty: the agent has no certificate.
     #[prost(string, tag = "3")]
     pub machine: ::prost::alloc::string::String,
     /// The agent's IP address.
@@ -1000,8 +1002,8 @@ pub struct Label {
 pub struct JobSpec {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Name of a recogniser as installed on workers. `name@hex` also pins the sha256 of its manifest, or the
-    /// beginning of it, in lower case.
+    /// Name of a recogniser as installed on workers. The form `name@hex` also requires that the sha256 of the recogniser's
+    /// manifest begins with `hex`, in lower case.
     #[prost(string, tag = "2")]
     pub recogniser: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
@@ -1018,26 +1020,26 @@ pub struct JobSpec {
     pub max_attempts: u32,
     #[prost(message, repeated, tag = "9")]
     pub labels: ::prost::alloc::vec::Vec<Label>,
-    /// Give no photo to a worker after its deadline: it fails with CAUSE_DROPPED.
+    /// True: a photo whose deadline has passed is not assigned to a worker, but fails with CAUSE_DROPPED.
     #[prost(bool, tag = "10")]
     pub drop_late: bool,
     /// Region of the photos' bucket, for example eu-central-1. Machines are bought there unless another region is
     /// cheaper by at least `Policy.away_saving`, with the transfer of the photos included. Empty: unknown.
     #[prost(string, tag = "11")]
     pub region: ::prost::alloc::string::String,
-    /// As `Policy.minute_micro_usd`, for the photos of this job; absent: the value of the environment or of the policy.
-    /// Counts for at most four times that value. Needs cluster version 7.
+    /// What it is worth to get a thousand of this job's photos one minute sooner. The default is the environment's value,
+    /// or else `Policy.minute_micro_usd`. Capped at four times the default. Needs cluster version 7.
     #[prost(uint64, optional, tag = "12")]
     pub minute_micro_usd: ::core::option::Option<u64>,
-    /// When the whole job should be done. If the job is not closed when it is opened, `deadline_in_us` counts for each
-    /// photo from its arrival. This is no time limit for calls.
+    /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
+    /// for each photo, from its arrival. The deadline is not a timeout for API calls.
     #[prost(oneof = "job_spec::Deadline", tags = "5, 6")]
     pub deadline: ::core::option::Option<job_spec::Deadline>,
 }
 /// Nested message and enum types in `JobSpec`.
 pub mod job_spec {
-    /// When the whole job should be done. If the job is not closed when it is opened, `deadline_in_us` counts for each
-    /// photo from its arrival. This is no time limit for calls.
+    /// When the whole job should be done. If the job is created open for more photos, `deadline_in_us` counts separately
+    /// for each photo, from its arrival. The deadline is not a timeout for API calls.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Deadline {
         #[prost(uint64, tag = "5")]
@@ -1048,7 +1050,7 @@ pub mod job_spec {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Photo {
-    /// `file:///path`, or with the agents' option `--allow-url` also `<https://…`,> `<http://…`> and `s3://bucket/key`.
+    /// `file:///path`. Agents started with `--allow-url` also accept `<https://…`,> `<http://…`> and `s3://bucket/key`.
     #[prost(string, tag = "1")]
     pub uri: ::prost::alloc::string::String,
 }
@@ -1067,7 +1069,7 @@ pub struct OpenRequest {
     /// The list of photos is complete: the job accepts no more.
     #[prost(bool, tag = "5")]
     pub close: bool,
-    /// 16 bytes chosen by the caller; empty: the server draws one. Log lines and events of the job contain it.
+    /// Appears in the job's log lines and events. 16 bytes chosen by the caller; empty: the server picks random bytes.
     #[prost(bytes = "bytes", tag = "6")]
     pub trace_id: ::prost::bytes::Bytes,
 }
@@ -1084,7 +1086,7 @@ pub struct OpenReply {
     pub placeable: bool,
     #[prost(bytes = "bytes", tag = "5")]
     pub trace_id: ::prost::bytes::Bytes,
-    /// The idempotency key was known: this is the job that it created earlier.
+    /// True: an earlier request had the same idempotency key, and the reply names the job that it created.
     #[prost(bool, tag = "6")]
     pub repeated: bool,
     #[prost(message, optional, tag = "7")]
@@ -1093,13 +1095,13 @@ pub struct OpenReply {
 /// Estimates when an unfinished job will finish.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Outlook {
-    /// Unfinished photos of the same environment that go before this job's.
+    /// Number of unfinished photos in the same environment that are queued ahead of this job's photos.
     #[prost(uint64, tag = "1")]
     pub ahead: u64,
-    /// When the photos submitted so far will be finished; 0: unknown, because no worker has measured such photos yet.
+    /// When the photos submitted so far will be finished; 0: unknown, because no worker has timed such photos yet.
     #[prost(uint64, tag = "2")]
     pub expected_done_us: u64,
-    /// The estimate is after the job's deadline.
+    /// True: `expected_done_us` is after the job's deadline.
     #[prost(bool, tag = "3")]
     pub too_late: bool,
 }
@@ -1183,7 +1185,7 @@ pub struct Job {
     /// Deadline of the photos that were accepted last, as an instant; 0: none.
     #[prost(uint64, tag = "13")]
     pub deadline_us: u64,
-    /// Identifies the last change: it is greater after each one.
+    /// Identifies the job's last change. The value increases with each change.
     #[prost(uint64, tag = "14")]
     pub changed: u64,
     #[prost(bytes = "bytes", tag = "15")]
@@ -1203,7 +1205,7 @@ pub struct Job {
     /// Photos that were dropped because their deadline had passed; included in `late` and `failed`.
     #[prost(uint64, tag = "32")]
     pub dropped: u64,
-    /// May be set in answers to `Get`, `Watch` and `Close` for unfinished jobs.
+    /// An estimate of when the job will finish. May be set in answers to `Get`, `Watch` and `Close` for unfinished jobs.
     #[prost(message, optional, tag = "33")]
     pub outlook: ::core::option::Option<Outlook>,
     /// Cost of the machine time that the job's attempts used on machines bought by the cluster, in millionths of USD.
@@ -1215,8 +1217,8 @@ pub struct JobReply {
     #[prost(message, optional, tag = "1")]
     pub job: ::core::option::Option<Job>,
 }
-/// Lists jobs. If several of the filters `name`, `labels` and `states` are set, a job must match all of them. A server
-/// of an earlier version ignores the filters and returns all jobs, so check the answer.
+/// Lists jobs. If several of the filters `name`, `labels` and `states` are set, a job must match all of them. Older
+/// servers ignore the filters and return all jobs, so clients should also filter the reply.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListRequest {
     #[prost(uint64, tag = "1")]
@@ -1280,7 +1282,7 @@ pub struct TaskResult {
     /// The recogniser's answer (JSON), or the error message.
     #[prost(bytes = "bytes", tag = "5")]
     pub output: ::prost::bytes::Bytes,
-    /// Log index of the entry that assigned the attempt; 1 for callers who may see only their own environment.
+    /// Log index of the entry that assigned the attempt. Callers who may see only their own environment get 1 instead.
     #[prost(uint64, tag = "6")]
     pub given: u64,
     #[prost(uint64, tag = "7")]
@@ -1314,7 +1316,7 @@ pub struct TaskReply {
     #[prost(string, tag = "4")]
     pub state: ::prost::alloc::string::String,
     /// Log index of the entry that assigned the task; 0: the task is not assigned. Callers who may see only their own
-    /// environment get 1 for any other index.
+    /// environment get 1 instead of the real index of an assigned task.
     #[prost(uint64, tag = "5")]
     pub given: u64,
     /// The worker that holds the task; 0: the task is not assigned.
@@ -1423,8 +1425,8 @@ pub struct StatusReply {
     /// Submits and appends that this server has refused since its start because a limit of the cluster was reached.
     #[prost(uint64, tag = "35")]
     pub refused_full: u64,
-    /// Requests that this server has refused since its start because too many were open, or because log entries waited to
-    /// be written.
+    /// Requests that this server has refused since its start because too many requests were in progress, or because it had
+    /// a backlog of log entries to write.
     #[prost(uint64, tag = "36")]
     pub refused_proposals: u64,
     /// Servers whose state differed from this server's when both were last compared at the same log index.
@@ -1475,12 +1477,12 @@ pub struct MemberState {
     pub role: ::prost::alloc::string::String,
     #[prost(bool, tag = "5")]
     pub leader: bool,
-    /// The leader has heard from it recently.
+    /// The leader has heard from this server recently.
     #[prost(bool, tag = "6")]
     pub alive: bool,
     #[prost(uint64, tag = "7")]
     pub heard_us_ago: u64,
-    /// Its log is known to match the leader's up to this index.
+    /// This server's log is known to match the leader's up to this index.
     #[prost(uint64, tag = "8")]
     pub matched: u64,
     /// Random number that identifies the data directory with which this server first connected; 0: it has not connected
@@ -1490,7 +1492,7 @@ pub struct MemberState {
     /// The voter that is removed when this learner becomes a voter; 0: none.
     #[prost(uint64, tag = "10")]
     pub replaces: u64,
-    /// The `incarnation` of another data directory that tried to use this server's id; 0: none did.
+    /// If a process with another data directory tried to use this server's id: that process's `incarnation`; else 0.
     #[prost(uint64, tag = "11")]
     pub stranger: u64,
     #[prost(uint64, tag = "12")]
@@ -1504,8 +1506,8 @@ pub struct MemberState {
     /// Newest cluster version that the server's build supports.
     #[prost(uint32, tag = "15")]
     pub version_max: u32,
-    /// True: `build` is the one that the log has for this server, because the server has not reported its build to this
-    /// leader.
+    /// True: this server has not reported its build to the current leader, so `build` is the value last recorded in the
+    /// Raft log.
     #[prost(bool, tag = "16")]
     pub build_recorded: bool,
 }
@@ -1552,7 +1554,7 @@ pub struct RemoveMemberReply {}
 pub struct TransferLeaderRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// 0: the reachable voter with the most complete log.
+    /// Id of the server that should become the leader; 0: the reachable voter with the most complete log.
     #[prost(uint64, tag = "2")]
     pub to: u64,
 }
@@ -1565,7 +1567,7 @@ pub struct TransferLeaderReply {
 pub struct FinalizeRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// 0: the newest version that any server supports. The call is refused if another server does not support it.
+    /// The new cluster version; 0: the newest that any server supports. Refused unless all servers support it.
     #[prost(uint32, tag = "2")]
     pub version: u32,
 }
@@ -1608,7 +1610,7 @@ pub struct WorkersRequest {
 pub struct WorkersReply {
     #[prost(message, repeated, tag = "1")]
     pub workers: ::prost::alloc::vec::Vec<Worker>,
-    /// True: these are only the workers that the caller's environment may see.
+    /// True: the list has only the workers that the caller's environment may see.
     #[prost(bool, tag = "2")]
     pub partial: bool,
 }
@@ -1652,11 +1654,11 @@ pub struct Worker {
     pub heard_us_ago: u64,
     #[prost(string, tag = "17")]
     pub version: ::prost::alloc::string::String,
-    /// EC2 recommends to leave the worker's machine: it is more likely than others to be taken back.
+    /// EC2 sent a rebalance recommendation: the worker's machine is more likely than others to be interrupted.
     #[prost(bool, tag = "18")]
     pub at_risk: bool,
-    /// Why the worker gets hardly any photos for one recogniser: they fail on it and succeed on other workers. Empty if it
-    /// is healthy.
+    /// Set if a recogniser's photos fail on this worker but succeed on others. The worker then gets hardly any photos for
+    /// that recogniser, and this text says why. Empty if the worker is healthy.
     #[prost(string, tag = "19")]
     pub unhealthy: ::prost::alloc::string::String,
 }
@@ -1693,7 +1695,7 @@ pub struct PingRequest {
 pub struct PingReply {
     #[prost(uint64, tag = "1")]
     pub count: u64,
-    /// Log index of the increment; 0 for callers who may see only their own environment.
+    /// Log index of the entry that incremented the ping counter; 0 for callers who may see only their own environment.
     #[prost(uint64, tag = "2")]
     pub index: u64,
 }
@@ -1840,7 +1842,7 @@ pub struct Environment {
     /// Jobs that have not ended.
     #[prost(uint64, tag = "8")]
     pub jobs: u64,
-    /// Idempotency keys that the cluster remembers.
+    /// Number of this environment's idempotency keys that the cluster still stores.
     #[prost(uint64, tag = "9")]
     pub keys: u64,
     /// Photos ever submitted: the sum of `waiting`, `given`, `succeeded`, `failed`, `cancelled` and `deleted`.
@@ -1862,7 +1864,7 @@ pub enum JobState {
     Unspecified = 0,
     /// Accepts photos.
     Open = 1,
-    /// Accepts no more photos; some are not finished.
+    /// The job accepts no more photos, and some of its photos are unfinished.
     Closed = 2,
     Done = 3,
     Cancelled = 4,
@@ -2105,7 +2107,7 @@ pub mod jobs_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Jobs", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns when the job has changed since `seen`, or at the request's time limit with the job as it is.
+        /// Returns the job once `Job.changed` has moved past `seen`, or unchanged when the request's time limit passes.
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
@@ -2214,7 +2216,7 @@ pub mod jobs_server {
             &self,
             request: tonic::Request<super::GetRequest>,
         ) -> std::result::Result<tonic::Response<super::JobReply>, tonic::Status>;
-        /// Returns when the job has changed since `seen`, or at the request's time limit with the job as it is.
+        /// Returns the job once `Job.changed` has moved past `seen`, or unchanged when the request's time limit passes.
         async fn watch(
             &self,
             request: tonic::Request<super::WatchRequest>,
@@ -2829,7 +2831,7 @@ pub mod operator_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Any server answers, about itself, without asking the others.
+        /// Returns the status of the server that is called. That server need not be the leader, and asks no other server.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -2896,8 +2898,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "DrainWorker"));
             self.inner.unary(req, path, codec).await
         }
-        /// Takes back a drain. Refused if the cluster bought the worker's machine: there, a drain begins the machine's
-        /// release.
+        /// Cancels a worker's drain. Refused if the cluster bought the worker's machine, because draining such a worker starts
+        /// to release its machine.
         pub async fn resume_worker(
             &mut self,
             request: impl tonic::IntoRequest<super::ResumeWorkerRequest>,
@@ -2922,8 +2924,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "ResumeWorker"));
             self.inner.unary(req, path, codec).await
         }
-        /// Commits an increment of a counter, to prove that the cluster accepts writes. The counter belongs to an environment
-        /// that has no other use, `_probe`, or to the caller's own one if the caller may see no other.
+        /// Increments a replicated counter, to prove that the cluster accepts writes. The counter is in the reserved
+        /// environment `_probe`. Callers who may see only their own environment use a counter in that environment instead.
         pub async fn ping(
             &mut self,
             request: impl tonic::IntoRequest<super::PingRequest>,
@@ -2942,7 +2944,7 @@ pub mod operator_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Operator", "Ping"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets the cluster's clock forward to the leader's wall clock in one step. A clock that is ahead stays as it is.
+        /// Sets the cluster's clock forward to the leader's wall clock in one step. It never sets the clock back.
         pub async fn accept_clock(
             &mut self,
             request: impl tonic::IntoRequest<super::AcceptClockRequest>,
@@ -3082,7 +3084,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("rebound.v1.Operator", "Members"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns when the change has started; `Members` shows when it is complete.
+        /// Adds a server to the cluster. Returns when the membership change has started; `Members` shows when it is complete.
         pub async fn add_member(
             &mut self,
             request: impl tonic::IntoRequest<super::AddMemberRequest>,
@@ -3219,8 +3221,8 @@ pub mod operator_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Operator", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sends a backup: the state of the asked server, which need not be the leader, up to the last entry that it has
-        /// applied. The first frame is a head, and chunks follow.
+        /// Streams a backup of the called server's state, up to the last log entry that it has applied. The server need not be
+        /// the leader. The first frame is a header, and the others are chunks of data.
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
@@ -3261,7 +3263,7 @@ pub mod operator_server {
     /// Generated trait containing gRPC methods that should be implemented for use with OperatorServer.
     #[async_trait]
     pub trait Operator: std::marker::Send + std::marker::Sync + 'static {
-        /// Any server answers, about itself, without asking the others.
+        /// Returns the status of the server that is called. That server need not be the leader, and asks no other server.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
@@ -3277,8 +3279,8 @@ pub mod operator_server {
             tonic::Response<super::DrainWorkerReply>,
             tonic::Status,
         >;
-        /// Takes back a drain. Refused if the cluster bought the worker's machine: there, a drain begins the machine's
-        /// release.
+        /// Cancels a worker's drain. Refused if the cluster bought the worker's machine, because draining such a worker starts
+        /// to release its machine.
         async fn resume_worker(
             &self,
             request: tonic::Request<super::ResumeWorkerRequest>,
@@ -3286,13 +3288,13 @@ pub mod operator_server {
             tonic::Response<super::ResumeWorkerReply>,
             tonic::Status,
         >;
-        /// Commits an increment of a counter, to prove that the cluster accepts writes. The counter belongs to an environment
-        /// that has no other use, `_probe`, or to the caller's own one if the caller may see no other.
+        /// Increments a replicated counter, to prove that the cluster accepts writes. The counter is in the reserved
+        /// environment `_probe`. Callers who may see only their own environment use a counter in that environment instead.
         async fn ping(
             &self,
             request: tonic::Request<super::PingRequest>,
         ) -> std::result::Result<tonic::Response<super::PingReply>, tonic::Status>;
-        /// Sets the cluster's clock forward to the leader's wall clock in one step. A clock that is ahead stays as it is.
+        /// Sets the cluster's clock forward to the leader's wall clock in one step. It never sets the clock back.
         async fn accept_clock(
             &self,
             request: tonic::Request<super::AcceptClockRequest>,
@@ -3330,7 +3332,7 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::MembersRequest>,
         ) -> std::result::Result<tonic::Response<super::MembersReply>, tonic::Status>;
-        /// Returns when the change has started; `Members` shows when it is complete.
+        /// Adds a server to the cluster. Returns when the membership change has started; `Members` shows when it is complete.
         async fn add_member(
             &self,
             request: tonic::Request<super::AddMemberRequest>,
@@ -3371,8 +3373,8 @@ pub mod operator_server {
             >
             + std::marker::Send
             + 'static;
-        /// Sends a backup: the state of the asked server, which need not be the leader, up to the last entry that it has
-        /// applied. The first frame is a head, and chunks follow.
+        /// Streams a backup of the called server's state, up to the last log entry that it has applied. The server need not be
+        /// the leader. The first frame is a header, and the others are chunks of data.
         async fn backup(
             &self,
             request: tonic::Request<super::BackupRequest>,
@@ -4314,7 +4316,7 @@ pub mod agent_message {
         Noticed(super::Noticed),
     }
 }
-/// The cloud will take the machine back. `Leaving` follows.
+/// The agent got an interruption notice: the cloud will take its machine back. The agent sends `Leaving` next.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Noticed {
     /// Time until the cloud takes the machine, counted from when this message is sent.
@@ -4326,9 +4328,9 @@ pub struct Hello {
     /// Newest version of this protocol that the agent supports.
     #[prost(uint32, tag = "1")]
     pub protocol: u32,
-    /// The machine's own name (on EC2 the instance id), at most 64 bytes. While another process with this name is still
-    /// sending messages, the agent is refused. Once the other one is silent, the agent can join, which ends the other's
-    /// session.
+    /// The machine's own name (on EC2 the instance id), at most 64 bytes. The leader refuses this agent while another
+    /// agent with the same name is still sending messages. Once the other agent stops sending, this one can join, which
+    /// ends the other's session.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
     /// Drawn at random at each start of the process.
@@ -4380,18 +4382,18 @@ pub struct Heartbeat {
     /// The spool is full: assign no new work.
     #[prost(bool, tag = "3")]
     pub spool_full: bool,
-    /// Generation of the last desired set that the agent accepted.
+    /// Generation (sequence number) of the last desired set that the agent accepted.
     #[prost(uint64, tag = "4")]
     pub generation: u64,
     #[prost(message, repeated, tag = "5")]
     pub started: ::prost::alloc::vec::Vec<Started>,
-    /// Smoothed time from sending results to the leader's answer; 0: not measured yet.
+    /// Moving average of the time between sending results and receiving their verdicts; 0: not measured yet.
     #[prost(uint64, tag = "6")]
     pub answer_us: u64,
     /// Smoothed time to fetch a photo; 0: not measured yet.
     #[prost(uint64, tag = "7")]
     pub fetch_us: u64,
-    /// At most 64 entries; further specs are left out.
+    /// How long photos take on this worker, for each spec. At most 64 entries; further specs are left out.
     #[prost(message, repeated, tag = "8")]
     pub paces: ::prost::alloc::vec::Vec<Pace>,
     /// EC2 sent a rebalance recommendation: this machine is more likely than others to be interrupted. Only a hint; most
@@ -4407,7 +4409,7 @@ pub struct Pace {
     /// Smoothed time that one photo takes; 0: no photo of this spec has finished yet.
     #[prost(uint64, tag = "2")]
     pub service_us: u64,
-    /// How long the oldest photo now in a slot has been there; 0: there is none.
+    /// Elapsed time of the longest-running photo of this spec that is now in a slot; 0: there is none.
     #[prost(uint64, tag = "3")]
     pub running_us: u64,
 }
@@ -4454,8 +4456,8 @@ pub struct ResultRun {
     /// Length of each task's part of `outputs`.
     #[prost(uint32, repeated, tag = "7")]
     pub output_bytes: ::prost::alloc::vec::Vec<u32>,
-    /// Start times by the worker's clock. The first counts from 1970; each later one is the difference from the one
-    /// before.
+    /// When each task started, by the worker's clock. The first value counts from 1970; each later one is the difference
+    /// from the previous start time.
     #[prost(sint64, repeated, tag = "8")]
     pub started_us: ::prost::alloc::vec::Vec<i64>,
     /// Duration of each attempt.
@@ -4471,8 +4473,8 @@ pub struct Leaving {
     /// Nothing is running and the spool is empty: the session may end.
     #[prost(bool, tag = "2")]
     pub empty: bool,
-    /// The agent leaves only because it was drained. It stays if a desired set without `drain` arrives before the session
-    /// has ended.
+    /// True: the agent leaves only because a desired set had `drain` set. If a desired set without `drain` arrives before
+    /// the session has ended, the agent stays.
     #[prost(bool, tag = "3")]
     pub drained: bool,
 }
@@ -4530,7 +4532,7 @@ pub struct Desired {
     pub generation: u64,
     #[prost(message, repeated, tag = "4")]
     pub runs: ::prost::alloc::vec::Vec<Run>,
-    /// Specs that this stream has not carried yet.
+    /// The specs of `runs` that were not yet sent on this stream.
     #[prost(message, repeated, tag = "5")]
     pub specs: ::prost::alloc::vec::Vec<Spec>,
     #[prost(bool, tag = "6")]
@@ -4549,15 +4551,15 @@ pub struct Run {
     pub given: u64,
     #[prost(uint64, tag = "5")]
     pub spec: u64,
-    /// Left out if the previous desired set on this stream had a run with the same `job` and `given`: a run never gains
-    /// tasks, so the agent already has these details.
+    /// The URIs of the run's photos and the trace id. Left out if the previous desired set on this stream had a run with
+    /// the same `job` and `given`: a run never gains tasks, so the agent already has them.
     #[prost(message, optional, tag = "6")]
     pub photos: ::core::option::Option<Photos>,
     /// A recogniser crashed or timed out on this photo before: run it in a new process that handles nothing else.
     #[prost(bool, tag = "7")]
     pub alone: bool,
 }
-/// Details of a run that the agent does not have yet; see `Run.photos`.
+/// The URIs of a run's photos and the trace id. Sent only if the agent does not have them yet; see `Run.photos`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Photos {
     /// The URIs of the run's tasks, in order, concatenated.
@@ -4607,7 +4609,8 @@ pub enum Verdict {
     Unspecified = 0,
     Recorded = 1,
     AlreadyRecorded = 2,
-    /// The result does not count: its attempt was already over without ending the task, or the job was deleted.
+    /// The result does not count: its attempt was already over without ending the task (it failed, was lost or was taken
+    /// back), or the job was deleted.
     Stale = 3,
 }
 impl Verdict {
@@ -4978,11 +4981,11 @@ pub struct SpendCaps {
     pub instances: u32,
     #[prost(uint32, tag = "2")]
     pub vcpus: u32,
-    /// The most that may be spent in a clock hour, including what is reserved for running and requested machines; see
-    /// `committed_us`.
+    /// The most that may be spent in a clock hour. Money that is reserved for running and requested machines counts as
+    /// spent; see `committed_us`.
     #[prost(uint64, tag = "3")]
     pub hour_micro_usd: u64,
-    /// The most that may be spent in a day (UTC), including what is reserved in the same way.
+    /// The most that may be spent in a day (UTC), including money reserved for running and requested machines.
     #[prost(uint64, tag = "4")]
     pub day_micro_usd: u64,
     /// How long a machine still costs money after the cluster has released it. The caps count the cost of this time in
@@ -4990,28 +4993,28 @@ pub struct SpendCaps {
     #[prost(uint64, tag = "5")]
     pub committed_us: u64,
 }
-/// Limits that stop all launches until a person releases the brake. Only `canary` does not: it makes purchases smaller.
+/// Limits that stop all launches until a person releases the brake. Exception: `canary` only makes purchases smaller.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LaunchBrakes {
     /// Until the first machine with a new machine image (`template`) has joined, at most this many machines with that
     /// image may be starting at the same time.
     #[prost(uint32, tag = "1")]
     pub canary: u32,
-    /// Stop after this many machines in a row that never joined.
+    /// Stop all launches after this many machines in a row never joined the cluster.
     #[prost(uint32, tag = "2")]
     pub never_joined: u32,
     /// A machine that has not joined this long after it started to run counts as one that never will.
     #[prost(uint64, tag = "3")]
     pub join_within_us: u64,
-    /// Stop after this many launches within an hour.
+    /// Stop all launches once there were this many within an hour.
     #[prost(uint32, tag = "4")]
     pub launches: u32,
-    /// Stop when photos lately cost more than this many times what they cost in the week before, unless little was spent;
-    /// 0: never.
+    /// Stop all launches when the recent cost per photo exceeds that of the week before by more than this factor, unless
+    /// little money was spent; 0: never stop.
     #[prost(uint32, tag = "5")]
     pub photo_cost: u32,
-    /// Stop when the cloud's bill and the cluster's own books differ by more than this many thousandths, and by more than
-    /// a few cents; 0: never.
+    /// Stop all launches when the cloud's bill and the costs that the cluster recorded differ by more than this many
+    /// thousandths, and by more than a few cents; 0: never stop.
     #[prost(uint32, tag = "6")]
     pub bill_apart: u32,
 }
@@ -5026,11 +5029,11 @@ pub struct PoolBreaker {
     pub share: u32,
     #[prost(uint64, tag = "3")]
     pub within_us: u64,
-    /// How long nothing is bought in the pool. Then one machine is bought as a probe.
+    /// How long buying in the pool pauses once the breaker has tripped. Then one machine is bought as a probe.
     #[prost(uint64, tag = "4")]
     pub rest_us: u64,
 }
-/// Limits on the number and types of machines at recurring times. They hold for `lasts_us` after each start time.
+/// Limits on the number and types of machines that apply at recurring times: for `lasts_us` after each start time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Schedule {
     #[prost(string, tag = "1")]
@@ -5042,7 +5045,7 @@ pub struct Schedule {
     pub time_zone: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub lasts_us: u64,
-    /// The recogniser that the machines must run; needed with `at_least` or `types`.
+    /// The recogniser that the schedule's machines must run; required if `at_least` or `types` is set.
     #[prost(string, tag = "5")]
     pub recogniser: ::prost::alloc::string::String,
     #[prost(uint32, tag = "6")]
@@ -5079,18 +5082,18 @@ pub struct Policy {
     /// How many machines to buy beyond what is needed, in thousandths of what is needed.
     #[prost(uint32, tag = "8")]
     pub spare: u32,
-    /// Largest share of a purchase that may come from a single pool, if enough others cost about the same. It does not
-    /// hold for a few machines.
+    /// Largest share of a purchase that may come from a single pool, in thousandths. A pool may get more if too few other
+    /// pools cost about the same, or if only a few machines are bought.
     #[prost(uint32, tag = "9")]
     pub share: u32,
-    /// If there are machines already, the next purchase waits until the missing capacity is at least `grown` thousandths
-    /// of the existing capacity. Once `again_us` have passed since the last launch, the policy also buys if no work has
-    /// arrived for `again_us`, or if a longer wait would make more machines necessary.
+    /// If there are machines already, the policy buys more only when the missing capacity is at least `grown` thousandths
+    /// of the existing capacity. Once the last launch is `again_us` old, it also buys for a smaller shortfall in two
+    /// cases: no work has arrived for `again_us`, or a longer wait would make more machines necessary.
     #[prost(uint32, tag = "10")]
     pub grown: u32,
     #[prost(uint64, tag = "11")]
     pub again_us: u64,
-    /// Defines when spot is too expensive in a pool. If absent, it never is, and only the ranking decides.
+    /// Defines when spot is too expensive in a pool. If absent, it never is, and pools are chosen by rank alone.
     #[prost(message, optional, tag = "12")]
     pub threshold: ::core::option::Option<SpotThreshold>,
     /// A pool without capacity is tried again after `probe_first_us`. The wait doubles with each failure, up to
@@ -5099,8 +5102,8 @@ pub struct Policy {
     pub probe_first_us: u64,
     #[prost(uint64, tag = "14")]
     pub probe_max_us: u64,
-    /// An idle machine is kept for at least this part of the time that a new one takes to be ready, in thousandths. It
-    /// goes sooner if caps or prices forbid it, or if no photos came for that whole time.
+    /// Minimum time to keep an idle machine, in thousandths of a new machine's start-up time. It is released sooner if
+    /// caps or prices forbid keeping it, or if no photos have arrived for a whole start-up time.
     #[prost(uint32, tag = "15")]
     pub keep: u32,
     /// Buy no spot machines when prices are older than this.
@@ -5114,7 +5117,7 @@ pub struct Policy {
     pub schedules: ::prost::alloc::vec::Vec<Schedule>,
     #[prost(enumeration = "Foresight", tag = "20")]
     pub foresight: i32,
-    /// Time zone of the weeks that forecasts use, such as Europe/Berlin.
+    /// Time zone, such as Europe/Berlin, in which load forecasts divide the week into quarter hours.
     #[prost(string, tag = "21")]
     pub week_zone: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "22")]
@@ -5122,11 +5125,11 @@ pub struct Policy {
     /// Size of a photo in kB, to estimate the cost of its transfer between regions.
     #[prost(uint32, tag = "23")]
     pub photo_kb: u32,
-    /// Process photos outside their region only if that saves at least this share of the cost.
+    /// Process photos outside their region only if that saves at least this many thousandths of the cost.
     #[prost(uint32, tag = "24")]
     pub away_saving: u32,
-    /// The order in which kinds of fallback pools are tried when the best pool is unavailable. Kinds that are not listed
-    /// come last. Empty: by cost alone.
+    /// When the best pool is unavailable, other pools are tried in this order, by how they differ from the best pool.
+    /// Kinds of difference that are not listed come last. Empty: the pools are ordered by cost alone.
     #[prost(enumeration = "Escape", repeated, tag = "25")]
     pub escape: ::prost::alloc::vec::Vec<i32>,
     #[prost(message, repeated, tag = "26")]
@@ -5138,15 +5141,15 @@ pub struct Policy {
     pub spares: ::core::option::Option<Spares>,
     #[prost(message, optional, tag = "29")]
     pub billing: ::core::option::Option<BillingTerms>,
-    /// What it is worth to have a thousand photos one minute sooner; 0: nothing, so only deadlines count. If absent, it is
-    /// 15 % of what the machines cost for these photos. Needs cluster version 6.
+    /// What it is worth to finish a thousand photos one minute sooner; 0: nothing, so only deadlines count. If absent,
+    /// it is 15 % of what the machines cost for these photos. Needs cluster version 6.
     #[prost(uint64, optional, tag = "30")]
     pub minute_micro_usd: ::core::option::Option<u64>,
 }
 /// What machines cost in addition to their own price, and when spot machines are free.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BillingTerms {
-    /// True: if the cloud takes a spot machine back within its first hour, only its volume and its address cost money.
+    /// True: if the cloud takes a spot machine back within its first hour, only its volume and its IP address cost money.
     #[prost(bool, tag = "1")]
     pub first_hour_free: bool,
     /// Hourly price of the root volume. It is also paid while the machine is stopped.
@@ -5184,10 +5187,10 @@ pub struct SpareMix {
     pub stopped: u32,
     #[prost(uint32, tag = "3")]
     pub cold: u32,
-    /// Hourly cost of the machines that are kept.
+    /// Hourly cost of the running and stopped machines that are kept ready for a burst.
     #[prost(uint64, tag = "4")]
     pub an_hour_micro_usd: u64,
-    /// Part of the burst will be late, even with all machines that the caps allow.
+    /// True if some photos of the expected burst would be late, even with all machines that the caps allow.
     #[prost(bool, tag = "5")]
     pub late: bool,
     #[prost(string, tag = "6")]
@@ -5202,8 +5205,8 @@ pub struct Commitment {
     pub instance_type: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub machines: u32,
-    /// Zone of a capacity reservation, which has machines even when the pool has none; empty: the machines are reserved
-    /// instances.
+    /// Zone of a capacity reservation, which provides machines even when the pool has no capacity. Empty: this commitment
+    /// is for reserved instances instead.
     #[prost(string, tag = "4")]
     pub zone_id: ::prost::alloc::string::String,
 }
@@ -5212,13 +5215,13 @@ pub struct Commitment {
 pub struct EnvironmentRule {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Process its photos only in these regions; empty: anywhere.
+    /// Process the environment's photos only in these regions; empty: anywhere.
     #[prost(string, repeated, tag = "2")]
     pub regions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Daily spending limit (UTC) for its work; 0: only the cluster's caps apply.
+    /// Daily spending limit (UTC) for the environment's work; 0: only the cluster's caps apply.
     #[prost(uint64, tag = "3")]
     pub day_micro_usd: u64,
-    /// As `Policy.minute_micro_usd`, for the photos of this environment; absent: the policy's own value.
+    /// Overrides `Policy.minute_micro_usd` for the photos of this environment; absent: no override.
     #[prost(uint64, optional, tag = "4")]
     pub minute_micro_usd: ::core::option::Option<u64>,
 }
@@ -5241,7 +5244,7 @@ pub struct ApplyPolicyRequest {
     pub timeout_us: u64,
     #[prost(message, optional, tag = "2")]
     pub policy: ::core::option::Option<Policy>,
-    /// Refuse the change unless the policy in force was set by the entry at this index.
+    /// Compare-and-set: refuse the change unless the policy in force was set by the log entry at this index.
     #[prost(uint64, optional, tag = "3")]
     pub check_index: ::core::option::Option<u64>,
 }
@@ -5271,7 +5274,7 @@ pub struct Machine {
     pub paid_micro_usd: u64,
     #[prost(uint64, tag = "9")]
     pub worker: u64,
-    /// Why the machine is to be terminated; empty: it is not, or its worker must first finish its photos.
+    /// Why the machine is to be terminated. Empty if it is to stay, or while its worker must still finish its photos.
     #[prost(string, tag = "10")]
     pub ending: ::prost::alloc::string::String,
     /// Id of the launch that started the machine.
@@ -5280,19 +5283,19 @@ pub struct Machine {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LaunchReason {
-    /// Photos of the same spec that have not ended.
+    /// Number of unfinished photos of the spec for which the machines are wanted.
     #[prost(uint64, tag = "1")]
     pub photos: u64,
-    /// How many of these photos the existing and starting machines cannot finish in time. 0 if the machines are wanted to
-    /// have photos before their deadline, or ahead of work.
+    /// How many of `photos` the existing and starting machines cannot finish in time. 0 if machines are bought only to
+    /// finish photos sooner than their deadline requires, or for work that has not arrived yet.
     #[prost(uint64, tag = "2")]
     pub missing: u64,
-    /// The deadline for which the machines are bought or started. With `ahead`: the time of the decision.
+    /// The deadline for which the machines are bought or started. If `ahead` is set: the time of the decision.
     #[prost(uint64, tag = "3")]
     pub due_us: u64,
     #[prost(uint64, tag = "4")]
     pub ready_in_us: u64,
-    /// How many machines would be bought if there were no caps, in all launches of the purchase together.
+    /// How many machines the whole purchase would have if there were no caps. A purchase may consist of several launches.
     #[prost(uint32, tag = "5")]
     pub machines: u32,
     /// Machines that existed or were starting before the purchase.
@@ -5301,7 +5304,7 @@ pub struct LaunchReason {
     /// The cap that limited the purchase; empty: none.
     #[prost(string, tag = "7")]
     pub capped: ::prost::alloc::string::String,
-    /// Cost of a thousand photos in the pool chosen first.
+    /// Cost of a thousand photos in the launch's first-choice pool.
     #[prost(uint64, tag = "8")]
     pub chosen_micro_usd: u64,
     /// For comparison: a pool that was not chosen, if there is one.
@@ -5313,17 +5316,17 @@ pub struct LaunchReason {
     /// Why `instead_of` was not chosen.
     #[prost(string, tag = "11")]
     pub not_chosen: ::prost::alloc::string::String,
-    /// Why machines are bought that the present photos do not need; empty: these photos need them.
+    /// Why the machines are bought although the present photos do not need them; empty: the present photos need them.
     #[prost(string, tag = "12")]
     pub ahead: ::prost::alloc::string::String,
-    /// If nothing could be bought in the best pool: how the pool chosen first differs from it.
+    /// If nothing could be bought in the best pool: how the launch's first-choice pool differs from the best pool.
     #[prost(string, tag = "13")]
     pub escape: ::prost::alloc::string::String,
     /// True: reserved instances or a capacity reservation (`Commitment`) already pay for the machines.
     #[prost(bool, tag = "14")]
     pub committed: bool,
-    /// How many machines like these were not bought because of the cap in `capped`, and what they would cost an hour. Both
-    /// are 0 in a `Decision`.
+    /// How many more machines would have been bought without the cap in `capped`, and what they would cost an hour. Both
+    /// fields are 0 when this message is part of a `Decision`.
     #[prost(uint32, tag = "15")]
     pub left_out: u32,
     #[prost(uint64, tag = "16")]
@@ -5342,12 +5345,12 @@ pub struct Launch {
     /// Number of machines that the launch delivered.
     #[prost(uint32, tag = "5")]
     pub got: u32,
-    /// "open" until the cloud has given its final answer; then what came of the launch.
+    /// "open" until the cloud has given its final answer; then the outcome of the launch.
     #[prost(string, tag = "6")]
     pub outcome: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "7")]
     pub because: ::core::option::Option<LaunchReason>,
-    /// Obstacles: pools and what they lacked, and calls to the cloud that failed.
+    /// What hindered the launch: pools that could not provide machines and why, and calls to the cloud that failed.
     #[prost(string, repeated, tag = "8")]
     pub hindered: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -5374,7 +5377,7 @@ pub struct ScaleStatusReply {
     pub instances: u64,
     #[prost(uint64, tag = "9")]
     pub vcpus: u64,
-    /// Spent so far in this clock hour and in this day (UTC), without what is reserved.
+    /// Money spent so far in this clock hour and in this day (UTC), excluding money that is only reserved.
     #[prost(uint64, tag = "10")]
     pub hour_micro_usd: u64,
     #[prost(uint64, tag = "11")]
@@ -5387,7 +5390,7 @@ pub struct ScaleStatusReply {
     pub launches: ::prost::alloc::vec::Vec<Launch>,
     #[prost(uint64, tag = "14")]
     pub now_us: u64,
-    /// Why photos will be late and no machines can be bought for them; empty: this is not the case.
+    /// Set if photos will be late and no machines can be bought for them: the reason. Otherwise empty.
     #[prost(string, tag = "15")]
     pub short: ::prost::alloc::string::String,
     #[prost(uint64, tag = "16")]
@@ -5397,20 +5400,20 @@ pub struct ScaleStatusReply {
     /// The earliest deadline that will be missed.
     #[prost(uint64, tag = "18")]
     pub short_due_us: u64,
-    /// The earliest time at which another machine can be ready; 0: unknown, or a person must decide.
+    /// The earliest time at which another machine can be ready; 0: unknown, or buying cannot go on until a person acts.
     #[prost(uint64, tag = "19")]
     pub short_not_before_us: u64,
-    /// What the policy keeps for a burst; absent: nothing, or this server is not the leader.
+    /// The machines that the policy keeps ready for a burst; absent: none, or this server is not the leader.
     #[prost(message, optional, tag = "20")]
     pub spares: ::core::option::Option<SpareMix>,
-    /// What the policy would have done in mode OBSERVE; absent: other mode, or this server is not the leader.
+    /// What the policy would have done if it could act. Present only in mode OBSERVE, and only on the leader.
     #[prost(message, optional, tag = "21")]
     pub would: ::core::option::Option<WouldHave>,
-    /// Photos that caps make late; absent: there are none, or this server is not the leader.
+    /// Photos that will be late because caps limit purchases; absent: there are none, or this server is not the leader.
     #[prost(message, optional, tag = "22")]
     pub lifted: ::core::option::Option<Lifted>,
 }
-/// Photos that will be late because of caps, and an estimate of what the policy would need to have them in time.
+/// Photos that will be late because caps limit purchases, and an estimate of the machines needed to finish them in time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Lifted {
     /// The cap that is reached first: a field of the policy, such as `caps.vcpus`.
@@ -5418,12 +5421,12 @@ pub struct Lifted {
     pub cap: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub photos: u64,
-    /// Machines that would be enough, and their vCPUs. Present machines are included.
+    /// Number of machines that would finish the photos in time, existing ones included, and their vCPUs.
     #[prost(uint64, tag = "3")]
     pub instances: u64,
     #[prost(uint64, tag = "4")]
     pub vcpus: u64,
-    /// How much more these machines cost an hour than those that the caps allow.
+    /// Extra hourly cost of the machines needed to finish in time, compared with the machines that the caps allow.
     #[prost(uint64, tag = "5")]
     pub an_hour_micro_usd: u64,
 }
@@ -5448,7 +5451,7 @@ pub struct Wish {
     /// launch has no id.
     #[prost(message, optional, tag = "1")]
     pub decision: ::core::option::Option<Decision>,
-    /// Time of the last evaluation at which the policy still wanted this.
+    /// Time of the last evaluation at which the policy would still have made this decision.
     #[prost(uint64, tag = "2")]
     pub until_us: u64,
     /// Hourly cost of the machines that would be bought, at the prices of that time.
@@ -5485,10 +5488,10 @@ pub struct Quarter {
     /// Number of the quarter hour. 0 begins on Monday at midnight, in the policy's time zone.
     #[prost(uint32, tag = "2")]
     pub quarter: u32,
-    /// The load in each of the last weeks, newest last.
+    /// The load of this quarter hour in each of the last weeks, newest last.
     #[prost(uint64, repeated, tag = "3")]
     pub took: ::prost::alloc::vec::Vec<u64>,
-    /// The forecast load: the 90th percentile of these weeks. 0: too few weeks, or no load.
+    /// The forecast load: the 90th percentile of the loads in `took`. 0: too few weeks, or no load.
     #[prost(uint64, tag = "4")]
     pub forecast: u64,
     /// Number of weeks in which the forecast was high enough.
@@ -5523,14 +5526,14 @@ pub struct PoolRank {
     pub recogniser: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub machine_micro_usd: u64,
-    /// Always 0. What the transfer of photos costs depends on their region; see `PoolsReply.ways`.
+    /// Always 0. The cost of transferring photos depends on their region, so it is in `PoolsReply.ways` instead.
     #[prost(uint64, tag = "3")]
     pub way_micro_usd: u64,
     #[prost(uint64, tag = "4")]
     pub risk_micro_usd: u64,
     #[prost(uint64, tag = "5")]
     pub us_per_photo: u64,
-    /// Why no machine may be bought in the pool for this recogniser; empty: one may, or the policy does not run.
+    /// Why no machine may be bought in the pool for this recogniser; empty: buying is allowed, or no policy runs.
     #[prost(string, tag = "6")]
     pub not_chosen: ::prost::alloc::string::String,
 }
@@ -5548,8 +5551,8 @@ pub struct PoolStanding {
     pub interruptions_ppm: u64,
     #[prost(message, repeated, tag = "5")]
     pub ranks: ::prost::alloc::vec::Vec<PoolRank>,
-    /// How many times in a row the pool did not give all machines asked for; at least 1 after the cloud took too many
-    /// machines back.
+    /// How many times in a row the pool delivered fewer machines than requested. It is at least 1 if the pool was closed
+    /// because the cloud took too many machines back.
     #[prost(uint32, tag = "6")]
     pub refusals: u32,
     /// Nothing is bought in the pool before this time: it had no capacity, or the cloud took too many machines back.
@@ -5572,10 +5575,10 @@ pub struct PoolStanding {
     /// The cluster's machines in the pool at present, stopped ones included.
     #[prost(uint32, tag = "14")]
     pub machines: u32,
-    /// How many times the pool did not give all machines asked for.
+    /// How many times in total the pool delivered fewer machines than requested.
     #[prost(uint64, tag = "15")]
     pub lacked: u64,
-    /// Total running time of the pool's machines, as far as it is booked.
+    /// Total running time of the pool's machines that the cluster's cost accounting has recorded so far.
     #[prost(uint64, tag = "16")]
     pub ran_us: u64,
     #[prost(message, optional, tag = "17")]
@@ -5583,34 +5586,34 @@ pub struct PoolStanding {
     #[prost(enumeration = "PriceBasis", tag = "18")]
     pub price_basis: i32,
 }
-/// 90th percentile of each part of the time until a machine works; 0: unknown.
+/// 90th percentile of the duration of each phase of a machine's start-up; 0: unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadyParts {
-    /// From the launch until the cluster knew the machine.
+    /// Time from the launch until the cluster learnt of the machine.
     #[prost(uint64, tag = "1")]
     pub call_us: u64,
-    /// From when the cluster knew the machine until the machine ran.
+    /// Time from when the cluster learnt of the machine until the machine ran.
     #[prost(uint64, tag = "2")]
     pub pending_us: u64,
     /// From when the machine ran until its agent started.
     #[prost(uint64, tag = "3")]
     pub boot_us: u64,
-    /// Time to load the model: the part of `first_us` that exceeds the usual time for such photos.
+    /// Time to load the model: `first_us` minus the time that the machine's first photos would usually take.
     #[prost(uint64, tag = "4")]
     pub load_us: u64,
     /// From assigning the first photos until their first results were recorded.
     #[prost(uint64, tag = "5")]
     pub first_us: u64,
-    /// From starting a stopped machine until it works again: until its agent joined, and then `load_us`.
+    /// Time from starting a stopped machine until it works again: the time until its agent joined, plus `load_us`.
     #[prost(uint64, tag = "6")]
     pub restart_us: u64,
-    /// From the agent's start until it joined. 0 also if agents do not report their start: `boot_us` then includes this
-    /// time.
+    /// Time from the agent's start until it joined. If agents do not report when they start, this is 0 and `boot_us`
+    /// includes that time.
     #[prost(uint64, tag = "7")]
     pub agent_us: u64,
 }
-/// Transfer price of photos from one region to another, or within a region if a NAT gateway charges for it. Where it is
-/// not listed, transfer within a region is free, and transfer between two regions has an unknown price.
+/// Price of transferring photos between two regions, or within a region if a NAT gateway charges for it. Without such an
+/// entry, transfer within a region is free, and transfer between two regions has an unknown price.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PhotosWay {
     #[prost(string, tag = "1")]
@@ -5626,7 +5629,7 @@ pub struct PoolsReply {
     pub pools: ::prost::alloc::vec::Vec<PoolStanding>,
     #[prost(uint64, tag = "2")]
     pub now_us: u64,
-    /// The last time at which the spot prices could be relied on; 0: never, or this server is not the leader.
+    /// The last time at which the spot prices were known to be reliable; 0: never, or this server is not the leader.
     #[prost(uint64, tag = "3")]
     pub heard_us: u64,
     #[prost(message, repeated, tag = "4")]
@@ -5654,19 +5657,19 @@ pub struct CostsRequest {
     #[prost(uint32, tag = "2")]
     pub jobs: u32,
 }
-/// Costs until now, including those of running machines so far. Callers who are not admins get only their environment's
-/// total and its jobs.
+/// Costs until now, including what running machines have cost so far. Callers who are not admins get only the total cost
+/// of their own environment and the costs of its jobs.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CostsReply {
-    /// The last hours with spending, photos or a bill, oldest first.
+    /// The most recent hours that have spending, photos or a bill from the cloud, oldest first.
     #[prost(message, repeated, tag = "1")]
     pub hours: ::prost::alloc::vec::Vec<CostHour>,
     #[prost(message, repeated, tag = "2")]
     pub pools: ::prost::alloc::vec::Vec<CostPool>,
     #[prost(message, repeated, tag = "3")]
     pub environments: ::prost::alloc::vec::Vec<CostEnvironment>,
-    /// Total cost that belongs to no environment, such as that of machines bought ahead of work, minus what the cloud gave
-    /// free of charge.
+    /// Total cost that belongs to no environment, minus what the cloud gave free of charge. An example is the cost of
+    /// machines that were bought before their work arrived.
     #[prost(sint64, tag = "4")]
     pub shared_micro_usd: i64,
     #[prost(uint64, tag = "5")]
@@ -5685,7 +5688,7 @@ pub struct CostHour {
     pub at_us: u64,
     #[prost(uint64, tag = "2")]
     pub micro_usd: u64,
-    /// The most that the same machines could have cost: spot machines at their on-demand price.
+    /// Upper bound for comparison: the cost of the same machines if spot machines were billed at the on-demand price.
     #[prost(uint64, tag = "3")]
     pub at_most_micro_usd: u64,
     /// Photos that succeeded on bought machines.
@@ -5717,7 +5720,7 @@ pub struct CostPool {
 pub struct CostEnvironment {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Cost of the machine time that the environment's photos used, and of the unused time of machines bought for it.
+    /// Cost of the machine time that the environment's photos used, plus idle time of machines bought for it.
     #[prost(uint64, tag = "2")]
     pub micro_usd: u64,
 }
@@ -5801,8 +5804,8 @@ pub struct PastPolicy {
     #[prost(message, optional, tag = "4")]
     pub policy: ::core::option::Option<Policy>,
 }
-/// What the policy on trial would have done. Counted since the trial began or this leader took over, whichever is
-/// later.
+/// What the policy on trial would have done if it were in force. Counted since the trial began or this leader took over,
+/// whichever is later.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PolicyTrial {
     #[prost(uint64, tag = "1")]
@@ -5815,11 +5818,11 @@ pub struct PolicyTrial {
     pub policy: ::core::option::Option<Policy>,
     #[prost(uint64, tag = "5")]
     pub counted_from_us: u64,
-    /// How often both policies were evaluated.
+    /// How many times the policy in force and the policy on trial were evaluated side by side.
     #[prost(uint64, tag = "6")]
     pub looks: u64,
-    /// How often the two policies wanted different numbers of machines or different pools. Only evaluations count at which
-    /// one of them wanted more machines than at the evaluation before.
+    /// How often the policy in force and the policy on trial wanted different numbers of machines or different pools. An
+    /// evaluation counts only if one of them wanted more machines than at the previous evaluation.
     #[prost(uint64, tag = "7")]
     pub differed: u64,
     #[prost(message, optional, tag = "8")]
@@ -5904,7 +5907,7 @@ pub enum Foresight {
     Unspecified = 0,
     /// The load of past weeks is not recorded, and there are no forecasts.
     Off = 1,
-    /// The load of past weeks is recorded, forecasts are made and judged, but nothing is bought for them.
+    /// Load is recorded, and forecasts are made and checked against it, but no machines are bought for a forecast.
     Watch = 2,
     Act = 3,
 }
@@ -5978,9 +5981,9 @@ pub enum PriceBasis {
     /// The price is unknown.
     Unspecified = 0,
     Live = 1,
-    /// The last good price, because the feed or the pool's newest price is not trusted.
+    /// The last trusted spot price, used because the price feed or the pool's newest price is not trusted.
     LastGood = 2,
-    /// The on-demand price, because the spot price has not been trusted for more than an hour.
+    /// The on-demand price, used in place of a spot price that has not been trusted for more than an hour.
     OnDemand = 3,
 }
 impl PriceBasis {
@@ -6166,8 +6169,8 @@ pub mod fleet_client {
                 .insert(GrpcMethod::new("rebound.v1.Fleet", "ScaleStatus"));
             self.inner.unary(req, path, codec).await
         }
-        /// Until a thaw, no machine is launched, and none is released only to save money. The cluster still accepts jobs and
-        /// finishes drains.
+        /// Begins a freeze, which lasts until `Thaw`. During a freeze, no machine is launched, and none is released only to
+        /// save money. The cluster still accepts jobs and finishes drains.
         pub async fn freeze(
             &mut self,
             request: impl tonic::IntoRequest<super::FreezeRequest>,
@@ -6305,7 +6308,7 @@ pub mod fleet_client {
                 .insert(GrpcMethod::new("rebound.v1.Fleet", "Decisions"));
             self.inner.unary(req, path, codec).await
         }
-        /// The policy in force, past ones, and the one on trial.
+        /// The buying policy in force, past policies, and the policy on trial, which decides but buys nothing.
         pub async fn policies(
             &mut self,
             request: impl tonic::IntoRequest<super::PoliciesRequest>,
@@ -6345,7 +6348,7 @@ pub mod fleet_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Fleet", "Shadow"));
             self.inner.unary(req, path, codec).await
         }
-        /// Recordings of what the policy saw and decided while the asked server was the leader: its files, oldest first.
+        /// Streams this server's recordings of what the buying policy saw and decided while it led, oldest file first.
         pub async fn flights(
             &mut self,
             request: impl tonic::IntoRequest<super::FlightsRequest>,
@@ -6401,8 +6404,8 @@ pub mod fleet_server {
             tonic::Response<super::ScaleStatusReply>,
             tonic::Status,
         >;
-        /// Until a thaw, no machine is launched, and none is released only to save money. The cluster still accepts jobs and
-        /// finishes drains.
+        /// Begins a freeze, which lasts until `Thaw`. During a freeze, no machine is launched, and none is released only to
+        /// save money. The cluster still accepts jobs and finishes drains.
         async fn freeze(
             &self,
             request: tonic::Request<super::FreezeRequest>,
@@ -6437,7 +6440,7 @@ pub mod fleet_server {
             &self,
             request: tonic::Request<super::DecisionsRequest>,
         ) -> std::result::Result<tonic::Response<super::DecisionsReply>, tonic::Status>;
-        /// The policy in force, past ones, and the one on trial.
+        /// The buying policy in force, past policies, and the policy on trial, which decides but buys nothing.
         async fn policies(
             &self,
             request: tonic::Request<super::PoliciesRequest>,
@@ -6453,7 +6456,7 @@ pub mod fleet_server {
             >
             + std::marker::Send
             + 'static;
-        /// Recordings of what the policy saw and decided while the asked server was the leader: its files, oldest first.
+        /// Streams this server's recordings of what the buying policy saw and decided while it led, oldest file first.
         async fn flights(
             &self,
             request: tonic::Request<super::FlightsRequest>,
@@ -7159,7 +7162,7 @@ pub struct AuditReply {
     /// The number that the next record will get.
     #[prost(uint64, tag = "3")]
     pub next: u64,
-    /// The hash of the record before the oldest one. The hash of the oldest record can be checked with it.
+    /// The hash of the last deleted record. It is needed to verify the hash of the oldest record that is kept.
     #[prost(bytes = "bytes", tag = "4")]
     pub before: ::prost::bytes::Bytes,
     /// The hash of the last record in the log.
@@ -7169,7 +7172,8 @@ pub struct AuditReply {
     #[prost(uint32, tag = "6")]
     pub days: u32,
 }
-/// A change or a call. docs/SECURITY.md says how the hash is computed.
+/// One record of the audit log: a change of the cluster's state, or an API call. docs/SECURITY.md says how `hash` is
+/// computed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRecord {
     #[prost(uint64, tag = "1")]
@@ -7186,8 +7190,8 @@ pub struct AuditRecord {
     /// The caller's IP address; empty if it is not known.
     #[prost(string, tag = "6")]
     pub from: ::prost::alloc::string::String,
-    /// The kind of change, such as job.open; `refused` for a call that a server refused, and `call` for one that a server
-    /// answered without a command.
+    /// The kind of change, such as `job.open`. For a call that wrote no command of its own to the Raft log, it is
+    /// `refused` if the server refused the call, and `call` if the server answered it.
     #[prost(string, tag = "7")]
     pub action: ::prost::alloc::string::String,
     /// The change or the call, for people.
@@ -7230,13 +7234,14 @@ pub struct EnrolReply {
     /// The caller's certificate in DER, then that of the authority that signed it.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub chain: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// The authorities of the cluster, each in DER.
+    /// The certificates of the cluster's certificate authorities, each in DER.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub authorities: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// The certificate's name: who the caller is.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
-    /// For servers only: the authority that signs certificates, in DER, and its private key in PKCS #8.
+    /// For servers only: the certificate of the authority that signs certificates, in DER. `issuer_key` is its private
+    /// key, in PKCS #8.
     #[prost(bytes = "bytes", tag = "4")]
     pub issuer: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "5")]
@@ -7267,13 +7272,13 @@ pub struct Holder {
     pub environment: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
-    /// reader | submitter | operator | admin; empty for workers.
+    /// The user's role: reader | submitter | operator | admin; empty for workers.
     #[prost(string, tag = "4")]
     pub role: ::prost::alloc::string::String,
     #[prost(bool, tag = "5")]
     pub revoked: bool,
-    /// For a user: when the user was created, got another role or was admitted again. For a worker: when it ordered its
-    /// last certificate.
+    /// For a user: when the user was created, got another role or regained access after a revocation. For a worker: when
+    /// it last requested a certificate.
     #[prost(uint64, tag = "6")]
     pub made_us: u64,
     /// Who made the request at `made_us`.
@@ -7287,15 +7292,16 @@ pub struct SecretInfo {
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub environment: ::prost::alloc::string::String,
-    /// The user that the secret belongs to; empty for `workers`.
+    /// The user that the secret belongs to; empty if `kind` is `workers`.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub expires_us: u64,
-    /// How many times the secret may still be used; means nothing for `token`, which clients present with each call.
+    /// How many times the secret may still be used. Meaningless if `kind` is `token`, because clients present such a
+    /// secret with each call.
     #[prost(uint32, tag = "5")]
     pub left: u32,
-    /// Time of the last recorded use; 0: none. For `token`, at most one use an hour is recorded.
+    /// Time of the secret's last recorded use; 0: none. If `kind` is `token`, at most one use an hour is recorded.
     #[prost(uint64, tag = "6")]
     pub used_us: u64,
     #[prost(string, tag = "7")]
@@ -7312,7 +7318,7 @@ pub struct SetUserRequest {
     /// reader | submitter | operator | admin
     #[prost(string, tag = "4")]
     pub role: ::prost::alloc::string::String,
-    /// How long the secret in the answer is valid, in µs; 0: the default of its kind.
+    /// How long the user's new secret is valid, in µs; 0: the default for that kind of secret.
     #[prost(uint64, tag = "5")]
     pub lasts_us: u64,
     /// True: the secret is a token that a program presents with each call. False: a code that works once, for `login`.
@@ -7324,7 +7330,7 @@ pub struct SetUserReply {
     #[prost(message, optional, tag = "1")]
     pub invitation: ::core::option::Option<Invitation>,
 }
-/// What somebody needs for a first connection.
+/// What a user, worker or server needs to connect to the cluster for the first time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Invitation {
     /// Addresses at which clients reach the cluster's servers.
@@ -7364,8 +7370,8 @@ pub struct AddTokenRequest {
     /// For workers: how many machines may join with the token; 0: one.
     #[prost(uint32, tag = "4")]
     pub uses: u32,
-    /// For workers on EC2: the invitation has no secret, because these machines prove who they are with a document that
-    /// EC2 signed. The invitation is valid for as long as the cluster's authority is.
+    /// True: make an invitation for workers on EC2. It has no secret, because these machines prove who they are with a
+    /// document that EC2 signed. It is valid until the cluster's certificate authority expires.
     #[prost(bool, tag = "5")]
     pub ec2: bool,
 }
@@ -8092,23 +8098,23 @@ pub mod access_server {
 pub struct WriteCatalogueRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// The newest revision that the caller knows; 0: there is none. The call is refused if another one is the newest,
-    /// unless it only repeats the call that wrote that one.
+    /// The newest revision that the caller knows; 0: none. The call is refused if the catalogue's newest revision is a
+    /// different one, unless the call is a retry of the call that wrote that revision.
     #[prost(uint64, tag = "2")]
     pub after: u64,
-    /// The `upload` of the reply to the first part; 0 in the first part itself.
+    /// Identifies the upload: 0 in the first part; in later parts, the `upload` from the reply to the first part.
     #[prost(uint64, tag = "3")]
     pub upload: u64,
     /// The number of this part, from 0.
     #[prost(uint32, tag = "4")]
     pub part: u32,
-    /// The catalogue as `rebound catalogue import` packs it: at most 256 KiB of it.
+    /// This part's bytes of the catalogue, at most 256 KiB. `rebound catalogue import` defines the format.
     #[prost(bytes = "bytes", tag = "5")]
     pub content: ::prost::bytes::Bytes,
     /// True in the last part.
     #[prost(bool, tag = "6")]
     pub last: bool,
-    /// What lists show of this revision, as JSON; only in the last part.
+    /// A description of this revision for the list of revisions, as JSON; only in the last part.
     #[prost(string, tag = "7")]
     pub note: ::prost::alloc::string::String,
 }
@@ -8162,7 +8168,7 @@ pub struct Revision {
     pub by: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
-    /// What the writer said of the revision, as JSON.
+    /// The description that the writer gave this revision, as JSON.
     #[prost(string, tag = "5")]
     pub note: ::prost::alloc::string::String,
 }
@@ -8199,7 +8205,8 @@ pub struct ReportRequest {
     pub timeout_us: u64,
     #[prost(string, tag = "2")]
     pub visit: ::prost::alloc::string::String,
-    /// 0: the report as of now. If the newest one is out of date, the server makes another.
+    /// The revision of the report to return; 0: the current report. For 0, the server makes a new report if the newest
+    /// stored one is out of date.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
 }
@@ -8240,8 +8247,8 @@ pub struct WebhookReply {
     /// Empty: reports are not sent.
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
-    /// The newest report of a visit, if it still waits to be delivered or the receiver did not take it in time. At most
-    /// 1000, in the order of the visits' names.
+    /// Undelivered reports: each visit's newest report, if its delivery is pending or was given up because the receiver
+    /// did not accept it in time. At most 1000, in the order of the visits' names.
     #[prost(message, repeated, tag = "2")]
     pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
 }
@@ -8265,7 +8272,7 @@ pub struct SetWebhookRequest {
     /// An https:// address that the servers' configuration allows; empty: send no reports any more.
     #[prost(string, tag = "2")]
     pub url: ::prost::alloc::string::String,
-    /// The key with which calls are signed; empty: the present key stays, or a new one is made.
+    /// The key with which webhook calls are signed. If empty, the present key stays; if there is none, a new one is made.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
 }
@@ -8495,7 +8502,7 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "Report"));
             self.inner.unary(req, path, codec).await
         }
-        /// Records what the rep says of an action in a report.
+        /// Records the rep's answer to an action that a report asks for, such as "done".
         pub async fn answer(
             &mut self,
             request: impl tonic::IntoRequest<super::AnswerRequest>,
@@ -8514,7 +8521,7 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "Answer"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns where reports are sent, and which deliveries are open or failed.
+        /// Returns the URL to which reports are sent, and the deliveries that are pending or have failed.
         pub async fn webhook(
             &mut self,
             request: impl tonic::IntoRequest<super::WebhookRequest>,
@@ -8630,12 +8637,12 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::ReportRequest>,
         ) -> std::result::Result<tonic::Response<super::ReportReply>, tonic::Status>;
-        /// Records what the rep says of an action in a report.
+        /// Records the rep's answer to an action that a report asks for, such as "done".
         async fn answer(
             &self,
             request: tonic::Request<super::AnswerRequest>,
         ) -> std::result::Result<tonic::Response<super::AnswerReply>, tonic::Status>;
-        /// Returns where reports are sent, and which deliveries are open or failed.
+        /// Returns the URL to which reports are sent, and the deliveries that are pending or have failed.
         async fn webhook(
             &self,
             request: tonic::Request<super::WebhookRequest>,

@@ -45,8 +45,8 @@ use doors::{Answering, Ask, Waiter};
 use link::Link;
 use slow::{Call, Slow};
 
-/// Once a call of the replica has this many inputs, further messages, reports and questions wait for the next call, so
-/// that no call takes long.
+/// The node passes inputs to the replica in batches. Once a batch has this many inputs, further messages from servers
+/// and workers wait for the next batch, and so do requests. This keeps each step of the replica short.
 pub const INPUTS_MAX: usize = 1_024;
 /// While the node is busy, it publishes its [`Standing`] at most this often.
 const STANDING_EVERY: Duration = Duration::from_millis(1);

@@ -230,8 +230,8 @@ pub const LINE_JOBS_MIN: usize = 128;
 /// about 1 µs a job if the queue is long and not in the processor's cache. So all scans together take a twentieth of
 /// one processor's time.
 pub const LINE_STAYS: u64 = 20;
-/// A queue of at most this many jobs is quick to scan, so a leader reuses its scan only until the next entry is
-/// applied.
+/// A leader caches its scan of an environment's queue. A scan of at most this many jobs is cheap to repeat, so it
+/// expires as soon as a log entry is applied. Larger scans stay cached longer: see [`LINE_STAYS`].
 pub const LINE_FRESH: usize = 16;
 /// How long a leader reuses its last scan of the waiting jobs while no entry is applied, in µs.
 pub const LINE_STAYS_SAME: u64 = 100 * MILLISECOND;

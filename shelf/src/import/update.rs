@@ -105,7 +105,9 @@ impl Catalogue {
         }
     }
 
-    /// Names each store by the customer's number, also where a file names it without leading zeros or by its name.
+    /// Replaces each reference to a store, in the rules and in `users`, with the store's number from the list of
+    /// stores. A file may omit the number's leading zeros or give the store's name. Unknown or ambiguous references
+    /// stay unchanged.
     fn link_stores(&mut self, users: &mut [(Scope, String)]) {
         let numbers = Numbers::of(&self.stores, |store| &store.store, |store| &store.name);
         for scope in scopes(&mut self.must_stock, &mut self.prices, &mut self.displays, users) {

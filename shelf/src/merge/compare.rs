@@ -12,7 +12,8 @@ use crate::geometry::Transform;
 const IN_PLACE: f64 = 1.0;
 /// Typical distance between an item's positions on two aligned photos, in widths of the item.
 const USUAL_ERROR: f64 = 0.12;
-/// Maximum evidence against an overlap from one item that is out of place.
+/// Two photos may show a matched item at slightly different positions. That distance counts against an overlap of the
+/// photos, by at most this much. Items half a width or more apart do not match: see [`CONTRADICTION`].
 const OUT_OF_PLACE: f64 = 2.0;
 /// The evidence against an overlap if an item of one photo is missing on the other, or has a conflicting label there.
 /// Recognisers miss or misname one item in twelve, and the logarithm of 12 is 2.5.

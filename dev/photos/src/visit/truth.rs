@@ -100,7 +100,8 @@ impl Action {
     }
 }
 
-/// The share of each brand in each category, over all fixtures.
+/// Counts each brand's facings (packs in the front row) in each category, and the category's total. The counts cover
+/// all the given shelving units.
 pub fn shares<'a>(fixtures: impl Iterator<Item = &'a Fixture<'a>>) -> Vec<Share> {
     let mut brands: BTreeMap<(&str, &str), u32> = BTreeMap::new();
     let mut categories: BTreeMap<&str, u32> = BTreeMap::new();

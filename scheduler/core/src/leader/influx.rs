@@ -13,8 +13,8 @@ const SOON: u64 = 12 * SECOND;
 const MEASURED: u64 = 12;
 /// A gap of this many µs without photos ends a burst: later photos begin a new one.
 const BETWEEN: u64 = 4 * SECOND;
-/// Photos count as a burst only once they have arrived in this many different seconds. So two large jobs alone are not
-/// a burst.
+/// Photos count as a burst only once they have arrived in this many different seconds. So two large appends alone are
+/// not a burst.
 const SECONDS_MIN: usize = 3;
 /// After this many µs without a new photo, a burst is expected to bring no more photos.
 const PAUSE: u64 = SECOND;

@@ -104,8 +104,8 @@ pub(crate) struct Calls {
     machines: Known,
 }
 
-/// Regions that have machines, and machines that need calls. Both are up to date while `changes` equals the [count of
-/// machines' changes](crate::state::fleet::machines::Machines::changes).
+/// A cache of the regions that have machines, and of the machines that the cloud must terminate, stop or start. It is
+/// valid while `changes` equals the state's [change counter](crate::state::fleet::machines::Machines::changes).
 #[derive(Default)]
 struct Known {
     changes: u64,

@@ -436,7 +436,8 @@ pub enum Fetch {
         limit: u32,
         tasks: u64,
     },
-    /// The list of photos from the append that contained task `task`. The job has `tasks` tasks in all.
+    /// The photos that a client added to a job in one call, together with task `task`. The job has `tasks` tasks in
+    /// all.
     Photos {
         env: EnvId,
         job: JobId,

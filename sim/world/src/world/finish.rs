@@ -106,9 +106,9 @@ impl World {
         settings.lease + settings.grace + work + silence + turns * (waits + abandoned + MINUTE)
     }
 
-    /// Extra time to wait for an open job to close by itself, in µs. A client may give up without knowing that its job
-    /// was opened. If that happened before this seed's settings took effect, the job closes only after the default
-    /// timeout.
+    /// Extra time to wait for an abandoned job to close by itself, in µs. A client may give up without knowing that it
+    /// opened a job. A job gets its timeout (`open_for`) when it opens. This seed may shorten that setting, but a job
+    /// that opened before the change keeps the longer default.
     fn left_open(&self) -> u64 {
         let states = self.servers.iter().filter_map(|server| server.replica.as_ref());
         let waits = states.map(|replica| replica.state()).any(|state| {

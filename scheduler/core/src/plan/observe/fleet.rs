@@ -165,8 +165,8 @@ pub struct Unit {
     pub worker: Option<WorkerId>,
     /// When the machine can take work.
     pub ready: Time,
-    /// The specs in `needs` that the machine can run, and in how many µs the whole machine does one photo of each on
-    /// average.
+    /// The machine's speed for each spec in `needs` that it can run. The value is the average time between two finished
+    /// photos while all slots work, in µs.
     pub speeds: BTreeMap<SpecId, u64>,
     /// Number of photos that the machine processes at the same time.
     pub slots: u32,

@@ -4,8 +4,8 @@ use rebound_sim::cloud::Trouble;
 
 use super::*;
 
-/// A late agent starts after the cluster has given up on its machine, but at most this much later, in µs. The machine
-/// is still being terminated then.
+/// A late agent is due at most this many µs after the deadline for joining. It starts only if the cloud has not yet
+/// terminated its machine.
 const LATE: u64 = 5 * SECOND;
 
 /// What goes wrong with a newly launched machine.
