@@ -118,10 +118,15 @@ pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
 
 /// Finds the first `seconds` consecutive windows whose values are all at most `most`. Returns the index of the first of
 /// them. Each window covers one second.
-pub fn back(windows: &[Option<f64>], most: f64, seconds: usize) -> Option<usize> {
-    let good = |window: &Option<f64>| window.is_some_and(|p99| p99 <= most);
-    (0..windows.len().saturating_sub(seconds - 1))
-        .find(|first| windows[*first..first + seconds].iter().all(good))
+///
+/// With less than one submit a second, up to `idle` windows in a row have no photos. More empty windows in a row mean
+/// that a submit was refused, and end the stretch.
+pub fn back(windows: &[Option<f64>], most: f64, seconds: usize, idle: usize) -> Option<usize> {
+    windows.windows(seconds).position(|stretch| {
+        stretch[0].is_some()
+            && stretch.iter().flatten().all(|p99| *p99 <= most)
+            && stretch.split(Option::is_some).all(|empty| empty.len() <= idle)
+    })
 }
 
 #[cfg(test)]
@@ -161,9 +166,17 @@ mod tests {
     #[test]
     fn back_is_when_it_stays() {
         let windows = [Some(9.0), Some(1.0), None, Some(1.0), Some(1.0), Some(2.0)];
-        assert_eq!(back(&windows, 1.5, 2), Some(3));
-        assert_eq!(back(&windows, 2.0, 3), Some(3));
-        assert_eq!(back(&windows, 2.0, 4), None);
-        assert_eq!(back(&[], 2.0, 4), None);
+        assert_eq!(back(&windows, 1.5, 2, 0), Some(3));
+        assert_eq!(back(&windows, 2.0, 3, 0), Some(3));
+        assert_eq!(back(&windows, 2.0, 4, 0), None);
+        assert_eq!(back(&[], 2.0, 4, 0), None);
+    }
+
+    #[test]
+    fn seconds_without_a_submit_do_not_hide_a_recovery() {
+        let (slow, quick) = (Some(9.0), Some(1.0));
+        let windows = [slow, None, quick, None, None, quick, None, quick];
+        assert_eq!(back(&windows, 1.5, 5, 2), Some(2));
+        assert_eq!(back(&windows, 1.5, 5, 1), None, "a submit was refused");
     }
 }
