@@ -24,6 +24,8 @@ use super::{QUIET_WITHIN, or_logs};
 
 /// Interval for polling the leader's number of streams.
 const POLL: Duration = Duration::from_millis(20);
+/// Number of agents that start together. A thousand starts at once would leave the servers no processor time.
+const STARTS_AT_ONCE: usize = 25;
 
 /// Options of `rebound bench agents`.
 #[derive(Clone, Debug, Args)]
@@ -98,6 +100,9 @@ async fn measure(house: &mut House, args: &AgentsArgs) -> Result<(f64, Vec<f64>)
     let first_photo = first_photo(house).await?;
     for at in 1..args.workers as usize {
         house.start_agent(at)?;
+        if at % STARTS_AT_ONCE == 0 {
+            all_connected(house, at as u64 + 1).await?;
+        }
     }
     let mut reconnected = Vec::new();
     for _ in 0..args.kills {
@@ -130,7 +135,7 @@ async fn first_photo(house: &mut House) -> Result<f64, Failure> {
     Ok(ms(started.elapsed()))
 }
 
-/// Waits until there is a leader to which all agents have a stream. Returns the leader's index.
+/// Waits until there is a leader to which this number of agents have a stream. Returns the leader's index.
 async fn all_connected(house: &mut House, agents: u64) -> Result<usize, Failure> {
     let until = Instant::now() + QUIET_WITHIN;
     loop {
