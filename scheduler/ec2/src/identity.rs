@@ -195,7 +195,7 @@ mod tests {
         let why = |document, signature| known.machine(document, signature).expect_err("it is not");
         assert!(why(&other, SIGNATURE).contains("not signed"));
         assert!(why(DOCUMENT, "").contains("not signed"));
-        assert!(why(DOCUMENT, "%").contains("no base64"));
+        assert!(why(DOCUMENT, "%").contains("not base64"));
         assert!(why("", "").contains("--imds ec2"));
     }
 
