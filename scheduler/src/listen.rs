@@ -1,5 +1,7 @@
 //! The server's listeners for clients and agents, and for other servers.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +9,7 @@ use futures_util::StreamExt as _;
 use rebound_core::limits::FRAME_BYTES_MAX;
 use rebound_proto::v1;
 use rebound_tls::Live;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio::sync::watch;
 use tonic::transport::Server as Grpc;
 
@@ -39,7 +41,7 @@ pub(crate) struct Sockets {
 /// Binds all listening sockets.
 pub(crate) async fn bind(config: &Config) -> Result<Sockets, StartError> {
     let bind = async |field, address: &String| {
-        let bound = TcpListener::bind(address).await;
+        let bound = listen(address).await;
         bound.map_err(|why| StartError::Listen {
             field,
             address: address.clone(),
@@ -51,6 +53,28 @@ pub(crate) async fn bind(config: &Config) -> Result<Sockets, StartError> {
         peer: bind("listen.peer", &config.listen.peer).await?,
         http: bind("listen.http", &config.listen.http).await?,
     })
+}
+
+/// Listens on the first address of `address` (host and port) that can be bound.
+async fn listen(address: &str) -> io::Result<TcpListener> {
+    let mut bound = Err(io::Error::other("the host name has no address"));
+    for address in lookup_host(address).await? {
+        bound = bound.or_else(|_| listen_on(address));
+    }
+    bound
+}
+
+/// Like [`TcpListener::bind`], but with room for all agents in the queue of connections that wait to be accepted. All
+/// agents connect at once after a failover. With the default of 128, the kernel would drop most of them, and each would
+/// try again only after a second. The kernel caps the queue at `net.core.somaxconn`.
+fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(CONNECTIONS_MAX as u32)
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {
@@ -83,8 +107,7 @@ pub(crate) async fn serve_clients(
         }
     });
     let greeted = greeted.buffer_unordered(CONNECTIONS_MAX);
-    let incoming =
-        greeted.filter_map(|connection| std::future::ready(connection.map(Ok::<_, std::io::Error>)));
+    let incoming = greeted.filter_map(|connection| std::future::ready(connection.map(Ok::<_, io::Error>)));
     let served = grpc()
         .add_routes(routes)
         .serve_with_incoming_shutdown(incoming, stopped(stop));
@@ -106,7 +129,7 @@ pub(crate) async fn serve_peers(
         async move { Connection::of_server(stream.ok()?, live.as_deref()).await }
     });
     let greeted = greeted.buffer_unordered(HANDSHAKES_MAX);
-    let incoming = greeted.filter_map(|peer| std::future::ready(peer.map(Ok::<_, std::io::Error>)));
+    let incoming = greeted.filter_map(|peer| std::future::ready(peer.map(Ok::<_, io::Error>)));
     let served = grpc()
         .add_service(service)
         .serve_with_incoming_shutdown(incoming, stopped(stop));
@@ -123,4 +146,23 @@ fn grpc() -> Grpc {
         .initial_connection_window_size(STREAM_WINDOW * 4)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn hundreds_of_connections_can_wait_to_be_accepted() {
+        let listener = listen("localhost:0").await.expect("loopback");
+        let address = listener.local_addr().expect("bound");
+        let mut waiting = Vec::new();
+        for count in 0..300 {
+            let connected = tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(address)).await;
+            let stream = connected.unwrap_or_else(|_| panic!("the queue is full with {count} connections"));
+            waiting.push(stream.expect("it listens"));
+        }
+    }
 }
