@@ -116,13 +116,15 @@ pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
     });
     all.await.map_err(|error| {
         let failure = Failure::from(error);
+        // A retry does not help a caller who was denied from the start, or whose request is invalid.
+        let is_final = failure.exit == Exit::Usage || (failure.exit == Exit::Denied && submitted.is_empty());
         let again = match (&key, orders.first()) {
             // Mention the idempotency key in the error only if this program generated it. Users who passed their own
             // key already know how to retry.
-            (None, Some(order)) if failure.exit != Exit::Usage => {
+            (None, Some(order)) if !is_final => {
                 let key = String::from_utf8_lossy(&order.key);
                 let base = key.split('/').next().unwrap_or(&key).to_string();
-                format!("; the same command with --idempotency-key {base} goes on where this stopped")
+                format!("; to resume, run the same command with --idempotency-key {base}")
             }
             _ => String::new(),
         };
