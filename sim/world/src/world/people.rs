@@ -99,7 +99,7 @@ impl World {
             from: String::new(),
         };
         let question = Question {
-            is_tenant: false,
+            is_tenant: Self::is_tenant(asker),
             ask,
             by,
             trace: TraceId((client as u128).to_be_bytes()),

@@ -40,6 +40,17 @@ impl World {
         }
     }
 
+    /// True if the caller sees only its own environment. Every third client is an admin, who sees all environments.
+    pub(super) fn is_tenant(asker: Asker) -> bool {
+        match asker {
+            Asker::Client { client, .. } | Asker::Call { client, .. } | Asker::Looker { client, .. } => {
+                client % 3 != 0
+            }
+            Asker::Stranger { .. } => true,
+            _ => false,
+        }
+    }
+
     /// The operator puts the wanted quotas of environments in force, and sometimes changes them.
     pub(super) fn allots(&mut self) {
         if !self.calm && self.people_rng.chance(CHANGES_PPM) {
