@@ -56,6 +56,8 @@ pub struct Phase {
     pub seconds: f64,
     pub submits: u64,
     pub taken: Vec<Taken>,
+    /// When the submits that were not accepted were due, in µs of the wall clock.
+    pub failed_us: Vec<u64>,
     pub taken_ms: Vec<f64>,
     pub refused_ms: Vec<f64>,
     pub refused: BTreeMap<String, u64>,
@@ -130,6 +132,7 @@ impl Generator {
             seconds: length.as_secs_f64(),
             submits: (rate * length.as_secs_f64()) as u64,
             taken: Vec::new(),
+            failed_us: Vec::new(),
             taken_ms: Vec::new(),
             refused_ms: Vec::new(),
             refused: BTreeMap::new(),
@@ -144,11 +147,13 @@ impl Generator {
             if due > Instant::now() {
                 sleep_until(due).await;
             }
+            let due_us = phase.began_us + after.as_micros() as u64;
             let Ok(permit) = self.room.clone().try_acquire_owned() else {
                 phase.unsent += 1;
+                phase.failed_us.push(due_us);
                 continue;
             };
-            let (own, due_us) = (self.clone(), phase.began_us + after.as_micros() as u64);
+            let own = self.clone();
             phase.open.spawn(async move {
                 let lag_ms = ms(due.elapsed());
                 let end = own.submit().await;
@@ -224,6 +229,9 @@ impl Phase {
             return;
         };
         self.lag_ms.push(sent.lag_ms);
+        if !matches!(sent.end, End::Taken(_)) {
+            self.failed_us.push(sent.due_us);
+        }
         match sent.end {
             End::Taken(job) => {
                 self.taken_ms.push(sent.ms);

@@ -1,6 +1,6 @@
 //! What the servers recorded of the accepted jobs, and the figures that follow from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rebound_client::Client;
@@ -116,17 +116,22 @@ pub fn windows(photos: &[Photo], from_us: u64, count: u64) -> Vec<Option<f64>> {
     windows.into_iter().map(p99).collect()
 }
 
-/// Finds the first `seconds` consecutive windows whose values are all at most `most`. Returns the index of the first of
-/// them. Each window covers one second.
-///
-/// With less than one submit a second, up to `idle` windows in a row have no photos. More empty windows in a row mean
-/// that a submit was refused, and end the stretch.
-pub fn back(windows: &[Option<f64>], most: f64, seconds: usize, idle: usize) -> Option<usize> {
-    windows.windows(seconds).position(|stretch| {
+/// Indexes of the windows of one second, starting at `from_us`, into which these times fall.
+pub fn seconds_of(times_us: &[u64], from_us: u64) -> BTreeSet<usize> {
+    let second = |at: &u64| Some((at.checked_sub(from_us)? / WINDOW_US) as usize);
+    times_us.iter().filter_map(second).collect()
+}
+
+/// Finds the first `seconds` consecutive windows whose values are all at most `most`, and in which no submit failed.
+/// Returns the index of the first of them, which must have photos. Later ones may be empty: there can be less than one
+/// submit a second. `failed` has the indexes of the windows with a failed submit.
+pub fn back(windows: &[Option<f64>], most: f64, seconds: usize, failed: &BTreeSet<usize>) -> Option<usize> {
+    let is_back = |(at, stretch): (usize, &[Option<f64>])| {
         stretch[0].is_some()
             && stretch.iter().flatten().all(|p99| *p99 <= most)
-            && stretch.split(Option::is_some).all(|empty| empty.len() <= idle)
-    })
+            && failed.range(at..at + seconds).next().is_none()
+    };
+    windows.windows(seconds).enumerate().position(is_back)
 }
 
 #[cfg(test)]
@@ -166,17 +171,19 @@ mod tests {
     #[test]
     fn back_is_when_it_stays() {
         let windows = [Some(9.0), Some(1.0), None, Some(1.0), Some(1.0), Some(2.0)];
-        assert_eq!(back(&windows, 1.5, 2, 0), Some(3));
-        assert_eq!(back(&windows, 2.0, 3, 0), Some(3));
-        assert_eq!(back(&windows, 2.0, 4, 0), None);
-        assert_eq!(back(&[], 2.0, 4, 0), None);
+        let failed = seconds_of(&[1, WINDOW_US * 4 - 1], WINDOW_US);
+        assert_eq!(failed, [2].into());
+        assert_eq!(back(&windows, 1.5, 2, &failed), Some(3));
+        assert_eq!(back(&windows, 2.0, 3, &failed), Some(3));
+        assert_eq!(back(&windows, 2.0, 4, &failed), None);
+        assert_eq!(back(&[], 2.0, 4, &failed), None);
     }
 
     #[test]
     fn seconds_without_a_submit_do_not_hide_a_recovery() {
         let (slow, quick) = (Some(9.0), Some(1.0));
         let windows = [slow, None, quick, None, None, quick, None, quick];
-        assert_eq!(back(&windows, 1.5, 5, 2), Some(2));
-        assert_eq!(back(&windows, 1.5, 5, 1), None, "a submit was refused");
+        assert_eq!(back(&windows, 1.5, 5, &[].into()), Some(2));
+        assert_eq!(back(&windows, 1.5, 5, &[3].into()), None, "a submit was refused");
     }
 }

@@ -112,8 +112,8 @@ impl Done {
         let (after, photos) = &self.phases[2];
         let windows = records::windows(photos, after.began_us, after.seconds as u64);
         let most = stretches[0].start_ms.p99 * BACK_TIMES;
-        let idle = (after.seconds / after.submits.max(1) as f64).ceil() as usize - 1;
-        let back = records::back(&windows, most, BACK_FOR, idle);
+        let failed = records::seconds_of(&after.failed_us, after.began_us);
+        let back = records::back(&windows, most, BACK_FOR, &failed);
         let of_peak = goodput / self.peak.photos_per_s;
         let mut broken = Vec::new();
         let mut must = |holds: bool, otherwise: String| {
