@@ -7,32 +7,28 @@
 //! If a server names a leader that is unreachable from here, the agent asks another server to relay the stream.
 //! Meanwhile it tries the leader from time to time, and switches to it as soon as it can be reached.
 
+mod connections;
+
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use prost::Message;
 use rand::Rng;
+use rand::seq::IteratorRandom;
 use rebound_proto::v1;
-use rebound_proto::v1::agents_client::AgentsClient;
 use rebound_tls::Security;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
-use tonic::transport::Endpoint;
 use tracing::{debug, info, warn};
 
 use crate::address::{Address, AddressError, Reach};
+use connections::{Connection, Idle, connect};
 
-/// Timeout for connecting without TLS. It is short, because the agent connects without TLS only to servers on its own
-/// machine.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// Timeout for connecting with TLS. It allows for two round trips, perhaps to another region.
-pub const SECURE_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Longest wait for a server to accept the stream. Grows up to [`MAX_GREETING_TIMEOUT`] while no server accepts it.
-pub const GREETING_TIMEOUT: Duration = Duration::from_secs(1);
+/// Longest wait for a server to accept the stream. During an election, a server holds the stream for almost a second.
+/// The wait grows up to [`MAX_GREETING_TIMEOUT`] while no server accepts the stream.
+pub const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Upper bound of the wait for a server to accept the stream.
 pub const MAX_GREETING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -44,21 +40,12 @@ pub const ATTEMPT_SPACING: Duration = Duration::from_millis(50);
 /// in which all servers failed.
 pub const MAX_ATTEMPT_SPACING: Duration = Duration::from_millis(250);
 
-/// The connection to a server counts as dead if it does not answer a ping for this long.
-pub const PING_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Time between two pings on the connection to a server.
-pub const PING_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Capacity of the queue of messages to the server. The state machine has fewer messages than this in flight, so a full
 /// queue means that the stream is stuck.
 pub const OUTGOING_MESSAGES: usize = 64;
 
 /// Capacity of the queue of events for the agent's loop. While it is full, no messages are read from the stream.
 pub const INCOMING_MESSAGES: usize = 64;
-
-/// Largest message accepted from a server, in bytes.
-pub const MAX_SERVER_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
 
 /// Maximum number of redirects that the agent follows in a row, before it tries the next server of its own list. A
 /// server that is not the leader redirects the agent to the leader, if it knows the leader.
@@ -107,20 +94,7 @@ impl Link {
     pub fn start(servers: Vec<Address>, security: Security) -> Link {
         let (sender, events) = mpsc::channel(INCOMING_MESSAGES);
         let (give_up, given_up) = watch::channel(0);
-        let search = Search {
-            servers,
-            security,
-            open: Vec::new(),
-            at: 0,
-            hint: None,
-            hints: 0,
-            failures: 0,
-            named: String::new(),
-            unreached: None,
-            direct_after: DIRECT_AFTER,
-            denied: String::new(),
-        };
-        tokio::spawn(run(search, sender, given_up));
+        tokio::spawn(run(Search::new(servers, security), sender, given_up));
         Link {
             events,
             give_up,
@@ -151,17 +125,12 @@ impl Link {
     }
 }
 
-/// A connection to a server, on which the agent can ask for a stream.
-type Client = AgentsClient<tonic::transport::Channel>;
-
 /// Decides which server to try next, and when.
 struct Search {
     servers: Vec<Address>,
     security: Security,
-    /// Cached connections to servers that answered but are not the leader; empty while a leader answers. Reusing them
-    /// saves TLS handshakes. After a leader fails, thousands of agents may retry several times a second, and that many
-    /// handshakes would keep the servers too busy to elect a new leader.
-    open: Vec<(Address, Client)>,
+    /// Connections to servers that are not the leader.
+    idle: Idle,
     at: usize,
     hint: Option<Address>,
     /// How many redirects to a supposed leader the agent has followed in a row. There is a limit, so that the agent
@@ -171,6 +140,9 @@ struct Search {
     /// The leader's address from the last redirect, exactly as the server wrote it. The agent sends this text when it
     /// asks a server to relay the stream to the leader.
     named: String,
+    /// The server that sent the last redirect. If the leader does not answer, the agent asks this server again, because
+    /// the connection to it is still open.
+    named_by: Option<Address>,
     /// The leader to which a server last redirected the agent. Cleared when that leader answers.
     unreached: Option<Address>,
     /// How long to wait before trying the unreachable leader again, while another server relays the stream.
@@ -180,12 +152,32 @@ struct Search {
 }
 
 impl Search {
+    fn new(servers: Vec<Address>, security: Security) -> Search {
+        Search {
+            servers,
+            security,
+            idle: Idle::default(),
+            at: 0,
+            hint: None,
+            hints: 0,
+            failures: 0,
+            named: String::new(),
+            named_by: None,
+            unreached: None,
+            direct_after: DIRECT_AFTER,
+            denied: String::new(),
+        }
+    }
+
     fn next(&mut self) -> Address {
         if let Some(hint) = self.hint.take() {
             self.hints += 1;
             // Assume that the leader is unreachable until it has answered.
             self.unreached = Some(hint.clone());
             return hint;
+        }
+        if let Some(server) = self.named_by.take().filter(|_| self.unreached.is_some()) {
+            return server;
         }
         self.hints = 0;
         let server = self.servers[self.at % self.servers.len()].clone();
@@ -227,19 +219,22 @@ impl Search {
         }
     }
 
+    /// Records that a leader has answered on the stream to `server`, and that this stream has ended.
+    fn lost(&mut self, server: &Address) {
+        self.reached(server);
+        // A new leader may have been elected, and the agent may be able to reach that one.
+        self.unreached = None;
+        self.hints = 0;
+        // All agents lose their leader at the same moment. Spread them over the other servers.
+        let others = (0..self.servers.len()).filter(|at| self.servers[*at] != *server);
+        self.at = others.choose(&mut rand::rng()).unwrap_or(0);
+    }
+
     /// Makes `leader` the next server to try. Called when the stream is relayed through another server, and a test
     /// connection to the leader has succeeded.
     fn try_direct(&mut self, leader: Address) {
         self.hint = Some(leader);
         self.direct_after = (self.direct_after * 2).min(MAX_DIRECT_AFTER);
-    }
-
-    /// Takes the cached connection to `server`, or connects if there is none.
-    async fn connection(&mut self, server: &Address) -> Result<Client, tonic::transport::Error> {
-        match self.open.iter().position(|(known, _)| known == server) {
-            Some(at) => Ok(self.open.swap_remove(at).1),
-            None => connect(server, &self.security).await,
-        }
     }
 
     fn refused(&mut self, server: &Address, status: &tonic::Status) {
@@ -264,6 +259,7 @@ impl Search {
             Ok(leader) if leader != *server && self.hints < MAX_HINTS_IN_A_ROW => {
                 self.hint = Some(leader);
                 self.named = refusal.leader;
+                self.named_by = Some(server.clone());
             }
             Err(error @ AddressError::NotLoopback(_)) => {
                 warn!(%server, %error, "the leader that the server names is not tried")
@@ -287,7 +283,7 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         next_attempt = Instant::now() + search.spacing();
         let server = search.next();
         let past = search.relay_past(&server);
-        let Ok(mut client) = search.connection(&server).await else {
+        let Ok(mut connection) = search.idle.take(&server, &search.security).await else {
             search.failures = search.failures.saturating_add(1);
             continue;
         };
@@ -300,7 +296,8 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         let (tell_relayed, relayed) = watch::channel(false);
         let patience = search.patience();
         let heard = tokio::select! {
-            ended = converse(&mut client, &mut search.open, patience, messages, &events, relay, &tell_relayed) => ended,
+            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed) => ended,
+            never = search.idle.stand_by(&search.servers, &server, &search.security) => never,
             leader = direct(past.clone(), &search.security, relayed, search.direct_after) => {
                 search.try_direct(leader);
                 Ended { heard: true, status: None }
@@ -314,13 +311,10 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         };
         let is_answered = |status| refusal(status).kind() != v1::refusal::Kind::Unspecified;
         if heard.heard {
-            search.reached(&server);
-            // Clear the record of which leader is unreachable. The stream may have ended because a new leader was
-            // elected, and the agent may be able to reach that one.
-            search.unreached = None;
+            search.lost(&server);
         }
         if heard.status.as_ref().is_some_and(is_answered) {
-            search.open.push((server.clone(), client));
+            search.idle.keep(connection);
         }
         if let Some(status) = heard.status {
             search.refused(&server, &status);
@@ -361,28 +355,11 @@ struct Ended {
     status: Option<tonic::Status>,
 }
 
-async fn connect(server: &Address, security: &Security) -> Result<Client, tonic::transport::Error> {
-    let endpoint = Endpoint::from_shared(format!("http://{server}"))?
-        .connect_timeout(match security {
-            Security::Plain => CONNECT_TIMEOUT,
-            Security::Prefer(_) | Security::Tls(_) => SECURE_CONNECT_TIMEOUT,
-        })
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
-        .keep_alive_while_idle(true);
-    let channel = rebound_tls::connect(&endpoint, security, None)
-        .await
-        .inspect_err(|error| debug!(%server, %error, "no connection"))?;
-    Ok(AgentsClient::new(channel).max_decoding_message_size(MAX_SERVER_MESSAGE_BYTES))
-}
-
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
 /// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
-/// so. When the leader answers, closes the cached connections in `others`.
+/// so.
 async fn converse(
-    client: &mut Client,
-    others: &mut Vec<(Address, Client)>,
+    connection: &mut Connection,
     patience: Duration,
     messages: mpsc::Receiver<v1::AgentMessage>,
     events: &mpsc::Sender<Event>,
@@ -396,7 +373,7 @@ async fn converse(
     if let Some(leader) = relay.and_then(|leader| MetadataValue::try_from(leader).ok()) {
         request.metadata_mut().insert(RELAY_KEY, leader);
     }
-    let session = timeout(patience, client.session(request)).await;
+    let session = timeout(patience, connection.client.session(request)).await;
     let mut incoming = match session {
         Ok(Ok(response)) => {
             tell_relayed.send_replace(response.metadata().contains_key(RELAY_KEY));
@@ -409,7 +386,6 @@ async fn converse(
         match incoming.next().await {
             Some(Ok(message)) => {
                 if !heard {
-                    others.clear();
                     info!(relayed = *tell_relayed.borrow(), "a leader answers");
                 }
                 heard = true;
@@ -431,19 +407,7 @@ mod tests {
         let servers = (1..=servers)
             .map(|port| Address::new("127.0.0.1", port))
             .collect();
-        Search {
-            servers,
-            security: Security::Plain,
-            open: Vec::new(),
-            at: 0,
-            hint: None,
-            hints: 0,
-            failures: 0,
-            named: String::new(),
-            unreached: None,
-            direct_after: DIRECT_AFTER,
-            denied: String::new(),
-        }
+        Search::new(servers, Security::Plain)
     }
 
     fn not_leader(leader: &str) -> tonic::Status {
@@ -493,7 +457,9 @@ mod tests {
             None,
             "the leader itself relays nothing"
         );
-        // The leader was unreachable: the search continues.
+        // The leader was unreachable. The search goes back to the server that named it, and then on to the others.
+        assert_eq!(search.next(), first);
+        assert_eq!(search.relay_past(&first), Some(leader.clone()));
         let second = search.next();
         assert_eq!((second.port(), search.relay_past(&second)), (2, Some(leader)));
         assert_eq!(search.named, "127.0.0.1:3", "as it was given");
@@ -503,6 +469,17 @@ mod tests {
         assert_eq!((other.port(), search.relay_past(&other)), (1, None));
         search.reached(&other);
         assert_eq!(search.relay_past(&second), None);
+    }
+
+    #[test]
+    fn agents_that_lose_their_leader_spread_over_the_other_servers() {
+        let next = |_| {
+            let mut search = search(3);
+            search.lost(&Address::new("127.0.0.1", 2));
+            search.next().port()
+        };
+        let ports: std::collections::BTreeSet<u16> = (0..100).map(next).collect();
+        assert_eq!(ports, [1, 3].into());
     }
 
     #[test]

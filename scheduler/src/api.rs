@@ -87,7 +87,7 @@ impl Api {
     /// Creates the services for clients and agents. They do not verify on which machines agents run; see
     /// [`Api::knowing`].
     pub fn new(handle: Handle, config: Arc<Config>, roster: Arc<Roster>) -> Api {
-        let relays = Relays::new(roster.clone(), handle.watch());
+        let relays = Relays::new(roster.clone(), handle.leader());
         Api {
             handle,
             config,

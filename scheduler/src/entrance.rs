@@ -261,6 +261,7 @@ impl Place {
     pub fn is_agents(&self) {
         if !self.held.agent.swap(true, Ordering::Relaxed) {
             self.held.entrance.clients.fetch_sub(1, Ordering::Relaxed);
+            telemetry::agent_connections(1.0);
         }
     }
 
@@ -281,7 +282,9 @@ impl Place {
 impl Drop for Held {
     fn drop(&mut self) {
         self.entrance.all.fetch_sub(1, Ordering::Relaxed);
-        if !*self.agent.get_mut() {
+        if *self.agent.get_mut() {
+            telemetry::agent_connections(-1.0);
+        } else {
             self.entrance.clients.fetch_sub(1, Ordering::Relaxed);
         }
     }

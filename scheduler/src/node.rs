@@ -121,6 +121,7 @@ pub struct Node {
     inbox: Inbox,
     control: mpsc::UnboundedSender<Control>,
     standing: watch::Sender<Standing>,
+    leader: watch::Sender<Option<ReplicaId>>,
     standing_at: Instant,
     figures_at: Instant,
     /// True if the cluster's clock and this server's wall clock were too far apart at the last check.
@@ -185,7 +186,10 @@ impl Node {
             recorder,
         } = outside;
         let Doors {
-            control, standing, ..
+            control,
+            standing,
+            leader,
+            ..
         } = doors;
         Node {
             replica,
@@ -202,6 +206,7 @@ impl Node {
             inbox,
             control,
             standing,
+            leader,
             standing_at: Instant::now(),
             figures_at: Instant::now(),
             clock_is_off: false,
@@ -448,7 +453,11 @@ impl Node {
             telemetry::standing(&standing, &queues);
             self.watch_clock(standing.status.clock_off);
         }
+        let status = &standing.status;
+        let leader = status.leader.filter(|_| status.role != "leader" || status.ready);
         self.standing.send_replace(standing);
+        self.leader
+            .send_if_modified(|known| std::mem::replace(known, leader) != leader);
     }
 
     /// Warns once when the cluster's clock no longer follows this leader's wall clock, because the two are too far

@@ -196,6 +196,10 @@ fn describe() {
     describe_counter!("rebound_shed_total", "Requests refused under overload, by why");
     describe_gauge!("rebound_workers", "Live sessions of workers");
     describe_gauge!("rebound_streams", "Streams of agents open here");
+    describe_gauge!(
+        "rebound_agent_connections",
+        "Connections of agents open here, with a stream or on standby"
+    );
     describe_gauge!("rebound_queue_depth", "What waits in a queue");
     describe_gauge!("rebound_queue_bytes", "Bytes that wait in a queue");
     describe_histogram!("rebound_queue_wait_seconds", "How long things waited in a queue");
@@ -408,7 +412,7 @@ pub(crate) fn standing(standing: &Standing, queues: &Queues) {
         counter!("rebound_shed_total", "why" => why).absolute(count);
     }
     gauge!("rebound_workers").set(standing.workers as f64);
-    gauge!("rebound_streams").set(queues.streams as f64);
+    streams(queues.streams);
     let depths = [
         ("peers", queues.peers),
         ("asks", queues.asks),
@@ -420,4 +424,14 @@ pub(crate) fn standing(standing: &Standing, queues: &Queues) {
     }
     gauge!("rebound_queue_bytes", "queue" => "peers").set(queues.peer_bytes as f64);
     gauge!("rebound_queue_bytes", "queue" => "asks").set(queues.ask_bytes as f64);
+}
+
+/// Records the number of agents' streams that are open on this server.
+pub fn streams(open: usize) {
+    gauge!("rebound_streams").set(open as f64);
+}
+
+/// Adds `change` to the number of agents' connections that are open on this server.
+pub fn agent_connections(change: f64) {
+    gauge!("rebound_agent_connections").increment(change);
 }

@@ -99,14 +99,14 @@ impl Api {
         };
         let remote = extensions.get::<Place>().map(Place::remote).unwrap_or_default();
         let first = first_word(&mut incoming).await?;
-        if let Some(leader) = self.relays.asked(&metadata) {
+        if let Some(relay) = self.relays.route(&metadata).await? {
             let head = v1::RelayHead {
                 environment: from.caller.environment,
                 actor: from.caller.actor,
                 machine,
                 from: from.caller.from,
             };
-            let relayed = self.relays.open(leader, head, first, incoming).await?;
+            let relayed = self.relays.open(relay, head, first, incoming).await?;
             let mut response = Response::new(self.while_valid(remote, relayed));
             // This header tells the agent that its stream is relayed. An agent that asked for a relay gets no such
             // header if this server has become the leader meanwhile and serves the stream itself.

@@ -18,7 +18,7 @@ use tonic::transport::server::TcpIncoming;
 
 use super::*;
 use crate::config::Config;
-use crate::node::{Standing, doors};
+use crate::node::doors;
 use crate::relay::{RELAY_KEY, Relays};
 use crate::roster::Roster;
 
@@ -76,7 +76,7 @@ async fn listen() -> (TcpIncoming, String) {
 }
 
 /// The services of server 1, which follows the leader at the address `leader`.
-fn follower(leader: &str) -> (Api, watch::Sender<Standing>) {
+fn follower(leader: &str) -> (Api, watch::Sender<Option<ReplicaId>>) {
     let text = "cluster = \"c\"\nserver = 1\ndata_dir = \"d\"\n[listen]\nclient = \"127.0.0.1:1\"\n\
                 peer = \"127.0.0.1:2\"\nhttp = \"127.0.0.1:3\"\n";
     let config = Config::parse(text, Path::new("c.toml")).expect("a configuration");
@@ -87,10 +87,8 @@ fn follower(leader: &str) -> (Api, watch::Sender<Standing>) {
     let roster = Arc::new(Roster::new("c-1".into(), founders[0].clone(), &founders, &state));
     let (doors, _inbox) = doors();
     let mut api = Api::new(doors.handle.clone(), Arc::new(config), roster.clone());
-    let mut standing = Standing::default();
-    standing.status.leader = Some(ReplicaId(2));
-    let (says, standing) = watch::channel(standing);
-    api.relays = Relays::new(roster, standing);
+    let (says, known) = watch::channel(Some(ReplicaId(2)));
+    api.relays = Relays::new(roster, known);
     (api, says)
 }
 

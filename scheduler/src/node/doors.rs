@@ -10,7 +10,7 @@ use rebound_core::limits::{ASK_TIMEOUT, ASK_TIMEOUT_MAX};
 use rebound_core::plan::Lifted;
 use rebound_core::replica::{Answer, Input, Request, Status, WorkerReport};
 use rebound_core::reply::Refused;
-use rebound_core::types::{Caller, MILLISECOND, TraceId, WorkerId};
+use rebound_core::types::{Caller, MILLISECOND, ReplicaId, TraceId, WorkerId};
 use rebound_proto::v1;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -163,6 +163,7 @@ pub struct Handle {
     asks_bytes: Arc<AtomicU64>,
     reports: mpsc::Sender<(WorkerId, Arc<Link>, WorkerReport)>,
     standing: watch::Receiver<Standing>,
+    leader: watch::Receiver<Option<ReplicaId>>,
     control: mpsc::UnboundedSender<Control>,
 }
 
@@ -287,6 +288,12 @@ impl Handle {
     pub fn watch(&self) -> watch::Receiver<Standing> {
         self.standing.clone()
     }
+
+    /// A channel that holds the leader that this server knows. It holds this server's own id only once this server is
+    /// ready to lead. Unlike [`Handle::watch`], it changes rarely, so thousands of streams can wait on it.
+    pub fn leader(&self) -> watch::Receiver<Option<ReplicaId>> {
+        self.leader.clone()
+    }
 }
 
 /// Refuses a caller because a limit of this server is reached. The random delay keeps callers that were refused
@@ -346,6 +353,7 @@ pub struct Doors {
     /// Queues for clients' calls and agents' streams.
     pub handle: Handle,
     pub(super) standing: watch::Sender<Standing>,
+    pub(super) leader: watch::Sender<Option<ReplicaId>>,
 }
 
 /// Creates the queues in front of the replica.
@@ -357,6 +365,7 @@ pub fn doors() -> (Doors, Inbox) {
     let (reports, reports_in) = mpsc::channel(REPORTS_MAX);
     let (snapshots, snapshots_in) = mpsc::channel(1);
     let (standing, standing_in) = watch::channel(Standing::default());
+    let (leader, leader_in) = watch::channel(None);
     let asks_bytes = Arc::<AtomicU64>::default();
     let handle = Handle {
         asks,
@@ -364,6 +373,7 @@ pub fn doors() -> (Doors, Inbox) {
         asks_bytes: asks_bytes.clone(),
         reports,
         standing: standing_in,
+        leader: leader_in,
         control: control.clone(),
     };
     let inbox = Inbox {
@@ -382,6 +392,7 @@ pub fn doors() -> (Doors, Inbox) {
             snapshots,
             handle,
             standing,
+            leader,
         },
         inbox,
     )

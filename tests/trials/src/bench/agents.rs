@@ -22,8 +22,10 @@ use super::scrape::Scrape;
 use super::yardstick::ms;
 use super::{QUIET_WITHIN, or_logs};
 
-/// Interval for polling the leader's number of streams.
+/// Interval for polling the servers' numbers of streams and connections.
 const POLL: Duration = Duration::from_millis(20);
+/// Number of servers.
+const SERVERS: usize = 3;
 /// Number of agents that start together. A thousand starts at once would leave the servers no processor time.
 const STARTS_AT_ONCE: usize = 25;
 
@@ -50,8 +52,7 @@ struct Figures {
     workers: u64,
     /// Time from the start of an agent without a certificate until the client knows that its first photo is done.
     first_photo_ms: f64,
-    /// For each kill: the time from the kill until all agents have a stream to the new leader. The leader updates
-    /// that count twice a second, so the time can be up to 500 ms too long.
+    /// For each kill: the time from the kill until all agents have a stream to the new leader.
     reconnected_ms: Vec<f64>,
 }
 
@@ -61,7 +62,7 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
     let machine = Machine::here(dir.path());
     let layout = Layout {
         cluster: "bench".into(),
-        servers: 3,
+        servers: SERVERS as _,
         workers: args.workers,
         slots: 1,
         tls: TlsMode::Required,
@@ -107,6 +108,7 @@ async fn measure(house: &mut House, args: &AgentsArgs) -> Result<(f64, Vec<f64>)
     let mut reconnected = Vec::new();
     for _ in 0..args.kills {
         house.quiet(QUIET_WITHIN).await?;
+        all_stand_by(house, args.workers).await?;
         let leader = all_connected(house, args.workers).await?;
         let killed = Instant::now();
         house.kill_server(leader);
@@ -151,4 +153,22 @@ async fn all_connected(house: &mut House, agents: u64) -> Result<usize, Failure>
         }
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Waits until this number of agents have a connection to each server, as in a cluster that has run for a while.
+async fn all_stand_by(house: &House, agents: u64) -> Result<(), Failure> {
+    let until = Instant::now() + QUIET_WITHIN;
+    for server in 0..SERVERS {
+        while Scrape::of(house.http(server))
+            .await?
+            .count("rebound_agent_connections")
+            < agents
+        {
+            if Instant::now() > until {
+                return Err(Failure::timeout("not all agents have connected to all servers"));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+    Ok(())
 }
