@@ -129,7 +129,7 @@ impl Link {
 struct Search {
     servers: Vec<Address>,
     security: Security,
-    /// Connections to servers that are not the leader.
+    /// Open connections that carry no stream.
     idle: Idle,
     at: usize,
     hint: Option<Address>,
@@ -295,8 +295,9 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         let relay = past.as_ref().map(|_| search.named.as_str());
         let (tell_relayed, relayed) = watch::channel(false);
         let patience = search.patience();
+        let mut spoke = false;
         let heard = tokio::select! {
-            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed) => ended,
+            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed, &mut spoke) => ended,
             never = search.idle.stand_by(&search.servers, &server, &search.security) => never,
             leader = direct(past.clone(), &search.security, relayed, search.direct_after) => {
                 search.try_direct(leader);
@@ -309,11 +310,16 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         } else {
             search.failures.saturating_add(1)
         };
-        let is_answered = |status| refusal(status).kind() != v1::refusal::Kind::Unspecified;
-        if heard.heard {
+        if spoke || heard.heard {
             search.lost(&server);
         }
-        if heard.status.as_ref().is_some_and(is_answered) {
+        // Only a server's own refusals have details. After any other error, the connection may be broken, or its
+        // certificate may have expired.
+        if heard
+            .status
+            .as_ref()
+            .is_some_and(|status| !status.details().is_empty())
+        {
             search.idle.keep(connection);
         }
         if let Some(status) = heard.status {
@@ -357,7 +363,7 @@ struct Ended {
 
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
 /// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
-/// so.
+/// so. Sets `heard` at the first message, so that a caller who cancels this function still knows about it.
 async fn converse(
     connection: &mut Connection,
     patience: Duration,
@@ -365,8 +371,8 @@ async fn converse(
     events: &mpsc::Sender<Event>,
     relay: Option<&str>,
     tell_relayed: &watch::Sender<bool>,
+    heard: &mut bool,
 ) -> Ended {
-    let mut heard = false;
     let ended = |heard, status| Ended { heard, status };
     // Let the agent send at once: the server may wait for the agent's first message before it accepts the stream.
     let mut request = tonic::Request::new(ReceiverStream::new(messages));
@@ -379,22 +385,22 @@ async fn converse(
             tell_relayed.send_replace(response.metadata().contains_key(RELAY_KEY));
             response.into_inner()
         }
-        Ok(Err(status)) => return ended(heard, Some(status)),
-        Err(_) => return ended(heard, None),
+        Ok(Err(status)) => return ended(*heard, Some(status)),
+        Err(_) => return ended(*heard, None),
     };
     loop {
         match incoming.next().await {
             Some(Ok(message)) => {
-                if !heard {
+                if !*heard {
                     info!(relayed = *tell_relayed.borrow(), "a leader answers");
                 }
-                heard = true;
+                *heard = true;
                 if events.send(Event::Message(message)).await.is_err() {
-                    return ended(heard, None);
+                    return ended(*heard, None);
                 }
             }
-            Some(Err(status)) => return ended(heard, Some(status)),
-            None => return ended(heard, None),
+            Some(Err(status)) => return ended(*heard, Some(status)),
+            None => return ended(*heard, None),
         }
     }
 }

@@ -446,7 +446,6 @@ impl Node {
                 asks: self.inbox.asks.len(),
                 reports: self.inbox.reports.len(),
                 open_asks: self.waiters.len(),
-                streams: self.links.len(),
                 peer_bytes: self.peers.queued_bytes(),
                 ask_bytes: self.inbox.asks_bytes.load(Ordering::Relaxed),
             };

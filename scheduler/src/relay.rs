@@ -21,6 +21,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::peers_client::PeersClient;
 use rebound_proto::v1::relay_frame::Body;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
@@ -79,22 +80,28 @@ impl Relays {
     /// During an election, this function waits up to [`ELECTION_WAIT`] for the new leader. Agents would otherwise ask
     /// again and again, and thousands of them would delay the election.
     pub async fn route(&self, metadata: &MetadataMap) -> Result<Option<Relay>, Status> {
+        let until = Instant::now() + ELECTION_WAIT;
         let Some(leader) = self.asked(metadata) else {
-            self.await_leader(None).await;
+            self.await_leader(None, until).await;
             return Ok(None);
         };
-        match self.connect(leader).await {
+        let connected = tokio::select! {
+            connected = self.connect(leader) => connected,
+            true = self.await_leader(Some(leader), until) => return Ok(None),
+        };
+        match connected {
             Ok(relay) => Ok(Some(relay)),
-            Err(_) if self.await_leader(Some(leader)).await => Ok(None),
+            // Also wait if there is no room: after the leader's death, the tries to connect to it use up all permits.
+            Err(_) if self.await_leader(Some(leader), until).await => Ok(None),
             Err(refusal) => Err(refusal),
         }
     }
 
-    /// Waits until this server knows a leader other than `lost`. False if it knows none after [`ELECTION_WAIT`].
-    async fn await_leader(&self, lost: Option<ReplicaId>) -> bool {
+    /// Waits until this server knows a leader other than `lost`. False if it knows none by `until`.
+    async fn await_leader(&self, lost: Option<ReplicaId>, until: Instant) -> bool {
         let mut leader = self.leader.clone();
         let elected = leader.wait_for(|leader| leader.is_some() && *leader != lost);
-        matches!(tokio::time::timeout(ELECTION_WAIT, elected).await, Ok(Ok(_)))
+        matches!(timeout_at(until, elected).await, Ok(Ok(_)))
     }
 
     /// The leader to which to relay an agent's stream; `None`: do not relay it. A stream is relayed only if the agent

@@ -353,14 +353,13 @@ pub(crate) fn peer_dropped(to: ReplicaId) {
     counter!("rebound_peer_messages_dropped_total", "peer" => to.to_string()).increment(1);
 }
 
-/// Lengths of the queues in front of the replica, and the numbers of unanswered requests and open streams. `peer_bytes`
-/// counts the bytes queued for other servers, and `ask_bytes` the bytes of requests queued for the replica.
+/// Lengths of the queues in front of the replica, and the number of unanswered requests. `peer_bytes` counts the bytes
+/// queued for other servers, and `ask_bytes` the bytes of requests queued for the replica.
 pub(crate) struct Queues {
     pub peers: usize,
     pub asks: usize,
     pub reports: usize,
     pub open_asks: usize,
-    pub streams: usize,
     pub peer_bytes: u64,
     pub ask_bytes: u64,
 }
@@ -412,7 +411,9 @@ pub(crate) fn standing(standing: &Standing, queues: &Queues) {
         counter!("rebound_shed_total", "why" => why).absolute(count);
     }
     gauge!("rebound_workers").set(standing.workers as f64);
-    streams(queues.streams);
+    // Export these gauges also before the first agent connects.
+    streams(0.0);
+    agent_connections(0.0);
     let depths = [
         ("peers", queues.peers),
         ("asks", queues.asks),
@@ -426,9 +427,9 @@ pub(crate) fn standing(standing: &Standing, queues: &Queues) {
     gauge!("rebound_queue_bytes", "queue" => "asks").set(queues.ask_bytes as f64);
 }
 
-/// Records the number of agents' streams that are open on this server.
-pub fn streams(open: usize) {
-    gauge!("rebound_streams").set(open as f64);
+/// Adds `change` to the number of agents' streams that are open on this server.
+pub fn streams(change: f64) {
+    gauge!("rebound_streams").increment(change);
 }
 
 /// Adds `change` to the number of agents' connections that are open on this server.

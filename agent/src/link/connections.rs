@@ -35,7 +35,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 const STANDBY_AFTER: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(10));
 
 /// Range of the random age at which a standby connection is replaced. Its server may have restarted meanwhile. The
-/// server also knows only the certificate from the handshake, which may expire 30 minutes later.
+/// server also knows only the certificate from the handshake. On EC2, a certificate lasts an hour and is renewed after
+/// 30 minutes.
 const STANDBY_FOR: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(600));
 
 /// A connection to a server, on which the agent can ask for a stream.
@@ -65,7 +66,7 @@ impl Idle {
         self.0.push(connection);
     }
 
-    /// Keeps a standby connection open to each of `servers` but `current`, which has the stream. Never returns.
+    /// Keeps a standby connection open to each of `servers` except `current`, which has the stream. Never returns.
     pub async fn stand_by(&mut self, servers: &[Address], current: &Address, security: &Security) -> ! {
         // Without TLS a new connection is cheap. If `current` is not in the list, the list may have that server under
         // another name, and a second connection to it would count towards its limit of connections.

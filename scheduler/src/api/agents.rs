@@ -19,6 +19,7 @@ use crate::gate::Principal;
 use crate::node::Handle;
 use crate::node::link::Link;
 use crate::relay::{Outgoing, RELAY_KEY};
+use crate::telemetry;
 
 /// Longest wait for an agent's first message.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -68,7 +69,12 @@ impl Api {
             )
             .await;
         greeted.map_err(|refused| self.status(&refused))?;
-        tokio::spawn(listen(self.handle.clone(), link.clone(), incoming));
+        let listening = listen(self.handle.clone(), link.clone(), incoming);
+        tokio::spawn(async move {
+            telemetry::streams(1.0);
+            listening.await;
+            telemetry::streams(-1.0);
+        });
         Ok(Box::pin(link.stream(out).map(|message| message.map(Word::Own))))
     }
 }

@@ -255,7 +255,6 @@ impl Node {
         if let Some(older) = self.links.insert(worker, link) {
             older.close(None);
         }
-        telemetry::streams(self.links.len());
     }
 
     fn desire(&self, worker: WorkerId, desired: Desired) {
