@@ -193,7 +193,7 @@ kill-any: build ## kill -9 of any server, drawn by SEED=1, KILLS=100 times; abou
 
 .PHONY: power-cut
 power-cut: build tools ## Servers go on from disks without their last writes: IMAGES=200 of one, IMAGES_ALL=50 of all; as root
-	@echo "power-cut: $(IMAGES) losses of power of one server, $(IMAGES_ALL) of all three. A second or two each. Needs root."
+	@echo "power-cut: $(IMAGES) losses of power of one server, $(IMAGES_ALL) of all three. 20 to 60 minutes with the default numbers. Needs root."
 	@$(ENV) $(REBOUND) campaign power-cut --images $(IMAGES) --all $(IMAGES_ALL) --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: partitions
