@@ -63,7 +63,8 @@ pub fn end_marked(mark: &str) -> usize {
     let until = Instant::now() + END_WITHIN;
     let mut killed = BTreeSet::new();
     loop {
-        // A process that has ended has no environment any more, so it does not count as marked.
+        // A process that has ended has no environment variables, and so no `MARK`. The loop therefore does not wait for
+        // its parent to reap it.
         let left: Vec<_> = processes().filter(is_marked).filter(|pid| kill(*pid)).collect();
         if left.is_empty() || Instant::now() >= until {
             return killed.len();

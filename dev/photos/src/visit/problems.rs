@@ -11,7 +11,8 @@ use crate::dice::Dice;
 /// Least and greatest number of problems to add to a fixture (shelving unit). A problem is skipped if no suitable place
 /// is found for it.
 const PROBLEMS: (u32, u32) = (2, 7);
-/// How many random places are tried for a problem before it is left out.
+/// How many times [`plant`] tries to add one deliberate problem, such as a wrong price, each time to a random product.
+/// If all tries fail, it skips that problem.
 const TRIES: u32 = 20;
 /// Two chances in percent: that a competitor's product is sold out, and that a single pack of it is missing. Such gaps
 /// cause no action in the customer's reports.

@@ -65,8 +65,8 @@ pub enum What {
     Policy { since: Index },
     /// A trial of a policy beside the one in force began or ended.
     Shadow { on: bool },
-    /// A person set a freeze, which stops launches and the release of machines to save money. `why` is the person's
-    /// reason; `None`: a person ended the freeze.
+    /// A person began or ended a freeze. During a freeze the cluster launches no machines, and releases none for being
+    /// idle, too expensive or an unneeded spare. `why` is the person's reason; `None`: the freeze ended.
     Frozen { why: Option<String> },
     /// A brake stopped launches, until a person releases it.
     Braked { brake: Brake },

@@ -281,8 +281,13 @@ impl World {
         })
     }
 
-    /// Checks a plan against the fleet as the policy saw it: refusals for lack of money (M3), releases of idle machines
-    /// (M5), prices and closed pools (M6).
+    /// Checks a plan against the fleet as the policy saw it. Records a violation of an invariant if the plan:
+    ///
+    /// - buys less or releases a machine because of a spending cap, although spending is far below the caps (M3);
+    /// - releases an idle machine too early (M5);
+    /// - uses old prices to buy spot machines, or to change whether a pool counts as too expensive (M6);
+    /// - allows a machine to cost more than its on-demand price (M6);
+    /// - buys in a closed pool before its wait is over, or asks it for more than one machine as a probe (M6).
     pub(in crate::world) fn judges_plan(&mut self, now: Time, fleet: &Fleet, scale: &Scale) {
         self.check_thrift(fleet, scale);
         let old = fleet.prices_are_old(now);
