@@ -24,6 +24,7 @@ use crate::hosts::Clocks;
 use crate::net::FIRST_AGENT;
 use crate::points::Point;
 
+mod arrivals;
 mod checks;
 mod joins;
 mod manners;
@@ -32,6 +33,7 @@ mod prices;
 mod trouble;
 mod watch;
 
+use arrivals::Arrivals;
 use manners::Manners;
 use money::Purse;
 use prices::Feed;
@@ -161,6 +163,7 @@ pub(crate) struct Buying {
     watch: Watch,
     purse: Purse,
     manners: Manners,
+    arrivals: Arrivals,
     /// Machines that are idle after all jobs are done, and since when, in µs.
     idle: BTreeMap<InstanceId, u64>,
 }
@@ -182,6 +185,7 @@ impl Buying {
             watch: Watch::default(),
             purse: Purse::new(),
             manners: Manners::default(),
+            arrivals: Arrivals::default(),
             idle: BTreeMap::new(),
         }
     }

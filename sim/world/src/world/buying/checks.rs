@@ -129,7 +129,11 @@ impl World {
                 }
             }
             let policy = buying.policy(true, now);
-            let idle = idle(state, &policy);
+            // The cluster keeps idle machines for the next photos of a steady load.
+            let idle = match buying.arrivals.are_steady(now) {
+                true => BTreeMap::new(),
+                false => idle(state, &policy),
+            };
             buying.idle.retain(|id, _| idle.contains_key(id));
             for (id, keep) in idle {
                 let since = *buying.idle.entry(id.clone()).or_insert(now);

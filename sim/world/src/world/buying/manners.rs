@@ -20,6 +20,8 @@ const TURNS_MAX: u32 = 1;
 const AGAIN_PART: u64 = 10;
 /// This many repeated calls are always allowed, whatever share of all calls they are.
 const AGAIN_LEAST: u64 = 5;
+/// For this many µs after a closed pool reopens, the cluster may ask it for only one machine.
+const PROBED_FOR: u64 = 60 * SECOND;
 /// How fast the cluster's clock may run at most, relative to virtual time, as (numerator, denominator). It runs fast
 /// while it catches up with the servers' clocks, even if those are right. So it may overstate how long a machine ran.
 const PAID: (u64, u64) = (21, 20);
@@ -129,6 +131,13 @@ struct Closed {
     since: Index,
 }
 
+impl Closed {
+    /// True if the pool may be asked for `count` machines at the time `now`.
+    fn allows(&self, now: Time, count: u32) -> bool {
+        now >= self.until && (count <= 1 || now.0 - self.until.0 >= PROBED_FOR)
+    }
+}
+
 /// What identifies a call to the cloud: server, term and subject. A call that has all three in common with an earlier
 /// one repeats it.
 type Again = (u64, Term, What);
@@ -178,6 +187,9 @@ impl World {
 
     fn judges_fact(&mut self, event: &Event) {
         let index = event.index;
+        if let (Fact::TasksQueued { .. }, Some(buying)) = (&event.fact, &mut self.buying) {
+            buying.arrivals.note(event.at, self.now);
+        }
         let mut wrong = self.closes_wrongly(event);
         if let Fact::MachineGone { machine, .. } = &event.fact
             && let Some(one) = self
@@ -287,7 +299,7 @@ impl World {
     /// - releases an idle machine too early (M5);
     /// - uses old prices to buy spot machines, or to change whether a pool counts as too expensive (M6);
     /// - allows a machine to cost more than its on-demand price (M6);
-    /// - buys in a closed pool before its wait is over, or asks it for more than one machine as a probe (M6).
+    /// - buys in a closed pool before its wait is over, or asks it for several machines in the minute after (M6).
     pub(in crate::world) fn judges_plan(&mut self, now: Time, fleet: &Fleet, scale: &Scale) {
         self.check_thrift(fleet, scale);
         let old = fleet.prices_are_old(now);
@@ -312,7 +324,7 @@ impl World {
                 let Some(closed) = closed(&wanted.pool(choice)) else {
                     continue;
                 };
-                if now < closed.until || wanted.count > 1 {
+                if !closed.allows(now, wanted.count) {
                     wrong.push(format!(
                         "M6: at {now:?} {} machines of {choice:?} are asked for, and there were none: {closed:?}",
                         wanted.count
@@ -412,5 +424,19 @@ mod tests {
         assert!(course.takes(Says::Replaces) > TURNS_MAX, "again and again");
         assert_eq!(course.takes(Says::Asks), 0);
         assert_eq!(course.takes(Says::Goes(true)), 0, "there is work for it");
+    }
+
+    #[test]
+    fn a_closed_pool_is_asked_for_one_machine_first_and_a_minute_later_for_more() {
+        let closed = Closed {
+            refusals: 1,
+            until: Time(100 * SECOND),
+            since: 1,
+        };
+        let allows = |second| [1, 2].map(|count| closed.allows(Time(second * SECOND), count));
+        assert_eq!(allows(99), [false, false]);
+        assert_eq!(allows(100), [true, false]);
+        assert_eq!(allows(159), [true, false]);
+        assert_eq!(allows(160), [true, true]);
     }
 }
