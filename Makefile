@@ -177,8 +177,8 @@ mutants: rust ## SAMPLE=300 small changes of the core (PARTS=4 PART=1: a quarter
 CAMPAIGNS := kill-leader kill-any power-cut partitions pauses disk-full clock overload soak
 
 .PHONY: campaigns
-campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/CAMPAIGNS.md; about 3 hours
-	@echo "campaigns: $(CAMPAIGNS). About 3 hours; make test has each in short form."
+campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/CAMPAIGNS.md; about 4 hours
+	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test has each in short form."
 	@for campaign in $(CAMPAIGNS); do $(MAKE) $$campaign || exit 1; done
 
 .PHONY: kill-leader
@@ -193,7 +193,7 @@ kill-any: build ## kill -9 of any server, drawn by SEED=1, KILLS=100 times; abou
 
 .PHONY: power-cut
 power-cut: build tools ## Servers go on from disks without their last writes: IMAGES=200 of one, IMAGES_ALL=50 of all; as root
-	@echo "power-cut: $(IMAGES) losses of power of one server, $(IMAGES_ALL) of all three. 20 to 60 minutes with the default numbers. Needs root."
+	@echo "power-cut: $(IMAGES) losses of power of one server, $(IMAGES_ALL) of all three. About an hour with the default numbers. Needs root."
 	@$(ENV) $(REBOUND) campaign power-cut --images $(IMAGES) --all $(IMAGES_ALL) --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: partitions
