@@ -29,6 +29,7 @@ mod moves;
 mod photos;
 mod planogram;
 mod prices;
+mod questions;
 mod retakes;
 mod rules;
 mod scene;
@@ -40,6 +41,7 @@ mod unknown;
 mod vacancy;
 
 use findings::Findings;
+pub use questions::{BadAnswer, Question, Region};
 
 /// The version of the report's format.
 pub const FORMAT: u32 = 1;
@@ -67,6 +69,10 @@ pub struct Report {
     pub photos: Photos,
     /// What the rep should do, the most important first.
     pub actions: Vec<Action>,
+    /// Must-stock products of which the photos leave open whether they are here. Answered questions come last. The list
+    /// is empty in reports that older versions wrote.
+    #[serde(default)]
+    pub questions: Vec<Question>,
     /// Photos that the rep should take again, because they failed or are not good enough. Requests that the rep has
     /// answered come last. An incomplete report has this list too.
     pub retakes: Vec<Retake>,
@@ -430,6 +436,7 @@ impl Report {
             complete,
             photos: counts,
             actions: findings.actions,
+            questions: Vec::new(),
             retakes,
             figures: findings.figures,
             shares: findings.shares,

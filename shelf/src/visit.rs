@@ -3,6 +3,7 @@
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use crate::geometry::Area;
 use crate::seen::Seen;
 
 /// One visit of a rep to a store, with all photos that were submitted for it so far.
@@ -19,7 +20,7 @@ pub struct Visit {
     pub photos: Vec<Photo>,
     /// True if all jobs of the visit are done or cancelled, so no more photos are expected.
     pub closed: bool,
-    /// The rep's answers to actions and retake requests in earlier revisions of the report, oldest first. If one was
+    /// The rep's answers to actions, retakes and questions in earlier revisions of the report, oldest first. If one was
     /// answered several times, the latest answer counts.
     pub answers: Vec<Answer>,
 }
@@ -46,18 +47,35 @@ pub enum Outcome {
     Seen(Seen),
 }
 
-/// What a rep answered to an action or a retake of a report.
+/// What a rep answered to an action, a retake or a question of a report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The [`Action::id`](crate::report::Action::id) or [`Retake::id`](crate::report::Retake::id).
+    /// The [`Action::id`](crate::report::Action::id), [`Retake::id`](crate::report::Retake::id) or
+    /// [`Question::id`](crate::report::Question::id).
     pub action: String,
     pub verdict: Verdict,
     /// The rep's remark; may be empty.
     #[serde(default)]
     pub note: String,
+    /// The pack that the rep pointed to with a [`Verdict::Yes`]. `None`: she pointed to none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub confirmed: Option<Confirmed>,
 }
 
-/// What the rep says of an action or a retake.
+/// A pack of which a rep has said which product it is. It holds the photo and the box themselves, and no index, so that
+/// later revisions cannot change its meaning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confirmed {
+    pub sku: String,
+    /// The photo's [`Photo::job`], [`Photo::task`] and [`Photo::uri`].
+    pub job: u64,
+    pub task: u64,
+    pub uri: String,
+    #[serde(rename = "box")]
+    pub area: Area,
+}
+
+/// What the rep says of an action or a retake, or answers to a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
@@ -66,6 +84,36 @@ pub enum Verdict {
     NotPossible,
     /// The report is wrong: there is nothing to do.
     Wrong,
+    /// The product of a question is here.
+    Yes,
+    /// The product of a question is not here.
+    No,
+}
+
+impl Verdict {
+    pub const ALL: [Verdict; 5] = [
+        Verdict::Done,
+        Verdict::NotPossible,
+        Verdict::Wrong,
+        Verdict::Yes,
+        Verdict::No,
+    ];
+
+    /// The verdict as JSON, the API and `rebound visit answer` spell it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Verdict::Done => "done",
+            Verdict::NotPossible => "not-possible",
+            Verdict::Wrong => "wrong",
+            Verdict::Yes => "yes",
+            Verdict::No => "no",
+        }
+    }
+
+    /// The verdict with this [name](Verdict::name).
+    pub fn named(name: &str) -> Option<Verdict> {
+        Verdict::ALL.into_iter().find(|verdict| verdict.name() == name)
+    }
 }
 
 /// The day (UTC) of a time in µs since 1970. Times after 9999-12-30 count as that day.

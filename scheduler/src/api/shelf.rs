@@ -220,6 +220,7 @@ impl Shelf for Api {
             action,
             verdict,
             note,
+            confirmed: None,
         };
         let answered = self.reports()?.answer(&from.caller, &visit, answer).await;
         answered.map_err(|refused| self.status(&refused))?;

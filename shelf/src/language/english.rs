@@ -96,5 +96,7 @@ pub static TEXTS: Texts = Texts {
         Verdict::Done => "Done",
         Verdict::NotPossible => "Not possible",
         Verdict::Wrong => "Not true",
+        Verdict::Yes => "Yes, it is here",
+        Verdict::No => "No, it is not here",
     },
 };

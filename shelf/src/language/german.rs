@@ -114,5 +114,7 @@ pub static TEXTS: Texts = Texts {
         Verdict::Done => "Erledigt",
         Verdict::NotPossible => "Nicht möglich",
         Verdict::Wrong => "Stimmt nicht",
+        Verdict::Yes => "Ja, es ist da",
+        Verdict::No => "Nein, es ist nicht da",
     },
 };

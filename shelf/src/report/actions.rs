@@ -83,8 +83,8 @@ pub fn actions(
         let answer = answer_to(&id, answers);
         let verdict = match answer.as_ref().map(|answer| answer.verdict) {
             None => 0,
-            Some(Verdict::NotPossible) => 1,
-            Some(Verdict::Done) => 2,
+            Some(Verdict::NotPossible | Verdict::No) => 1,
+            Some(Verdict::Done | Verdict::Yes) => 2,
             Some(Verdict::Wrong) => 3,
         };
         let is_other = product.is_none_or(|product| !product.own);

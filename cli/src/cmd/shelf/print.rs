@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rebound_console::output::{Align, Out, Table, clean, counted};
 use rebound_shelf::report::{Action, DisplayCheck, Language, Ratio, Report, Retake};
-use rebound_shelf::visit::{Answer, Verdict};
+use rebound_shelf::visit::Answer;
 
 /// Prints a report: photos to take again, what to do, the key figures, and notes on what is uncertain.
 pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
@@ -106,12 +106,7 @@ fn shelf(report: &Report, action: &Action) -> String {
 
 /// The rep's answer to an action, spelt as `rebound visit answer` accepts it.
 fn answered(answer: Option<&Answer>) -> &'static str {
-    match answer.map(|answer| answer.verdict) {
-        None => "",
-        Some(Verdict::Done) => "done",
-        Some(Verdict::NotPossible) => "not-possible",
-        Some(Verdict::Wrong) => "wrong",
-    }
+    answer.map_or("", |answer| answer.verdict.name())
 }
 
 fn figures(report: &Report) -> Table {

@@ -240,6 +240,7 @@ impl Visited {
             action: action.into(),
             verdict,
             note: String::new(),
+            confirmed: None,
         });
     }
 
