@@ -1,16 +1,31 @@
 //! Positions on photos.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// An axis-aligned rectangle, in pixels. (0, 0) is the top left corner of the photo after it was turned upright. In
-/// JSON the rectangle is `[left, top, right, bottom]`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(from = "[i32; 4]", into = "[i32; 4]")]
+/// JSON the rectangle is `[left, top, right, bottom]`. Fractions of pixels are rounded when it is read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "[i32; 4]")]
 pub struct Area {
     pub left: i32,
     pub top: i32,
     pub right: i32,
     pub bottom: i32,
+}
+
+impl<'de> Deserialize<'de> for Area {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Area, D::Error> {
+        if from.is_human_readable() {
+            <[f64; 4]>::deserialize(from).map(|sides| Area::from(sides.map(pixel)))
+        } else {
+            <[i32; 4]>::deserialize(from).map(Area::from)
+        }
+    }
+}
+
+/// The nearest whole pixel.
+pub(crate) fn pixel(position: f64) -> i32 {
+    position.round() as i32
 }
 
 impl From<[i32; 4]> for Area {

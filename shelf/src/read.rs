@@ -32,8 +32,23 @@ use row::{Habits, Row};
 use scene::{Label, Scene, Thing};
 use tilt::Spot;
 
+use crate::merge::merge;
+use crate::report::Overlap;
 use crate::seen::Seen;
-use crate::shelf::{Display, Facing, Gap, Part, Shelf, Tag};
+use crate::shelf::{Candidate, Display, Facing, Gap, Part, Shelf, Tag};
+use crate::visit::{Outcome, Photo, Visit};
+
+/// Finds out what is on `photos`, the distinct photos of a visit, and how they overlap. Returns one shelf for each
+/// photo, with its duplicates marked; `None` for a photo that was not read.
+pub fn visit(_visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<Shelf>>, Vec<Overlap>) {
+    let read = |photo: &&Photo| match &photo.outcome {
+        Outcome::Seen(seen) => Some(shelf(seen, index)),
+        Outcome::Waiting | Outcome::Failed(_) => None,
+    };
+    let mut shelves: Vec<Option<Shelf>> = photos.iter().map(read).collect();
+    let overlaps = merge(&mut shelves);
+    (shelves, overlaps)
+}
 
 /// Finds out what is on a photo.
 pub fn shelf(seen: &Seen, index: &Index) -> Shelf {
@@ -171,6 +186,11 @@ fn add(shelf: &mut Shelf, number: u32, row: &Row<'_>, scene: &Scene<'_>) {
         row: number,
         tag: None,
         duplicate_of: None,
+        candidates: Vec::from_iter(pack.name.product.map(|product| Candidate {
+            sku: product.sku.clone(),
+            percent: pack.name.confidence,
+        })),
+        is_cut: pack.is_cut,
     };
     let label = |label: &Label| Tag {
         price: label.price,

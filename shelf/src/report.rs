@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::geometry::Area;
 pub use crate::language::Language;
-use crate::merge::merge;
 use crate::price::Price;
 use crate::read;
 use crate::shelf::{Fault, Shelf};
@@ -31,7 +30,7 @@ mod planogram;
 mod prices;
 mod questions;
 mod retakes;
-mod rules;
+pub(crate) mod rules;
 mod scene;
 mod shares;
 mod stock;
@@ -403,12 +402,7 @@ impl Report {
     /// [`Photos::repeated`].
     pub fn of(visit: &Visit, basis: Basis<'_>) -> Report {
         let photos = photos::distinct(&visit.photos);
-        let read = |photo: &&Photo| match &photo.outcome {
-            Outcome::Seen(seen) => Some(read::shelf(seen, basis.index)),
-            Outcome::Waiting | Outcome::Failed(_) => None,
-        };
-        let mut shelves: Vec<Option<Shelf>> = photos.iter().map(read).collect();
-        let overlaps = merge(&mut shelves);
+        let (shelves, overlaps) = read::visit(visit, &photos, basis.index);
         Report::compare(visit, &photos, shelves, overlaps, basis)
     }
 

@@ -1,8 +1,8 @@
 //! What a recogniser recorded for one photo. Start with [`Seen::parse`].
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::geometry::Area;
+use crate::geometry::{Area, pixel};
 
 /// What a recogniser saw on one photo. Agents record it as JSON of one of these kinds:
 ///
@@ -20,6 +20,9 @@ pub struct Seen {
     /// How many words and objects did not fit into the result.
     pub dropped: u32,
     pub photo: Option<Photo>,
+    /// The digest of the gallery with whose pictures the packs were compared; `None`: they were compared with none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gallery: Option<String>,
 }
 
 /// One line of text on a photo.
@@ -29,12 +32,17 @@ pub struct Word {
     /// The reader's confidence, 0 to 1.
     pub confidence: f64,
     /// The corners of the line, clockwise, starting with the top left one.
-    #[serde(rename = "box")]
+    #[serde(rename = "box", deserialize_with = "corners")]
     pub corners: [[i32; 2]; 4],
 }
 
+/// Reads corners that may have fractions of pixels.
+fn corners<'de, D: Deserializer<'de>>(from: D) -> Result<[[i32; 2]; 4], D::Error> {
+    Ok(<[[f64; 2]; 4]>::deserialize(from)?.map(|corner| corner.map(pixel)))
+}
+
 /// One thing that a detector has found.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Object {
     /// The name that the model's class has in the recogniser's manifest: the customer's number of a product, or one of
     /// [`Object::PRODUCT`], [`Object::TAG`], [`Object::GAP`] and [`Object::DISPLAY`]. Any other class counts as
@@ -44,6 +52,21 @@ pub struct Object {
     pub confidence: f64,
     #[serde(rename = "box")]
     pub area: Area,
+    /// The products whose pictures look most like this pack, best first.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub candidates: Vec<Match>,
+    /// Packs with the same number look the same on this photo; `None`: the pack looks like no other.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub group: Option<u32>,
+}
+
+/// A product whose picture looks like a pack.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Match {
+    pub sku: String,
+    /// The probability that the pack is this product, by the picture alone, 0 to 1. What a pack's scores leave to 1 is
+    /// the probability that it is none of its candidates.
+    pub score: f64,
 }
 
 impl Object {
@@ -81,6 +104,12 @@ impl Seen {
     pub fn parse(result: &[u8]) -> Result<Seen, serde_json::Error> {
         serde_json::from_slice(result)
     }
+
+    /// True if the recogniser has compared how packs look, with a gallery or with each other.
+    pub fn compares_packs(&self) -> bool {
+        let is_compared = |object: &Object| object.group.is_some() || !object.candidates.is_empty();
+        self.gallery.is_some() || self.objects.iter().any(is_compared)
+    }
 }
 
 #[cfg(test)]
@@ -107,5 +136,18 @@ mod tests {
             Seen::default()
         );
         assert!(Seen::parse(b"null").is_err());
+    }
+
+    #[test]
+    fn candidates_groups_and_fractions_of_pixels_are_read() {
+        let result = br#"{"kind":"objects","gallery":"ab12",
+            "objects":[{"class":"product","confidence":0.8,"box":[1164.0,2.4,1200.5,1e30],"group":7,"candidates":[{"sku":"4711","score":0.9}]}],
+            "words":[{"box":[[0.6,2],[9,3],[9,7.2],[1,6]],"confidence":0.9,"text":"MILK"}]}"#;
+        let seen = Seen::parse(result).unwrap();
+        let pack = &seen.objects[0];
+        assert_eq!(pack.area, Area::from([1164, 2, 1201, i32::MAX]));
+        assert_eq!((pack.group, pack.candidates[0].sku.as_str()), (Some(7), "4711"));
+        assert_eq!(seen.words[0].corners, [[1, 2], [9, 3], [9, 7], [1, 6]]);
+        assert_eq!(seen.gallery.as_deref(), Some("ab12"));
     }
 }

@@ -38,6 +38,12 @@ impl Shelf {
         facings.chain(tags).chain(gaps)
     }
 
+    /// All packs that show that their product is there: the facings, and the packs of [`Shelf::cut`].
+    pub fn packs(&self) -> impl Iterator<Item = &Facing> {
+        let cut = self.cut.facings.iter().map(|part| &part.facing);
+        self.facings.iter().chain(cut)
+    }
+
     /// The row of the facing, tag or gap that has exactly this area, from 0 at the top, and the number of rows.
     pub fn row_at(&self, area: Area) -> Option<(u32, u32)> {
         let (_, row) = self.places().find(|(at, _)| *at == area)?;
@@ -46,7 +52,8 @@ impl Shelf {
 }
 
 /// Packs that the photo's left or right edge cuts off, and price tags near these edges that belong to no whole pack or
-/// gap. The report does not count them, because the next photo should show them whole.
+/// gap. The report does not count them, because the next photo should show them whole. Only packs that were found by
+/// their words are here: a pack with a detector's box is always a facing, see [`Facing::is_cut`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cut {
     pub facings: Vec<Part>,
@@ -83,6 +90,20 @@ pub struct Facing {
     /// Another photo shows the same facing, which counts there and not here.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub duplicate_of: Option<Place>,
+    /// What the pack may be after all evidence, best first, also if `sku` is `None`. Not written to JSON.
+    #[serde(skip)]
+    pub candidates: Vec<Candidate>,
+    /// True if an edge of the photo cuts off a part of the pack. Not written to JSON.
+    #[serde(skip)]
+    pub is_cut: bool,
+}
+
+/// A product that a pack may be.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Candidate {
+    pub sku: String,
+    /// The probability, rounded. It is 0 for a product that only looks a little like the pack.
+    pub percent: u8,
 }
 
 /// Refers to a facing, price tag, gap or display on a photo of the visit. `photo` is an index into

@@ -122,6 +122,7 @@ mod tests {
             class: Object::DISPLAY.into(),
             confidence: 0.8,
             area: [0, 0, 900, 900].into(),
+            ..Object::default()
         };
         assert_eq!(
             faults_of(&Seen {

@@ -174,6 +174,7 @@ fn what_a_detector_has_found_counts() {
         class: class.into(),
         confidence: 0.8,
         area: area.into(),
+        ..Object::default()
     };
     let objects = vec![
         object("1", [0, 0, 90, 200]),
@@ -323,6 +324,7 @@ fn anything_that_was_recorded_can_be_read() {
                         class,
                         confidence,
                         area,
+                        ..Object::default()
                     });
                 }
             }

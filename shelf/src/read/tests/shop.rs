@@ -260,6 +260,7 @@ impl Truth {
                     class: class.into(),
                     confidence: 0.9,
                     area: sides.into(),
+                    ..Object::default()
                 });
             }
         };

@@ -174,7 +174,7 @@ pub fn shelf(text: &str) -> Shelf {
                             area,
                             row,
                             tag,
-                            duplicate_of: None,
+                            ..Facing::default()
                         });
                     }
                 }

@@ -67,6 +67,7 @@ impl Dice {
                 row: dice.number(),
                 tag: dice.maybe(Dice::number),
                 duplicate_of: dice.maybe(Dice::place).filter(|place| place.photo == 2),
+                ..Facing::default()
             }),
             tags: self.list(|dice| Tag {
                 price: dice.maybe(Dice::number).map(Price),
