@@ -18,6 +18,8 @@ pub const RULES_MAX: usize = 1_000_000;
 pub const PLACES_MAX: usize = 1_000_000;
 /// Maximum number of targets in a catalogue.
 pub const TARGETS_MAX: usize = 100_000;
+/// Maximum number of pictures that recognition uses in an environment: pack shots and learnt pictures together.
+pub const PICTURES_MAX: usize = 20_000;
 
 /// All data imported from the customer's files for one environment. Each list is sorted, so the order of the rows in
 /// the files does not affect the catalogue.
@@ -57,6 +59,10 @@ pub struct Product {
     pub own: bool,
     /// Other texts that identify the product, such as the name on its earlier packaging.
     pub aliases: Vec<String>,
+    /// The product's pack shots: the SHA-256 of each in the file store, in hex. The first one is shown to people.
+    /// [`crate::pack`] stores them apart from the other fields, so that earlier versions can read those.
+    #[serde(skip)]
+    pub pictures: Vec<String>,
 }
 
 /// A store.
@@ -176,6 +182,11 @@ impl Catalogue {
             .products
             .binary_search_by(|product| product.sku.as_str().cmp(sku));
         at.ok().map(|at| &self.products[at])
+    }
+
+    /// How many pictures all products have together.
+    pub fn picture_count(&self) -> usize {
+        self.products.iter().map(|product| product.pictures.len()).sum()
     }
 
     /// The store with this number.

@@ -4,7 +4,10 @@
 //! compressed with deflate in zlib's frame, whose checksum finds damage:
 //!
 //! 1. a tuple of the language and the lists that all versions know;
-//! 2. the list of displays. It is left out if it is empty.
+//! 2. the list of displays;
+//! 3. the products' pictures: one list of digests for each product, in the order of the products.
+//!
+//! Frames at the end are left out if they say nothing.
 //!
 //! Servers keep these bytes, so every later version must read them. [`unpack`] skips frames that it does not know. So a
 //! new list gets a frame of its own at the end, and earlier versions read the rest of the catalogue. If such a version
@@ -23,7 +26,9 @@ use flate2::write::ZlibEncoder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::catalogue::{Catalogue, PLACES_MAX, PRODUCTS_MAX, RULES_MAX, STORES_MAX, TARGETS_MAX};
+use crate::catalogue::{
+    Catalogue, PICTURES_MAX, PLACES_MAX, PRODUCTS_MAX, RULES_MAX, STORES_MAX, TARGETS_MAX,
+};
 
 /// The format that [`pack`] writes.
 const FORMAT: u8 = 1;
@@ -37,6 +42,8 @@ pub enum Unpackable {
     Format(u8),
     #[error("the catalogue has more than {} MiB", UNPACKED_MAX >> 20)]
     TooLarge,
+    #[error("the catalogue has {0} pictures, and an environment may have {PICTURES_MAX}")]
+    TooManyPictures(usize),
     #[error("the catalogue is damaged: {0}")]
     Damaged(String),
 }
@@ -56,11 +63,16 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
     let first = (
         language, products, stores, must_stock, prices, planograms, targets,
     );
-    let packed = add_frame(vec![FORMAT], &first);
-    match displays.is_empty() {
-        true => packed,
-        false => add_frame(packed, displays),
+    let mut packed = add_frame(vec![FORMAT], &first);
+    let has_pictures = catalogue.picture_count() > 0;
+    if has_pictures || !displays.is_empty() {
+        packed = add_frame(packed, displays);
     }
+    if has_pictures {
+        let pictures: Vec<_> = products.iter().map(|product| &product.pictures).collect();
+        packed = add_frame(packed, &pictures);
+    }
+    packed
 }
 
 fn add_frame(packed: Vec<u8>, content: &impl Serialize) -> Vec<u8> {
@@ -83,7 +95,7 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
         return Err(Unpackable::Format(format));
     }
     let (language, products, stores, must_stock, prices, planograms, targets) = take_frame(&mut rest)?;
-    let catalogue = Catalogue {
+    let mut catalogue = Catalogue {
         language,
         products,
         stores,
@@ -96,9 +108,34 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
             false => take_frame(&mut rest)?,
         },
     };
+    if !rest.is_empty() {
+        add_pictures(&mut catalogue, take_frame(&mut rest)?)?;
+    }
     match is_valid(&catalogue) {
         true => Ok(catalogue),
         false => Err(Unpackable::Damaged("its lists are too long or not sorted".into())),
+    }
+}
+
+/// Gives each product its list of pictures.
+fn add_pictures(catalogue: &mut Catalogue, pictures: Vec<Vec<String>>) -> Result<(), Unpackable> {
+    let is_digest = |text: &String| {
+        text.len() == 64
+            && text
+                .bytes()
+                .all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+    };
+    if pictures.len() != catalogue.products.len() || !pictures.iter().flatten().all(is_digest) {
+        return Err(Unpackable::Damaged(
+            "its pictures are not one list of SHA-256 digests for each product".into(),
+        ));
+    }
+    for (product, pictures) in catalogue.products.iter_mut().zip(pictures) {
+        product.pictures = pictures;
+    }
+    match catalogue.picture_count() {
+        0..=PICTURES_MAX => Ok(()),
+        count => Err(Unpackable::TooManyPictures(count)),
     }
 }
 
@@ -151,7 +188,7 @@ mod tests {
     use crate::language::Language;
     use crate::price::Price;
 
-    /// A catalogue with a value in every field.
+    /// A catalogue with a value in every field, but without pictures.
     fn catalogue() -> Catalogue {
         let period = Period {
             from: Some(date(2026, 3, 1)),
@@ -171,6 +208,7 @@ mod tests {
                 height_mm: 230,
                 own: true,
                 aliases: vec!["Muesli".into()],
+                pictures: Vec::new(),
             }],
             stores: vec![Store {
                 store: "7".into(),
@@ -219,6 +257,12 @@ mod tests {
         }
     }
 
+    fn with_pictures(count: usize) -> Catalogue {
+        let mut catalogue = catalogue();
+        catalogue.products[0].pictures = (0..count).map(|number| format!("{number:064x}")).collect();
+        catalogue
+    }
+
     fn bytes(hex: &str) -> Vec<u8> {
         (0..hex.len())
             .step_by(2)
@@ -246,6 +290,7 @@ mod tests {
             "752c8c306741ddfb8b91090000cb3970",
         );
         let displays = "789c636462714cce4d65f33ebc2d27278f8991cbc8c0c84cd7c058d7c090010066060683";
+        let pictures = "789c63647430a010000097170c43";
         let without_displays = Catalogue {
             displays: Vec::new(),
             ..catalogue()
@@ -253,6 +298,7 @@ mod tests {
         for (stored, catalogue) in [
             (bytes(lists), without_displays),
             (bytes(&[lists, displays].concat()), catalogue()),
+            (bytes(&[lists, displays, pictures].concat()), with_pictures(1)),
         ] {
             assert_eq!(unpack(&stored).unwrap(), catalogue);
             // The current code must produce the same content as the stored bytes. Only the compression may differ.
@@ -262,8 +308,22 @@ mod tests {
 
     #[test]
     fn lists_of_a_later_version_are_skipped() {
-        let packed = add_frame(pack(&catalogue()), &"a list that nobody knows yet");
-        assert_eq!(unpack(&packed).unwrap(), catalogue());
+        let packed = add_frame(pack(&with_pictures(2)), &"a list that nobody knows yet");
+        assert_eq!(unpack(&packed).unwrap(), with_pictures(2));
+    }
+
+    #[test]
+    fn pictures_need_no_displays_and_are_checked() {
+        let mut full = with_pictures(PICTURES_MAX);
+        full.displays.clear();
+        assert_eq!(unpack(&pack(&full)).unwrap(), full);
+        let error = |catalogue: &Catalogue| unpack(&pack(catalogue)).unwrap_err().to_string();
+        assert_eq!(
+            error(&with_pictures(PICTURES_MAX + 1)),
+            "the catalogue has 20001 pictures, and an environment may have 20000"
+        );
+        full.products[0].pictures = vec!["../other".into()];
+        assert!(error(&full).contains("SHA-256"));
     }
 
     #[test]

@@ -168,6 +168,7 @@ impl Product {
             height_mm: mm(self.pack.height),
             own: self.is_own,
             aliases: Vec::new(),
+            pictures: Vec::new(),
         }
     }
 }
