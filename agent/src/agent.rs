@@ -444,6 +444,7 @@ impl Agent {
                         spec,
                         alone,
                         photo,
+                        action: crate::recognise::frame::Action::Recognise,
                         max_result_bytes,
                         label,
                     },

@@ -27,7 +27,7 @@ use tracing::{error, info, warn};
 use crate::fetch::Photo;
 use crate::machine::Failure;
 use crate::machine::limits::MAX_RESULT_BYTES;
-use crate::recognise::frame::{Outcome, Request};
+use crate::recognise::frame::{Action, Outcome, Request};
 use crate::recognise::manifest::{Kind, Manifest};
 use child::{Child, Ended};
 use gpus::Gpus;
@@ -99,6 +99,8 @@ pub struct Execution {
     pub alone: bool,
     /// The photo. Its file is kept until the recogniser has answered.
     pub photo: Photo,
+    /// What to do with the photo.
+    pub action: Action,
     /// Largest result that the cluster takes, in bytes.
     pub max_result_bytes: usize,
     /// Name of the task in log lines.
@@ -204,10 +206,12 @@ impl Runner {
         };
         let mut stop = stop;
         let mut child = tokio::select! {
-            child = self.child(manifest, &execution.spec, execution.alone) => child?,
+            child = self.child(manifest, &execution) => child?,
             _ = &mut stop => return Err(stopped()),
         };
-        if !is_pinned_to(&execution.spec.recogniser, &child.digest) {
+        // Descriptors are valid only for the version that the agent has named to the cluster.
+        let is_other = execution.action != Action::Recognise && child.digest != manifest.digest_hex();
+        if is_other || !is_pinned_to(&execution.spec.recogniser, &child.digest) {
             match execution.alone {
                 true => child.kill().await,
                 false => self.put_back(name, child),
@@ -255,6 +259,18 @@ impl Runner {
     /// Processes one local photo outside of any job; `gpus` is the number of GPUs that it asks for. Returns the result,
     /// or an error message.
     pub async fn recognise(&self, recogniser: &str, gpus: u32, photo: &Path) -> Result<Bytes, String> {
+        let done = self.run(recogniser, gpus, photo, Action::Recognise).await;
+        done.map_err(|failure| format!("{}: {}", photo.display(), failure.message))
+    }
+
+    /// Like [`Runner::recognise`], for any action.
+    pub async fn run(
+        &self,
+        recogniser: &str,
+        gpus: u32,
+        photo: &Path,
+        action: Action,
+    ) -> Result<Bytes, Failure> {
         let resources = v1::Resources {
             gpus,
             ..v1::Resources::default()
@@ -267,13 +283,18 @@ impl Runner {
             }),
             alone: false,
             photo: Photo::Here(photo.to_owned()),
+            action,
             max_result_bytes: MAX_RESULT_BYTES,
             label: photo.display().to_string(),
         };
         // This call is never cancelled. Keep the sender until the photo is done, because dropping it would cancel it.
         let (_go_on, stop) = oneshot::channel();
-        let done = self.execute(execution, stop).await;
-        done.map_err(|failure| format!("{}: {}", photo.display(), failure.message))
+        self.execute(execution, stop).await
+    }
+
+    /// The manifest of the recogniser that a job names, as `NAME` or `NAME@PREFIX`.
+    pub fn manifest(&self, recogniser: &str) -> Option<&Manifest> {
+        self.manifests.get(plain_name(recogniser))
     }
 
     /// The ids of all idle child processes.
@@ -304,12 +325,18 @@ impl Runner {
         }
     }
 
-    /// Returns a live idle child of this recogniser, or starts one. If `fresh` is set, always starts a new child, and
-    /// first kills the idle child that it would otherwise have returned.
-    async fn child(&self, manifest: &Manifest, spec: &v1::Spec, fresh: bool) -> Result<Child, Failure> {
+    /// Returns a live idle child of this recogniser, or starts one. For a photo that must run alone, always starts a
+    /// new child, and first kills the idle child that it would otherwise have returned.
+    async fn child(&self, manifest: &Manifest, execution: &Execution) -> Result<Child, Failure> {
+        let (spec, fresh) = (&execution.spec, execution.alone);
         let wants_gpu = spec.resources.as_ref().is_some_and(|all| all.gpus > 0);
         let on_gpu = wants_gpu && self.config.gpus > 0 && manifest.has_models();
-        if let Some(child) = self.take_idle(&manifest.name, &spec.recogniser, on_gpu) {
+        if let Some(child) = self.take_idle(
+            &manifest.name,
+            &spec.recogniser,
+            execution.action.gallery(),
+            on_gpu,
+        ) {
             match fresh {
                 true => child.kill().await,
                 false => return Ok(child),
@@ -352,9 +379,9 @@ impl Runner {
     }
 
     /// Takes an idle child of this recogniser: one on a GPU if `on_gpu` is set, else one on the CPU. Prefers the
-    /// version (digest) that `wanted` names, but accepts any. If it finds no child and there are as many idle children
-    /// as slots, it ends one to make room for a new child.
-    fn take_idle(&self, name: &str, wanted: &str, on_gpu: bool) -> Option<Child> {
+    /// version (digest) that `wanted` names, and then one that has this gallery, but accepts any. If it finds no child
+    /// and there are as many idle children as slots, it ends one to make room for a new child.
+    fn take_idle(&self, name: &str, wanted: &str, gallery: Option<&str>, on_gpu: bool) -> Option<Child> {
         let mut idle = self.idle();
         while let Some(children) = idle.get_mut(name) {
             let found = |fits: &dyn Fn(&Child) -> bool| {
@@ -363,8 +390,9 @@ impl Runner {
                     .rposition(|child| child.is_on_gpu() == on_gpu && fits(child))
             };
             // If the recogniser's files were replaced while the agent ran, idle children may have either version.
-            let pinned = found(&|child| is_pinned_to(wanted, &child.digest));
-            let Some(at) = pinned.or_else(|| found(&|_| true)) else {
+            let pinned = |child: &Child| is_pinned_to(wanted, &child.digest);
+            let best = found(&|child| pinned(child) && child.gallery.as_deref() == gallery);
+            let Some(at) = best.or_else(|| found(&pinned)).or_else(|| found(&|_| true)) else {
                 break;
             };
             let mut child = children.remove(at);
@@ -409,6 +437,7 @@ fn request(execution: &Execution, manifest: &Manifest, limit: Duration) -> Reque
         max_pixels: manifest.limits.max_pixels,
         max_result_bytes: execution.max_result_bytes,
         timeout_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1),
+        action: execution.action.clone(),
     }
 }
 

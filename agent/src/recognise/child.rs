@@ -18,16 +18,16 @@ use image::RgbImage;
 
 use super::Recogniser;
 use super::classifier::Classifier;
-use super::command;
 use super::detector::Detector;
 use super::frame::{
-    self, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
+    self, Action, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
 };
+use super::gallery::{Gallery, GalleryFile, MAX_DESCRIPTOR_BYTES};
 use super::manifest::{CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings};
 use super::photo::{self, PhotoLimits};
 use super::session;
 use super::shelf_text::ShelfText;
-use super::tree;
+use super::{command, crop, tree};
 
 /// Maximum number of threads that a recogniser may use for one photo.
 pub const MAX_THREADS: usize = 256;
@@ -113,7 +113,7 @@ fn serve(worker: &mut Worker, output: &mut File) -> Result<(), FrameError> {
 
 /// The loaded recogniser, which answers requests.
 enum Worker {
-    OnPixels(Box<dyn Recogniser>),
+    OnPixels(Loaded),
     Program {
         settings: CommandSettings,
         dir: PathBuf,
@@ -170,8 +170,13 @@ impl Worker {
         };
         let max_bytes = request.max_result_bytes.min(MAX_RESULT_BYTES);
         let value = match self {
-            Self::OnPixels(recogniser) => {
-                recogniser.recognise(&photo::open(&request.path, limits)?, max_bytes)?
+            Self::OnPixels(loaded) => {
+                loaded.answer(&request.action, &photo::open(&request.path, limits)?, max_bytes)?
+            }
+            Self::Program { .. } if request.action != Action::Recognise => {
+                return Err(Failure::recogniser(
+                    "a recogniser of kind command uses no pictures",
+                ));
             }
             Self::Program {
                 settings,
@@ -197,14 +202,67 @@ impl Worker {
     }
 }
 
+/// A recogniser that works on decoded photos, and the digest of the gallery that it has.
+struct Loaded {
+    recogniser: Box<dyn Recogniser>,
+    gallery: Option<String>,
+}
+
+impl Loaded {
+    fn answer(
+        &mut self,
+        action: &Action,
+        photo: &RgbImage,
+        max_bytes: usize,
+    ) -> Result<serde_json::Value, Failure> {
+        let gallery = match action {
+            Action::Recognise => None,
+            Action::RecogniseWith(file) => Some(file),
+            Action::Describe(kind) => {
+                let descriptor = self.recogniser.describe(photo, *kind)?;
+                if descriptor.len() > MAX_DESCRIPTOR_BYTES {
+                    let why = format!("the descriptor has more than {MAX_DESCRIPTOR_BYTES} bytes");
+                    return Err(Failure::new(FailureCause::ResultTooLarge, why));
+                }
+                return Ok(hex::encode(descriptor).into());
+            }
+            Action::Cut { edges, to } => return crop::write(photo, *edges, to).map(serde_json::Value::from),
+        };
+        self.switch_to(gallery)?;
+        self.recogniser.recognise(photo, max_bytes)
+    }
+
+    /// Gives the recogniser this gallery, unless it has it. After a failure it has none, never the one before: that may
+    /// belong to another environment.
+    fn switch_to(&mut self, file: Option<&GalleryFile>) -> Result<(), Failure> {
+        if self.gallery.as_ref() == file.map(|file| &file.digest) {
+            return Ok(());
+        }
+        self.recogniser.use_gallery(None)?;
+        self.gallery = None;
+        let Some(GalleryFile { digest, path }) = file else {
+            return Ok(());
+        };
+        let unreadable =
+            |error| Failure::recogniser(format!("the gallery {} cannot be read: {error}", path.display()));
+        let gallery = Gallery::read(path).map_err(unreadable)?;
+        self.recogniser.use_gallery(Some((digest.clone(), gallery)))?;
+        self.gallery = Some(digest.clone());
+        Ok(())
+    }
+}
+
 /// Warms up the recogniser on a black photo. That way a broken model fails at startup, and the first real photo does
 /// not have to wait for one-time setup.
-fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Box<dyn Recogniser>, String> {
+fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Loaded, String> {
     /// Width and height of the black photo used for warm-up, in pixels.
     const SIDE: u32 = 256;
     let tried = recogniser.recognise(&RgbImage::new(SIDE, SIDE), MAX_RESULT_BYTES);
     tried.map_err(|failure| failure.message)?;
-    Ok(Box::new(recogniser))
+    Ok(Loaded {
+        recogniser: Box::new(recogniser),
+        gallery: None,
+    })
 }
 
 /// Lowers the priority of this process. A recogniser uses all the CPU that it can get, and must not delay the agent or

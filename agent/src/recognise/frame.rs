@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::gallery::{GalleryFile, PictureKind};
 use crate::machine::limits::DEFAULT_RESULT_BYTES;
 
 /// Largest body of a frame, in bytes: room for a result of [`MAX_RESULT_BYTES`] or a path of 4 KiB, and the other
@@ -29,7 +30,7 @@ pub const MAX_RESULT_BYTES: usize = crate::machine::limits::MAX_RESULT_BYTES;
 /// Longest message of a [`Failure`], in bytes; longer ones are truncated.
 pub const MAX_MESSAGE_BYTES: usize = 2 * 1024;
 
-/// A request to recognise one photo.
+/// A request to work on one photo or picture.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Request {
@@ -48,6 +49,39 @@ pub struct Request {
     /// kinds of recogniser, the agent enforces the time limit by killing the process.
     #[serde(default)]
     pub timeout_ms: u64,
+    /// What to do with the photo.
+    #[serde(default)]
+    pub action: Action,
+}
+
+/// What a [`Request`] asks for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Action {
+    /// Recognise the photo without a gallery.
+    #[default]
+    Recognise,
+    /// Recognise the photo with this gallery.
+    RecogniseWith(GalleryFile),
+    /// The file is a picture of a product. The result is its descriptor, as a string of hex digits.
+    Describe(PictureKind),
+    /// Write a part of the photo to a JPEG file. The result is `null`.
+    Cut {
+        /// Left, top, right and bottom of the part, in pixels.
+        edges: [u32; 4],
+        /// The file to write.
+        to: PathBuf,
+    },
+}
+
+impl Action {
+    /// The digest of the gallery that the action needs, if any.
+    pub fn gallery(&self) -> Option<&str> {
+        match self {
+            Action::RecogniseWith(file) => Some(&file.digest),
+            _ => None,
+        }
+    }
 }
 
 fn default_result_bytes() -> usize {
@@ -230,6 +264,7 @@ mod tests {
             max_pixels: 2,
             max_result_bytes: 4,
             timeout_ms: 3,
+            action: Action::Describe(PictureKind::Crop),
         }
     }
 

@@ -245,6 +245,11 @@ impl Manifest {
         self.kind != Kind::Command
     }
 
+    /// True if the recogniser compares packs with the pictures of the job's environment, so that it needs a gallery.
+    pub fn uses_pictures(&self) -> bool {
+        false
+    }
+
     /// [`Manifest::digest`] in lower-case hex.
     pub fn digest_hex(&self) -> String {
         hex::encode(self.digest)

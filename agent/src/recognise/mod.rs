@@ -9,6 +9,7 @@
 //! - [`quality`]: measures how good a photo is
 //! - [`resize`]: prepares pictures in the same way as in the models' training
 //! - [`classifier`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
+//! - [`gallery`]: the descriptors of the pictures with which a recogniser compares packs
 //! - [`found`]: makes what was found fit into a result
 //! - [`runtime`], [`session`]: ONNX Runtime
 //! - [`tree`]: ends what a recogniser's program has started
@@ -17,9 +18,11 @@ mod check;
 pub mod child;
 pub mod classifier;
 pub mod command;
+mod crop;
 pub mod detector;
 pub mod found;
 pub mod frame;
+pub mod gallery;
 mod launch;
 pub mod manifest;
 pub mod photo;
@@ -34,6 +37,7 @@ pub mod tree;
 pub use child::{ChildArgs, child_main};
 
 use frame::Failure;
+use gallery::{Gallery, PictureKind};
 use image::RgbImage;
 
 /// A recogniser that works on decoded photos.
@@ -41,4 +45,15 @@ pub trait Recogniser {
     /// Returns the result for one photo. The caller refuses a result of more than `max_bytes` as compact JSON, so a
     /// recogniser leaves out what does not fit, if it can.
     fn recognise(&mut self, photo: &RgbImage, max_bytes: usize) -> Result<serde_json::Value, Failure>;
+
+    /// Returns the descriptor of a product's picture, of at most [`gallery::MAX_DESCRIPTOR_BYTES`].
+    fn describe(&mut self, _picture: &RgbImage, _kind: PictureKind) -> Result<Vec<u8>, Failure> {
+        Err(Failure::recogniser("this recogniser uses no pictures"))
+    }
+
+    /// Sets the gallery for the following photos, with its digest; `None`: they are read without one. Each change of
+    /// gallery begins with a call with `None`, so that two galleries are never in memory together.
+    fn use_gallery(&mut self, _gallery: Option<(String, Gallery)>) -> Result<(), Failure> {
+        Ok(())
+    }
 }

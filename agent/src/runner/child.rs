@@ -11,7 +11,7 @@ use tracing::warn;
 
 use super::gpus::Gpu;
 use super::{LOAD_TIMEOUT, MIN_CHILD_MEMORY_MIB, RunnerConfig, TREE_GRACE};
-use crate::recognise::frame::{self, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
+use crate::recognise::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
 use crate::recognise::manifest::{Kind, Manifest};
 use crate::recognise::tree::{self, end_marked};
 
@@ -33,6 +33,8 @@ pub(super) struct Child {
     /// Digest of the manifest that the child loaded, in hex. It differs from the digest that the agent read at its
     /// start if the recogniser's files were replaced since then.
     pub digest: String,
+    /// Digest of the gallery with which the child has read its last photo. Loading another one takes time.
+    pub gallery: Option<String>,
 }
 
 /// Why a child cannot answer any more.
@@ -130,6 +132,7 @@ impl Child {
             gpu,
             load_ms: 0,
             digest: String::new(),
+            gallery: None,
         })
     }
 
@@ -138,6 +141,9 @@ impl Child {
     pub async fn ask(&mut self, request: Request) -> Result<Outcome, Ended> {
         let id = self.next_id;
         self.next_id += 1;
+        if matches!(request.action, Action::Recognise | Action::RecogniseWith(_)) {
+            self.gallery = request.action.gallery().map(str::to_owned);
+        }
         let frame = frame::encode(&Request { id, ..request })?;
         self.stdin.write_all(&frame).await.map_err(FrameError::Io)?;
         self.stdin.flush().await.map_err(FrameError::Io)?;

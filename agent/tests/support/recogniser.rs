@@ -161,6 +161,7 @@ impl Child {
             max_pixels: 50_000_000,
             max_result_bytes: frame::MAX_RESULT_BYTES,
             timeout_ms,
+            action: frame::Action::Recognise,
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {
