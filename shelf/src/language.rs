@@ -7,7 +7,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::price::Price;
-use crate::report::{ShareKind, Task, WhyNoDisplays, WhyNotChecked};
+use crate::report::{Cause, NotChecked, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
 use crate::shelf::Fault;
 use crate::visit::Verdict;
 
@@ -51,13 +51,21 @@ pub struct Texts {
     /// Asks the rep to take a photo again. Takes the photo's number, from 1, and the reasons: texts of
     /// [`Texts::fault`], separated by commas.
     pub retake: fn(usize, &str) -> String,
+    /// Asks whether a product is in the store. Takes the product's name.
+    pub question: fn(&str) -> String,
+    pub warning: fn(&Problem) -> String,
     pub fault: fn(Fault) -> &'static str,
     pub why_not_checked: fn(WhyNotChecked) -> &'static str,
+    pub cause: fn(Cause) -> &'static str,
+    pub why_no_price: fn(WhyNoPrice) -> &'static str,
+    /// Why a planogram was not checked.
+    pub why_no_planogram: &'static str,
     pub why_no_displays: fn(WhyNoDisplays) -> &'static str,
 
     // Headings.
     pub title: &'static str,
     pub actions: &'static str,
+    pub questions: &'static str,
     pub retakes: &'static str,
     pub figures: &'static str,
     pub shares: &'static str,
@@ -71,8 +79,10 @@ pub struct Texts {
     pub photos_read: fn(u32, u32) -> String,
     /// The report is preliminary.
     pub incomplete: &'static str,
-    /// The report is complete, and there is nothing to do.
+    /// Everything was checked, and there is nothing to do.
     pub no_actions: &'static str,
+    /// The report has no actions, but something was not checked.
+    pub not_all_checked: &'static str,
     /// Warning that a display may be counted more than once, because several photos may show it.
     pub displays_twice: &'static str,
     /// Warning that shares are uncertain, because facings that appear on two photos may be counted twice.
@@ -112,6 +122,13 @@ pub struct Texts {
 }
 
 impl Texts {
+    /// The most exact reason why a product was not checked.
+    pub fn reason(&self, product: &NotChecked) -> &'static str {
+        product
+            .cause
+            .map_or((self.why_not_checked)(product.why), self.cause)
+    }
+
     /// A price with two decimals, such as `12.90`.
     pub fn price(&self, price: Price) -> String {
         format!(

@@ -1,7 +1,7 @@
-//! A report as one HTML page, for the phone of a rep who stands in front of the shelf. Start with [`render`].
+//! A report as one HTML page, for the phone of a rep who stands in front of the shelf. Start with [`render_with`].
 //!
-//! The page loads nothing. Its only script remembers which checkboxes the rep has ticked. The page shows a sketch of
-//! what was found on each photo instead of the photo itself, because loading the photo may need a signed URL.
+//! The page loads nothing: the caller reads photos and pictures, and the page embeds them. Its only script remembers
+//! which checkboxes the rep has ticked.
 //!
 //! Names of products, stores and photos can contain anything. [`maud`] escapes every text and attribute. Only our own
 //! files may be `PreEscaped`.
@@ -12,39 +12,49 @@ use crate::language::Texts;
 use crate::report::Report;
 
 mod checks;
+mod images;
 mod labels;
 mod photos;
 #[cfg(test)]
 mod tests;
 mod todo;
+mod views;
 
+pub use images::Images;
 use labels::Labels;
 
 const STYLE: &str = include_str!("page/page.css");
 
 const SCRIPT: &str = include_str!("page/ticks.js");
 
-/// The page's Content Security Policy. The browser may use inline styles and run [`SCRIPT`], identified by its SHA-256
-/// hash. It may not run other scripts, load anything or send forms.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; \
+/// The page's Content Security Policy. The browser may use inline styles and embedded images, and run [`SCRIPT`],
+/// identified by its SHA-256 hash. It may not run other scripts, load anything or send forms.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; \
     script-src 'sha256-OEU0fL1ZGeIsHTKcXARUUZCa/uy2G9Cg5CUYCvrduSs='; base-uri 'none'; form-action 'none'";
 
 /// Maximum number of characters shown of a name, so that a damaged product list cannot fill the screen.
 const NAME_CHARS: usize = 160;
 
-/// Writes a report as a page, in the report's language.
+/// Writes a report as a page without photos and pictures.
 pub fn render(report: &Report) -> String {
+    render_with(report, &Images::default())
+}
+
+/// Writes a report as a page, in the report's language.
+pub fn render_with(report: &Report, images: &Images) -> String {
     let page = Page {
         report,
+        images,
         texts: report.language.texts(),
         labels: Labels::of(report.language),
     };
     page.document().into_string()
 }
 
-/// A report with the words to show it.
+/// A report with the images and words to show it.
 struct Page<'a> {
     report: &'a Report,
+    images: &'a Images,
     texts: &'static Texts,
     labels: &'static Labels,
 }
@@ -68,7 +78,7 @@ impl Page<'_> {
                 body data-visit=(self.report.visit) {
                     (self.header())
                     main {
-                        div { (self.retakes()) (self.actions()) }
+                        div { (self.retakes()) (self.actions()) (self.questions()) }
                         div.checks {
                             (self.figures())
                             (self.shares())
@@ -78,6 +88,7 @@ impl Page<'_> {
                         }
                         (self.photos())
                     }
+                    (self.definitions())
                     script { (PreEscaped(SCRIPT)) }
                 }
             }
@@ -92,8 +103,9 @@ impl Page<'_> {
                 p { (self.texts.title) ", " ((self.texts.date)(report.day)) }
                 h1 { @if self.store().is_empty() { (name(&report.visit)) } @else { (name(self.store())) } }
                 p { (read) @if report.revision > 0 { " · " ((self.labels.revision)(report.revision)) } }
+                @for warning in &report.warnings { p.notice { (warning.text) } }
                 @if !report.complete {
-                    p.preliminary { strong { (self.labels.preliminary) } " " (self.texts.incomplete) }
+                    p.notice { strong { (self.labels.preliminary) } " " (self.texts.incomplete) }
                 }
             }
         }

@@ -24,11 +24,14 @@ mod displays;
 mod figures;
 mod findings;
 mod layout;
+mod likeness;
 mod moves;
 mod photos;
 mod planogram;
 mod prices;
+mod products;
 mod questions;
+mod recognition;
 mod retakes;
 pub(crate) mod rules;
 mod scene;
@@ -36,22 +39,29 @@ mod shares;
 mod stock;
 #[cfg(test)]
 mod tests;
+mod unchecked;
 mod unknown;
 mod vacancy;
+mod warnings;
 
-use findings::Findings;
+pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
+pub use unchecked::{Cause, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
+pub use warnings::{Problem, Warning};
 
 /// The version of the report's format.
 pub const FORMAT: u32 = 1;
 
-/// The report of one visit.
+/// The report of one visit. Fields with a default are missing in reports that older versions wrote.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
     /// The version of this format: [`FORMAT`].
     pub format: u32,
     /// The language of all texts in the report.
     pub language: Language,
+    /// Why the report says less than it should. Show these before everything else.
+    #[serde(default)]
+    pub warnings: Vec<Warning>,
     pub visit: String,
     pub store: Store,
     pub day: Date,
@@ -65,11 +75,14 @@ pub struct Report {
     /// say what is out of stock, has too few facings or stands in the wrong place. A report with failed photos can
     /// still be complete; it lists them in [`Report::retakes`].
     pub complete: bool,
+    /// True if everything that the catalogue wants of this store was checked: no warning, no open question or retake,
+    /// and nothing that was not checked. Only then do no actions mean "nothing to do".
+    #[serde(default)]
+    pub all_checked: bool,
     pub photos: Photos,
     /// What the rep should do, the most important first.
     pub actions: Vec<Action>,
-    /// Must-stock products of which the photos leave open whether they are here. Answered questions come last. The list
-    /// is empty in reports that older versions wrote.
+    /// Must-stock products of which the photos leave open whether they are here. Answered questions come last.
     #[serde(default)]
     pub questions: Vec<Question>,
     /// Photos that the rep should take again, because they failed or are not good enough. Requests that the rep has
@@ -85,8 +98,17 @@ pub struct Report {
     pub displays: Vec<DisplayCheck>,
     /// Must-stock products that no photo shows, but that may be in the store, and why.
     pub not_checked: Vec<NotChecked>,
+    /// Products on the photos whose agreed price could not be compared with a tag.
+    #[serde(default)]
+    pub prices_not_checked: Vec<PriceNotChecked>,
+    /// The names of the store's planograms that match no photo.
+    #[serde(default)]
+    pub planograms_not_checked: Vec<String>,
     /// Pairs of photos that show, or seem to show, the same part of a shelf.
     pub overlaps: Vec<Overlap>,
+    /// The products of the actions, questions and facings, sorted by SKU.
+    #[serde(default)]
+    pub products: Vec<ProductCard>,
     /// What is on each photo, which is the evidence for the rest of the report. Lists each photo once, sorted by URI.
     pub shelves: Vec<PhotoShelf>,
 }
@@ -133,6 +155,9 @@ pub struct Action {
     pub photo: Option<u32>,
     #[serde(rename = "box", skip_serializing_if = "Option::is_none", default)]
     pub area: Option<Area>,
+    /// Where the pack of a [`Task::Move`] goes. `None` for other tasks, and if no photo shows that place.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub to: Option<Region>,
     /// The whole action in one sentence, in the report's language.
     pub text: String,
     /// What the rep has answered. An answered action stays in the list, after all open ones, as long as photos and
@@ -179,8 +204,8 @@ pub struct Retake {
     pub answer: Option<Answer>,
 }
 
-/// The visit's key figures. They describe what the photos show, so the rep's answers to actions do not change them. A
-/// figure is `None` if there was nothing that could be checked for it.
+/// The visit's key figures. They describe what the photos show, so the rep's answers to actions do not change them. Her
+/// answers to questions do. A figure is `None` if too little could be checked for it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Figures {
     /// On-shelf availability: the share of the checked must-stock products that were seen.
@@ -324,29 +349,6 @@ pub enum WhyNoDisplays {
     NoneAgreed,
 }
 
-/// A must-stock product that no photo shows, but that is not certain to be missing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct NotChecked {
-    pub sku: String,
-    pub name: String,
-    pub why: WhyNotChecked,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum WhyNotChecked {
-    /// Photos are still missing, so the product may be on one of them.
-    PhotosMissing,
-    /// The product may be on a photo that failed or is not good enough. The rep should take it again.
-    RetakeNeeded,
-    /// The photos do not seem to show the product's category, or the bay in which a planogram wants the product.
-    CategoryNotPhotographed,
-    /// A facing that was not recognised may be this product.
-    NotRecognised,
-    /// The catalogue does not have the product.
-    UnknownProduct,
-}
-
 /// Two photos that show, or seem to show, the same part of a shelf. The photos are indexes into [`Report::shelves`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Overlap {
@@ -405,45 +407,6 @@ impl Report {
         let (shelves, overlaps) = read::visit(visit, &photos, basis.index);
         Report::compare(visit, &photos, shelves, overlaps, basis)
     }
-
-    /// Builds the report by comparing the shelves on the visit's distinct photos with the customer's catalogue.
-    fn compare(
-        visit: &Visit,
-        photos: &[&Photo],
-        shelves: Vec<Option<Shelf>>,
-        overlaps: Vec<Overlap>,
-        basis: Basis<'_>,
-    ) -> Report {
-        let counts = Photos::new(photos, visit.photos.len());
-        let complete = visit.closed && counts.waiting == 0;
-        let retakes = retakes::retakes(photos, &shelves, &visit.answers, basis.language.texts());
-        let findings = Findings::new(visit, photos, basis, &shelves, &overlaps, &retakes, complete);
-        let shelves = photos.iter().zip(shelves);
-        Report {
-            format: FORMAT,
-            language: basis.language,
-            visit: visit.name.clone(),
-            store: findings.store,
-            day: visit.day,
-            revision: basis.revision,
-            catalogue: basis.version,
-            complete,
-            photos: counts,
-            actions: findings.actions,
-            questions: Vec::new(),
-            retakes,
-            figures: findings.figures,
-            shares: findings.shares,
-            prices: findings.prices,
-            planograms: findings.planograms,
-            displays: findings.displays,
-            not_checked: findings.not_checked,
-            overlaps,
-            shelves: shelves
-                .map(|(photo, shelf)| PhotoShelf::new(photo, shelf))
-                .collect(),
-        }
-    }
 }
 
 impl Photos {
@@ -472,16 +435,6 @@ impl PhotoShelf {
                 Outcome::Waiting | Outcome::Seen(_) => None,
             },
             shelf,
-        }
-    }
-}
-
-impl NotChecked {
-    fn new(sku: &str, name: &str, why: WhyNotChecked) -> NotChecked {
-        NotChecked {
-            sku: sku.to_owned(),
-            name: name.to_owned(),
-            why,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! English.
 
-use crate::report::{ShareKind, Task, WhyNoDisplays, WhyNotChecked};
+use crate::report::{Cause, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
 use crate::shelf::Fault;
 use crate::visit::Verdict;
 
@@ -26,6 +26,31 @@ pub static TEXTS: Texts = Texts {
         }
     },
     retake: |number, reasons| format!("Take photo {number} again: {reasons}."),
+    question: |name| format!("Is {name} here?"),
+    warning: |problem| match problem {
+        Problem::TooFewRecognised { photos, named, found } => {
+            let photos = match photos[..] {
+                [photo] => format!("photo {}", u64::from(photo) + 1),
+                _ => format!("{} photos", photos.len()),
+            };
+            format!(
+                "Too few packs were recognised on {photos}: {named} of the {found} that were found. \
+                 So there are no shares, gaps or score for that shelf."
+            )
+        }
+        Problem::NoProducts => "The catalogue has no products, so nothing could be checked.".into(),
+        Problem::UnknownStore { store } if store.is_empty() => {
+            "The visit names no store, so only rules for all stores were checked.".into()
+        }
+        Problem::UnknownStore { store } => {
+            format!("Store {store} is not in the catalogue, so only rules for all stores were checked.")
+        }
+        Problem::NoRules => {
+            "The catalogue has no must-stock list, prices or planogram for this store and day, \
+            so there was nothing to check."
+                .into()
+        }
+    },
     fault: |fault| match fault {
         Fault::Blurred => "blurred",
         Fault::Dark => "too dark",
@@ -41,6 +66,18 @@ pub static TEXTS: Texts = Texts {
         WhyNotChecked::NotRecognised => "May be a product that was not recognised",
         WhyNotChecked::UnknownProduct => "Not in the product list",
     },
+    cause: |cause| match cause {
+        Cause::TooFewRecognised => "Too few packs were recognised",
+        Cause::NoPicture => "The catalogue has no picture of it",
+        Cause::NoCategory => "It has no category, so its shelf is not known",
+        Cause::TooManyQuestions => "It will be asked about when other questions are answered",
+    },
+    why_no_price: |why| match why {
+        WhyNoPrice::FarFromAgreed => "The tag is far from the agreed price: check it",
+        WhyNoPrice::OtherProduct => "The tag may be for another product",
+        WhyNoPrice::NotRead => "No price was read",
+    },
+    why_no_planogram: "No photo matches it",
     why_no_displays: |why| match why {
         WhyNoDisplays::PhotosMissing => "Photos are still missing",
         WhyNoDisplays::RetakeNeeded => "May be on a photo to take again",
@@ -51,6 +88,7 @@ pub static TEXTS: Texts = Texts {
 
     title: "Shelf report",
     actions: "To do",
+    questions: "Questions",
     retakes: "Photos to take again",
     figures: "Key figures",
     shares: "Share of shelf",
@@ -62,6 +100,7 @@ pub static TEXTS: Texts = Texts {
     photos_read: |read, total| format!("{read} of {total} photos read"),
     incomplete: "More will follow when all photos are read.",
     no_actions: "Nothing to do here.",
+    not_all_checked: "No task was found, but not everything could be checked.",
     displays_twice: "Some photos may show the same display, which is counted twice then.",
     facings_twice: "Shares are uncertain: some photos may show the same facings, which are counted twice then.",
 

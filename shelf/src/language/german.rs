@@ -1,6 +1,6 @@
 //! German.
 
-use crate::report::{ShareKind, Task, WhyNoDisplays, WhyNotChecked};
+use crate::report::{Cause, Problem, ShareKind, Task, WhyNoDisplays, WhyNoPrice, WhyNotChecked};
 use crate::shelf::Fault;
 use crate::visit::Verdict;
 
@@ -44,6 +44,31 @@ pub static TEXTS: Texts = Texts {
         }
     },
     retake: |number, reasons| format!("Foto {number} bitte neu aufnehmen: {reasons}."),
+    question: |name| format!("Ist {name} da?"),
+    warning: |problem| match problem {
+        Problem::TooFewRecognised { photos, named, found } => {
+            let photos = match photos[..] {
+                [photo] => format!("Foto {}", u64::from(photo) + 1),
+                _ => format!("{} Fotos", photos.len()),
+            };
+            format!(
+                "Auf {photos} wurden zu wenige Packungen erkannt: {named} von {found} gefundenen. \
+                 Deshalb gibt es für dieses Regal keine Anteile, Lücken oder Bewertung."
+            )
+        }
+        Problem::NoProducts => "Der Katalog hat keine Produkte. Deshalb konnte nichts geprüft werden.".into(),
+        Problem::UnknownStore { store } if store.is_empty() => {
+            "Der Besuch nennt keinen Markt. Deshalb wurden nur Vorgaben für alle Märkte geprüft.".into()
+        }
+        Problem::UnknownStore { store } => format!(
+            "Markt {store} steht nicht im Katalog. Deshalb wurden nur Vorgaben für alle Märkte geprüft."
+        ),
+        Problem::NoRules => {
+            "Der Katalog hat für diesen Markt und Tag weder Pflichtsortiment noch Preise oder Planogramm. \
+            Deshalb gab es nichts zu prüfen."
+                .into()
+        }
+    },
     fault: |fault| match fault {
         Fault::Blurred => "unscharf",
         Fault::Dark => "zu dunkel",
@@ -59,6 +84,18 @@ pub static TEXTS: Texts = Texts {
         WhyNotChecked::NotRecognised => "Vielleicht ein Produkt, das nicht erkannt wurde",
         WhyNotChecked::UnknownProduct => "Nicht in der Produktliste",
     },
+    cause: |cause| match cause {
+        Cause::TooFewRecognised => "Zu wenige Packungen wurden erkannt",
+        Cause::NoPicture => "Der Katalog hat kein Bild davon",
+        Cause::NoCategory => "Ohne Kategorie ist das Regal nicht bekannt",
+        Cause::TooManyQuestions => "Wird gefragt, wenn andere Fragen beantwortet sind",
+    },
+    why_no_price: |why| match why {
+        WhyNoPrice::FarFromAgreed => "Das Schild weicht stark vom vereinbarten Preis ab: bitte prüfen",
+        WhyNoPrice::OtherProduct => "Das Schild gehört vielleicht zu einem anderen Produkt",
+        WhyNoPrice::NotRead => "Kein Preis gelesen",
+    },
+    why_no_planogram: "Kein Foto passt dazu",
     why_no_displays: |why| match why {
         WhyNoDisplays::PhotosMissing => "Es fehlen noch Fotos",
         WhyNoDisplays::RetakeNeeded => "Vielleicht auf einem Foto, das neu aufgenommen werden muss",
@@ -69,6 +106,7 @@ pub static TEXTS: Texts = Texts {
 
     title: "Regalbericht",
     actions: "Zu tun",
+    questions: "Fragen",
     retakes: "Fotos neu aufnehmen",
     figures: "Kennzahlen",
     shares: "Regalanteil",
@@ -80,6 +118,7 @@ pub static TEXTS: Texts = Texts {
     photos_read: |read, total| format!("{read} von {total} Fotos gelesen"),
     incomplete: "Mehr folgt, wenn alle Fotos gelesen sind.",
     no_actions: "Hier ist nichts zu tun.",
+    not_all_checked: "Keine Aufgabe gefunden, aber nicht alles konnte geprüft werden.",
     displays_twice: "Manche Fotos zeigen vielleicht dasselbe Display. Dann ist es doppelt gezählt.",
     facings_twice: "Die Anteile sind unsicher: Manche Fotos zeigen vielleicht dieselben Facings. Dann zählen sie doppelt.",
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use crate::report::{DisplayCheck, PriceCheck, Ratio, Share, ShareKind};
+use crate::report::{DisplayCheck, PriceCheck, Ratio, Share, ShareKind, WhyNoPrice};
 
 use super::{Page, name, section};
 
@@ -46,7 +46,7 @@ impl Page<'_> {
             @for category in categories {
                 h3 {
                     @match category[0].category.as_str() {
-                        "" => ((self.texts.share_kind)(ShareKind::Unknown)),
+                        "" => (self.labels.no_category),
                         category => (name(category)),
                     }
                 }
@@ -134,19 +134,47 @@ impl Page<'_> {
         section(texts.planograms, &content)
     }
 
-    /// The page's section on what could not be checked. It lists the unchecked products, grouped by reason, and then
-    /// each unchecked display with its reason.
+    /// The page's section on what could not be checked. It lists the unchecked products and prices, grouped by reason,
+    /// and then each unchecked planogram and display with its reason.
     pub fn not_checked(&self) -> Markup {
         let mut reasons: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for product in &self.report.not_checked {
-            reasons.entry(product.why).or_default().push(product);
+            reasons
+                .entry((product.why, product.cause))
+                .or_default()
+                .push(product);
+        }
+        let mut prices: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for price in &self.report.prices_not_checked {
+            prices.entry(price.why).or_default().push(price);
         }
         let content = html! {
-            @for (why, products) in reasons {
+            @for products in reasons.values() {
                 details {
-                    summary { ((self.texts.why_not_checked)(why)) ": " (products.len()) }
+                    summary { (self.texts.reason(products[0])) ": " (products.len()) }
                     ul { @for product in products { li { (product_name(&product.name, &product.sku)) } } }
                 }
+            }
+            @for (why, prices) in prices {
+                details open[why == WhyNoPrice::FarFromAgreed] {
+                    summary { ((self.texts.why_no_price)(why)) ": " (prices.len()) }
+                    ul {
+                        @for price in prices {
+                            li {
+                                (product_name(&price.name, &price.sku)) br;
+                                small {
+                                    @if let Some(seen) = price.seen {
+                                        (self.texts.price_seen) " " (self.texts.price(seen)) " · "
+                                    }
+                                    (self.texts.price_agreed) " " (self.texts.price(price.agreed))
+                                }
+                            }
+                        }
+                    }
+                }
+            }
+            @for planogram in &self.report.planograms_not_checked {
+                p { (self.labels.planogram) " " (name(planogram)) ": " (self.texts.why_no_planogram) }
             }
             @for check in &self.report.displays {
                 @if let Some(why) = check.why_not_checked {

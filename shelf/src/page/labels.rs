@@ -19,7 +19,23 @@ pub struct Labels {
     pub waiting: &'static str,
     /// The photo could not be read.
     pub failed: &'static str,
-    /// Explains the sketches of the photos.
+    /// Heading of the shares of packs whose category is not known.
+    pub no_category: &'static str,
+    pub planogram: &'static str,
+    /// Goes before a product's SKU.
+    pub number: &'static str,
+    /// Caption of the place to which a pack is moved.
+    pub goes_here: &'static str,
+    /// Caption of the place from which a pack is moved.
+    pub stands_here: &'static str,
+    pub how_to_answer: &'static str,
+    /// Names a place of a question by its number from 1.
+    pub place: fn(u32) -> String,
+    /// A question has no places.
+    pub no_places: &'static str,
+    /// Explains the marks on the photos.
+    pub marks: &'static str,
+    /// Explains the grey boxes that stand in for photos.
     pub sketches: &'static str,
     /// Title of the list of overlapping photos. Takes the list's length.
     pub overlaps: fn(usize) -> String,
@@ -38,7 +54,16 @@ static ENGLISH: Labels = Labels {
     more: |count| format!("{count} more"),
     waiting: "Not read yet",
     failed: "Not readable",
-    sketches: "Products are grey, empty places dashed, and displays framed in blue. The numbers are those under “To do”.",
+    no_category: "Without a category",
+    planogram: "Planogram",
+    number: "No.",
+    goes_here: "It goes here.",
+    stands_here: "Now it is here.",
+    how_to_answer: "The photos leave these open. Look at the shelf, and answer yes or no. If a place shows the product, give its number too.",
+    place: |number| format!("Place {number}"),
+    no_places: "No pack on the photos looks like it.",
+    marks: "Named packs are framed in green, other packs in white, empty places dashed, and displays in blue. The numbers are those under “To do”. Zoom in to read the names.",
+    sketches: "Where the photo is not available, products are grey, empty places dashed, and displays framed in blue. The numbers are those under “To do”.",
     overlaps: |count| format!("Photos that overlap: {count}"),
     merged: |one, other, facings| match facings {
         1 => format!("Photos {one} and {other} both show 1 facing. It counts once."),
@@ -58,7 +83,16 @@ static GERMAN: Labels = Labels {
     more: |count| format!("{count} weitere"),
     waiting: "Noch nicht gelesen",
     failed: "Nicht lesbar",
-    sketches: "Produkte sind grau, leere Plätze gestrichelt und Displays blau umrandet. Die Nummern sind die unter „Zu tun“.",
+    no_category: "Ohne Kategorie",
+    planogram: "Planogramm",
+    number: "Nr.",
+    goes_here: "Hierher gehört es.",
+    stands_here: "Hier steht es jetzt.",
+    how_to_answer: "Die Fotos lassen das offen. Bitte im Regal nachsehen und mit Ja oder Nein antworten. Wenn eine Stelle das Produkt zeigt, auch ihre Nummer angeben.",
+    place: |number| format!("Stelle {number}"),
+    no_places: "Keine Packung auf den Fotos sieht so aus.",
+    marks: "Erkannte Packungen sind grün umrandet, andere weiß, leere Plätze gestrichelt und Displays blau. Die Nummern sind die unter „Zu tun“. Zum Lesen der Namen vergrößern.",
+    sketches: "Wo das Foto nicht verfügbar ist, sind Produkte grau, leere Plätze gestrichelt und Displays blau umrandet. Die Nummern sind die unter „Zu tun“.",
     overlaps: |count| format!("Fotos, die sich überschneiden: {count}"),
     merged: |one, other, facings| match facings {
         1 => format!("Die Fotos {one} und {other} zeigen beide 1 Facing. Es zählt einmal."),

@@ -1,14 +1,13 @@
-//! Draws sketches of the photos. A sketch shows what was found as boxes, and marks where the rep must act. The page's
-//! section of photos draws each photo once; all other sketches refer to that drawing.
-
-use std::fmt::Write;
+//! The page's section of whole photos, with a mark on each pack that was found and on each place where the rep must
+//! act. Start with [`Page::photos`].
 
 use maud::{Markup, html};
 
 use crate::geometry::Area;
-use crate::report::{Overlap, PhotoShelf};
-use crate::shelf::Shelf;
+use crate::report::{Action, Overlap, PhotoShelf};
+use crate::shelf::{Facing, Shelf};
 
+use super::views::{boxes, canvas, size, spot};
 use super::{Page, name, section};
 
 impl Page<'_> {
@@ -36,9 +35,9 @@ impl Page<'_> {
                     }
                 }
             }
-            @if self.report.shelves.iter().any(|photo| photo.shelf.is_some()) {
-                p { small { (self.labels.sketches) } }
-            }
+            @let read = self.report.shelves.iter().filter(|photo| photo.shelf.is_some()).count();
+            @if !self.images.photos.is_empty() { p { small { (self.labels.marks) } } }
+            @if self.images.photos.len() < read { p { small { (self.labels.sketches) } } }
             @if !self.report.shelves.is_empty() {
                 ul.photos {
                     @for (index, photo) in (0..).zip(&self.report.shelves) {
@@ -51,106 +50,70 @@ impl Page<'_> {
     }
 
     fn photo(&self, index: u32, photo: &PhotoShelf) -> Markup {
-        let actions = self
-            .report
-            .actions
-            .iter()
-            .filter(|action| action.photo == Some(index));
+        let place = |action: &Action| {
+            let to = action.to.map(|to| (to.photo, to.area));
+            let (photo, area) = to.or(action.photo.zip(action.area))?;
+            (photo == index).then_some((action.priority, area))
+        };
+        let places: Vec<(u32, Area)> = self.report.actions.iter().filter_map(place).collect();
+        let is_shown = self.images.photos.contains_key(&index);
         html! {
             h3 { ((self.texts.photo)(index as usize + 1)) " " small { (name(&photo.file())) } }
             @if let Some(shelf) = &photo.shelf {
-                (sketch(shelf, &html! {
-                    g id=(format_args!("shelf-{index}")) { (drawing(shelf)) }
-                    @for (action, area) in actions.filter_map(|action| Some((action, action.area?))) {
-                        @let (x, y) = area.centre();
-                        (spot(area))
-                        text x=(x) y=(y) font-size=(size(shelf).0 / 24) { (action.priority) }
-                    }
-                }))
+                div.overview {
+                    (canvas(index, shelf, None, &html! {
+                        @if is_shown { (outlines(shelf)) }
+                        @for (_, area) in &places { (spot(*area)) }
+                    }))
+                    @if is_shown { (self.names(shelf)) }
+                    @for (priority, area) in places { b style=(position(area, shelf)) { i { (priority) } } }
+                }
             } @else {
                 p { (if photo.failure.is_some() { self.labels.failed } else { self.labels.waiting }) }
             }
         }
     }
 
-    /// A link to a photo's large sketch. It shows the photo's number, and a small sketch with `area` marked.
-    pub fn link(&self, index: u32, area: Option<Area>) -> Markup {
-        let Some(photo) = self.report.shelves.get(index as usize) else {
-            return html! {};
+    /// The names of a photo's packs. Equal neighbours share one, which gives it more room.
+    fn names(&self, shelf: &Shelf) -> Markup {
+        let is_same = |one: &Facing, next: &Facing| {
+            let is_near = next.area.left.saturating_sub(one.area.right) < one.area.width() / 2;
+            (one.row, &one.sku, &one.brand) == (next.row, &next.sku, &next.brand) && is_near
         };
-        let row = photo
-            .shelf
-            .as_ref()
-            .zip(area)
-            .and_then(|(shelf, area)| shelf.row_at(area));
-        html! {
-            a href=(format_args!("#photo-{index}")) {
-                @if let Some(shelf) = &photo.shelf {
-                    (sketch(shelf, &html! {
-                        use href=(format_args!("#shelf-{index}")) {}
-                        @if let Some(area) = area { (spot(area)) }
-                    }))
-                }
-                span {
-                    ((self.texts.photo)(index as usize + 1))
-                    @if let Some((row, rows)) = row {
-                        ", " ((self.labels.row)(row + 1, rows))
-                    } @else {
-                        " " small { (name(&photo.file())) }
-                    }
-                }
-            }
-        }
+        let named = shelf.facings.chunk_by(is_same).filter_map(|run| {
+            let product = run[0]
+                .sku
+                .as_ref()
+                .map(|sku| self.report.product(sku).map_or(sku, |one| &one.name));
+            let area = run.iter().map(|facing| facing.area).reduce(Area::union)?;
+            Some((product.or(run[0].brand.as_ref())?, area))
+        });
+        html! { @for (text, area) in named { span style=(position(area, shelf)) { (name(text)) } } }
     }
 }
 
-/// The width and height of a photo. If they are not known, the smallest size that contains everything that was found.
-fn size(shelf: &Shelf) -> (u32, u32) {
-    if shelf.width > 0 && shelf.height > 0 {
-        return (shelf.width, shelf.height);
+/// Frames around what was found on a photo.
+fn outlines(shelf: &Shelf) -> Markup {
+    let packs = |is_named: bool| {
+        let facings = shelf
+            .facings
+            .iter()
+            .filter(|facing| facing.sku.is_some() == is_named);
+        boxes(facings.map(|facing| facing.area))
+    };
+    html! {
+        path.unknown d=(packs(false)) {}
+        path.named d=(packs(true)) {}
+        path.empty d=(boxes(shelf.gaps.iter().map(|gap| gap.area))) {}
+        path.displays d=(boxes(shelf.displays.iter().map(|display| display.area))) {}
     }
-    let areas = shelf.places().map(|(area, _)| area);
-    let areas = areas.chain(shelf.displays.iter().map(|display| display.area));
-    let corners = areas.map(|area| (area.right, area.bottom));
-    let (right, bottom) = corners.fold((1, 1), |all, one| (all.0.max(one.0), all.1.max(one.1)));
-    (right.unsigned_abs(), bottom.unsigned_abs())
 }
 
-/// A drawing in the photo's pixels. The text beside it says the same, so screen readers leave it out.
-fn sketch(shelf: &Shelf, content: &Markup) -> Markup {
+/// The style that lays an element over an area of the photo.
+fn position(area: Area, shelf: &Shelf) -> String {
     let (width, height) = size(shelf);
-    html! {
-        svg viewBox=(format_args!("0 0 {width} {height}")) aria-hidden="true" { (content) }
-    }
-}
-
-/// A photo's displays, facings, tags and gaps.
-fn drawing(shelf: &Shelf) -> Markup {
-    html! {
-        @if !shelf.displays.is_empty() {
-            path.displays d=(boxes(shelf.displays.iter().map(|display| display.area))) {}
-        }
-        path.facings d=(boxes(shelf.facings.iter().map(|facing| facing.area))) {}
-        path.tags d=(boxes(shelf.tags.iter().map(|tag| tag.area))) {}
-        path.gaps d=(boxes(shelf.gaps.iter().map(|gap| gap.area))) {}
-    }
-}
-
-/// Marks a place on a sketch.
-fn spot(area: Area) -> Markup {
-    html! { path.spot d=(boxes([area].into_iter())) {} }
-}
-
-/// Rectangles as one SVG path, which is much shorter than an element for each.
-fn boxes(areas: impl Iterator<Item = Area>) -> String {
-    areas.fold(String::new(), |mut path, area| {
-        let Area {
-            left,
-            top,
-            right,
-            bottom,
-        } = area;
-        let _ = write!(path, "M{left} {top}H{right}V{bottom}H{left}z");
-        path
-    })
+    let percent = |pixels: i32, all: u32| (100.0 * f64::from(pixels) / f64::from(all)).clamp(0.0, 100.0);
+    let (left, right) = (percent(area.left, width), 100.0 - percent(area.right, width));
+    let (top, bottom) = (percent(area.top, height), 100.0 - percent(area.bottom, height));
+    format!("inset:{top:.1}% {right:.1}% {bottom:.1}% {left:.1}%")
 }

@@ -12,17 +12,29 @@ use crate::report::Report;
 fn report(name: &str) -> Value {
     let third = json!({"count": 1, "of": 3, "share": 0.3333});
     let answer = json!({"action": name, "verdict": "not-possible", "note": name});
+    let actions = json!([
+        {"id": name, "priority": 1, "sku": name, "name": name, "text": name,
+            "task": "correct-price", "seen": 2.99, "agreed": 12.49, "photo": 0, "box": [200, 320, 260, 340]},
+        {"id": name, "priority": 2, "sku": name, "name": name, "text": name,
+            "task": "place", "answer": answer},
+    ]);
+    let shelves = json!([{"job": 5, "task": 0, "uri": format!("s3://photos/{name}"), "failure": name, "shelf": {
+        "width": 400, "height": 700, "rows": 2, "displays": [], "faults": ["blurred"], "gaps": [],
+        "facings": [{"sku": name, "confidence": 90, "box": [200, 100, 260, 300], "row": 0, "tag": 0}],
+        "tags": [{"price": 2.99, "box": [200, 320, 260, 340], "row": 0}],
+    }}]);
     json!({
         "format": 1, "language": "en", "visit": name, "day": "2026-12-01",
         "revision": 2, "catalogue": 7, "complete": true,
         "store": {"store": name, "name": name, "chain": name, "channel": name},
         "photos": {"total": 1, "read": 1, "waiting": 0, "failed": 0, "repeated": 0},
-        "actions": [
-            {"id": name, "priority": 1, "sku": name, "name": name, "text": name,
-                "task": "correct-price", "seen": 2.99, "agreed": 12.49, "photo": 0, "box": [200, 320, 260, 340]},
-            {"id": name, "priority": 2, "sku": name, "name": name, "text": name,
-                "task": "place", "answer": answer},
-        ],
+        "actions": actions,
+        "questions": [{"id": name, "sku": name, "name": name, "text": name,
+            "places": [{"photo": 0, "box": [200, 100, 260, 300]}]}],
+        "products": [{"sku": name, "name": name, "picture": "ab12"}],
+        "prices_not_checked": [{"sku": name, "name": name, "agreed": 1.99, "seen": 19.9, "why": "far-from-agreed",
+            "photo": 0, "box": [200, 320, 260, 340]}],
+        "planograms_not_checked": [name],
         "retakes": [{"id": name, "photo": 0, "faults": ["blurred"], "text": "Take photo 1 again: blurred."}],
         "figures": {"availability": third, "out_of_stock": null, "price_compliance": null, "prices_read": null,
             "planogram_compliance": null, "share_targets": null, "displays": third, "perfect_store": 0.5},
@@ -44,16 +56,21 @@ fn report(name: &str) -> Value {
         ],
         "not_checked": [{"sku": name, "name": name, "why": "category-not-photographed"}],
         "overlaps": [{"photos": [0, 0], "merged": false, "duplicates": 0}],
-        "shelves": [{"job": 5, "task": 0, "uri": format!("s3://photos/{name}"), "failure": name, "shelf": {
-            "width": 400, "height": 700, "rows": 2, "displays": [], "faults": ["blurred"], "gaps": [],
-            "facings": [{"sku": name, "confidence": 90, "box": [200, 100, 260, 300], "row": 0, "tag": 0}],
-            "tags": [{"price": 2.99, "box": [200, 320, 260, 340], "row": 0}],
-        }}],
+        "shelves": shelves,
     })
 }
 
 fn page(report: Value) -> String {
     render(&serde_json::from_value::<Report>(report).unwrap())
+}
+
+/// The page with a photo, whose bytes are `photo`, and a picture, whose bytes are `picture`.
+fn page_with_images(report: Value) -> String {
+    let images = Images {
+        photos: [(0, b"photo".to_vec())].into(),
+        pictures: [("ab12".to_owned(), b"picture".to_vec())].into(),
+    };
+    render_with(&serde_json::from_value::<Report>(report).unwrap(), &images)
 }
 
 /// The words of a page without its tags, as a rep reads them.
@@ -76,8 +93,11 @@ fn a_rep_reads_first_what_to_do_and_where() {
         words.starts_with(
             "Shelf report, 1 December 2026|Oat|1 of 1 photos read · Version 2|\
              Photos to take again|Take photo 1 again: blurred.|Photo 1 |Oat|\
-             To do|1. Correct the price of |Oat|: 12.49, not 2.99.|Photo 1, shelf 1 of 2 from the top|\
-             2. Put |Oat| on the shelf: it is missing.|Not possible: |Oat|\
+             To do|1. Correct the price of |Oat|: 12.49, not 2.99.|No. |Oat|Photo 1, shelf 1 of 2 from the top|\
+             2. Put |Oat| on the shelf: it is missing.|Not possible: |Oat|No. |Oat|\
+             Questions|The photos leave these open. Look at the shelf, and answer yes or no. \
+             If a place shows the product, give its number too.|\
+             No. |Oat|Is |Oat| here?|Place 1| Photo 1, shelf 1 of 2 from the top|\
              Key figures|On the shelf |1 of 3|33%|Displays |1 of 3|33%|Perfect store |50%|\
              Some photos may show the same display, which is counted twice then.|"
         ),
@@ -108,7 +128,53 @@ fn names_stay_text_whatever_they_contain() {
         let text = html! { (name) }.into_string();
         assert!(!text.contains(['<', '>', '"']), "{text}");
         assert_eq!(page(report(name)).replace(&text, "Oat"), page(report("Oat")));
+        assert_eq!(
+            page_with_images(report(name)).replace(&text, "Oat"),
+            page_with_images(report("Oat"))
+        );
     }
+}
+
+#[test]
+fn photos_and_pictures_are_embedded_once_and_grey_boxes_stand_in_for_them() {
+    let (with, without) = (page_with_images(report("Oat")), page(report("Oat")));
+    for bytes in ["photo", "picture"] {
+        let url = format!("data:image/jpeg;base64,{}", BASE64_STANDARD.encode(bytes));
+        assert_eq!(with.matches(&url).count(), 1, "{bytes}");
+    }
+    assert_eq!(
+        with.matches("href=\"#picture-ab12\"").count(),
+        3,
+        "two actions and a question"
+    );
+    assert!(
+        with.contains("<span style=\"inset:14.3% 35.0% 57.1% 50.0%\"><bdi>Oat</bdi>"),
+        "the name is on the pack"
+    );
+    assert!(
+        with.contains("viewBox=\"97 67 266 266\""),
+        "the question shows the pack enlarged"
+    );
+    assert!(!with.contains("class=\"facings\""));
+    assert!(without.contains("class=\"facings\"") && !without.contains("#picture-"));
+}
+
+#[test]
+fn a_move_marks_where_the_pack_goes() {
+    let mut moved = report("Oat");
+    moved["actions"] = json!([{"id": "move", "priority": 1, "sku": "Oat", "name": "Oat", "text": "", "task": "move",
+        "planogram": "A", "bay": 1, "shelf": 2, "position": 1, "photo": 0, "box": [200, 100, 260, 300],
+        "to": {"photo": 0, "box": [0, 350, 40, 700]}}]);
+    let page = page_with_images(moved);
+    assert!(words(&page).contains("It goes here.| Photo 1 |Oat|Now it is here.| Photo 1, shelf 1"));
+    assert!(page.contains("<b style=\"inset:50.0% 90.0% 0.0% 0.0%\"><i>1</i>"));
+}
+
+#[test]
+fn a_warning_comes_before_all_findings() {
+    let mut poor = report("Oat");
+    poor["warnings"] = json!([{"problem": "no-rules", "text": "Mind this."}]);
+    assert!(words(&page(poor)).contains("Version 2|Mind this.|Photos to take again"));
 }
 
 #[test]
@@ -128,6 +194,9 @@ fn a_report_without_photos_is_a_page_without_empty_sections() {
     let mut empty = report("Oat");
     for list in [
         "actions",
+        "questions",
+        "prices_not_checked",
+        "planograms_not_checked",
         "retakes",
         "shares",
         "prices",
@@ -141,6 +210,10 @@ fn a_report_without_photos_is_a_page_without_empty_sections() {
     }
     empty["figures"] = json!({});
     empty["photos"] = json!({"total": 0, "read": 0, "waiting": 0, "failed": 0, "repeated": 0});
+    assert!(
+        words(&page(empty.clone())).ends_with("|No task was found, but not everything could be checked.")
+    );
+    empty["all_checked"] = json!(true);
     let complete = words(&page(empty.clone()));
     assert!(
         complete.ends_with("|0 of 0 photos read · Version 2|To do|Nothing to do here."),

@@ -1,11 +1,12 @@
-//! The rep's to-do list: photos to take again, then actions, each with its place. The rep can tick the items off. The
-//! browser keeps the ticks while the tab is open, and sends them nowhere.
+//! The rep's to-do list: photos to take again, actions and questions, each with its place. The rep can tick off retakes
+//! and actions. The browser keeps the ticks while the tab is open, and sends them nowhere.
 
 use maud::{Markup, html};
 
-use crate::report::Action;
+use crate::report::{Action, Question};
 use crate::visit::Answer;
 
+use super::views::Zoom;
 use super::{Page, name, section};
 
 /// Placeholder for the product's name in a translated sentence, so that the name can get its own markup.
@@ -20,7 +21,7 @@ impl Page<'_> {
                     @for retake in retakes {
                         li.retake {
                             (self.task(&retake.id, retake.answer.as_ref(), &html! { (retake.text) }))
-                            (self.link(retake.photo, None))
+                            div.where { (self.view(retake.photo, None, Zoom::Place, &html! {})) }
                         }
                     }
                 }
@@ -31,9 +32,10 @@ impl Page<'_> {
 
     pub fn actions(&self) -> Markup {
         let actions = &self.report.actions;
-        let nothing = match self.report.complete {
-            true => self.texts.no_actions,
-            false => self.labels.no_actions_yet,
+        let nothing = match () {
+            () if !self.report.complete => self.labels.no_actions_yet,
+            () if self.report.all_checked => self.texts.no_actions,
+            () => self.texts.not_all_checked,
         };
         let list = html! {
             @if actions.is_empty() {
@@ -43,15 +45,60 @@ impl Page<'_> {
                     @for action in actions {
                         li {
                             (self.task(&action.id, action.answer.as_ref(), &self.sentence(action)))
-                            @if let Some(photo) = action.photo {
-                                (self.link(photo, action.area))
-                            }
+                            div.where { (self.product(&action.sku)) (self.places(action)) }
                         }
                     }
                 }
             }
         };
         section(self.texts.actions, &list)
+    }
+
+    /// Where to act. A move shows where the pack goes, and then where it stands.
+    fn places(&self, action: &Action) -> Markup {
+        let caption = |text: &str| html! { @if action.to.is_some() { b { (text) } " " } };
+        html! {
+            @if let Some(to) = action.to {
+                (self.view(to.photo, Some(to.area), Zoom::Place, &caption(self.labels.goes_here)))
+            }
+            @if let Some(photo) = action.photo {
+                (self.view(photo, action.area, Zoom::Place, &caption(self.labels.stands_here)))
+            }
+        }
+    }
+
+    pub fn questions(&self) -> Markup {
+        let questions = &self.report.questions;
+        let list = html! {
+            @if !questions.is_empty() {
+                p.hint { small { (self.labels.how_to_answer) } }
+                ul.todo { @for question in questions { li.question { (self.question(question)) } } }
+            }
+        };
+        section(self.texts.questions, &list)
+    }
+
+    fn question(&self, question: &Question) -> Markup {
+        html! {
+            div.ask {
+                (self.product(&question.sku))
+                div {
+                    p { (with_name(&(self.texts.question)(NAME), &question.name)) }
+                    (self.answer(question.answer.as_ref()))
+                    @if question.answer.is_none() && question.places.is_empty() {
+                        small { (self.labels.no_places) }
+                    }
+                }
+            }
+            @if question.answer.is_none() && !question.places.is_empty() {
+                div.places {
+                    @for (number, place) in (1..).zip(&question.places) {
+                        @let caption = html! { b { ((self.labels.place)(number)) } " " };
+                        (self.view(place.photo, Some(place.area), Zoom::Pack, &caption))
+                    }
+                }
+            }
+        }
     }
 
     /// A to-do item with a checkbox. The checkbox is named `id`, so that the browser can restore its state.
@@ -61,6 +108,12 @@ impl Page<'_> {
                 input type="checkbox" name=(id) checked[answer.is_some()];
                 span { (text) }
             }
+            (self.answer(answer))
+        }
+    }
+
+    fn answer(&self, answer: Option<&Answer>) -> Markup {
+        html! {
             @if let Some(answer) = answer {
                 p.answer {
                     ((self.texts.verdict)(answer.verdict))
@@ -70,10 +123,14 @@ impl Page<'_> {
         }
     }
 
-    /// The action's priority and the sentence of [`Action::text`], with the product's name in bold.
+    /// The action's priority and the sentence of [`Action::text`].
     fn sentence(&self, action: &Action) -> Markup {
-        let sentence = (self.texts.action)(NAME, &action.task);
-        let (before, after) = sentence.split_once(NAME).unwrap_or((&sentence, ""));
-        html! { (action.priority) ". " (before) b { (name(&action.name)) } (after) }
+        html! { (action.priority) ". " (with_name(&(self.texts.action)(NAME, &action.task), &action.name)) }
     }
+}
+
+/// A sentence with the product's name in bold in the place of [`NAME`].
+fn with_name(sentence: &str, product: &str) -> Markup {
+    let (before, after) = sentence.split_once(NAME).unwrap_or((sentence, ""));
+    html! { (before) b { (name(product)) } (after) }
 }

@@ -8,7 +8,7 @@ use crate::visit::{Answer, Verdict};
 
 use super::rules::Rules;
 use super::scene::Scene;
-use super::{Action, PriceCheck, Task};
+use super::{Action, PriceCheck, Region, Task, products};
 
 /// An action without its text and priority.
 pub struct Draft {
@@ -16,6 +16,8 @@ pub struct Draft {
     pub sku: String,
     /// The photo, and the place on it.
     pub spot: Option<(u32, Area)>,
+    /// Where the pack of a move goes.
+    pub to: Option<Region>,
 }
 
 impl Draft {
@@ -26,6 +28,7 @@ impl Draft {
             task,
             sku: sku.to_owned(),
             spot: area.map(|area| (place.photo, area)),
+            to: None,
         }
     }
 
@@ -75,10 +78,7 @@ pub fn actions(
 ) -> Vec<Action> {
     let write = |draft: Draft| {
         let product = catalogue.product(&draft.sku);
-        let name = product
-            .map(|product| &product.name)
-            .filter(|name| !name.is_empty());
-        let name = name.unwrap_or(&draft.sku);
+        let name = product.map_or(draft.sku.as_str(), products::name);
         let id = draft.id();
         let answer = answer_to(&id, answers);
         let verdict = match answer.as_ref().map(|answer| answer.verdict) {
@@ -98,11 +98,12 @@ pub fn actions(
             id,
             priority: 0,
             text: (texts.action)(name, &draft.task),
-            name: name.clone(),
+            name: name.to_owned(),
             task: draft.task,
             sku: draft.sku,
             photo: draft.spot.map(|(photo, _)| photo),
             area: draft.spot.map(|(_, area)| area),
+            to: draft.to,
             answer,
         };
         (rank, action)
@@ -120,7 +121,7 @@ pub fn actions(
 }
 
 /// A product's sort key: must-stock products by priority, then must-stock products without one, then all others.
-fn must_stock_rank(sku: &str, rules: &Rules) -> u32 {
+pub fn must_stock_rank(sku: &str, rules: &Rules) -> u32 {
     match rules.must_stock.get(sku).map(|rule| rule.priority) {
         Some(0) => u32::MAX - 1,
         Some(priority) => priority,
@@ -139,6 +140,7 @@ pub fn corrections(checks: &[PriceCheck]) -> impl Iterator<Item = Draft> {
             },
             sku: check.sku.clone(),
             spot: Some((check.photo, check.area)),
+            to: None,
         })
     })
 }

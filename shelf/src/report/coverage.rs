@@ -1,21 +1,48 @@
-//! Which products the photos would show if they were in the store. Start with [`Coverage::why_not`].
+//! Which products the photos would show if they were in the store. Start with [`Coverage::of`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalogue::Product;
 
+use super::Retake;
 use super::planogram::Fit;
 use super::rules::Rules;
 use super::scene::Scene;
-use super::{Retake, WhyNotChecked};
 
-/// Decides whether a product that no photo shows may be reported as missing.
+/// A category is on the photos, and is no stray or misnamed product, if it has this many different products there.
+const PRODUCTS_LEAST: usize = 2;
+/// One product is enough if its category has this many facings, with the unknown ones beside it.
+const FACINGS_LEAST: usize = 6;
+
+/// How well the photos cover the place of a product.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cover {
+    /// Photos wait, or more may come.
+    Incomplete,
+    /// The product may be on a photo that the rep must take again.
+    Retake,
+    /// The product may be on a photo on which too few packs were recognised.
+    Poor,
+    /// Its shelf was not photographed.
+    Elsewhere,
+    /// Its category is on the photos, but most of the category's must-stock products were not seen. They may stand in
+    /// another bay.
+    Partly,
+    /// It has neither a category nor a planned place, so its shelf may be any.
+    NoCategory,
+    /// Its shelf was photographed.
+    Whole,
+}
+
+/// Knows which shelves the photos of a visit cover.
 pub struct Coverage<'a> {
     /// False while photos wait or more may come.
     complete: bool,
     /// Categories that may be on photos that the rep must take again. `None`: any category.
     hidden: Option<BTreeSet<&'a str>>,
-    photographed: BTreeSet<&'a str>,
+    /// True if too few packs were recognised on a photo that no other will replace.
+    has_poor: bool,
+    categories: BTreeMap<&'a str, Cover>,
     fits: &'a [Fit<'a>],
 }
 
@@ -27,37 +54,44 @@ impl<'a> Coverage<'a> {
         complete: bool,
         retakes: &[Retake],
     ) -> Coverage<'a> {
+        let is_spoilt = |photo: &u32| retakes.iter().any(|one| one.photo == *photo && one.is_spoilt());
         Coverage {
             complete,
             hidden: hidden(scene, retakes),
-            photographed: photographed(scene, rules),
+            has_poor: !scene.recognition.poor.iter().all(is_spoilt),
+            categories: categories(scene, rules),
             fits,
         }
     }
 
-    /// Why the report must not call this product missing even if no photo shows it. `None`: the report may do so.
-    pub fn why_not(&self, product: &Product) -> Option<WhyNotChecked> {
+    /// How well the photos cover the place of this product.
+    pub fn of(&self, product: &Product) -> Cover {
         let category = product.category.as_str();
-        if !self.complete {
-            return Some(WhyNotChecked::PhotosMissing);
+        match () {
+            () if !self.complete => Cover::Incomplete,
+            () if self.has_poor => Cover::Poor,
+            () if self.hidden.as_ref().is_none_or(|all| all.contains(category)) => Cover::Retake,
+            () => self.shelf_of(product),
         }
-        if self
-            .hidden
-            .as_ref()
-            .is_none_or(|hidden| hidden.contains(category))
-        {
-            return Some(WhyNotChecked::RetakeNeeded);
-        }
+    }
+
+    /// What the recognised packs say about the product's shelf, whatever other photos may hide.
+    pub fn shelf_of(&self, product: &Product) -> Cover {
         // If planograms that match the photos list the product, one of the bays where they place it must be on the
         // photos. Otherwise the product's category must have been photographed.
         let planned = self
             .fits
             .iter()
             .filter_map(|fit| Some(fit.compares(fit.place_of(&product.sku)?)));
-        let photographed = planned
-            .max()
-            .unwrap_or_else(|| self.photographed.contains(category));
-        (!photographed).then_some(WhyNotChecked::CategoryNotPhotographed)
+        match planned.max() {
+            Some(true) => Cover::Whole,
+            Some(false) => Cover::Elsewhere,
+            None if product.category.is_empty() && !self.categories.is_empty() => Cover::NoCategory,
+            None => *self
+                .categories
+                .get(product.category.as_str())
+                .unwrap_or(&Cover::Elsewhere),
+        }
     }
 }
 
@@ -74,13 +108,15 @@ fn hidden<'a>(scene: &Scene<'a>, retakes: &[Retake]) -> Option<BTreeSet<&'a str>
     Some(hidden)
 }
 
-/// The categories that count as photographed: those with at least as many different products seen as must-stock
-/// products missing. With fewer seen, the photos more likely show another category plus a stray or misread product.
-fn photographed<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeSet<&'a str> {
-    let mut seen: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+/// How well the photos cover each category of which they show a pack. A category is covered whole if it has at least as
+/// many different products seen as must-stock products missing.
+fn categories<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<&'a str, Cover> {
+    let mut seen: BTreeMap<&str, (BTreeSet<&str>, usize)> = BTreeMap::new();
     for pack in scene.counted() {
-        if let (Some(category), Some(product)) = (pack.category, pack.sku.or(pack.brand)) {
-            seen.entry(category).or_default().insert(product);
+        if let Some(category) = pack.category {
+            let (products, facings) = seen.entry(category).or_default();
+            products.extend(pack.sku.or(pack.brand));
+            *facings += 1;
         }
     }
     let mut missing: BTreeMap<&str, usize> = BTreeMap::new();
@@ -93,11 +129,18 @@ fn photographed<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeSet<&'a str> {
             *missing.entry(&product.category).or_default() += 1;
         }
     }
-    let plausible = |(category, seen): &(&str, BTreeSet<&str>)| {
-        missing.get(category).is_none_or(|missing| *missing <= seen.len())
+    let cover = |(category, (products, facings)): (&'a str, (BTreeSet<&str>, usize))| {
+        let cover = match () {
+            () if missing
+                .get(category)
+                .is_none_or(|missing| *missing <= products.len()) =>
+            {
+                Cover::Whole
+            }
+            () if products.len() >= PRODUCTS_LEAST || facings >= FACINGS_LEAST => Cover::Partly,
+            () => Cover::Elsewhere,
+        };
+        (category, cover)
     };
-    seen.into_iter()
-        .filter(plausible)
-        .map(|(category, _)| category)
-        .collect()
+    seen.into_iter().map(cover).collect()
 }

@@ -31,6 +31,13 @@ impl Figures {
         scene: &Scene,
     ) -> Figures {
         let checked = stock.seen + stock.missing;
+        // The few products that could be checked do not stand for a list of which most could not.
+        let is_settled = stock.unrecognised() + stock.open.len() as u32 <= checked;
+        let checked = if stock.unrecognised() <= checked {
+            checked
+        } else {
+            0
+        };
         let [right, wrong] =
             [true, false].map(|ok| count(prices.iter().filter(|price| price.ok == Some(ok))));
         let tags = || prices::tags(scene.shelves).filter(|(_, tag)| tag.duplicate_of.is_none());
@@ -65,7 +72,7 @@ impl Figures {
         ];
         let scores = parts.into_iter().flatten().map(|ratio| ratio.share);
         let scores: Vec<f64> = scores.chain(targets.map(|(_, score)| score)).collect();
-        if !scores.is_empty() {
+        if is_settled && scene.recognition.poor.is_empty() && !scores.is_empty() {
             figures.perfect_store = Some(rounded(scores.iter().sum::<f64>() / scores.len() as f64));
         }
         figures

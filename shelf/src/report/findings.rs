@@ -1,56 +1,50 @@
-//! Compares shelves with what the customer wants. Start with [`Findings::new`].
+//! Compares shelves with what the customer wants. Start with [`Report::compare`].
 
 use std::collections::BTreeMap;
 
-use crate::catalogue;
+use crate::catalogue::{self, Catalogue};
 use crate::shelf::{Place, Shelf};
 use crate::visit::{Photo, Visit};
 
 use super::actions::{actions, corrections};
 use super::coverage::Coverage;
 use super::layout::Layout;
+use super::likeness::Likeness;
 use super::moves::moves;
 use super::planogram::Fit;
+use super::recognition::Recognition;
 use super::rules::Rules;
 use super::scene::Scene;
+use super::stock::Check;
 use super::unknown::Unknown;
 use super::{
-    Action, Basis, DisplayCheck, Figures, NotChecked, Overlap, PlanogramCheck, PriceCheck, Retake, Share,
-    Store, displays, prices, shares, stock,
+    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Store, displays, prices, products,
+    questions, retakes, shares, warnings,
 };
 
-/// The parts of a report that follow from what is on the shelves.
-pub struct Findings {
-    pub store: Store,
-    pub actions: Vec<Action>,
-    pub figures: Figures,
-    pub shares: Vec<Share>,
-    pub prices: Vec<PriceCheck>,
-    pub planograms: Vec<PlanogramCheck>,
-    pub displays: Vec<DisplayCheck>,
-    pub not_checked: Vec<NotChecked>,
-}
-
-impl Findings {
-    /// Compares a visit's shelves with the catalogue. `shelves` holds what was recognised on `photos`. `complete` is
-    /// false while some photos are not processed yet, or more photos may arrive.
-    pub fn new(
+impl Report {
+    /// Builds the report by comparing the shelves on the visit's distinct photos with the customer's catalogue.
+    pub(super) fn compare(
         visit: &Visit,
         photos: &[&Photo],
+        mut shelves: Vec<Option<Shelf>>,
+        overlaps: Vec<Overlap>,
         basis: Basis<'_>,
-        shelves: &[Option<Shelf>],
-        overlaps: &[Overlap],
-        retakes: &[Retake],
-        complete: bool,
-    ) -> Findings {
-        let catalogue = basis.index.catalogue();
-        let unlisted = catalogue::Store {
-            store: visit.store.clone(),
-            ..catalogue::Store::default()
-        };
-        let store = catalogue.store(&visit.store).unwrap_or(&unlisted);
+    ) -> Report {
+        let (catalogue, texts) = (basis.index.catalogue(), basis.language.texts());
+        let counts = Photos::new(photos, visit.photos.len());
+        let complete = visit.closed && counts.waiting == 0;
+        let store = store(visit, catalogue);
 
-        let layout = Layout::new(shelves);
+        let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
+        let likeness = Likeness::weigh(photos, &mut shelves, catalogue, &listed);
+        let recognition = Recognition::new(photos, &shelves);
+        recognition.withhold(&mut shelves);
+        let warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
+        questions::apply(&visit.answers, photos, &mut shelves, catalogue);
+        let retakes = retakes::retakes(photos, &shelves, &visit.answers, texts);
+
+        let layout = Layout::new(&shelves);
         let planograms = store
             .planograms
             .iter()
@@ -59,38 +53,98 @@ impl Findings {
             .filter_map(|plan| Fit::new(plan, &layout, catalogue))
             .collect();
         let in_place: BTreeMap<Place, &str> = fits.iter().flat_map(|fit| fit.in_place(&layout)).collect();
-        let scene = Scene::new(shelves, catalogue, &in_place, layout);
-        let rules = Rules::new(catalogue, store, visit.day, scene.by_sku.keys().copied());
+        let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout);
+        let rules = Rules::new(catalogue, &store, visit.day, scene.by_sku.keys().copied());
 
         let unknown = Unknown::all(&scene);
-        let coverage = Coverage::new(&scene, &rules, &fits, complete, retakes);
-        let stock = stock::check(&scene, &rules, &fits, &coverage, &unknown);
+        let check = Check {
+            scene: &scene,
+            rules: &rules,
+            fits: &fits,
+            coverage: &Coverage::new(&scene, &rules, &fits, complete, &retakes),
+            unknown: &unknown,
+            likeness: &likeness,
+            answers: &visit.answers,
+        };
+        let stock = check.stock();
         let moves = moves(&fits, &in_place, &scene, &unknown);
-        let prices = prices::checks(&scene, &rules, &moves);
+        let (prices, prices_not_checked) = prices::checks(&scene, &rules, &moves);
         let planograms: Vec<_> = fits.iter().map(|fit| fit.check(&scene)).collect();
-        let shares = shares::shares(&scene, &catalogue.targets, overlaps);
-        let displays = displays::checks(photos, shelves, &rules, retakes, complete);
-        let figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
+        let is_compared = |name: &&String| planograms.iter().any(|check| check.planogram == **name);
+        let shares = shares::shares(&scene, &catalogue.targets, &overlaps);
+        let displays = displays::checks(photos, &shelves, &rules, &retakes, complete);
+        let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
+        if warnings
+            .iter()
+            .any(|one| matches!(one.problem, Problem::UnknownStore { .. }))
+        {
+            figures.perfect_store = None;
+        }
 
         let mut drafts = stock.drafts;
         drafts.extend(corrections(&prices));
         if complete {
             drafts.extend(moves);
         }
-        Findings {
-            store: Store {
-                store: store.store.clone(),
-                name: store.name.clone(),
-                chain: store.chain.clone(),
-                channel: store.channel.clone(),
-            },
-            actions: actions(drafts, catalogue, &rules, &visit.answers, basis.language.texts()),
+        drafts.retain(|draft| !stock.open.contains(draft.sku.as_str()));
+        let mut report = Report {
+            format: FORMAT,
+            language: basis.language,
+            warnings,
+            visit: visit.name.clone(),
+            store: Store::new(&store),
+            day: visit.day,
+            revision: basis.revision,
+            catalogue: basis.version,
+            complete,
+            all_checked: false,
+            photos: counts,
+            actions: actions(drafts, catalogue, &rules, &visit.answers, texts),
+            questions: questions::questions(&stock.asked, &likeness, &visit.answers, texts),
+            retakes,
             figures,
             shares,
             prices,
+            planograms_not_checked: store
+                .planograms
+                .iter()
+                .filter(|name| !is_compared(name))
+                .cloned()
+                .collect(),
             planograms,
             displays,
             not_checked: stock.not_checked,
+            prices_not_checked,
+            overlaps,
+            products: Vec::new(),
+            shelves: photos
+                .iter()
+                .zip(shelves)
+                .map(|(photo, shelf)| PhotoShelf::new(photo, shelf))
+                .collect(),
+        };
+        report.products = products::mentioned(&report, catalogue);
+        report.all_checked = report.has_checked_all();
+        report
+    }
+}
+
+/// The visit's store. One that the catalogue lacks has only its number.
+fn store(visit: &Visit, catalogue: &Catalogue) -> catalogue::Store {
+    let listed = catalogue.store(&visit.store).cloned();
+    listed.unwrap_or_else(|| catalogue::Store {
+        store: visit.store.clone(),
+        ..catalogue::Store::default()
+    })
+}
+
+impl Store {
+    fn new(store: &catalogue::Store) -> Store {
+        Store {
+            store: store.store.clone(),
+            name: store.name.clone(),
+            chain: store.chain.clone(),
+            channel: store.channel.clone(),
         }
     }
 }

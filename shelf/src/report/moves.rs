@@ -23,21 +23,29 @@ pub fn moves<'a>(
         if facings.iter().any(|facing| in_place.contains_key(facing)) {
             continue;
         }
+        let is_sure = |at: &&Place| scene.pack(**at).is_some_and(|pack| !scene.is_doubtful(pack));
+        let Some(facing) = facings.iter().find(is_sure) else {
+            continue;
+        };
         let target = fits.iter().find_map(|fit| {
             let place = fit.place_of(sku).filter(|place| fit.compares(*place))?;
             // If a facing in the planned place was not recognised, it may be this product.
             let spans = fit.spans(place, &scene.layout);
             let taken = unknown.iter().any(|facing| facing.is_in(&spans));
-            (!taken).then_some((fit.planogram, &fit.planogram.places[place]))
+            let to = spans.first().map(|span| span.slot);
+            (!taken).then_some((fit.planogram, &fit.planogram.places[place], to))
         });
-        if let Some((planogram, place)) = target {
+        if let Some((planogram, place, to)) = target {
             let task = Task::Move {
                 planogram: planogram.name.clone(),
                 bay: place.bay,
                 shelf: place.shelf,
                 position: place.position,
             };
-            drafts.push(Draft::at(facings[0], task, sku, scene));
+            drafts.push(Draft {
+                to,
+                ..Draft::at(*facing, task, sku, scene)
+            });
         }
     }
     drafts

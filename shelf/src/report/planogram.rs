@@ -8,6 +8,7 @@ use crate::catalogue::{Catalogue, Place as Planned, Planogram};
 use crate::geometry::Area;
 use crate::shelf::Place;
 
+use super::Region;
 use super::align::align;
 use super::layout::{Layout, Row, Spot, Stand};
 
@@ -48,6 +49,8 @@ pub struct Span {
     /// A photo's index, and the area on that photo that covers the facings at both ends of the span. If the photo shows
     /// only one of these facings, the area covers that one.
     pub area: (u32, Area),
+    /// Where a pack goes that belongs into the span.
+    pub slot: Region,
 }
 
 impl<'a> Fit<'a> {
@@ -129,7 +132,9 @@ impl Match {
             let stand = layout.row(self.row)[*facing];
             (stand.place.photo, stand.area)
         });
+        let stand = |(_, facing): &(usize, usize)| layout.row(self.row)[*facing];
         let span = Span {
+            slot: slot(left.map(stand), right.map(stand))?,
             row: self.row,
             orders: left.map_or(0, |left| order(left) + 1)..right.map_or(usize::MAX, order),
             // If the two ends of the span are on different photos, use only the left end.
@@ -140,6 +145,27 @@ impl Match {
         };
         Some((distance(left) + distance(right), span))
     }
+}
+
+/// The place between two facings, of which one may be missing. If they touch, it is a strip where they meet. If one
+/// photo does not show both, it is as wide as a pack, and beside the first.
+fn slot(left: Option<Stand>, right: Option<Stand>) -> Option<Region> {
+    let first = left.or(right)?;
+    let (mut area, width) = (first.area, first.area.width());
+    let right = right.filter(|right| right.place.photo == first.place.photo);
+    (area.left, area.right) = match (left, right) {
+        (Some(_), Some(right)) => {
+            let middle = area.right.midpoint(right.area.left);
+            (
+                area.right.min(middle.saturating_sub(width / 8)),
+                right.area.left.max(middle.saturating_add(width / 8)),
+            )
+        }
+        (Some(_), None) => (area.right, area.right.saturating_add(width)),
+        (None, _) => (area.left.saturating_sub(width).max(0), area.left.max(width / 4)),
+    };
+    let photo = first.place.photo;
+    Some(Region { photo, area })
 }
 
 impl Span {

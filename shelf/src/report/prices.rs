@@ -6,10 +6,10 @@ use crate::geometry::Area;
 use crate::price::Price;
 use crate::shelf::{Place, Shelf, Tag};
 
-use super::PriceCheck;
 use super::actions::Draft;
 use super::rules::Rules;
-use super::scene::Scene;
+use super::scene::{Pack, Scene};
+use super::{PriceCheck, PriceNotChecked, Region, WhyNoPrice};
 
 /// A price more than `FACTOR` times higher or lower than agreed was misread, or is for another product.
 const FACTOR: u32 = 3;
@@ -23,6 +23,8 @@ struct Reading<'a> {
     sku: &'a str,
     /// Whether this is the agreed price; `None`: no price was agreed.
     ok: Option<bool>,
+    /// True if all packs of the product above the tag have a doubtful name.
+    is_doubtful: bool,
 }
 
 /// All price tags, with their places. Those that several photos show are there several times.
@@ -33,16 +35,34 @@ pub fn tags(shelves: &[Option<Shelf>]) -> impl Iterator<Item = (Place, &Tag)> {
     })
 }
 
-/// Compares the prices that were read with the agreed ones. Wrong prices that were probably misread, or are on another
-/// product's tag, are left out. `moves` has the products that are misplaced.
-pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> Vec<PriceCheck> {
+/// Compares the prices that were read with the agreed ones. Returns apart the agreed prices that could not be checked:
+/// no price was read, or a wrong one may be misread or on another product's tag. `moves` has the products that are
+/// misplaced.
+pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> (Vec<PriceCheck>, Vec<PriceNotChecked>) {
     let readings = readings(scene, rules);
     let right = readings.values().filter(|reading| reading.ok == Some(true));
     let right: BTreeSet<_> = right
         .map(|reading| (reading.photo, reading.row, reading.sku))
         .collect();
     let misplaced: BTreeSet<&str> = moves.iter().map(|draft| draft.sku.as_str()).collect();
-    let checks = readings.into_values().filter_map(|reading| {
+    let name = |sku| {
+        scene
+            .catalogue
+            .product(sku)
+            .map_or_else(String::new, |product| product.name.clone())
+    };
+    let (mut checks, mut not_checked) = (Vec::new(), Vec::new());
+    let mut skip = |sku, seen, why, photo, area| {
+        not_checked.extend(rules.price(sku).map(|agreed| PriceNotChecked {
+            sku: sku.to_owned(),
+            name: name(sku),
+            agreed,
+            seen,
+            why,
+            region: Region { photo, area },
+        }));
+    };
+    for reading in readings.values() {
         let Reading {
             photo,
             row,
@@ -50,30 +70,34 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> Vec<PriceCheck> 
             seen,
             sku,
             ok,
-        } = reading;
+            is_doubtful,
+        } = *reading;
         let agreed = rules.price(sku);
         // A wrong price is probably on another product's tag if the same row has a tag with the right price, or if the
         // product is misplaced.
-        let of_another = right.contains(&(photo, row, sku)) || misplaced.contains(sku);
-        let is_plausible = agreed.is_none_or(|agreed| {
-            let (low, high) = (agreed.min(seen), agreed.max(seen));
-            high.0 / FACTOR <= low.0
-        });
-        let counts = ok != Some(false) || (is_plausible && !of_another);
-        counts.then(|| PriceCheck {
-            sku: sku.to_owned(),
-            name: scene
-                .catalogue
-                .product(sku)
-                .map_or_else(String::new, |product| product.name.clone()),
-            seen,
-            agreed,
-            ok,
-            photo,
-            area,
-        })
-    });
-    checks.collect()
+        let of_another = is_doubtful || right.contains(&(photo, row, sku)) || misplaced.contains(sku);
+        let is_far = agreed.is_some_and(|agreed| agreed.max(seen).0 / FACTOR > agreed.min(seen).0);
+        match ok {
+            Some(false) if of_another => skip(sku, Some(seen), WhyNoPrice::OtherProduct, photo, area),
+            Some(false) if is_far => skip(sku, Some(seen), WhyNoPrice::FarFromAgreed, photo, area),
+            _ => checks.push(PriceCheck {
+                sku: sku.to_owned(),
+                name: name(sku),
+                seen,
+                agreed,
+                ok,
+                photo,
+                area,
+            }),
+        }
+    }
+    let read: BTreeSet<&str> = readings.values().map(|reading| reading.sku).collect();
+    for (sku, facings) in scene.by_sku.iter().filter(|(sku, _)| !read.contains(*sku)) {
+        if let Some(pack) = scene.pack(facings[0]) {
+            skip(sku, None, WhyNoPrice::NotRead, pack.at.photo, pack.facing.area);
+        }
+    }
+    (checks, not_checked)
 }
 
 /// One price reading for each physical tag. If photos show the same tag with different prices, one was misread. The
@@ -85,6 +109,8 @@ fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>
         let Some(sku) = owner(scene, place, |sku| rules.agrees(sku, seen)) else {
             continue;
         };
+        let is_above = |pack: &&Pack| pack.facing.tag == Some(place.index) && pack.sku == Some(sku);
+        let mut above = scene.packs[place.photo as usize].iter().filter(is_above);
         let reading = Reading {
             photo: place.photo,
             row: tag.row,
@@ -92,6 +118,7 @@ fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>
             seen,
             sku,
             ok: rules.agrees(sku, seen),
+            is_doubtful: above.all(|pack| scene.is_doubtful(pack)),
         };
         let counted = tag.duplicate_of.unwrap_or(place);
         let rank = |reading: &Reading| (reading.ok == Some(true), reading.photo == counted.photo);

@@ -2,10 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::catalogue::{Catalogue, Product};
 use crate::geometry::Area;
-use crate::visit::{Answer, Confirmed, Verdict};
+use crate::language::Texts;
+use crate::shelf::{Place, Shelf};
+use crate::visit::{Answer, Confirmed, Photo, Verdict};
 
-use super::Report;
+use super::likeness::{self, Likeness};
+use super::{Report, products};
+
+/// Maximum number of open questions in a report. Each answer makes room for the next.
+pub const QUESTIONS_MAX: usize = 50;
 
 /// How the id of each question begins. The product's SKU follows.
 const ID_START: &str = "here:";
@@ -105,4 +112,72 @@ impl Question {
             places: self.places.len(),
         })
     }
+}
+
+/// The rep's latest answer to the question about a product.
+pub fn answer_about<'a>(sku: &str, answers: &'a [Answer]) -> Option<&'a Answer> {
+    answers.iter().rfind(|answer| subject(answer) == Some(sku))
+}
+
+/// The SKU of the product that an answer to a question is about; `None` for other answers.
+fn subject(answer: &Answer) -> Option<&str> {
+    let sku = answer.action.strip_prefix(ID_START);
+    sku.filter(|_| matches!(answer.verdict, Verdict::Yes | Verdict::No))
+}
+
+/// Writes the questions about these products, the open ones first. Their places do not depend on any answer, so a rep
+/// can answer all questions of one page.
+pub fn questions(
+    asked: &[&Product],
+    likeness: &Likeness,
+    answers: &[Answer],
+    texts: &Texts,
+) -> Vec<Question> {
+    let write = |product: &&Product| {
+        let name = products::name(product);
+        Question {
+            id: format!("{ID_START}{}", product.sku),
+            sku: product.sku.clone(),
+            name: name.to_owned(),
+            text: (texts.question)(name),
+            places: likeness.places(&product.sku),
+            answer: answer_about(&product.sku, answers).cloned(),
+        }
+    };
+    let mut questions: Vec<Question> = asked.iter().map(write).collect();
+    questions.sort_by_key(|question| question.answer.is_some());
+    questions
+}
+
+/// Corrects the names of packs by the rep's answers. A `no` takes the product's name from all packs. A `yes` gives it to
+/// the pack that she pointed to, on all photos that show this pack.
+pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], catalogue: &Catalogue) {
+    for answer in answers {
+        let Some(sku) = subject(answer).filter(|sku| answer_about(sku, answers) == Some(answer)) else {
+            continue;
+        };
+        let confirmed = answer
+            .confirmed
+            .as_ref()
+            .and_then(|pack| find(pack, photos, shelves));
+        for (photo, shelf) in (0..).zip(shelves.iter_mut()) {
+            for (index, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
+                if confirmed == Some(facing.duplicate_of.unwrap_or(Place { photo, index })) {
+                    likeness::name(facing, sku, 100, catalogue);
+                    facing.candidates.clear();
+                } else if answer.verdict == Verdict::No && facing.sku.as_deref() == Some(sku) {
+                    (facing.sku, facing.brand, facing.confidence) = (None, None, 0);
+                }
+            }
+        }
+    }
+}
+
+/// The facing that counts for a confirmed pack; `None` if another photo has replaced the pack's.
+fn find(pack: &Confirmed, photos: &[&Photo], shelves: &[Option<Shelf>]) -> Option<Place> {
+    let mut all = (0..).zip(photos.iter().zip(shelves));
+    let (photo, (_, shelf)) = all.find(|(_, (photo, _))| (photo.job, photo.task) == (pack.job, pack.task))?;
+    let mut facings = (0..).zip(&shelf.as_ref()?.facings);
+    let (index, facing) = facings.find(|(_, facing)| facing.area == pack.area)?;
+    Some(facing.duplicate_of.unwrap_or(Place { photo, index }))
 }

@@ -13,6 +13,13 @@ impl Retake {
     pub(super) fn may_hide(&self) -> bool {
         self.answer.is_none() && self.faults != [Fault::NoShelf]
     }
+
+    /// True if the photo's quality explains why little was recognised on it.
+    pub(super) fn is_spoilt(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|fault| matches!(fault, Fault::Blurred | Fault::Dark | Fault::Glare))
+    }
 }
 
 /// The photos that failed or are not good enough. `shelves` has what was read on `photos`.

@@ -14,6 +14,8 @@ pub struct Rules<'a> {
     pub must_stock: BTreeMap<&'a str, &'a MustStock>,
     /// The price rules, by SKU. Only must-stock products and products seen on the photos have an entry.
     prices: BTreeMap<&'a str, &'a PriceRule>,
+    /// True if a price is agreed for any product.
+    has_prices: bool,
     /// The displays that were agreed, by brand. The empty key stands for all other brands. Rules for 0 displays are
     /// left out.
     pub displays: BTreeMap<&'a str, &'a DisplayRule>,
@@ -49,13 +51,21 @@ impl<'a> Rules<'a> {
         let must_stock = must_stock.all();
         let mut displays = displays.all();
         displays.retain(|_, rule| rule.displays > 0);
+        let mut all_prices = prices.scopes.iter().copied().flatten();
+        let has_prices = all_prices.any(|rule| rule.period.contains(day));
         let skus = must_stock.keys().copied().chain(seen);
         let prices = skus.filter_map(|sku| Some((sku, prices.of(sku)?))).collect();
         Rules {
             must_stock,
             prices,
+            has_prices,
             displays,
         }
+    }
+
+    /// True if nothing is agreed for this store and day.
+    pub fn are_none(&self) -> bool {
+        self.must_stock.is_empty() && self.displays.is_empty() && !self.has_prices
     }
 
     /// The agreed price of a product.

@@ -7,11 +7,14 @@ use crate::price::Price;
 use crate::shelf::{Facing, Place, Shelf};
 
 use super::layout::Layout;
+use super::recognition::Recognition;
+use super::unknown::SURE;
 
 /// Everything on the photos of a visit.
 pub struct Scene<'a> {
     pub catalogue: &'a Catalogue,
     pub shelves: &'a [Option<Shelf>],
+    pub recognition: &'a Recognition,
     /// For each photo its facings, in the order of [`Shelf::facings`].
     pub packs: Vec<Vec<Pack<'a>>>,
     /// The facings of each product, without duplicates from overlapping photos. Facings of unknown products are left
@@ -41,6 +44,7 @@ impl<'a> Scene<'a> {
     /// supply the SKU that a planogram has for that place.
     pub fn new(
         shelves: &'a [Option<Shelf>],
+        recognition: &'a Recognition,
         catalogue: &'a Catalogue,
         planned: &BTreeMap<Place, &'a str>,
         layout: Layout<'a>,
@@ -69,6 +73,7 @@ impl<'a> Scene<'a> {
         Scene {
             catalogue,
             shelves,
+            recognition,
             packs,
             by_sku,
             layout,
@@ -87,6 +92,13 @@ impl<'a> Scene<'a> {
     /// All facings on the photos, without duplicates from overlapping photos.
     pub fn counted(&self) -> impl Iterator<Item = &Pack<'a>> {
         self.packs.iter().flatten().filter(|pack| pack.counts())
+    }
+
+    /// True if the pack's name is too uncertain to ask the rep for a move or another price.
+    pub fn is_doubtful(&self, pack: &Pack) -> bool {
+        let photo = pack.at.photo;
+        pack.facing.confidence < SURE
+            && (self.recognition.used_pictures(photo) || self.recognition.is_poor(photo))
     }
 
     /// The price on the tag that belongs to a facing.

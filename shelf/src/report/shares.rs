@@ -43,9 +43,17 @@ impl Part {
 
 /// The shelf shares in each category that was photographed. A category lists brands, then manufacturers, then
 /// unrecognised packs. Brands and manufacturers are sorted by facings, most first. A brand with a target is listed even
-/// if it has no facing.
+/// if it has no facing. A category has no shares if it is on a photo on which too few packs were recognised.
 pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Share> {
     let mut categories = count(scene);
+    for pack in scene
+        .recognition
+        .poor
+        .iter()
+        .flat_map(|photo| &scene.packs[*photo as usize])
+    {
+        categories.remove(pack.category.unwrap_or_default());
+    }
     let mut agreed = BTreeMap::new();
     for target in targets {
         if let Some(category) = categories.get_mut(target.category.as_str()) {

@@ -1,71 +1,234 @@
-//! Which must-stock products are missing or have too few facings. Start with [`check`].
+//! Which must-stock products are present, missing or in doubt, and which have too few facings. Start with
+//! [`Check::stock`].
 
-use super::actions::Draft;
-use super::coverage::Coverage;
+use std::collections::BTreeSet;
+
+use crate::catalogue::Product;
+use crate::visit::{Answer, Verdict};
+
+use super::actions::{Draft, must_stock_rank};
+use super::coverage::{Cover, Coverage};
+use super::likeness::{Likeness, NEAR};
 use super::planogram::Fit;
+use super::questions::{QUESTIONS_MAX, answer_about};
+use super::recognition::{Method, has_percent};
 use super::rules::Rules;
-use super::scene::Scene;
-use super::unknown::Unknown;
-use super::vacancy::{Missing, fill};
-use super::{NotChecked, Task, WhyNotChecked};
+use super::scene::{Pack, Scene};
+use super::unknown::{SURE, Unknown};
+use super::vacancy::{self, Missing, Vacant};
+use super::{Cause, NotChecked, Task, WhyNotChecked};
+
+/// If this percentage of a shelf's packs is surely named, a product that none of them comes near is missing.
+const SURELY_NAMED: usize = 95;
 
 /// What was found out about the must-stock products.
 #[derive(Default)]
-pub struct Stock {
-    /// Number of must-stock products that were seen. A product counts only if the photos cover enough of the shelves to
-    /// tell whether it is missing. The same condition applies to `missing`.
+pub struct Stock<'a> {
+    /// Number of must-stock products that were seen. A product counts only if its absence would have been noticed, too.
     pub seen: u32,
     pub missing: u32,
+    /// The products of questions, answered or not, the most important first.
+    pub asked: Vec<&'a Product>,
+    /// The SKUs of the questions without an answer.
+    pub open: BTreeSet<&'a str>,
     pub not_checked: Vec<NotChecked>,
     pub drafts: Vec<Draft>,
 }
 
-/// Finds must-stock products that are missing or have too few facings. Reports neither problem if unrecognised facings
-/// could be the ones that are lacking.
-pub fn check<'a>(
-    scene: &Scene<'a>,
-    rules: &Rules<'a>,
-    fits: &[Fit],
-    coverage: &Coverage,
-    unknown: &[Unknown],
-) -> Stock {
-    let mut stock = Stock::default();
-    let mut missing = Vec::new();
-    for (sku, rule) in &rules.must_stock {
-        let Some(product) = scene.catalogue.product(sku) else {
-            let why = WhyNotChecked::UnknownProduct;
-            stock.not_checked.push(NotChecked::new(sku, "", why));
-            continue;
-        };
-        let facings = scene.facings(sku);
-        match (facings.first(), coverage.why_not(product)) {
-            (Some(first), None) => {
-                stock.seen += 1;
-                let (have, want) = (facings.len() as u32, rule.min_facings);
-                let lacking = want.saturating_sub(have) as usize;
-                let perhaps = unknown.iter().filter(|facing| facing.may_be(product, &[], rules));
-                if lacking > 0 && perhaps.take(lacking).count() < lacking {
-                    let task = Task::MoreFacings { have, want };
-                    stock.drafts.push(Draft::at(*first, task, sku, scene));
+/// All that is known about a visit.
+pub struct Check<'c, 'a> {
+    pub scene: &'c Scene<'a>,
+    pub rules: &'c Rules<'a>,
+    pub fits: &'c [Fit<'a>],
+    pub coverage: &'c Coverage<'c>,
+    pub unknown: &'c [Unknown<'c>],
+    pub likeness: &'c Likeness,
+    pub answers: &'c [Answer],
+}
+
+/// What the report says about a must-stock product that it has not seen.
+enum Finding {
+    Missing,
+    Question,
+    NotChecked(WhyNotChecked, Option<Cause>),
+}
+
+impl<'a> Check<'_, 'a> {
+    /// Decides about each must-stock product. The rep's answer to a question beats the photos.
+    pub fn stock(&self) -> Stock<'a> {
+        let mut stock = Stock::default();
+        let mut unseen = Vec::new();
+        let mut skus: Vec<&str> = self.rules.must_stock.keys().copied().collect();
+        skus.sort_by_key(|sku| must_stock_rank(sku, self.rules));
+        for sku in skus {
+            let Some(product) = self.scene.catalogue.product(sku) else {
+                stock.skip(sku, "", WhyNotChecked::UnknownProduct, None);
+                continue;
+            };
+            match self.verdict(product) {
+                Some(Verdict::Yes) => {
+                    stock.seen += 1;
+                    stock.asked.push(product);
                 }
+                None if self.is_seen(product) => self.count(product, &mut stock),
+                _ => unseen.push(self.place(product)),
             }
-            (Some(_), Some(_)) => {}
-            (None, Some(why)) => stock.not_checked.push(NotChecked::new(sku, &product.name, why)),
-            (None, None) => {
-                let planned = fits
-                    .iter()
-                    .filter_map(|fit| Some(fit.spans(fit.place_of(sku)?, &scene.layout)));
-                let spans: Vec<_> = planned.flatten().collect();
-                if unknown.iter().any(|facing| facing.may_be(product, &spans, rules)) {
-                    let why = WhyNotChecked::NotRecognised;
-                    stock.not_checked.push(NotChecked::new(sku, &product.name, why));
+        }
+        let vacant = vacancy::find(&unseen, self.scene, self.rules);
+        for (missing, vacant) in unseen.into_iter().zip(vacant) {
+            let product = missing.product;
+            let finding = if self.verdict(product).is_some() {
+                stock.asked.push(product);
+                Finding::Missing
+            } else {
+                self.finding(&missing, vacant.as_ref())
+            };
+            stock.add(finding, &missing, vacant.as_ref());
+        }
+        stock.not_checked.sort_by(|one, other| one.sku.cmp(&other.sku));
+        stock
+    }
+
+    fn verdict(&self, product: &Product) -> Option<Verdict> {
+        answer_about(&product.sku, self.answers).map(|answer| answer.verdict)
+    }
+
+    /// A name from a picture counts only if it is likely enough. Any other name counts.
+    fn is_seen(&self, product: &Product) -> bool {
+        let is_named =
+            |pack: &Pack| pack.facing.sku.is_none() || !self.scene.recognition.used_pictures(pack.at.photo);
+        let mut packs = self
+            .scene
+            .facings(&product.sku)
+            .iter()
+            .filter_map(|at| self.scene.pack(*at));
+        packs.any(|pack| is_named(pack) || pack.facing.confidence >= SURE)
+            || (self.scene.recognition.uses(Method::Pictures) && self.likeness.is_present(&product.sku))
+    }
+
+    /// Counts a product that was seen, and asks for more facings unless unrecognised ones could be those that it lacks.
+    fn count(&self, product: &Product, stock: &mut Stock) {
+        let cover = self.coverage.of(product);
+        let is_covered = matches!(cover, Cover::Whole | Cover::Partly | Cover::NoCategory);
+        let is_compared = self.scene.recognition.compared(product);
+        // With pictures, the report would have asked about the product, whatever a retake may hide.
+        stock.seen += u32::from(is_covered || (is_compared && cover == Cover::Retake));
+        let facings = self.scene.facings(&product.sku);
+        let want = self.rules.must_stock[product.sku.as_str()].min_facings;
+        let have = facings.len() as u32;
+        let lacking = want.saturating_sub(have) as usize;
+        let perhaps = self
+            .unknown
+            .iter()
+            .filter(|facing| facing.may_be(product, &[], self.rules));
+        if let Some(first) = facings.first().filter(|_| is_covered)
+            && perhaps.take(lacking).count() < lacking
+        {
+            let task = Task::MoreFacings { have, want };
+            stock
+                .drafts
+                .push(Draft::at(*first, task, &product.sku, self.scene));
+        }
+    }
+
+    /// Finds where planograms want a product.
+    fn place(&self, product: &'a Product) -> Missing<'a> {
+        let planned = self.fits.iter();
+        let planned =
+            planned.filter_map(|fit| Some(fit.spans(fit.place_of(&product.sku)?, &self.scene.layout)));
+        Missing {
+            product,
+            spans: planned.flatten().collect(),
+        }
+    }
+
+    fn finding(&self, missing: &Missing, vacant: Option<&Vacant>) -> Finding {
+        let product = missing.product;
+        let recognition = self.scene.recognition;
+        let is_compared = recognition.compared(product);
+        let skip = |why| Finding::NotChecked(why, None);
+        let unsure = |cause| Finding::NotChecked(WhyNotChecked::NotRecognised, cause);
+        let cover = self.coverage.of(product);
+        let is_near = self.likeness.best(&product.sku) >= NEAR;
+        let may_be_here = is_near || self.coverage.shelf_of(product) != Cover::Elsewhere;
+        match cover {
+            Cover::Incomplete => skip(WhyNotChecked::PhotosMissing),
+            Cover::Retake if is_compared && may_be_here => Finding::Question,
+            Cover::Retake => skip(WhyNotChecked::RetakeNeeded),
+            Cover::Poor if is_compared => Finding::Question,
+            Cover::Poor => unsure(Some(Cause::TooFewRecognised)),
+            Cover::Elsewhere if !self.scene.facings(&product.sku).is_empty() => Finding::Question,
+            Cover::Elsewhere => skip(WhyNotChecked::CategoryNotPhotographed),
+            Cover::Whole | Cover::Partly | Cover::NoCategory => {
+                let mut unknown = self.unknown.iter();
+                let may_be_unknown = unknown.any(|facing| facing.may_be(product, &missing.spans, self.rules));
+                let has_place = vacant.is_some_and(|vacant| vacant.is_its_own);
+                if recognition.uses(Method::Pictures) {
+                    // A detector misses packs, and leaves their tags alone. So only a gap shows an empty place.
+                    let is_empty = has_place && vacant.is_some_and(|vacant| vacant.is_gap);
+                    let is_shown = is_empty || (cover == Cover::Whole && self.is_surely_named(product));
+                    match () {
+                        () if is_shown && !is_near && !may_be_unknown => Finding::Missing,
+                        () if is_compared => Finding::Question,
+                        () => unsure(Some(Cause::NoPicture)),
+                    }
                 } else {
-                    missing.push(Missing { product, spans });
+                    match cover {
+                        _ if may_be_unknown => unsure(None),
+                        _ if has_place || cover == Cover::Whole => Finding::Missing,
+                        Cover::NoCategory if !recognition.uses(Method::Detector) => {
+                            unsure(Some(Cause::NoCategory))
+                        }
+                        _ => Finding::Question,
+                    }
                 }
             }
         }
     }
-    stock.missing = missing.len() as u32;
-    stock.drafts.extend(fill(missing, scene, rules));
-    stock
+
+    /// True if nearly all packs on the shelves of the product's category are surely named.
+    fn is_surely_named(&self, product: &Product) -> bool {
+        let packs = self.scene.counted();
+        let packs = packs.filter(|pack| pack.category.is_none_or(|category| category == product.category));
+        has_percent(packs, SURELY_NAMED, |pack| {
+            pack.facing.sku.is_some() && pack.facing.confidence >= SURE
+        })
+    }
+}
+
+impl<'a> Stock<'a> {
+    fn add(&mut self, finding: Finding, missing: &Missing<'a>, vacant: Option<&Vacant>) {
+        let product = missing.product;
+        match finding {
+            Finding::Missing => {
+                self.missing += 1;
+                self.drafts.push(missing.draft(vacant));
+            }
+            Finding::Question if self.open.len() < QUESTIONS_MAX => {
+                self.open.insert(&product.sku);
+                self.asked.push(product);
+            }
+            Finding::Question => {
+                let cause = Some(Cause::TooManyQuestions);
+                self.skip(&product.sku, &product.name, WhyNotChecked::NotRecognised, cause);
+            }
+            Finding::NotChecked(why, cause) => self.skip(&product.sku, &product.name, why, cause),
+        }
+    }
+
+    fn skip(&mut self, sku: &str, name: &str, why: WhyNotChecked, cause: Option<Cause>) {
+        self.not_checked.push(NotChecked {
+            sku: sku.to_owned(),
+            name: name.to_owned(),
+            why,
+            cause,
+        });
+    }
+
+    /// How many products may be on the photos, and were neither recognised nor asked about.
+    pub fn unrecognised(&self) -> u32 {
+        let all = self.not_checked.iter();
+        all.filter(|one| one.why == WhyNotChecked::NotRecognised && one.cause != Some(Cause::NoCategory))
+            .count() as u32
+    }
 }

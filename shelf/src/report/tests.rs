@@ -10,6 +10,8 @@ use crate::visit::{Outcome, Verdict};
 use super::*;
 
 mod displays;
+mod honest;
+mod questions;
 mod schema;
 mod store;
 mod strange;

@@ -1,16 +1,18 @@
 //! Facings that were not recognised, and which products they may be. Start with [`Unknown`].
 
+use std::collections::BTreeSet;
+
 use crate::catalogue::Product;
 use crate::price::Price;
 
 use super::layout::Spot;
+use super::likeness::NEAR;
 use super::planogram::Span;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
 
-/// Minimum confidence, in percent, to trust the product of a facing without a price tag. Below it, the facing may be
-/// another product of the same brand.
-const SURE: u8 = 80;
+/// Minimum confidence, in percent, to trust the name of a facing without further evidence, such as its price tag.
+pub const SURE: u8 = 80;
 
 /// A facing whose product is not known for certain.
 pub struct Unknown<'a> {
@@ -21,6 +23,8 @@ pub struct Unknown<'a> {
     /// The products of the other facings that share this facing's price tag. If it has no tag, the products of its left
     /// and right neighbours.
     beside: Vec<&'a str>,
+    /// True if the facing's name is [shared](is_shared).
+    is_shared: bool,
 }
 
 impl<'a> Unknown<'a> {
@@ -28,7 +32,10 @@ impl<'a> Unknown<'a> {
     pub fn all(scene: &'a Scene<'a>) -> Vec<Unknown<'a>> {
         let is_unknown = |pack: &&Pack| {
             let facing = pack.facing;
-            pack.sku.is_none() || (facing.tag.is_none() && facing.confidence < SURE)
+            pack.sku.is_none()
+                || scene.is_doubtful(pack)
+                || (facing.tag.is_none() && facing.confidence < SURE)
+                || is_shared(pack, scene)
         };
         let describe = |pack: &'a Pack<'a>| {
             let is_beside = |other: &&Pack| match pack.facing.tag {
@@ -41,6 +48,7 @@ impl<'a> Unknown<'a> {
                 spot: scene.layout.spot(pack.at, pack.facing),
                 price: scene.price(pack),
                 beside: photo.filter(is_beside).filter_map(|other| other.sku).collect(),
+                is_shared: is_shared(pack, scene),
             }
         };
         scene.counted().filter(is_unknown).map(describe).collect()
@@ -54,6 +62,13 @@ impl<'a> Unknown<'a> {
 
     /// True if the facing may be this product. `spans` has the places where planograms want the product.
     pub fn may_be(&self, product: &Product, spans: &[Span], rules: &Rules) -> bool {
+        if self.pack.sku == Some(&product.sku) {
+            return false;
+        }
+        let mut candidates = self.pack.facing.candidates.iter();
+        if candidates.any(|one| one.sku == product.sku && one.percent >= NEAR) {
+            return true;
+        }
         if self.pack.brand.is_some_and(|brand| brand != product.brand) {
             return false;
         }
@@ -63,14 +78,29 @@ impl<'a> Unknown<'a> {
         // A price tag is for one product. If other facings above this facing's tag are a different product, this facing
         // is that product too.
         let is_another = self.pack.facing.tag.is_some() && !self.beside.is_empty();
-        if self.pack.sku.is_some() || is_another {
-            return false;
-        }
         let price = self.price.and_then(|price| rules.agrees(&product.sku, price));
+        if self.pack.sku.is_some() || is_another {
+            return self.is_shared && price != Some(false);
+        }
         self.is_in(spans)
             || match self.pack.brand {
                 Some(_) => price != Some(false),
                 None => price == Some(true) && self.pack.category == Some(&product.category),
             }
     }
+}
+
+/// True if the pack's name is uncertain, and packs above other price tags have it too. They are probably different
+/// products of one brand, whose names in the catalogue lack the words that are printed on them.
+fn is_shared(pack: &Pack, scene: &Scene) -> bool {
+    let Some(sku) = pack.sku.filter(|_| pack.facing.confidence < SURE) else {
+        return false;
+    };
+    let same = scene.packs[pack.at.photo as usize]
+        .iter()
+        .filter(|other| other.sku == Some(sku));
+    same.filter_map(|other| other.facing.tag)
+        .collect::<BTreeSet<u32>>()
+        .len()
+        > 1
 }

@@ -1,4 +1,4 @@
-//! Finds the empty places of missing products. Start with [`fill`].
+//! Finds the empty places of missing products. Start with [`find`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,17 +15,30 @@ use super::planogram::Span;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
 
-/// A must-stock product that is missing.
+/// A must-stock product that was not seen.
 pub struct Missing<'a> {
     pub product: &'a Product,
     /// Where planograms want it.
     pub spans: Vec<Span>,
 }
 
+/// The empty place that was found for a product.
+#[derive(Clone, Copy)]
+pub struct Vacant {
+    photo: u32,
+    area: Area,
+    /// False if only a price tag without packs was found.
+    pub is_gap: bool,
+    /// True if a planogram, or both price and brand, say that the place is this product's. That is evidence for its
+    /// absence. Less only says where to put it.
+    pub is_its_own: bool,
+}
+
 /// The empty place of a product: a gap, or only its price tag.
 struct Vacancy<'a> {
     photo: u32,
     area: Area,
+    is_gap: bool,
     /// The price on the tag.
     price: Option<Price>,
     /// The facings to the left and right.
@@ -34,9 +47,9 @@ struct Vacancy<'a> {
     spots: [Option<Spot>; 2],
 }
 
-/// Makes an action for each missing product, and finds its empty place if there is one. The clearest evidence decides
-/// first, and no place is used twice.
-pub fn fill<'a>(missing: Vec<Missing<'a>>, scene: &Scene, rules: &Rules) -> Vec<Draft> {
+/// Finds the empty place of each product, if there is one. The clearest evidence decides first, and no place is used
+/// twice.
+pub fn find(missing: &[Missing], scene: &Scene, rules: &Rules) -> Vec<Option<Vacant>> {
     let vacancies = vacancies(scene, rules);
     let mut matches = Vec::new();
     for (product, missing) in missing.iter().enumerate() {
@@ -49,21 +62,19 @@ pub fn fill<'a>(missing: Vec<Missing<'a>>, scene: &Scene, rules: &Rules) -> Vec<
     matches.sort_unstable();
     let mut filled = vec![None; missing.len()];
     let mut used = vec![false; vacancies.len()];
-    for (_, product, place) in matches {
+    for (Reverse(evidence), product, place) in matches {
         if filled[product].is_none() && !used[place] {
-            filled[product] = Some(&vacancies[place]);
+            let vacancy = &vacancies[place];
+            filled[product] = Some(Vacant {
+                photo: vacancy.photo,
+                area: vacancy.area,
+                is_gap: vacancy.is_gap,
+                is_its_own: evidence >= Evidence::PriceAndBrand,
+            });
             used[place] = true;
         }
     }
-    let drafts = missing.into_iter().zip(filled).map(|(missing, vacancy)| Draft {
-        sku: missing.product.sku.clone(),
-        task: vacancy.map_or(Task::Place, |_| Task::Refill),
-        spot: match vacancy {
-            Some(vacancy) => Some((vacancy.photo, vacancy.area)),
-            None => missing.spans.first().map(|span| span.area),
-        },
-    });
-    drafts.collect()
+    filled
 }
 
 /// The evidence that an empty place belongs to a product, from the weakest to the strongest.
@@ -80,6 +91,19 @@ enum Evidence {
 }
 
 impl Missing<'_> {
+    /// The action that puts the product on the shelf.
+    pub fn draft(&self, vacant: Option<&Vacant>) -> Draft {
+        Draft {
+            sku: self.product.sku.clone(),
+            task: vacant.map_or(Task::Place, |_| Task::Refill),
+            spot: match vacant {
+                Some(vacant) => Some((vacant.photo, vacant.area)),
+                None => self.spans.first().map(|span| span.area),
+            },
+            to: None,
+        }
+    }
+
     fn evidence(&self, vacancy: &Vacancy, rules: &Rules) -> Option<Evidence> {
         let price = vacancy
             .price
@@ -109,6 +133,7 @@ impl Missing<'_> {
 fn vacancies<'a>(scene: &'a Scene<'a>, rules: &Rules) -> Vec<Vacancy<'a>> {
     let photos = (0..).zip(scene.shelves);
     photos
+        .filter(|(photo, _)| !scene.recognition.is_poor(*photo))
         .filter_map(|(photo, shelf)| Some(on_photo(photo, shelf.as_ref()?, scene, rules)))
         .flatten()
         .collect()
@@ -117,13 +142,14 @@ fn vacancies<'a>(scene: &'a Scene<'a>, rules: &Rules) -> Vec<Vacancy<'a>> {
 fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) -> Vec<Vacancy<'a>> {
     let packs = &scene.packs[photo as usize];
     let mut claimed: BTreeSet<u32> = packs.iter().filter_map(|pack| pack.facing.tag).collect();
-    let vacancy = |row, area: Area, tag: Option<u32>| {
+    let vacancy = |row, area: Area, tag: Option<u32>, is_gap| {
         let beside = beside(packs, row, area);
         let [left, right] = beside.map(|pack| scene.layout.spot(pack?.at, pack?.facing));
         let step = |spot: Spot, order| Spot { order, ..spot };
         Vacancy {
             photo,
             area,
+            is_gap,
             price: tag.and_then(|tag| shelf.tags.get(tag as usize)?.price),
             beside,
             spots: [
@@ -141,12 +167,12 @@ fn on_photo<'a>(photo: u32, shelf: &Shelf, scene: &'a Scene<'a>, rules: &Rules) 
             None => shelf.tags.iter().all(|tag| tag.row != gap.row),
         };
         if is_place {
-            found.push(vacancy(gap.row, gap.area, gap.tag));
+            found.push(vacancy(gap.row, gap.area, gap.tag, true));
         }
     }
     for (index, tag) in (0..).zip(&shelf.tags) {
         if tag.duplicate_of.is_none() && !claimed.contains(&index) {
-            found.push(vacancy(tag.row, tag.area, Some(index)));
+            found.push(vacancy(tag.row, tag.area, Some(index), false));
         }
     }
     found.retain(|vacancy| !vacancy.belongs_to_neighbour(scene, rules));

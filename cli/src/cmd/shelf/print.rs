@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 
 use rebound_console::output::{Align, Out, Table, clean, counted};
-use rebound_shelf::report::{Action, DisplayCheck, Language, Ratio, Report, Retake};
+use rebound_shelf::report::{DisplayCheck, Figures, Language, Ratio, Region, Report, Retake, WhyNoPrice};
 use rebound_shelf::visit::Answer;
 
-/// Prints a report: photos to take again, what to do, the key figures, and notes on what is uncertain.
+/// Prints a report: warnings, photos to take again, what to do, questions, the key figures, and notes on what is
+/// uncertain.
 pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
+    for warning in &report.warnings {
+        out.line(&clean(&warning.text))?;
+    }
     out.line(&head(report))?;
     if !report.retakes.is_empty() {
         out.line("")?;
@@ -16,9 +20,23 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     if !report.actions.is_empty() {
         out.line("")?;
         out.table(&mut actions(report))?;
+    } else if report.complete {
+        let texts = report.language.texts();
+        out.line("")?;
+        out.line(if report.all_checked {
+            texts.no_actions
+        } else {
+            texts.not_all_checked
+        })?;
     }
-    out.line("")?;
-    out.table(&mut figures(report))?;
+    if !report.questions.is_empty() {
+        out.line("")?;
+        out.table(&mut questions(report))?;
+    }
+    if report.figures != Figures::default() {
+        out.line("")?;
+        out.table(&mut figures(report))?;
+    }
     let doubts = doubts(report);
     if !doubts.is_empty() {
         out.line("")?;
@@ -77,13 +95,38 @@ fn actions(report: &Report) -> Table {
         ("ID", Align::Left),
     ]);
     for action in &report.actions {
+        let place = action.photo.zip(action.area);
         table.row([
             &action.priority.to_string(),
             &action.text,
             &file(report, action.photo),
-            &shelf(report, action),
+            &shelf(report, place.map(|(photo, area)| Region { photo, area })),
             answered(action.answer.as_ref()),
             &action.id,
+        ]);
+    }
+    table
+}
+
+/// The questions, each with the likeliest of its places.
+fn questions(report: &Report) -> Table {
+    let mut table = Table::new(&[
+        ("QUESTIONS", Align::Left),
+        ("PLACES", Align::Right),
+        ("PHOTO", Align::Left),
+        ("SHELF", Align::Left),
+        ("ANSWER", Align::Left),
+        ("ID", Align::Left),
+    ]);
+    for question in &report.questions {
+        let first = question.places.first().copied();
+        table.row([
+            &question.text,
+            &question.places.len().to_string(),
+            &file(report, first.map(|place| place.photo)),
+            &shelf(report, first),
+            answered(question.answer.as_ref()),
+            &question.id,
         ]);
     }
     table
@@ -95,16 +138,16 @@ fn file(report: &Report, photo: Option<u32>) -> String {
     photo.map_or("-".to_owned(), |photo| photo.file().into_owned())
 }
 
-/// The shelf row that an action concerns, such as `2 of 4`. Rows are counted from the top of the action's photo.
-fn shelf(report: &Report, action: &Action) -> String {
+/// The shelf row of a place, such as `2 of 4`. Rows are counted from the top of its photo.
+fn shelf(report: &Report, region: Option<Region>) -> String {
     let place = || {
-        let photo = report.shelves.get(action.photo? as usize)?;
-        photo.shelf.as_ref()?.row_at(action.area?)
+        let photo = report.shelves.get(region?.photo as usize)?;
+        photo.shelf.as_ref()?.row_at(region?.area)
     };
     place().map_or("-".to_owned(), |(row, rows)| format!("{} of {rows}", row + 1))
 }
 
-/// The rep's answer to an action, spelt as `rebound visit answer` accepts it.
+/// The rep's answer, spelt as `rebound visit answer` accepts it.
 fn answered(answer: Option<&Answer>) -> &'static str {
     answer.map_or("", |answer| answer.verdict.name())
 }
@@ -159,14 +202,34 @@ fn doubts(report: &Report) -> Vec<String> {
     }
     let mut reasons: BTreeMap<_, u64> = BTreeMap::new();
     for product in &report.not_checked {
-        *reasons.entry(product.why).or_default() += 1;
+        *reasons.entry(texts.reason(product)).or_default() += 1;
     }
     for (why, count) in reasons {
         let products = counted(count, "must-stock product");
-        let why = (texts.why_not_checked)(why);
         doubts.push(format!("Not checked: {products}. {why}."));
     }
-    if !report.not_checked.is_empty() {
+    for planogram in &report.planograms_not_checked {
+        doubts.push(format!(
+            "Not checked: planogram {}. {}.",
+            clean(planogram),
+            texts.why_no_planogram
+        ));
+    }
+    let mut prices: BTreeMap<_, u64> = BTreeMap::new();
+    for price in &report.prices_not_checked {
+        let why = (texts.why_no_price)(price.why);
+        match price.seen {
+            Some(seen) if price.why == WhyNoPrice::FarFromAgreed => doubts.push(clean(&format!(
+                "Not checked: the price of {} {}, {seen} and not {}. {why}.",
+                price.sku, price.name, price.agreed
+            ))),
+            _ => *prices.entry(why).or_default() += 1,
+        }
+    }
+    for (why, count) in &prices {
+        doubts.push(format!("Not checked: {}. {why}.", counted(*count, "price")));
+    }
+    if !report.not_checked.is_empty() || !prices.is_empty() {
         doubts.push("-o json names these products.".to_owned());
     }
     doubts

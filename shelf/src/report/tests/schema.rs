@@ -6,9 +6,13 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::store::{Visited, catalogue};
-use crate::report::{DisplayCheck, Language, NotChecked, Overlap, Report, WhyNoDisplays, WhyNotChecked};
+use crate::price::Price;
+use crate::report::{
+    Cause, DisplayCheck, Language, NotChecked, Overlap, PriceNotChecked, Problem, Report, Warning,
+    WhyNoDisplays, WhyNoPrice, WhyNotChecked,
+};
 use crate::shelf::{Display, Fault, Place};
-use crate::visit::{Outcome, Verdict};
+use crate::visit::{Answer, Outcome, Verdict};
 
 /// Compares values with a schema, and notes which of its parts they use. Knows the keywords that the published schema
 /// has.
@@ -162,7 +166,58 @@ fn everything() -> Report {
         WhyNotChecked::NotRecognised,
         WhyNotChecked::UnknownProduct,
     ];
-    report.not_checked = whys.map(|why| NotChecked::new("mint", "MINT", why)).into();
+    let mint = |why, cause| NotChecked {
+        sku: "mint".into(),
+        name: "MINT".into(),
+        why,
+        cause,
+    };
+    report.not_checked = whys.map(|why| mint(why, None)).into();
+    let causes = [
+        Cause::TooFewRecognised,
+        Cause::NoPicture,
+        Cause::NoCategory,
+        Cause::TooManyQuestions,
+    ];
+    report
+        .not_checked
+        .extend(causes.map(|cause| mint(WhyNotChecked::NotRecognised, Some(cause))));
+    let problems = [
+        Problem::TooFewRecognised {
+            photos: vec![0],
+            named: 1,
+            found: 9,
+        },
+        Problem::NoProducts,
+        Problem::UnknownStore { store: "21".into() },
+        Problem::NoRules,
+    ];
+    report.warnings = problems
+        .map(|problem| Warning {
+            problem,
+            text: "Mind.".into(),
+        })
+        .into();
+    let whys = [
+        WhyNoPrice::FarFromAgreed,
+        WhyNoPrice::OtherProduct,
+        WhyNoPrice::NotRead,
+    ];
+    let region = report
+        .actions
+        .iter()
+        .find_map(|action| action.to)
+        .expect("wheat is moved");
+    let price = |why| PriceNotChecked {
+        sku: "oat".into(),
+        name: "OAT".into(),
+        agreed: Price(199),
+        seen: None,
+        why,
+        region,
+    };
+    report.prices_not_checked = whys.map(price).into();
+    report.planograms_not_checked = vec!["Tea".into()];
     let whys = [
         WhyNoDisplays::PhotosMissing,
         WhyNoDisplays::RetakeNeeded,
@@ -190,6 +245,17 @@ fn everything() -> Report {
     report
 }
 
+/// A report with answered questions, as programs read it.
+fn answered() -> Report {
+    let catalogue = catalogue().must_stock(&[("bran", 1, 0), ("nut", 1, 0)]);
+    let mut visited = Visited::pictured(catalogue, &["oat*3 rice ~corn:70~nut:5"]);
+    let yes = Answer::checked("here:nut", Verdict::Yes, Some(1), Some(&visited.report()));
+    visited.visit.answers.push(yes.expect("the question has a place"));
+    visited.answer("here:bran", Verdict::No);
+    let json = serde_json::to_string(&visited.report()).expect("reports can be written");
+    serde_json::from_str(&json).expect("reports can be read")
+}
+
 #[test]
 fn the_published_schema_names_what_reports_have_and_nothing_else() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/shelf-report.schema.json");
@@ -208,7 +274,7 @@ fn the_published_schema_names_what_reports_have_and_nothing_else() {
         ..everything.clone()
     };
     let nothing = Visited::new(Default::default(), &[]).report();
-    for report in [everything, german, nothing] {
+    for report in [everything, german, nothing, answered()] {
         let json = serde_json::to_string(&report).expect("reports can be written");
         assert_eq!(
             serde_json::from_str::<Report>(&json).expect("reports can be read"),

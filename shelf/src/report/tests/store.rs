@@ -11,7 +11,7 @@ use crate::price::Price;
 use crate::read::Index;
 use crate::report::{Basis, Language, Overlap, Report};
 use crate::seen::Seen;
-use crate::shelf::{Facing, Gap, Shelf, Tag};
+use crate::shelf::{Candidate, Facing, Gap, Shelf, Tag};
 use crate::visit::{Answer, Outcome, Photo, Verdict, Visit};
 
 pub const DAY: Date = date(2026, 12, 1);
@@ -47,7 +47,6 @@ pub fn catalogue() -> Catalogue {
         stores: vec![catalogue::Store {
             store: "12".into(),
             name: "Corner shop".into(),
-            planograms: vec!["Plan".into()],
             ..catalogue::Store::default()
         }],
         ..Catalogue::default()
@@ -94,10 +93,19 @@ impl Catalogue {
                 });
             }
         }
+        self.stores[0].planograms.push("Plan".into());
         self.planograms.push(Planogram {
             name: "Plan".into(),
             places,
         });
+        self
+    }
+
+    /// Gives each product a picture.
+    pub fn pictured(mut self) -> Catalogue {
+        for product in &mut self.products {
+            product.pictures = vec![format!("{}.jpg", product.sku)];
+        }
         self
     }
 
@@ -131,6 +139,7 @@ pub fn price(sku: &str, cents: u32, scope: Scope) -> PriceRule {
 ///
 /// - `oat*3=199`: three facings of the product `oat` above a tag with the price 1.99;
 /// - `?`: a facing that was not recognised; `?Holmara`: one of which only the brand is known;
+/// - `~oat:60~nut:30`: a facing with these candidates and their percentages. The first names it from 50 on;
 /// - `_`: an empty place; `.`: no place, only a tag;
 /// - `=?`: a tag whose price could not be read. Without `=` there is no tag.
 pub fn shelf(text: &str) -> Shelf {
@@ -165,6 +174,12 @@ pub fn shelf(text: &str) -> Shelf {
                         tag,
                         duplicate_of: None,
                     }),
+                    _ if product.starts_with('~') => shelf.facings.push(Facing {
+                        area,
+                        row,
+                        tag,
+                        ..compared(product)
+                    }),
                     _ => {
                         let brand = product.strip_prefix('?');
                         shelf.facings.push(Facing {
@@ -183,6 +198,24 @@ pub fn shelf(text: &str) -> Shelf {
         shelf.rows = row + 1;
     }
     shelf
+}
+
+fn compared(text: &str) -> Facing {
+    let candidate = |text: &str| {
+        let (sku, percent) = text.split_once(':').unwrap();
+        Candidate {
+            sku: sku.into(),
+            percent: percent.parse().unwrap(),
+        }
+    };
+    let candidates: Vec<Candidate> = text.split('~').skip(1).map(candidate).collect();
+    let named = Some(&candidates[0]).filter(|best| best.percent >= 50);
+    Facing {
+        sku: named.map(|best| best.sku.clone()),
+        confidence: named.map_or(0, |best| best.percent),
+        candidates,
+        ..Facing::default()
+    }
 }
 
 /// A visit to the small customer's store.
@@ -222,6 +255,21 @@ impl Visited {
             visited.add(Outcome::Seen(Seen::default()), Some(shelf(text)));
         }
         visited
+    }
+
+    /// A visit whose photos were compared with a picture of each product.
+    pub fn pictured(catalogue: Catalogue, photos: &[&str]) -> Visited {
+        Visited::new(catalogue.pictured(), photos).with_gallery()
+    }
+
+    pub fn with_gallery(mut self) -> Visited {
+        for photo in &mut self.visit.photos {
+            photo.outcome = Outcome::Seen(Seen {
+                gallery: Some("ab12".into()),
+                ..Seen::default()
+            });
+        }
+        self
     }
 
     pub fn add(&mut self, outcome: Outcome, shelf: Option<Shelf>) {

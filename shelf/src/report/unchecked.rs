@@ -1,0 +1,100 @@
+//! What a report could not check, and why. Start with [`NotChecked`].
+
+use serde::{Deserialize, Serialize};
+
+use crate::price::Price;
+
+use super::{Region, Report, WhyNoDisplays};
+
+/// A must-stock product that no photo shows, but that is not certain to be missing.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NotChecked {
+    pub sku: String,
+    pub name: String,
+    pub why: WhyNotChecked,
+    /// The exact reason behind [`WhyNotChecked::NotRecognised`]. `None`: a facing that was not recognised may be this
+    /// product.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub cause: Option<Cause>,
+}
+
+/// Why a product was not checked. Earlier commands refuse a report with a value that they do not know, so new reasons go
+/// into [`Cause`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WhyNotChecked {
+    /// Photos are still missing, so the product may be on one of them.
+    PhotosMissing,
+    /// The product may be on a photo that failed or is not good enough. The rep should take it again.
+    RetakeNeeded,
+    /// The photos do not seem to show the product's category, or the bay in which a planogram wants the product.
+    CategoryNotPhotographed,
+    /// Recognition cannot tell whether the photos show the product.
+    NotRecognised,
+    /// The catalogue does not have the product.
+    UnknownProduct,
+}
+
+/// Why recognition cannot tell whether the photos show a product.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// Too few packs were recognised on a photo that may show the product.
+    TooFewRecognised,
+    /// Packs were named by pictures, and the catalogue has none of this product.
+    NoPicture,
+    /// The product has no category, so it is not known whether its shelf was photographed.
+    NoCategory,
+    /// The report would ask about the product, but has its maximum of open questions.
+    TooManyQuestions,
+}
+
+/// A product on the photos whose agreed price could not be compared with a tag.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PriceNotChecked {
+    pub sku: String,
+    /// The product's name; empty: the catalogue has none.
+    pub name: String,
+    pub agreed: Price,
+    /// The price on the tag; `None`: none was read.
+    pub seen: Option<Price>,
+    pub why: WhyNoPrice,
+    /// The tag, or the product's pack if no tag was read.
+    #[serde(flatten)]
+    pub region: Region,
+}
+
+/// Why a price was not checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WhyNoPrice {
+    /// The price is so far from the agreed one that it may be misread.
+    FarFromAgreed,
+    /// The tag may be for another product.
+    OtherProduct,
+    /// No tag with a readable price was found for the product.
+    NotRead,
+}
+
+impl Report {
+    /// Whether nothing is left open. See [`Report::all_checked`].
+    pub(super) fn has_checked_all(&self) -> bool {
+        let mut displays = self.displays.iter().filter_map(|check| check.why_not_checked);
+        let figures = &self.figures;
+        let measured = [
+            figures.availability,
+            figures.price_compliance,
+            figures.planogram_compliance,
+            figures.displays,
+        ];
+        self.complete
+            && measured.iter().any(Option::is_some)
+            && self.warnings.is_empty()
+            && self.questions.iter().all(|question| question.answer.is_some())
+            && self.retakes.iter().all(|retake| retake.answer.is_some())
+            && self.not_checked.is_empty()
+            && self.prices_not_checked.is_empty()
+            && self.planograms_not_checked.is_empty()
+            && displays.all(|why| why == WhyNoDisplays::NoneAgreed)
+    }
+}
