@@ -2,9 +2,11 @@
 //! for scoring recognisers, since photos of real shelves may not be shipped. Start with
 //! [`render_one`](render::render_one).
 
+pub mod boxes;
 mod camera;
 mod canvas;
 mod catalogue;
+mod design;
 mod dice;
 pub mod fonts;
 mod photo;
@@ -14,6 +16,8 @@ pub mod reader;
 pub mod render;
 pub mod score;
 mod shelf;
+pub mod shelves;
+mod tag;
 pub mod truth;
 pub mod visit;
 
@@ -54,7 +58,7 @@ pub struct RenderArgs {
     #[arg(long, value_name = "Q", default_value_t = DEFAULT_QUALITY)]
     pub quality: u8,
     /// Render visits to stores instead of single photos, at most 9999: for each a folder with 2 to 12 overlapping
-    /// photos and the truth, and for all of them the files of a customer
+    /// photos and the truth, and for all of them the files and pack shots of a customer
     #[arg(long)]
     pub visit: bool,
 }

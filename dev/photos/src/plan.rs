@@ -3,8 +3,10 @@
 
 use super::canvas::Rect;
 use super::catalogue::{BRANDS, Brand, Shape, Variant, variants};
+use super::design::Design;
 use super::dice::Dice;
 use super::fonts::{Face, Fonts};
+use super::tag::{Style, Tag, TagLook};
 
 /// The photo width, in pixels, for which the lengths named `…_UNITS` are given. These lengths scale with the photo's
 /// width. When visits are rendered, they scale with the photo's height instead.
@@ -56,6 +58,8 @@ pub struct Row {
 pub struct Group {
     pub brand: &'static Brand,
     pub variant: Option<&'static Variant>,
+    /// `None`: the brand's plain design.
+    pub design: Option<Design>,
     /// Height of the capitals of the brand's name, in pixels.
     pub cap: f32,
     /// Width of one product, in pixels.
@@ -72,20 +76,6 @@ pub struct Place {
     /// How far behind the board's front edge the product stands: it appears this many pixels higher in the photo.
     pub back: f32,
     pub filled: bool,
-}
-
-/// The price tag below a group of products.
-pub struct Tag {
-    pub price: String,
-    pub face: Face,
-    pub look: TagLook,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum TagLook {
-    White,
-    Yellow,
-    Red,
 }
 
 impl Group {
@@ -295,6 +285,7 @@ fn new_group(
     Group {
         brand,
         variant,
+        design: None,
         cap,
         width,
         height,
@@ -331,11 +322,13 @@ impl Pack {
 
 fn new_tag(dice: &mut Dice, stock: &Stock) -> Tag {
     let (whole, cents) = new_price(dice);
-    let look = new_look(dice);
+    let look = TagLook::new(dice);
     Tag {
         price: format!("{whole}{}{cents:02}", stock.decimal),
         face: stock.tag_face,
         look,
+        style: Style::default(),
+        aside: None,
     }
 }
 
@@ -352,14 +345,6 @@ pub fn new_price(dice: &mut Dice) -> (u32, u32) {
         &[90, 99, 50, 25, 75, 49, 95, 19, 79, 35]
     };
     (whole, dice.pick(cents).copied().unwrap_or(0))
-}
-
-pub fn new_look(dice: &mut Dice) -> TagLook {
-    match dice.below(10) {
-        0 => TagLook::Red,
-        1 | 2 => TagLook::Yellow,
-        _ => TagLook::White,
-    }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::canvas::{Canvas, Colour, Rect, lit};
 use super::catalogue::{Brand, Shape, Variant};
+use super::design::Design;
 use super::fonts::{Face, Fonts};
 use super::plan::label_part;
 use super::truth::WordKind;
@@ -25,6 +26,8 @@ pub struct Printed {
 pub struct Product<'a> {
     pub brand: &'a Brand,
     pub variant: Option<&'a Variant>,
+    /// `None`: the brand's plain design.
+    pub design: Option<Design>,
     /// Height of the capitals of the brand's name, in pixels.
     pub cap: f32,
     pub area: Rect,
@@ -39,7 +42,12 @@ impl Product<'_> {
         canvas.rows(area, |canvas, y, part, down| {
             let reach = half * silhouette(shape, down);
             let skin = self.skin(down);
+            let design = self.design.filter(|_| Design::covers(shape, down));
+            let below = down * area.height() / area.width();
             canvas.span(y, centre - reach, centre + reach, part, |x| {
+                let skin = design.map_or(skin, |design| {
+                    design.colour_at((x - centre) / area.width(), below)
+                });
                 lit(
                     skin,
                     (shade(shape, (x - centre) / reach.max(0.5)) * gain).clamp(0.0, 1.25),
@@ -114,6 +122,9 @@ impl Product<'_> {
             x + width * 0.34,
             self.area.down(bottom),
         );
+        if let Some(design) = self.design {
+            return design.paint_picture(canvas, plate);
+        }
         canvas.ellipse(plate, lit(self.brand.label, 0.72), 0.9);
         for (index, side) in [-0.16_f32, 0.13, -0.02].into_iter().enumerate() {
             let size = width * 0.11;

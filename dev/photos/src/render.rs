@@ -1,5 +1,5 @@
-//! Renders a set of photos into a folder: `shelf-0001.jpg` with its truth in `shelf-0001.json`, and so on. Start with
-//! [`render`].
+//! Renders a set of photos into a folder: `shelf-0001.jpg` with its truth in `shelf-0001.json`, and so on. The boxes
+//! of all photos are also in `truth.json`. Start with [`render`].
 
 use std::io;
 use std::iter::Sum;
@@ -9,6 +9,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::Serialize;
 
+use super::boxes::{self, Boxes, Labels};
 use super::camera::Camera;
 use super::dice::Dice;
 use super::fonts::Fonts;
@@ -84,7 +85,7 @@ pub enum RenderError {
     MakeOut { path: PathBuf, source: io::Error },
     #[error("{path} cannot be written: {source}; give an --out with room that you may write to")]
     Write { path: PathBuf, source: io::Error },
-    #[error("a photo cannot be packed as JPEG: {0}")]
+    #[error("a picture cannot be encoded: {0}")]
     Pack(#[from] image::ImageError),
     #[error("a built-in font is broken: {0}")]
     Font(#[from] ab_glyph::InvalidFont),
@@ -131,7 +132,9 @@ pub fn render(options: &RenderOptions) -> Result<RenderSummary, RenderError> {
     make_out(&options.out)?;
     let fonts = Fonts::load()?;
     let written = each(options.count, |photo| render_and_write(options, &fonts, photo))?;
-    Ok(written.into_iter().sum())
+    let (summaries, labels): (Vec<_>, Boxes) = written.into_iter().unzip();
+    write_json(options.out.join(boxes::FILE), &labels)?;
+    Ok(summaries.into_iter().sum())
 }
 
 /// Calls `work` for each number from 1 to `count`, using up to one thread per core, and returns the results in this
@@ -211,14 +214,14 @@ fn render_and_write(
     options: &RenderOptions,
     fonts: &Fonts,
     photo: u32,
-) -> Result<RenderSummary, RenderError> {
-    let (jpeg, truth) = render_one(options, fonts, photo)?;
+) -> Result<(RenderSummary, (String, Labels)), RenderError> {
+    let (jpeg, truth, labels) = render_one(options, fonts, photo)?;
     let base = options.out.join(photo_name(photo));
     // Write the ground truth file before the photo. A program that watches this folder for photos then always finds
     // that file beside each photo.
     write_json(base.with_extension("json"), &truth)?;
     write(base.with_extension("jpg"), Ok(&jpeg))?;
-    Ok(RenderSummary::of(&truth, jpeg.len()))
+    Ok((RenderSummary::of(&truth, jpeg.len()), (truth.photo, labels)))
 }
 
 /// Writes a file as JSON.
@@ -234,13 +237,13 @@ pub fn write(path: PathBuf, bytes: io::Result<impl AsRef<[u8]>>) -> Result<(), R
         .map_err(|source| RenderError::Write { path, source })
 }
 
-/// Renders one photo. Returns the JPEG and the truth of what is on it. `photo` counts from 1. `options` must have
-/// passed [`RenderOptions::check`]; its `out` and `count` do not matter here.
+/// Renders one photo. Returns the JPEG, the truth of what is on it, and its boxes. `photo` counts from 1. `options`
+/// must have passed [`RenderOptions::check`]; its `out` and `count` do not matter here.
 pub fn render_one(
     options: &RenderOptions,
     fonts: &Fonts,
     photo: u32,
-) -> Result<(Vec<u8>, Truth), RenderError> {
+) -> Result<(Vec<u8>, Truth, Labels), RenderError> {
     let (width, height) = (options.width, options.height);
     let mut dice = Dice::of_photo(options.seed, photo);
     let camera = Camera::new(&mut dice, width, height);
@@ -254,7 +257,8 @@ pub fn render_one(
     let (scene, drawn) = draw(&mut dice, fonts, &plan, scene_width, scene_height);
     let jpeg = photo::take(&mut dice, &camera, &scene, options.quality)?;
     let name = format!("{}.jpg", photo_name(photo));
-    Ok((jpeg, photo::truth(name, options.seed, &camera, &drawn)))
+    let truth = photo::truth(name, options.seed, &camera, &drawn);
+    Ok((jpeg, truth, Labels::of(&camera, &drawn, |_| None)))
 }
 
 #[cfg(test)]

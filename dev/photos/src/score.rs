@@ -82,11 +82,13 @@ impl Score {
         self.strangers += other.strangers;
     }
 
-    fn of(&mut self, kind: WordKind) -> &mut Found {
+    /// `None` for words that do not count.
+    fn of(&mut self, kind: WordKind) -> Option<&mut Found> {
         match kind {
-            WordKind::Brand => &mut self.brands,
-            WordKind::Variant => &mut self.variants,
-            WordKind::Price => &mut self.prices,
+            WordKind::Brand => Some(&mut self.brands),
+            WordKind::Variant => Some(&mut self.variants),
+            WordKind::Price => Some(&mut self.prices),
+            WordKind::Aside => None,
         }
     }
 }
@@ -116,7 +118,9 @@ pub fn score(truth: &Truth, read: &[ReadWord]) -> Score {
         ..Score::default()
     };
     for (printed, reading) in truth.words.iter().zip(reading_of) {
-        let found = score.of(printed.kind);
+        let Some(found) = score.of(printed.kind) else {
+            continue;
+        };
         found.printed += 1;
         if let Some(reading) = reading {
             let off = edit_distance(&plain(&printed.text), &plain(reading));

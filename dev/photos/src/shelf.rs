@@ -5,15 +5,9 @@ use super::canvas::{Canvas, Colour, Rect, colour};
 use super::catalogue::Shape;
 use super::dice::Dice;
 use super::fonts::Fonts;
-use super::plan::{Group, POST_UNITS, Place, Plan, Row, TagLook};
+use super::plan::{Group, POST_UNITS, Place, Plan, Row};
 use super::product::{Printed, Product};
-use super::truth::WordKind;
 
-/// Largest width and height of a price tag, in pixels at a photo width of 1600. A tag is never wider than its group of
-/// products.
-const TAG_UNITS: (f32, f32) = (116.0, 48.0);
-/// Largest height of the digits of a price, in pixels at a photo width of 1600.
-const PRICE_CAP_UNITS: f32 = 25.0;
 /// Behind each product stands a second one. It appears this much higher in the photo, in pixels at a photo width of
 /// 1600.
 const BEHIND_UNITS: f32 = 9.0;
@@ -159,6 +153,7 @@ fn draw_group(
         let mut product = Product {
             brand: group.brand,
             variant: group.variant,
+            design: group.design,
             cap: group.cap,
             area,
             unit,
@@ -253,64 +248,15 @@ fn draw_tag(
     drawn: &mut Drawn,
 ) {
     let (left, right) = group.extent();
-    let half = TAG_UNITS.0.min((right - left) / unit - 4.0) / 2.0 * unit;
-    let (x, y) = ((left + right) / 2.0, (row.floor + row.bottom) / 2.0);
-    let tag = Rect::new(
-        x - half,
-        y - TAG_UNITS.1 / 2.0 * unit,
-        x + half,
-        y + TAG_UNITS.1 / 2.0 * unit,
-    );
-    let (paper, ink): (Colour, Colour) = match group.tag.look {
-        TagLook::White => ([250, 250, 247], [22, 22, 24]),
-        TagLook::Yellow => ([255, 221, 51], [20, 18, 10]),
-        TagLook::Red => ([200, 22, 30], [255, 255, 255]),
-    };
-    let shadow = Rect::new(
-        tag.x0 + unit,
-        tag.y0 + 2.0 * unit,
-        tag.x1 + 2.0 * unit,
-        tag.y1 + 2.0 * unit,
-    );
-    canvas.darken(shadow, |_| 0.6);
-    canvas.fill_flat(tag, paper);
-    draw_small_print(canvas, tag, ink, unit);
-    let cap = fonts.fit(
-        group.tag.face,
-        &group.tag.price,
-        PRICE_CAP_UNITS * unit,
-        tag.width() - 12.0 * unit,
-    );
-    let set = (group.tag.face, group.tag.price.as_str(), cap);
-    if let Some(ink) = fonts.print(canvas, set, (x, tag.down(0.6)), ink) {
-        let text = group.tag.price.clone();
-        drawn.prices.push(DrawnPrice {
-            text: text.clone(),
-            row: index,
-            area: tag,
-        });
-        drawn.words.push(Printed {
-            kind: WordKind::Price,
-            text,
-            face: group.tag.face,
-            ink,
-        });
-    }
-}
-
-/// Draws the product's name on a tag, too small to read.
-fn draw_small_print(canvas: &mut Canvas, tag: Rect, ink: Colour, unit: f32) {
-    let mut x = tag.x0 + 6.0 * unit;
-    for (index, word) in [22.0_f32, 13.0, 29.0, 9.0].into_iter().enumerate() {
-        let end = (x + word * unit).min(tag.x1 - 6.0 * unit);
-        let y = tag.y0 + 5.0 * unit;
-        canvas.fill(
-            Rect::new(x, y, end, y + 3.0 * unit),
-            0.35 + 0.05 * index as f32,
-            |_| ink,
-        );
-        x = end + 4.0 * unit;
-    }
+    let at = ((left + right) / 2.0, (row.floor + row.bottom) / 2.0);
+    let area = group
+        .tag
+        .draw(canvas, fonts, at, (right - left, unit), &mut drawn.words);
+    drawn.prices.push(DrawnPrice {
+        text: group.tag.price.clone(),
+        row: index,
+        area,
+    });
 }
 
 /// Draws the panel below the lowest board, and the floor of the shop in front of it.

@@ -53,7 +53,7 @@ pub struct Facing {
 /// One price on a tag at the shelf's edge.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Price {
-    /// The price as printed: `12,90` or `4.25`.
+    /// The price: `12,90`, `4.25` or `398`. Raised cents follow a decimal sign here, although none is printed.
     pub text: String,
     /// The row of the products that the price is for; 0 is the top one.
     pub row: u32,
@@ -70,13 +70,16 @@ pub struct Gap {
     pub corners: Corners,
 }
 
-/// What a printed word is: the name of a brand, the name of a variety, or a price.
+/// What a printed word is: the name of a brand, the name of a variety, or something on a price tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WordKind {
     Brand,
     Variant,
+    /// A price. Raised cents are a word of their own.
     Price,
+    /// What stands beside a price: a unit, a unit price or an old price.
+    Aside,
 }
 
 /// One printed word.

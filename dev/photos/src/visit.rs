@@ -5,6 +5,7 @@ pub mod assortment;
 mod files;
 mod fixture;
 mod layout;
+mod pack_shot;
 mod problems;
 pub mod render;
 mod scene;
@@ -18,6 +19,7 @@ use image::ImageResult;
 use rebound_shelf::catalogue::{Catalogue, MustStock, Period, Planogram, Scope, Store};
 use rebound_shelf::visit::{Outcome, Photo};
 
+use crate::boxes::Labels;
 use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::reader::Reader;
@@ -59,8 +61,8 @@ impl Visit {
     pub fn new(seed: u64, number: u32, size: (u32, u32), assortment: &Assortment, fonts: &Fonts) -> Visit {
         let mut dice = Dice::of_photo(seed, number);
         let store = format!("S{number:04}");
-        let chain = dice.below(CHAINS.len() as u32) as usize;
-        let print = Print::new(&mut dice);
+        let chain = &CHAINS[dice.below(CHAINS.len() as u32) as usize];
+        let print = Print::new(&mut dice, chain);
         let mut stock = Stock::new(&mut dice, assortment);
         let mut departments = DEPARTMENTS;
         dice.shuffle(&mut departments);
@@ -100,12 +102,7 @@ impl Visit {
         for stocked in fixtures {
             visit.add(stocked, assortment);
         }
-        visit.rules = rules(
-            &visit.truth.store,
-            CHAINS[chain],
-            visit.rules.planograms,
-            assortment,
-        );
+        visit.rules = rules(&visit.truth.store, chain.name, visit.rules.planograms, assortment);
         visit
     }
 
@@ -143,6 +140,14 @@ impl Visit {
             outcome: Outcome::Seen(reader.read(truth, self.truth.seed.wrapping_add(task))),
         };
         (0..).zip(&self.photos).map(read).collect()
+    }
+
+    /// The boxes on each photo, in the order in which the visit's truth lists the photos.
+    pub fn labels(&self, assortment: &Assortment) -> Vec<Labels> {
+        self.scenes
+            .iter()
+            .flat_map(|scene| scene.labels(assortment))
+            .collect()
     }
 
     /// Draws the fixtures and photographs them. Returns JPEGs of this quality, 1 to 100, in the order in which the

@@ -6,7 +6,7 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted};
 
 use crate::photos::visit::render::VisitSummary;
-use crate::photos::visit::score::{Found, ScoreArgs, VisitScore};
+use crate::photos::visit::score::{Found, Questions, ScoreArgs, VisitScore};
 use crate::photos::{self, RenderError, compare, visit};
 
 /// The subcommands of `rebound photos`.
@@ -140,6 +140,11 @@ fn score_visits(ctx: &mut Context, args: &ScoreArgs) -> Result<Exit, Failure> {
             score.shares.within_2_points,
             score.shares.compared,
             percent(score.positions.share)
+        ))?;
+        let Questions { missing, present, elsewhere } = score.questions;
+        out.line(&format!(
+            "Questions: {missing} about missing products, which count as found; {present} about present ones; \
+             {elsewhere} about ones that were not photographed."
         ))
     })?;
     Ok(Exit::Ok)

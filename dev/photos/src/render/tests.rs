@@ -46,7 +46,7 @@ fn the_same_seed_gives_the_same_bytes_and_another_does_not() {
     let (two, again) = at("two", 5, 5);
     assert_eq!(one, two);
     assert_eq!(summary, again);
-    assert_eq!(one.len(), 10);
+    assert_eq!(one.len(), 11);
     assert_eq!(one[0].0, "shelf-0001.jpg");
     assert_eq!(one[1].0, "shelf-0001.json");
     let jpegs: u64 = one
@@ -56,7 +56,7 @@ fn the_same_seed_gives_the_same_bytes_and_another_does_not() {
         .sum();
     assert_eq!((summary.photos, summary.bytes), (5, jpegs));
     assert_eq!(
-        at("fewer", 5, 2).0,
+        at("fewer", 5, 2).0[..4],
         one[..4],
         "a photo does not depend on how many there are"
     );
@@ -70,7 +70,7 @@ fn the_same_seed_gives_the_same_bytes_and_another_does_not() {
 #[test]
 fn the_bytes_are_the_promised_ones() {
     let fonts = Fonts::load().expect("fonts");
-    let (jpeg, truth) = render_one(&options(Path::new("")), &fonts, 1).expect("renders");
+    let (jpeg, truth, _) = render_one(&options(Path::new("")), &fonts, 1).expect("renders");
     let mut digest = sha2::Sha256::default();
     sha2::Digest::update(&mut digest, &jpeg);
     sha2::Digest::update(&mut digest, serde_json::to_vec(&truth).expect("plain data"));
@@ -95,7 +95,14 @@ fn the_truth_is_whole_and_inside_the_picture() {
             height: 1200,
             ..options(Path::new(""))
         };
-        let (jpeg, truth) = render_one(&asked, &fonts, photo).expect("renders");
+        let (jpeg, truth, labels) = render_one(&asked, &fonts, photo).expect("renders");
+        let boxes = |class: &str| labels.objects.iter().filter(|label| label.class == class).count();
+        let priced = labels.objects.iter().filter(|label| label.price.is_some());
+        assert_eq!(
+            (boxes("product"), priced.count()),
+            (truth.facings.len(), truth.prices.len())
+        );
+        assert_eq!(boxes("gap") > 0, !truth.gaps.is_empty());
         let read = image::load_from_memory(&jpeg).expect("a picture");
         assert_eq!((read.width(), read.height()), (1600, 1200));
         let json = serde_json::to_string(&truth).expect("plain data");
@@ -157,7 +164,7 @@ fn every_size_within_the_limits_renders() {
         };
         asked.check().expect("within the limits");
         for photo in 1..=4 {
-            let (_, truth) = render_one(&asked, &fonts, photo).expect("renders");
+            let (_, truth, _) = render_one(&asked, &fonts, photo).expect("renders");
             assert!(
                 truth.facings.len() >= 3,
                 "{width}x{height}: {}",

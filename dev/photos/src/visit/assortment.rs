@@ -5,16 +5,34 @@ use rebound_shelf::catalogue::{self, Catalogue, Period, PriceRule, Scope, Target
 use rebound_shelf::price::Price;
 
 use crate::catalogue::{BRANDS, Brand, Shape, Variant, variants};
+use crate::design::Design;
 use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::plan::{HEADROOM_UNITS, Pack, new_price};
 
-/// The chains that stores belong to. Each has its own prices.
-pub const CHAINS: [&str; 2] = ["Northgate", "Southgate"];
-/// How much more each product costs in a store chain than in the chain before it in `CHAINS`, in cents.
-const DEARER: Price = Price(10);
-/// How much the price on a tag may differ from the agreed price, in cents.
-pub const TOLERANCE: Price = Price(5);
+/// The chains that stores belong to.
+pub static CHAINS: [Chain; 3] = [
+    Chain {
+        name: "Northgate",
+        currency: "EUR",
+        coin: 1,
+        dearer: 0,
+    },
+    Chain {
+        name: "Southgate",
+        currency: "EUR",
+        coin: 1,
+        dearer: 10,
+    },
+    Chain {
+        name: "Eastgate",
+        currency: "JPY",
+        coin: 100,
+        dearer: 50,
+    },
+];
+/// How much the price on a tag may differ from the agreed price, in coins.
+const TOLERANCE: u32 = 5;
 /// Free height above the board of a low shelf and of a high shelf, in pixels at a photo height of 1200.
 pub const LOW_UNITS: f32 = 159.0;
 pub const HIGH_UNITS: f32 = 234.0;
@@ -25,7 +43,17 @@ const MANUFACTURERS: usize = 7;
 /// How many of the manufacturers belong to the customer. They come first; the others are competitors.
 const OWN_MANUFACTURERS: usize = 3;
 
-/// The products of all stores. Their sizes and prices depend on the random seed of the whole set of visits.
+/// A chain of stores with its own prices.
+pub struct Chain {
+    pub name: &'static str,
+    currency: &'static str,
+    /// The smallest coin, in hundredths of the currency: 100 where prices are whole numbers.
+    pub coin: u32,
+    /// How many coins it adds to each product's price.
+    dearer: u32,
+}
+
+/// The products of all stores. Their sizes, designs and prices depend on the seed of the whole set of visits.
 pub struct Assortment {
     /// Sorted by number.
     pub products: Vec<Product>,
@@ -39,15 +67,18 @@ pub struct Product {
     pub variant: Option<&'static Variant>,
     /// In units.
     pub pack: Pack,
+    pub design: Design,
     pub is_own: bool,
     manufacturer: &'static Brand,
-    price: Price,
+    /// In coins.
+    price: u32,
 }
 
 impl Assortment {
     pub fn new(seed: u64, fonts: &Fonts) -> Assortment {
         // Use the random stream of photo number 0. No photo or visit uses it, because their numbers start at 1.
         let mut dice = Dice::of_photo(seed, 0);
+        let mut designer = dice.clone().split();
         let mut products = Vec::new();
         for (number, brand) in BRANDS.iter().enumerate() {
             let room = match is_low(brand.shape) {
@@ -55,6 +86,7 @@ impl Assortment {
                 false => HIGH_UNITS,
             };
             let pack = Pack::new(&mut dice, fonts, brand, room - HEADROOM_UNITS, 1.0);
+            let designs = Design::of_brand(&mut designer);
             let usual = price(&mut dice);
             let varieties = variants(brand.shape).iter().map(Some);
             for (variety, variant) in std::iter::once(None).chain(varieties).enumerate() {
@@ -66,6 +98,7 @@ impl Assortment {
                     brand,
                     variant,
                     pack,
+                    design: designs[variety],
                     is_own: number % MANUFACTURERS < OWN_MANUFACTURERS,
                     manufacturer: &BRANDS[number % MANUFACTURERS],
                     price: if dice.chance(75) { usual } else { own },
@@ -87,12 +120,12 @@ impl Assortment {
     pub fn catalogue(&self, stores: impl IntoIterator<Item = Catalogue>) -> Catalogue {
         let own = || self.products.iter().filter(|product| product.is_own);
         let prices = own().flat_map(|product| {
-            CHAINS.iter().enumerate().map(|(chain, name)| PriceRule {
-                scope: Scope::Chain((*name).to_owned()),
+            CHAINS.iter().map(|chain| PriceRule {
+                scope: Scope::Chain(chain.name.to_owned()),
                 sku: product.sku.clone(),
                 price: product.price(chain),
-                tolerance: TOLERANCE,
-                currency: "EUR".to_owned(),
+                tolerance: Price(TOLERANCE * chain.coin),
+                currency: chain.currency.to_owned(),
                 period: Period::default(),
             })
         });
@@ -126,16 +159,28 @@ impl Assortment {
     }
 }
 
-/// A random price.
-fn price(dice: &mut Dice) -> Price {
+/// A random price, in coins.
+fn price(dice: &mut Dice) -> u32 {
     let (whole, cents) = new_price(dice);
-    Price(whole * 100 + cents)
+    whole * 100 + cents
 }
 
 impl Product {
-    /// The product's price in a store chain. `chain` is an index into [`CHAINS`].
-    pub fn price(&self, chain: usize) -> Price {
-        Price(self.price.0 + DEARER.0 * chain as u32)
+    /// The product's price in a store chain.
+    pub fn price(&self, chain: &Chain) -> Price {
+        Price((self.price + chain.dearer) * chain.coin)
+    }
+
+    /// The unit for which tags give a unit price, and how many thousandths of it are in a pack.
+    pub fn content(&self) -> (&'static str, u32) {
+        match self.brand.shape {
+            Shape::Box => ("1 kg", 375),
+            Shape::Bottle => ("1 l", 500),
+            Shape::Can => ("1 l", 330),
+            Shape::Gable => ("1 l", 1000),
+            Shape::Jar => ("1 kg", 250),
+            Shape::Pouch => ("1 kg", 150),
+        }
     }
 
     pub fn category(&self) -> &'static str {
@@ -167,8 +212,7 @@ impl Product {
             width_mm: mm(self.pack.width),
             height_mm: mm(self.pack.height),
             own: self.is_own,
-            aliases: Vec::new(),
-            pictures: Vec::new(),
+            ..catalogue::Product::default()
         }
     }
 }

@@ -5,6 +5,8 @@ use std::io;
 
 use rebound_shelf::catalogue::{Catalogue, Period, Scope};
 
+use super::pack_shot;
+
 /// The files of a catalogue: names and contents.
 pub fn tables(catalogue: &Catalogue) -> [(&'static str, io::Result<Vec<u8>>); 6] {
     [
@@ -42,12 +44,12 @@ fn products(catalogue: &Catalogue) -> io::Result<Vec<u8>> {
         "height_mm",
         "own",
         "aliases",
-        "pictures",
+        "picture",
     ];
     let rows = catalogue.products.iter().cloned().map(|product| {
         let own = if product.own { "yes" } else { "no" };
         [
-            product.sku,
+            product.sku.clone(),
             product.gtin,
             product.name,
             product.brand,
@@ -58,7 +60,7 @@ fn products(catalogue: &Catalogue) -> io::Result<Vec<u8>> {
             product.height_mm.to_string(),
             own.to_owned(),
             product.aliases.join(", "),
-            String::new(),
+            pack_shot::path(&product.sku),
         ]
     });
     table(columns, rows)

@@ -6,7 +6,7 @@
 use rebound_shelf::catalogue::{Place, Planogram};
 use rebound_shelf::price::Price;
 
-use super::assortment::{Assortment, HIGH_UNITS, LOW_UNITS, Product, is_low};
+use super::assortment::{Assortment, Chain, HIGH_UNITS, LOW_UNITS, Product, is_low};
 use crate::catalogue::Shape;
 use crate::dice::Dice;
 use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, POST_UNITS};
@@ -35,6 +35,8 @@ pub const DEPARTMENTS: [[Shape; 2]; 4] = [
 #[derive(Clone)]
 pub struct Fixture<'a> {
     pub planogram: String,
+    /// The store's chain, which determines the prices.
+    pub chain: &'static Chain,
     /// Width of a bay without its uprights.
     pub bay_width: f32,
     /// The index of the row for low packs; 0 is the top row.
@@ -126,14 +128,14 @@ impl<'a> Stock<'a> {
 
 impl<'a> Fixture<'a> {
     /// Creates a fixture of this width and fills it. `departments` has the pack shapes for its left part and for its
-    /// right part. `chain` is the index of the store's chain, which determines the prices.
+    /// right part.
     pub fn new(
         dice: &mut Dice,
         stock: &mut Stock<'a>,
         planogram: String,
         width: f32,
         departments: [[Shape; 2]; 2],
-        chain: usize,
+        chain: &'static Chain,
     ) -> Fixture<'a> {
         let bays = (width / BAY_UNITS).round().max(1.0);
         let bay_width = (width - (bays - 1.0) * POST_UNITS) / bays;
@@ -155,6 +157,7 @@ impl<'a> Fixture<'a> {
         }
         Fixture {
             planogram,
+            chain,
             bay_width,
             low_row,
             shelves,
@@ -208,7 +211,7 @@ impl<'a> Fixture<'a> {
 
 impl<'a> Shelf<'a> {
     /// Fills an empty shelf of this width with products of this shape.
-    fn fill(&mut self, dice: &mut Dice, stock: &mut Stock<'a>, shape: Shape, width: f32, chain: usize) {
+    fn fill(&mut self, dice: &mut Dice, stock: &mut Stock<'a>, shape: Shape, width: f32, chain: &Chain) {
         let mut room = width - BETWEEN_UNITS;
         while let Some(product) = stock.take(shape, room) {
             let step = product.pack.width + BETWEEN_UNITS;

@@ -1,34 +1,73 @@
 //! Computes the pixel positions of a fixture (shelving unit) and its products, so that it can be drawn. Start with
 //! [`plan`].
 
+use super::assortment::Chain;
 use super::fixture::{Fixture, SHELVES, SHELVES_UNITS, Stand};
 use super::walk::Walk;
 use crate::canvas::Rect;
 use crate::dice::Dice;
 use crate::fonts::Face;
-use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, Group, POST_UNITS, Place, Plan, Row, Tag, new_look, spread};
+use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, Group, POST_UNITS, Place, Plan, Row, spread};
+use crate::tag::{Aside, Style, Tag, TagLook};
 
 /// Height of the panel between the lowest board and the floor.
 const PANEL_UNITS: f32 = 38.0;
 
-/// How a store prints its prices.
+/// How a store prints its price tags.
 pub struct Print {
-    pub decimal: char,
-    pub face: Face,
+    decimal: char,
+    face: Face,
+    style: Style,
+    /// True if prices have no cents.
+    is_whole: bool,
+    has_unit_prices: bool,
+    /// True if offers show the price before the offer.
+    has_old_prices: bool,
 }
 
 impl Print {
-    pub fn new(dice: &mut Dice) -> Print {
+    pub fn new(dice: &mut Dice, chain: &Chain) -> Print {
         let faces = [Face::Sans, Face::Condensed, Face::Wide];
+        let mut habits = dice.clone().split();
         Print {
             decimal: if dice.chance(50) { ',' } else { '.' },
             face: dice.pick(&faces).copied().unwrap_or(Face::Sans),
+            style: Style {
+                raises_cents: habits.chance(50),
+                is_electronic: habits.chance(40),
+            },
+            is_whole: chain.coin == 100,
+            has_unit_prices: habits.chance(50),
+            has_old_prices: habits.chance(50),
         }
     }
 
-    fn price(&self, stand: &Stand) -> String {
-        let cents = stand.price.0;
-        format!("{}{}{:02}", cents / 100, self.decimal, cents % 100)
+    /// The text of an amount that is given in hundredths.
+    fn amount(&self, hundredths: u32) -> String {
+        let (whole, cents) = (hundredths / 100, hundredths % 100);
+        if self.is_whole {
+            whole.to_string()
+        } else {
+            format!("{whole}{}{cents:02}", self.decimal)
+        }
+    }
+
+    fn tag(&self, stand: &Stand, look: TagLook) -> Tag {
+        let price = stand.price.0;
+        let aside = if self.has_old_prices && look != TagLook::White {
+            Some(Aside::OldPrice(self.amount(price + price / 4)))
+        } else {
+            let (unit, thousandths) = stand.product.content();
+            let price = self.amount(price * 1000 / thousandths);
+            self.has_unit_prices.then_some(Aside::UnitPrice { unit, price })
+        };
+        Tag {
+            price: self.amount(price),
+            face: self.face,
+            look,
+            style: self.style,
+            aside,
+        }
     }
 }
 
@@ -86,14 +125,11 @@ fn group(dice: &mut Dice, stand: &Stand, left: f32, unit: f32, print: &Print) ->
     Group {
         brand: stand.product.brand,
         variant: stand.product.variant,
+        design: Some(stand.product.design),
         cap: pack.cap * unit,
         width: pack.width * unit,
         height: pack.height * unit,
         places,
-        tag: Tag {
-            price: print.price(stand),
-            face: print.face,
-            look: new_look(dice),
-        },
+        tag: print.tag(stand, TagLook::new(dice)),
     }
 }

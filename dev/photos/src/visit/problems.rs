@@ -17,7 +17,7 @@ const TRIES: u32 = 20;
 /// Two chances in percent: that a competitor's product is sold out, and that a single pack of it is missing. Such gaps
 /// cause no action in the customer's reports.
 const EMPTY_PERCENT: (u32, u32) = (3, 4);
-/// The possible differences between a wrong price and the agreed price, in cents. All exceed the price's tolerance.
+/// The possible differences between a wrong price and the agreed price, in coins. All exceed the price's tolerance.
 const WRONG_BY: [i32; 8] = [-50, -30, -20, -10, 10, 20, 30, 100];
 
 #[derive(Clone, Copy)]
@@ -84,7 +84,7 @@ impl Problem {
     /// `None` if the product is a competitor's or has a problem already, or if this problem is not possible there.
     fn plant(self, dice: &mut Dice, fixture: &mut Fixture) -> Option<Vec<Action>> {
         let (at, index) = random_spot(dice, fixture)?;
-        let width = fixture.bay_width;
+        let (width, coin) = (fixture.bay_width, fixture.chain.coin as i32);
         let is_missing = matches!(self, Problem::SoldOut | Problem::Delisted);
         if is_missing && !fixture.miss(fixture.shelves[at].stands[index].planned.clone()) {
             return None;
@@ -119,7 +119,7 @@ impl Problem {
             }
             Problem::WrongPrice => {
                 let agreed = stand.price;
-                let seen = agreed.0.checked_add_signed(*dice.pick(&WRONG_BY)?)?;
+                let seen = agreed.0.checked_add_signed(dice.pick(&WRONG_BY)? * coin)?;
                 stand.price = Price(seen);
                 // A price is above 0.
                 (seen > 0).then_some(Task::CorrectPrice {

@@ -1,10 +1,11 @@
-//! Renders a set of visits into a folder: one folder for each visit, and the customer's files for all of them. Start
-//! with [`render`].
+//! Renders a set of visits into a folder: one folder for each visit, and for all of them the customer's files and
+//! pack shots, and the boxes in `truth.json`. Start with [`render`].
 
 use serde::Serialize;
 
 use super::assortment::Assortment;
-use super::{Visit, files};
+use super::{Visit, files, pack_shot};
+use crate::boxes::{self, Boxes};
 use crate::fonts::Fonts;
 use crate::render::{self, RenderError, RenderOptions, RenderSummary};
 
@@ -38,14 +39,26 @@ pub fn render(options: &RenderOptions) -> Result<VisitSummary, RenderError> {
     let written = render::each(options.count, |number| {
         let visit = Visit::new(options.seed, number, size, &assortment, &fonts);
         let photos = write(options, &fonts, &visit)?;
-        Ok((visit.rules, visit.truth.actions.len() as u64, photos))
+        let paths = visit.truth.photos.iter();
+        let paths = paths.map(|photo| format!("{}/{photo}", visit.truth.visit));
+        let labels: Boxes = paths.zip(visit.labels(&assortment)).collect();
+        Ok((visit.rules, visit.truth.actions.len() as u64, photos, labels))
     })?;
     let (mut stores, mut actions, mut photos) = (Vec::new(), 0, Vec::new());
-    for (rules, planted, written) in written {
+    let mut all = Boxes::new();
+    for (rules, planted, written, labels) in written {
+        all.extend(labels);
         stores.push(rules);
         actions += planted;
         photos.push(written);
     }
+    render::write_json(options.out.join(boxes::FILE), &all)?;
+    render::make_out(&options.out.join(pack_shot::FOLDER))?;
+    render::each(assortment.products.len() as u32, |number| {
+        let product = &assortment.products[number as usize - 1];
+        let png = pack_shot::png(product, &fonts)?;
+        render::write(options.out.join(pack_shot::path(&product.sku)), Ok(png))
+    })?;
     for (name, table) in files::tables(&assortment.catalogue(stores)) {
         render::write(options.out.join(name), table)?;
     }

@@ -7,11 +7,12 @@ use super::fixture::Fixture;
 use super::layout::{self, Print};
 use super::truth::{Facing, View};
 use super::walk::Walk;
+use crate::boxes::Labels;
 use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::photo;
 use crate::plan::Plan;
-use crate::shelf::{Drawn, draw};
+use crate::shelf::{Drawn, DrawnFacing, draw};
 use crate::truth::Truth;
 
 /// A fixture (shelving unit), and the camera's position for each photo of it.
@@ -58,6 +59,15 @@ impl Scene {
         let photos = self.walk.cameras.iter().zip(names);
         photos
             .map(|(camera, name)| photo::truth(name.clone(), seed, camera, &self.drawn))
+            .collect()
+    }
+
+    /// The boxes on each photo.
+    pub fn labels(&self, assortment: &Assortment) -> Vec<Labels> {
+        let sku = |facing: &DrawnFacing| Some(assortment.find(facing.brand, facing.variant)?.sku.clone());
+        let cameras = self.walk.cameras.iter();
+        cameras
+            .map(|camera| Labels::of(camera, &self.drawn, sku))
             .collect()
     }
 

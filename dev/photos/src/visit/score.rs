@@ -32,25 +32,37 @@ pub struct VisitScore {
     /// The score for each kind of action, such as `refill`.
     pub actions: BTreeMap<&'static str, Found>,
     pub all_actions: Found,
+    pub questions: Questions,
     pub shares: ShareError,
     pub positions: Positions,
     /// The actions that reports lack, and the reported actions that are not in the truth.
     pub mistakes: Vec<Mistake>,
 }
 
-/// Counts of expected, reported and correct actions, with precision and recall.
+/// Counts of expected, reported and correct actions or boxes, with precision and recall.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Found {
-    /// Actions that the truth has.
+    /// How many the truth has.
     pub expected: u64,
-    /// Actions that the reports have.
+    /// How many the reports have.
     pub reported: u64,
-    /// Actions that both have.
+    /// How many both have.
     pub right: u64,
-    /// The fraction of the reported actions that are correct, 0 to 1; `None` if no action was reported.
+    /// The fraction of the reported ones that are correct, 0 to 1; `None` if none was reported.
     pub precision: Option<f64>,
-    /// The fraction of the expected actions that were reported, 0 to 1; `None` if no action was expected.
+    /// The fraction of the expected ones that were reported, 0 to 1; `None` if none was expected.
     pub recall: Option<f64>,
+}
+
+/// The reports' questions "Is this product here?".
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Questions {
+    /// Questions about products that the rep should refill or place. Each counts as that action, reported and right.
+    pub missing: u64,
+    /// Questions about products that are on the photos. They claim nothing, so they do not count as actions.
+    pub present: u64,
+    /// Questions about products whose shelves no photo shows. They do not count as actions either.
+    pub elsewhere: u64,
 }
 
 /// The error of the reported shares, in percentage points. A share is a brand's part of the facings of its category.
@@ -237,6 +249,19 @@ impl VisitScore {
             }
             counts.push((kind(&action.task), [0, 1, u64::from(found.is_some())]));
         }
+        for question in &report.questions {
+            let is_missing = |action: &&super::truth::Action| {
+                action.sku == question.sku && matches!(action.task, Task::Refill | Task::Place)
+            };
+            if let Some(at) = expected.iter().position(is_missing) {
+                self.questions.missing += 1;
+                counts.push((kind(&expected.swap_remove(at).task), [0, 1, 1]));
+            } else if truth.facings.iter().any(|facing| facing.sku == question.sku) {
+                self.questions.present += 1;
+            } else {
+                self.questions.elsewhere += 1;
+            }
+        }
         for action in expected {
             mistake(true, &action.task, &action.sku, &action.name);
         }
@@ -270,7 +295,7 @@ fn asks_the_same(one: &Task, other: &Task) -> bool {
 }
 
 impl Found {
-    fn add(&mut self, [expected, reported, right]: [u64; 3]) {
+    pub(crate) fn add(&mut self, [expected, reported, right]: [u64; 3]) {
         self.expected += expected;
         self.reported += reported;
         self.right += right;

@@ -127,3 +127,52 @@ fn every_size_within_the_limits_can_be_planned() {
         }
     }
 }
+
+#[test]
+fn stores_differ_in_their_tags() {
+    use crate::truth::WordKind;
+
+    let mut styles = BTreeSet::new();
+    for (visit, catalogue) in visits(0..30) {
+        let words = || visit.photos.iter().flat_map(|photo| &photo.words);
+        let has_cents = |text: &str| text.contains(['.', ',']);
+        let is_whole = catalogue.stores[0].chain == "Eastgate";
+        let mut prices = visit.photos.iter().flat_map(|photo| &photo.prices);
+        assert!(prices.all(|price| has_cents(&price.text) != is_whole));
+        let has_sign = words().any(|word| word.kind == WordKind::Price && has_cents(&word.text));
+        let asides = || words().filter(|word| word.kind == WordKind::Aside);
+        let has_units = asides().any(|word| word.text.starts_with("1 "));
+        styles.insert(match (is_whole, has_sign) {
+            (true, _) => "whole numbers",
+            (false, true) => "a decimal sign",
+            (false, false) => "raised cents",
+        });
+        styles.insert(match (has_units, asides().count()) {
+            (true, _) => "unit prices",
+            (false, 0) => "the price alone",
+            (false, _) => "old prices",
+        });
+    }
+    assert_eq!(styles.len(), 6, "{styles:?}");
+}
+
+#[test]
+fn the_pack_shots_of_a_brand_differ_in_more_than_a_word() {
+    let fonts = Fonts::load().expect("the built-in fonts are fonts");
+    let assortment = Assortment::new(1, &fonts);
+    let brands = assortment
+        .products
+        .chunk_by(|one, next| one.brand.name == next.brand.name);
+    // Every sixth brand: that gives each shape of pack once or twice.
+    for brand in brands.step_by(6) {
+        let shot = |product| {
+            let png = pack_shot::png(product, &fonts).expect("encodes");
+            image::load_from_memory(&png).expect("a picture").into_rgb8()
+        };
+        let [one, other] = [&brand[1], &brand[2]].map(shot);
+        let pixels = one.pixels().zip(other.pixels());
+        let differing = pixels.filter(|(one, other)| (0..3).any(|at| one[at].abs_diff(other[at]) > 20));
+        let part = differing.count() as f64 / one.pixels().len() as f64;
+        assert!(part > 0.15, "{}: {part}", brand[0].brand.name);
+    }
+}

@@ -51,9 +51,18 @@ fn a_set_has_the_customers_files_and_a_folder_for_each_visit() {
     assert_eq!((summary.visits, summary.photos.photos as usize), (2, photos));
     assert_eq!(
         two.len(),
-        6 + 2 + 2 * photos,
-        "files, truths of visits, and photos with their truths"
+        7 + 2 + 2 * photos + 247,
+        "files, truths of visits, photos with their truths, and pack shots"
     );
+    let labels: Boxes = serde_json::from_slice(&two["truth.json"]).expect("boxes");
+    assert_eq!(labels.len(), photos);
+    for (photo, labels) in &labels {
+        assert!(two.contains_key(photo), "{photo}");
+        for pack in labels.objects.iter().filter(|label| label.class == "product") {
+            let sku = pack.sku.clone().flatten().expect("a pack has a product");
+            assert!(two.contains_key(&pack_shot::path(&sku)), "{sku}");
+        }
+    }
 
     let (_, one) = render("one", 1);
     let visit = |files: &BTreeMap<String, Vec<u8>>| -> Vec<_> {
@@ -75,12 +84,13 @@ fn a_set_has_the_customers_files_and_a_folder_for_each_visit() {
     };
     assert_eq!(
         columns,
-        "sku,gtin,name,brand,manufacturer,category,size,width_mm,height_mm,own,aliases,pictures"
+        "sku,gtin,name,brand,manufacturer,category,size,width_mm,height_mm,own,aliases,picture"
     );
     assert!(
         holmara.starts_with("10000,2000000100005,Holmara 375 g,Holmara,Holmara Foods,Cereals,375 g,"),
         "{holmara}"
     );
+    assert!(holmara.ends_with(",pictures/10000.png"), "{holmara}");
     assert_eq!(text("stores.csv").lines().count(), 3);
     assert_eq!(
         first("must_stock.csv")[0],

@@ -130,6 +130,30 @@ fn the_latest_report_is_scored_by_what_it_tells_the_rep() {
 }
 
 #[test]
+fn a_question_finds_a_missing_product_and_claims_nothing_of_a_present_one() {
+    let mut truth = truth();
+    let facing = json!({"sku": "3", "planogram": "A", "row": 0, "order": 0, "views": []});
+    truth
+        .facings
+        .push(serde_json::from_value(facing).expect("a facing"));
+    let mut report = report(1, json!([]));
+    let question = |sku| json!({"id": sku, "sku": sku, "name": "", "text": "", "places": []});
+    report["questions"] = json!(["1", "3", "4"].map(question));
+    let mut score = VisitScore::default();
+    score.add(&truth, &serde_json::from_value(report).expect("a report"));
+    let Questions {
+        missing,
+        present,
+        elsewhere,
+    } = score.questions;
+    assert_eq!((missing, present, elsewhere), (1, 1, 1));
+    assert_eq!(
+        (score.all_actions.precision, score.all_actions.recall),
+        (Some(1.0), Some(1.0 / 3.0))
+    );
+}
+
+#[test]
 fn a_share_that_is_off_by_exactly_two_points_is_close() {
     let share = |brand: &str, facings| Share {
         category: "Tea".to_owned(),
