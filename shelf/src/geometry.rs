@@ -74,6 +74,20 @@ impl Area {
         (self.left.midpoint(self.right), self.top.midpoint(self.bottom))
     }
 
+    /// The width and height that both rectangles share. Each is negative if there is that much space between them.
+    pub fn shared(self, other: Area) -> [f64; 2] {
+        [
+            f64::from(self.right.min(other.right)) - f64::from(self.left.max(other.left)),
+            f64::from(self.bottom.min(other.bottom)) - f64::from(self.top.max(other.top)),
+        ]
+    }
+
+    /// The fraction of this rectangle that `other` covers, 0 to 1.
+    pub fn covered_by(self, other: Area) -> f64 {
+        let [width, height] = self.shared(other).map(|side| side.max(0.0));
+        width * height / (f64::from(self.width()) * f64::from(self.height())).max(1.0)
+    }
+
     /// The smallest rectangle that contains both.
     #[must_use]
     pub fn union(self, other: Area) -> Area {

@@ -1,10 +1,9 @@
 //! Decides whether a rep should take a photo again. Start with [`faults`].
 
 use super::edges::Edges;
-use super::row::Row;
 use super::scene::Scene;
 use crate::seen::Photo;
-use crate::shelf::Fault;
+use crate::shelf::{Fault, Shelf};
 
 /// Minimum sharpness of a usable photo. On rendered photos with increasing blur, `shelf-text` read 94 % of the words at
 /// a sharpness of 0.29, but only 46 % at 0.21.
@@ -19,23 +18,25 @@ const PACKS_LEAST: usize = 3;
 /// edges. The fraction is small because a row of cans needs much less height than a row of bottles.
 const FIRST_ROW: f64 = 0.5;
 
-/// What is wrong with a photo that shows these rows. Without the photo's measurements, only
-/// [`Fault::NoShelf`] can be found.
-pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, rows: &[Row<'_>]) -> Vec<Fault> {
+/// What is wrong with a photo. Without the photo's measurements, only [`Fault::NoShelf`] can be found.
+pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, shelf: &Shelf) -> Vec<Fault> {
     let is = |fault: Fault, is_so: bool| is_so.then_some(fault);
     let measured = photo.map(|photo| {
+        // Real photos nearly always cut off some packs.
+        let is_cropped = if scene.packs.is_empty() {
+            photo.height > 0 && is_cropped(&scene.edges, shelf, f64::from(photo.height))
+        } else {
+            is_mostly_cut(scene, photo.height)
+        };
         [
             is(Fault::Blurred, photo.sharpness < SHARPNESS_LEAST),
             is(Fault::Dark, photo.brightness < BRIGHTNESS_LEAST),
             is(Fault::Glare, photo.glare > GLARE_MOST),
-            is(
-                Fault::Cropped,
-                photo.height > 0 && is_cropped(&scene.edges, rows, f64::from(photo.height)),
-            ),
+            is(Fault::Cropped, is_cropped),
         ]
     });
     // A photo of a poster needs no shelf.
-    let has_nothing = scene.displays.is_empty() && rows.iter().all(Row::is_empty);
+    let has_nothing = shelf.displays.is_empty() && shelf.places().next().is_none();
     let no_shelf = is(Fault::NoShelf, has_nothing);
     measured
         .into_iter()
@@ -45,9 +46,21 @@ pub fn faults(photo: Option<&Photo>, scene: &Scene<'_>, rows: &[Row<'_>]) -> Vec
         .collect()
 }
 
+/// True if the photo's top and bottom cut off most of the packs that a detector has found.
+fn is_mostly_cut(scene: &Scene<'_>, height: u32) -> bool {
+    let cut = scene.packs.iter().filter(|pack| {
+        let area = pack.object.area;
+        pack.is_cut
+            && f64::from(area.top).min(f64::from(height) - f64::from(area.bottom))
+                <= 0.1 * f64::from(area.height())
+    });
+    let cut = cut.count();
+    cut >= PACKS_LEAST && 3 * cut > 2 * scene.packs.len()
+}
+
 /// True if the photo's border cuts off the top or the bottom row. A row counts as cut off if its visible height is too
 /// small compared with the other rows.
-fn is_cropped(edges: &Edges, rows: &[Row<'_>], height: f64) -> bool {
+fn is_cropped(edges: &Edges, shelf: &Shelf, height: f64) -> bool {
     let levels = edges.levels();
     let (Some(top), Some(bottom)) = (levels.first(), levels.last()) else {
         return false;
@@ -59,7 +72,14 @@ fn is_cropped(edges: &Edges, rows: &[Row<'_>], height: f64) -> bool {
     else {
         return false;
     };
-    let has_packs = |row: usize| rows.get(row).is_some_and(|row| row.packs.len() >= PACKS_LEAST);
+    let has_packs = |row: usize| {
+        shelf
+            .facings
+            .iter()
+            .filter(|pack| pack.row as usize == row)
+            .count()
+            >= PACKS_LEAST
+    };
     let ends_below_top = has_packs(0) && *top < FIRST_ROW * lowest;
     let ends_above_bottom = has_packs(levels.len()) && height - bottom < lowest;
     ends_below_top || ends_above_bottom

@@ -11,6 +11,8 @@ use super::index::Name;
 use super::pack::Pack;
 use super::row::{Habits, Row, UNREAD};
 use super::tilt::Spot;
+use crate::geometry::Area;
+use crate::shelf::Facing;
 
 /// Minimum width of a gap, as a fraction of a pack's width. `GAP` applies above a tag or within a group.
 /// `GAP_BETWEEN_PRODUCTS` applies between different products, where shelves are often filled loosely.
@@ -22,6 +24,10 @@ const EMPTY: f64 = 0.01;
 const UNREAD_MAX: f64 = 3.0;
 /// The prior for the rate of missed words, as pseudo-counts: words in total, and missed words.
 const WORDS_BEFORE: (f64, f64) = (100.0, 1.0);
+/// Boxes are not exact: a pack may reach into a gap by this fraction of the smaller width.
+const SLACK: f64 = 0.2;
+/// A gap of which packs leave no more than this fraction was a mistake.
+const LEFT_LEAST: f64 = 0.4;
 
 /// A place where a product is missing.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -30,6 +36,25 @@ pub struct Hole {
     pub right: f64,
     /// The shelf tag that belongs to this gap, as an index into the row's tags.
     pub tag: Option<usize>,
+    /// The box of a detector that has found the gap.
+    pub boxed: Option<Area>,
+}
+
+/// Narrows a gap until no pack reaches into it; `None` if too little of it is left.
+pub fn without_packs(gap: Area, facings: &[Facing]) -> Option<Area> {
+    let mut free = gap;
+    for pack in facings.iter().map(|facing| facing.area) {
+        let [width, height] = free.shared(pack);
+        let is_level = height > 0.5 * f64::from(pack.height().min(free.height()));
+        if is_level && width > SLACK * f64::from(pack.width().min(free.width())) {
+            if pack.centre().0 < free.centre().0 {
+                free.left = pack.right;
+            } else {
+                free.right = pack.left;
+            }
+        }
+    }
+    (f64::from(free.width()) > LEFT_LEAST * f64::from(gap.width())).then_some(free)
 }
 
 /// A place where no words were read.
@@ -90,12 +115,13 @@ impl<'a> Row<'a> {
         if let (Some(left), Some(right), Some(pack)) = (free.0, free.1, after)
             && groups().any(|group| group.packs.start < next && next < group.packs.end)
         {
-            let is_seen = pack.is_boxed || pack.is_cut || self.packs[next - 1].is_cut;
+            let is_seen = pack.is_boxed() || pack.is_cut || self.packs[next - 1].is_cut;
             let is_free = !is_seen && right - left >= GAP * pack.spot.width();
             let hole = Hole {
                 left,
                 right,
                 tag: pack.tag,
+                boxed: None,
             };
             return Vec::from_iter(is_free.then_some(Free { hole, group: after }));
         }
@@ -126,7 +152,7 @@ impl<'a> Row<'a> {
     fn free_end(&self, group: &Group, side: f64, free: (Option<f64>, Option<f64>)) -> Option<Hole> {
         let pack = self.packs[group.packs.clone()]
             .first()
-            .filter(|pack| !pack.is_boxed)?;
+            .filter(|pack| !pack.is_boxed())?;
         let width = pack.spot.width();
         let room = free.1.unwrap_or(self.sides.1) - free.0.unwrap_or(self.sides.0);
         let places = (2.0 * side * self.off_centre(group)?)
@@ -140,6 +166,7 @@ impl<'a> Row<'a> {
             left,
             right,
             tag: group.tag,
+            boxed: None,
         })
     }
 
@@ -168,6 +195,7 @@ impl<'a> Row<'a> {
                 left,
                 right,
                 tag: Some(*number),
+                boxed: None,
             })
         };
         tags.iter().enumerate().filter_map(hole).collect()
@@ -183,11 +211,14 @@ fn hole_between<'p, 'a>(
 ) -> Option<Free<'p, 'a>> {
     let (left, right) = (free.0?, free.1?);
     let width = before.spot.width().min(after.spot.width());
-    let is_known = [before, after].iter().all(|pack| !pack.is_cut && !pack.is_boxed);
+    let is_known = [before, after]
+        .iter()
+        .all(|pack| !pack.is_cut && !pack.is_boxed());
     let hole = Hole {
         left,
         right,
         tag: None,
+        boxed: None,
     };
     (is_known && right - left >= GAP_BETWEEN_PRODUCTS * width).then_some(Free { hole, group: None })
 }

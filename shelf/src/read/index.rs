@@ -4,10 +4,12 @@
 //! a phrase that identifies by itself must have been read: a brand, an alias, or the name of a product without a brand.
 //! Then the other words decide between the products of the brand.
 
+mod fit;
 mod name;
 
 pub use name::Name;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::dictionary::{Dictionary, TermId};
@@ -29,6 +31,10 @@ pub struct Index {
     marks_with: Lists,
     /// For each term: indexes of the titles that contain it outside their identifying phrase (`Mark`).
     titles_with: Lists,
+    /// The numbers under the barcodes, each with its index into [`Catalogue::products`]. Sorted.
+    barcodes: Vec<(u64, u32)>,
+    /// How many products each category has.
+    categories: BTreeMap<String, u32>,
 }
 
 /// A phrase that identifies products by itself: a brand, an alias, or the name of a product without a brand.
@@ -89,7 +95,15 @@ impl Index {
         }
         let titles_with = Lists::new(contained, dictionary.len());
         let marks_with = rarest(&marks, dictionary.len());
+        let (mut barcodes, mut categories) = (Vec::new(), BTreeMap::new());
+        for (number, product) in (0..).zip(&catalogue.products) {
+            barcodes.extend(product.gtin.parse().ok().map(|gtin: u64| (gtin, number)));
+            *categories.entry(product.category.clone()).or_default() += 1;
+        }
+        barcodes.sort_unstable();
         Index {
+            barcodes,
+            categories,
             catalogue,
             dictionary,
             marks,
@@ -102,6 +116,12 @@ impl Index {
     /// The catalogue itself.
     pub fn catalogue(&self) -> &Catalogue {
         &self.catalogue
+    }
+
+    /// The fraction of the catalogue's products that are in this category.
+    pub(crate) fn share_of(&self, category: &str) -> f64 {
+        let products = self.categories.get(category).copied().unwrap_or(0);
+        f64::from(products) / self.catalogue.products.len().max(1) as f64
     }
 
     /// Looks up the terms of a line of text.

@@ -4,6 +4,7 @@ use strsim::normalized_levenshtein;
 
 use super::index::{Name, Read};
 use super::tilt::Spot;
+use crate::geometry::Area;
 
 /// If a pack is identified with less confidence than this, in percent, it may take its neighbours' product instead.
 const DOUBTFUL: u8 = 80;
@@ -18,7 +19,8 @@ pub struct Pack<'a> {
     /// The pack's box if a detector has found it. Otherwise the box around its words, which is later widened to the
     /// pack's likely width.
     pub spot: Spot,
-    pub is_boxed: bool,
+    /// The detector's box on the photo, and whether it reaches the photo's edge.
+    pub boxed: Option<(Area, bool)>,
     /// True if the photo's left or right side may cut off some of the words.
     pub is_cut: bool,
     pub words: Vec<Read>,
@@ -28,10 +30,15 @@ pub struct Pack<'a> {
 }
 
 impl Pack<'_> {
+    /// True if a detector has found the pack.
+    pub fn is_boxed(&self) -> bool {
+        self.boxed.is_some()
+    }
+
     /// The box of the whole pack, in a row between the heights `ceiling` and `floor`. If only the pack's words were
     /// found, the box is estimated and reaches down to `floor`.
     pub fn whole(&self, ceiling: Option<f64>, floor: Option<f64>) -> Spot {
-        if self.is_boxed {
+        if self.is_boxed() {
             return self.spot;
         }
         let bottom = floor

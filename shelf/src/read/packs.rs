@@ -86,7 +86,7 @@ fn pack<'a>(lines: Vec<Line>) -> Option<Pack<'a>> {
     let name = Name::default();
     words.iter().any(is_word).then_some(Pack {
         spot,
-        is_boxed: false,
+        boxed: None,
         is_cut,
         words,
         name,

@@ -3,21 +3,29 @@
 use crate::price::Price;
 
 /// Signs and short names of currencies that stand before or after a price.
-const CURRENCIES: [&str; 12] = [
-    "€", "$", "£", "¥", "eur", "usd", "gbp", "chf", "fr.", "pln", "zł", "kr",
+const CURRENCIES: [&str; 15] = [
+    "€", "$", "£", "eur", "usd", "gbp", "chf", "fr.", "pln", "zł", "kr", "kč", "฿", "元", "lei",
 ];
+/// Signs of currencies without cents. A number with one of them is whole.
+const WHOLE_CURRENCIES: [&str; 5] = ["¥", "￥", "円", "₩", "원"];
 /// Words between the number of packs and their price, such as in `2 for 5`.
 const FOR: [&str; 6] = ["for", "für", "fur", "pour", "por", "per"];
+/// What marks the price of a kilogram, a litre or the like, without spaces.
+const PER_UNIT: [&str; 9] = ["/kg", "/l", "/100", "/oz", "kg=", "l=", "g=", "per", "当"];
+/// Maximum number of digits of a price. Longer numbers are codes.
+const DIGITS_MAX: usize = 5;
 
 /// A text that may be on a price tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Print {
-    /// `12,90`, `4.25` or `€ 3,49`.
+    /// `12,90`, `€ 3,49`, `12,-` or `¥198`.
     Price(Price),
     /// `2 for 5`: a tag, but not the price of one pack.
     Offer,
-    /// `1299`: a price whose cents are printed smaller, or another number of three or four digits.
-    Digits(Price),
+    /// `1299`: a whole price, a price whose cents are printed smaller, or another number.
+    Digits(u32),
+    /// `1,280`: a whole price, or a number with three decimals.
+    Thousands(u32),
 }
 
 impl Print {
@@ -25,10 +33,11 @@ impl Print {
     /// neither.
     pub fn of(text: &str) -> Option<Print> {
         let lower = text.to_lowercase();
-        let mut bare = lower.trim().trim_end_matches('*');
-        for currency in CURRENCIES {
-            bare = bare.strip_prefix(currency).unwrap_or(bare).trim_start();
-            bare = bare.strip_suffix(currency).unwrap_or(bare).trim_end();
+        let bare = without(&lower, &CURRENCIES);
+        let whole = without(bare, &WHOLE_CURRENCIES);
+        if whole != bare {
+            let units = || integer(whole).map(|units| Price(100 * units));
+            return decimal(whole).or_else(units).map(Print::Price);
         }
         let words: Vec<&str> = bare.split_whitespace().collect();
         match words.as_slice() {
@@ -36,14 +45,46 @@ impl Print {
                 (is_count(price) || decimal(price).is_some()).then_some(Print::Offer)
             }
             [price] => decimal(price).map(Print::Price).or_else(|| digits(price)),
-            // Text recognition may see a space before or after the decimal separator.
-            [whole, cents] if whole.ends_with(['.', ',']) || cents.starts_with(['.', ',']) => {
-                decimal(&format!("{whole}{cents}")).map(Print::Price)
-            }
-            [whole, cents] if cents.len() == 2 && is_count(whole) => digits(&format!("{whole}{cents}")),
+            // Text recognition may see a space before or after the decimal separator, or before raised cents.
+            [whole, cents] => Print::with_cents(whole, cents),
             _ => None,
         }
     }
+
+    /// The price of a whole number and its cents, which were read apart.
+    pub fn with_cents(whole: &str, cents: &str) -> Option<Print> {
+        let [whole, cents] = [whole, cents].map(str::to_lowercase);
+        let whole = without(&whole, &CURRENCIES).trim_end_matches(['.', ',']);
+        let cents = without(&cents, &CURRENCIES).trim_start_matches(['.', ',']);
+        let has_digits = [whole, cents].map(|part| part.contains(|c: char| c.is_ascii_digit() || c == '-'));
+        let price = decimal(&format!("{whole}.{cents}")).filter(|_| has_digits == [true; 2]);
+        price.map(Print::Price)
+    }
+}
+
+/// True for a text such as `€/kg` or `1 l =`.
+pub fn is_per_unit(text: &str) -> bool {
+    let text = text.to_lowercase().replace(' ', "");
+    PER_UNIT.iter().any(|mark| text.contains(mark))
+}
+
+/// True for a short text that is mostly digits, and neither a percentage nor an amount.
+pub fn may_be_price(text: &str) -> bool {
+    let (digits, all) = (
+        text.matches(|c: char| c.is_ascii_digit()).count(),
+        text.chars().count(),
+    );
+    (1..=DIGITS_MAX).contains(&digits) && 2 * digits >= all && !text.ends_with(['%', 'g', 'l', 'G', 'L'])
+}
+
+/// The text without these signs at its ends.
+fn without<'a>(text: &'a str, signs: &[&str]) -> &'a str {
+    signs
+        .iter()
+        .fold(text.trim().trim_end_matches('*'), |bare, sign| {
+            let bare = bare.strip_prefix(sign).unwrap_or(bare);
+            bare.strip_suffix(sign).unwrap_or(bare).trim()
+        })
 }
 
 /// True for one or two digits.
@@ -53,7 +94,7 @@ fn is_count(text: &str) -> bool {
 
 /// A number with two decimals, or with a dash instead of them.
 fn decimal(text: &str) -> Option<Price> {
-    let (whole, cents) = text.split_once(['.', ','])?;
+    let (whole, cents) = text.split_once(['.', ',', '€'])?;
     let cents = if matches!(cents, "-" | "–" | "—") {
         "00"
     } else {
@@ -65,9 +106,25 @@ fn decimal(text: &str) -> Option<Price> {
 }
 
 fn digits(text: &str) -> Option<Print> {
-    let is_price = (3..=4).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
-    let (whole, cents) = text.split_at_checked(text.len().checked_sub(2)?)?;
-    number(whole, cents).filter(|_| is_price).map(Print::Digits)
+    let number = integer(text)?;
+    match text.as_bytes() {
+        // No whole price begins with 0.
+        [b'0', _, _] => Some(Print::Price(Price(number))),
+        [b'0', ..] => None,
+        // A separator of thousands: there are no cents.
+        [.., b'.' | b',', _, _, _] => Some(Print::Thousands(number)),
+        _ => Some(Print::Digits(number)),
+    }
+}
+
+/// A number such as `198` or `1,280`.
+fn integer(text: &str) -> Option<u32> {
+    let digits = match text.split_once(['.', ',']) {
+        Some((thousands, rest)) if is_count(thousands) && rest.len() == 3 => format!("{thousands}{rest}"),
+        _ => text.to_owned(),
+    };
+    let is_number = digits.len() <= DIGITS_MAX && digits.bytes().all(|byte| byte.is_ascii_digit());
+    digits.parse().ok().filter(|_| is_number)
 }
 
 /// The price with these digits. Text recognition mixes up some letters and digits.
@@ -100,8 +157,19 @@ mod tests {
             ("4, 25", price(425)),
             ("2 for 5", Some(Print::Offer)),
             ("3 für 4,99 €", Some(Print::Offer)),
-            ("1299", Some(Print::Digits(Price(1299)))),
-            ("12 99", Some(Print::Digits(Price(1299)))),
+            ("1299", Some(Print::Digits(1299))),
+            ("12", Some(Print::Digits(12))),
+            ("1,280", Some(Print::Thousands(1280))),
+            ("12 99", price(1299)),
+            ("099", price(99)),
+            ("1€99", price(199)),
+            ("12,-", price(1200)),
+            ("¥198", price(19800)),
+            ("1,280円", price(128_000)),
+            ("-30%", None),
+            ("0,750", None),
+            ("10 ml", None),
+            ("3,98 €/kg", None),
             ("0,75 l", None),
             ("3,5 %", None),
             ("1,5", None),
@@ -109,7 +177,6 @@ mod tests {
             ("24.12.2026", None),
             ("4006381333931", None),
             ("OO.OO", None),
-            ("12", None),
             ("KORVIN", None),
             ("", None),
             ("€", None),

@@ -6,8 +6,8 @@ use super::edges::median;
 use super::groups::{Group, Tags, groups};
 use super::holes::Hole;
 use super::index::Name;
+use super::label::Label;
 use super::pack::Pack;
-use super::scene::Label;
 use super::tilt::Spot;
 
 /// Minimum confidence in a product that was recognised on at least two packs of a group, in percent.
@@ -35,6 +35,9 @@ pub struct Row<'a> {
     pub holes: Vec<Hole>,
     /// The photo's left and right side.
     pub sides: (f64, f64),
+    /// The heights between which the row's packs stand. Each is `None` if the photo does not show it.
+    pub ceiling: Option<f64>,
+    pub floor: Option<f64>,
     /// What [`Row::leave_out_cut`] has taken out of `packs` and `tags`.
     pub cut_packs: Vec<Pack<'a>>,
     pub cut_tags: Vec<Label>,
@@ -70,8 +73,8 @@ impl Habits {
 
 fn text_part(rows: &[Row<'_>]) -> f64 {
     let pairs = rows.iter().flat_map(|row| row.packs.windows(2));
-    let equal =
-        pairs.filter(|pair| pair[0].name.product.is_some() && pair[0].equals(&pair[1]) && !pair[0].is_boxed);
+    let equal = pairs
+        .filter(|pair| pair[0].name.product.is_some() && pair[0].equals(&pair[1]) && !pair[0].is_boxed());
     let part = |pair: &[Pack<'_>]| pair[0].spot.width() / (pair[1].spot.x() - pair[0].spot.x()).max(1.0);
     median(equal.map(part)).map_or(TEXT_PART, |part| part.clamp(0.3, 1.0))
 }
@@ -160,7 +163,7 @@ impl Row<'_> {
         for pack in self
             .packs
             .iter_mut()
-            .filter(|pack| !pack.is_boxed && !pack.is_cut)
+            .filter(|pack| !pack.is_boxed() && !pack.is_cut)
         {
             pack.widen(pack.spot.width() / text_part);
         }
@@ -170,7 +173,7 @@ impl Row<'_> {
         for pack in self
             .packs
             .iter_mut()
-            .filter(|pack| !pack.is_boxed && pack.name.brand.is_none())
+            .filter(|pack| !pack.is_boxed() && pack.name.brand.is_none())
         {
             pack.widen(pack.spot.width().max(usual));
         }
@@ -226,7 +229,7 @@ impl Row<'_> {
                 (false, true) => leader.confidence.min(UNREAD),
             };
             pack.name = Name { confidence, ..leader };
-            if let Some(width) = width.filter(|_| !pack.is_boxed && !pack.is_cut) {
+            if let Some(width) = width.filter(|_| !pack.is_boxed() && !pack.is_cut) {
                 pack.widen(width);
             }
         }
@@ -237,7 +240,7 @@ impl Row<'_> {
         let centres: Vec<f64> = self.packs.iter().map(|pack| pack.spot.x()).collect();
         for at in 1..self.packs.len() {
             let (left, right) = (&self.packs[at - 1], &self.packs[at]);
-            if left.spot.right > right.spot.left && !left.is_boxed && !right.is_boxed {
+            if left.spot.right > right.spot.left && !left.is_boxed() && !right.is_boxed() {
                 let middle = f64::midpoint(left.spot.right, right.spot.left);
                 let middle = middle.max(centres[at - 1]).min(centres[at]);
                 self.packs[at - 1].spot.right = middle;

@@ -64,6 +64,18 @@ pub fn terms(text: &str) -> Vec<Term> {
     terms
 }
 
+/// The last weight or volume in a text, such as `Chips 180 g`: its thousandths, and its unit.
+pub fn amount_in(text: &str) -> Option<(f64, String)> {
+    terms(text)
+        .iter()
+        .rev()
+        .filter(|term| term.is_amount)
+        .find_map(|term| {
+            let (number, unit) = term.text.split_at(term.text.find(char::is_alphabetic)?);
+            Some((number.parse().ok()?, unit.to_owned()))
+        })
+}
+
 /// The text's words in small letters without accents. Points and commas stay only within numbers, as points.
 fn split(text: &str) -> Vec<String> {
     let text: Cow<'_, str> = match text.is_ascii() {

@@ -1,17 +1,20 @@
 //! Reads photos of made-up shelves and compares the result with what is on them.
 
+mod boxes;
+mod prices;
 mod score;
 mod shop;
 
 use score::Score;
-use shop::{Dice, Truth};
-pub use shop::{Noise, Shop};
+use shop::Truth;
+pub use shop::{Dice, Noise, Shop};
 
 use super::*;
 use crate::catalogue::{Catalogue, Product};
 use crate::geometry::Area;
 use crate::price::Price;
 use crate::seen::{Object, Photo, Word};
+use crate::shelf::Facing;
 
 /// What a good recogniser gets wrong on a photo that was taken almost from the front.
 pub const USUAL: Noise = Noise {

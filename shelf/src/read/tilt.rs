@@ -152,8 +152,13 @@ impl Spot {
 
     /// True if the two rectangles overlap horizontally by at least half of the smaller width, at whatever heights.
     pub fn shares_column(&self, other: &Spot) -> bool {
-        let both = self.right.min(other.right) - self.left.max(other.left);
+        let both = -self.space_to(other);
         both > 0.0 && both >= self.width().min(other.width()) / 2.0
+    }
+
+    /// The horizontal space between two rectangles; negative if they overlap.
+    pub fn space_to(&self, other: &Spot) -> f64 {
+        self.left.max(other.left) - self.right.min(other.right)
     }
 
     #[must_use]

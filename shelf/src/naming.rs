@@ -1,0 +1,290 @@
+//! Decides which product each pack is, if the recogniser has compared how packs look. Start with [`Naming::name`].
+//!
+//! 1. **Pictures.** The scores of a pack, of the equal packs on its photo and of its views on other photos are averaged.
+//! 2. **Words** on any of these packs change the odds, and may propose a product without a picture.
+//! 3. **The rest** builds on what all packs are after that: the tag, the size, the neighbours, the planogram.
+//!
+//! Evidence adds up as logarithms of odds: see [`weights`]. A pack gets a name once it is likelier than not.
+
+mod belief;
+mod context;
+mod size;
+mod tags;
+#[cfg(test)]
+mod tests;
+mod weights;
+mod words;
+
+use std::collections::BTreeMap;
+
+use jiff::civil::Date;
+
+use belief::Belief;
+use context::{Context, Plan};
+use weights::*;
+use words::Words;
+
+use crate::catalogue::{Product, Store};
+use crate::read::{Index, Read};
+use crate::report::rules::Rules;
+use crate::seen::Object;
+use crate::shelf::{Candidate, Facing, Place, Shelf};
+
+/// Maximum number of products that are considered for one pack.
+const CANDIDATES_MAX: usize = 10;
+/// Maximum number of other packs, and of other photos, that count as views of one pack.
+const VIEWS_MAX: usize = 12;
+/// Packs have the same height if the smaller has at least this fraction of the larger's.
+const SAME_HEIGHT: f64 = 0.8;
+
+/// What was recorded of the packs and tags of one photo. It is empty if the packs were named in another way.
+#[derive(Default)]
+pub struct Clues<'a> {
+    /// One for each of [`Shelf::facings`].
+    pub packs: Vec<Look<'a>>,
+    /// The words on each of [`Shelf::tags`].
+    pub tags: Vec<Vec<Read>>,
+    /// True if the packs were compared with the catalogue's pictures.
+    pub has_gallery: bool,
+}
+
+/// What was recorded of one pack.
+pub struct Look<'a> {
+    pub object: &'a Object,
+    pub words: Vec<Read>,
+}
+
+/// The evidence about the packs of a visit.
+pub struct Naming<'a> {
+    index: &'a Index,
+    photos: Vec<Photo<'a>>,
+    /// `None` if there is nothing to name.
+    store: Option<(Rules<'a>, Plan<'a>)>,
+}
+
+/// The evidence on one photo. `pictures` and `words` have one entry for each pack.
+struct Photo<'a> {
+    clues: &'a Clues<'a>,
+    pictures: Vec<Belief<'a>>,
+    words: Vec<Words<'a>>,
+    tags: Vec<Words<'a>>,
+}
+
+/// A pack that shows what another one is: its photo, its index there, and its weight.
+type View = (usize, usize, f64);
+
+impl<'a> Naming<'a> {
+    /// `clues` has one entry for each photo of the visit.
+    pub fn new(clues: &'a [Clues<'a>], index: &'a Index, store: &Store, day: Date) -> Naming<'a> {
+        let catalogue = index.catalogue();
+        let picture = |look: &Look<'_>| {
+            let Object {
+                class,
+                confidence,
+                candidates,
+                ..
+            } = look.object;
+            let scores = candidates
+                .iter()
+                .take(CANDIDATES_MAX)
+                .map(|it| (&it.sku, it.score));
+            let scores = scores.chain([(class, *confidence)]);
+            Belief::new(scores.filter_map(|(sku, score)| Some((catalogue.product(sku)?, score))))
+        };
+        let photo = |clues: &'a Clues<'a>| Photo {
+            clues,
+            pictures: clues.packs.iter().map(picture).collect(),
+            words: clues
+                .packs
+                .iter()
+                .map(|look| Words::new(&look.words, index))
+                .collect(),
+            tags: clues.tags.iter().map(|words| Words::new(words, index)).collect(),
+        };
+        let photos: Vec<Photo<'a>> = clues.iter().map(photo).collect();
+        let pictured = photos
+            .iter()
+            .flat_map(|photo| &photo.pictures)
+            .flat_map(Belief::iter);
+        let worded = photos
+            .iter()
+            .flat_map(|photo| photo.words.iter().chain(&photo.tags));
+        let skus = pictured
+            .chain(worded.filter_map(|words| words.product))
+            .map(|(it, _)| it.sku.as_str());
+        let has_packs = clues.iter().any(|clues| !clues.packs.is_empty());
+        let store = has_packs.then(|| {
+            (
+                Rules::new(catalogue, store, day, skus),
+                Plan::of(catalogue, store),
+            )
+        });
+        Naming { index, photos, store }
+    }
+
+    /// Names the facings, and gives facings and gaps their tags. Facings that are marked as duplicates count as views
+    /// of one pack.
+    pub fn name(&self, shelves: &mut [Option<Shelf>]) {
+        let Some((rules, plan)) = &self.store else {
+            return;
+        };
+        let views = self.views(shelves);
+        for (at, (shelf, views)) in shelves.iter_mut().zip(&views).enumerate() {
+            let (photo, looks) = (&self.photos[at], &self.photos[at].clues.packs);
+            let Some(shelf) = shelf.as_mut().filter(|shelf| shelf.facings.len() == looks.len()) else {
+                continue;
+            };
+            let write = |shelf: &mut Shelf, beliefs: &[Belief<'_>]| {
+                for ((facing, belief), views) in shelf.facings.iter_mut().zip(beliefs).zip(views) {
+                    let read = views
+                        .iter()
+                        .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
+                    decide(facing, belief, read);
+                }
+                tags::assign(shelf, looks);
+            };
+            let seen: Vec<Belief<'_>> = views.iter().map(|views| self.seen(views)).collect();
+            write(shelf, &seen);
+            let mut beliefs = seen.clone();
+            let context = Context::new(&shelf.facings, looks, &seen);
+            for (pack, belief) in beliefs.iter_mut().enumerate() {
+                if let Some(tag) = shelf.facings[pack].tag.map(|tag| tag as usize) {
+                    let agrees = |product: &Product| rules.agrees(&product.sku, shelf.tags[tag].price?);
+                    photo.weigh_tag(belief, tag, agrees);
+                }
+                size::weigh(belief, pack, &shelf.facings, &seen);
+                belief.weigh(context.evidence(pack, self.index, plan));
+            }
+            write(shelf, &beliefs);
+        }
+    }
+
+    /// For each pack of each photo: the pack itself, the same pack on other photos, and the nearest packs of its group.
+    fn views(&self, shelves: &[Option<Shelf>]) -> Vec<Vec<Vec<View>>> {
+        let facings = |photo: usize| {
+            let facings = shelves[photo].iter().flat_map(|shelf| &shelf.facings);
+            facings.zip(&self.photos[photo].clues.packs).enumerate()
+        };
+        let counted = |photo: usize, pack: usize, facing: &Facing| {
+            let (photo, index) = (photo as u32, pack as u32);
+            facing.duplicate_of.unwrap_or(Place { photo, index })
+        };
+        let weight = |facing: &Facing| if facing.is_cut { CUT_VIEW } else { 1.0 };
+        let mut same: BTreeMap<Place, Vec<View>> = BTreeMap::new();
+        for photo in 0..shelves.len() {
+            for (pack, (facing, _)) in facings(photo) {
+                let view = (photo, pack, SECOND_VIEW * weight(facing));
+                same.entry(counted(photo, pack, facing)).or_default().push(view);
+            }
+        }
+        let views = |photo: usize, pack: usize, facing: &Facing, look: &Look<'_>| {
+            let group = facings(photo).filter(|(other, (theirs, their_look))| {
+                let is_equal = look.object.group.is_some() && look.object.group == their_look.object.group;
+                is_equal && *other != pack && is_same_height(facing, theirs)
+            });
+            let mut group: Vec<View> = group
+                .map(|(other, (it, _))| (photo, other, EQUAL_VIEW * weight(it)))
+                .collect();
+            group.sort_by_key(|(_, other, _)| other.abs_diff(pack));
+            group.truncate(VIEWS_MAX);
+            let second = same[&counted(photo, pack, facing)]
+                .iter()
+                .filter(|view| view.0 != photo);
+            let own = [(photo, pack, weight(facing))].into_iter();
+            own.chain(second.take(VIEWS_MAX).copied()).chain(group).collect()
+        };
+        let of_photo = |photo: usize| {
+            facings(photo)
+                .map(|(pack, (it, look))| views(photo, pack, it, look))
+                .collect()
+        };
+        (0..shelves.len()).map(of_photo).collect()
+    }
+
+    /// What a pack may be by the pictures and words of its views. The first view is the pack itself.
+    fn seen(&self, views: &[View]) -> Belief<'a> {
+        let pictures = views
+            .iter()
+            .map(|&(photo, pack, weight)| (&self.photos[photo].pictures[pack], weight));
+        let mut belief = Belief::mean(&pictures.collect::<Vec<_>>());
+        belief.truncate(CANDIDATES_MAX);
+        let count: f64 = views.iter().map(|view| view.2).sum();
+        belief.sharpen(1.0 + FURTHER_VIEWS * (1.0 - 1.0 / count.max(1.0)));
+        let read = views.iter().enumerate().map(|(at, &(photo, pack, _))| {
+            let photo = &self.photos[photo];
+            (photo, &photo.words[pack], if at == 0 { 1.0 } else { EQUAL_WORDS })
+        });
+        let read: Vec<_> = read.filter(|(_, words, _)| !words.is_empty()).collect();
+        for (photo, words, weight) in &read {
+            photo.propose(&mut belief, words, *weight);
+        }
+        // The same word on five equal packs is one piece of evidence, so only the strongest view counts.
+        belief.weigh(|product| {
+            let each = read
+                .iter()
+                .map(|(_, words, weight)| weight * words.evidence(product));
+            each.reduce(f64::max).unwrap_or(0.0)
+        });
+        belief
+    }
+}
+
+impl<'a> Photo<'a> {
+    /// Adds the product that the words name to what a pack may be. `factor` lessens its odds.
+    fn propose(&self, belief: &mut Belief<'a>, words: &Words<'a>, factor: f64) {
+        if let Some((product, odds)) = words.product {
+            let was_compared = self.clues.has_gallery && !product.pictures.is_empty();
+            belief.propose(
+                product,
+                factor * odds * if was_compared { UNLIKE_PICTURE } else { 1.0 },
+            );
+        }
+    }
+
+    /// Adds the evidence of a pack's tag. `agrees` says whether the tag has a product's agreed price.
+    fn weigh_tag(&self, belief: &mut Belief<'a>, tag: usize, agrees: impl Fn(&Product) -> Option<bool>) {
+        let words = &self.tags[tag];
+        self.propose(belief, words, TAG_NAME);
+        belief.weigh(|product| {
+            let is_coded = words.coded.is_some_and(|coded| coded.sku == product.sku);
+            let named = TAG_WORDS * words.evidence(product);
+            let price = agrees(product).map_or(0.0, |agrees| if agrees { AGREED_PRICE } else { OTHER_PRICE });
+            price + if is_coded { named.max(TAG_CODE) } else { named }
+        });
+    }
+}
+
+/// Writes what a pack is. `read` is the brand that words on it name, with the confidence in percent.
+fn decide(facing: &mut Facing, belief: &Belief<'_>, read: Option<(&str, u8)>) {
+    // No evidence makes a name certain.
+    let percent = |probability: f64| (100.0 * probability).round().min(99.0) as u8;
+    let candidate = |(product, probability): (&Product, f64)| Candidate {
+        sku: product.sku.clone(),
+        percent: percent(probability),
+    };
+    facing.candidates = belief.iter().map(candidate).collect();
+    let named = belief.best().filter(|(_, probability)| *probability > 0.5);
+    let brands = belief
+        .iter()
+        .map(|(it, _)| (it.brand.as_str(), belief.that(|other| other.brand == it.brand)));
+    let likely = brands
+        .filter(|(_, probability)| *probability > 0.5)
+        .map(|(brand, it)| (brand, percent(it)))
+        .next();
+    let (brand, confidence) = match named {
+        Some((product, probability)) => (product.brand.as_str(), percent(probability)),
+        None => read
+            .or(likely.filter(|(brand, _)| !brand.is_empty()))
+            .unwrap_or_default(),
+    };
+    facing.sku = named.map(|(product, _)| product.sku.clone());
+    facing.brand = Some(brand.to_owned()).filter(|brand| !brand.is_empty());
+    facing.confidence = confidence;
+}
+
+/// True if two packs may have the same height. Perspective changes heights from row to row, so only packs of one row
+/// can be told apart.
+fn is_same_height(one: &Facing, other: &Facing) -> bool {
+    let [ours, theirs] = [one, other].map(|facing| f64::from(facing.area.height()));
+    one.is_cut || other.is_cut || one.row != other.row || ours.min(theirs) >= SAME_HEIGHT * ours.max(theirs)
+}

@@ -1,0 +1,313 @@
+//! Names the packs of made-up shelves.
+
+use jiff::civil::date;
+
+use crate::catalogue::{Catalogue, Period, Place, Planogram, PriceRule, Product, Scope, Store};
+use crate::price::Price;
+use crate::read::tests::Dice;
+use crate::read::{self, Index};
+use crate::seen::{Match, Object, Seen, Word};
+use crate::shelf::Shelf;
+use crate::visit::{Outcome, Photo, Visit};
+
+/// Drinks of two brands, and soaps. `plum` has no picture, and the two colas have one design. The planogram has `lime`
+/// beside `tonic`.
+fn catalogue() -> Catalogue {
+    let product = |sku: &str, brand: &str, name: &str, size: &str, category: &str| Product {
+        sku: sku.into(),
+        brand: brand.into(),
+        name: format!("{brand} {name}"),
+        size: size.into(),
+        category: category.into(),
+        pictures: Vec::from_iter((sku != "plum").then(|| "ab12".into())),
+        gtin: if sku == "lime" { "4006381333931" } else { "" }.into(),
+        ..Product::default()
+    };
+    let drinks = ["lemon", "lime", "plum"].map(|sku| product(sku, "Korvin", sku, "", "drinks"));
+    let mut products = drinks.to_vec();
+    products.push(product("tonic", "Veldra", "Tonic", "", "drinks"));
+    products.push(product("cola-l", "Veldra", "Cola", "1,5 l", "drinks"));
+    products.push(product("cola-s", "Veldra", "Cola", "0,5 l", "drinks"));
+    products.extend((0..30).map(|at| product(&format!("soap{at}"), "Drumel", "Soap", "", "soaps")));
+    products.sort();
+    let price = |(sku, price): (&str, u32)| PriceRule {
+        scope: Scope::AllStores,
+        sku: sku.into(),
+        price: Price(price),
+        tolerance: Price(0),
+        currency: String::new(),
+        period: Period::default(),
+    };
+    let place = |(position, sku): (u32, &str)| Place {
+        bay: 1,
+        shelf: 1,
+        position,
+        sku: sku.into(),
+        facings: 1,
+    };
+    Catalogue {
+        products,
+        prices: [("lemon", 199), ("lime", 249)].map(price).into(),
+        planograms: vec![Planogram {
+            name: "drinks".into(),
+            places: [(1, "tonic"), (2, "lime")].map(place).into(),
+        }],
+        stores: vec![Store {
+            store: "planned".into(),
+            planograms: vec!["drinks".into()],
+            ..Store::default()
+        }],
+        ..Catalogue::default()
+    }
+}
+
+/// A photo of rows of packs. A pack is written as its clues: `lime=60` is a candidate with its score in percent, `#1`
+/// its group, `^140` its height, `_2,49` a word on a tag below it, and anything else a word on the pack. `gap` is a gap.
+fn photo(rows: &[&[&str]]) -> Seen {
+    let mut seen = Seen {
+        gallery: Some("ab12".into()),
+        ..Seen::default()
+    };
+    let object = |class: &str, area: [i32; 4]| Object {
+        class: class.into(),
+        confidence: 0.8,
+        area: area.into(),
+        ..Object::default()
+    };
+    for (row, packs) in (1..).zip(rows) {
+        for (at, clues) in (0..).zip(*packs) {
+            let (left, floor) = (100 * at + 50, 300 * row);
+            let mut pack = object(Object::PRODUCT, [left, floor - 200, left + 95, floor]);
+            let mut word = |text: &str, top: i32| {
+                let corners = [[10, 0], [80, 0], [80, 20], [10, 20]].map(|[x, y]| [left + x, top + y]);
+                let (text, confidence) = (text.into(), 0.9);
+                seen.words.push(Word {
+                    text,
+                    confidence,
+                    corners,
+                });
+            };
+            for clue in clues.split_whitespace() {
+                match (clue.split_once('='), clue.split_at(1)) {
+                    (Some((sku, percent)), _) => pack.candidates.push(Match {
+                        sku: sku.into(),
+                        score: percent.parse::<f64>().unwrap() / 100.0,
+                    }),
+                    (_, ("#", group)) => pack.group = group.parse().ok(),
+                    (_, ("^", height)) => pack.area.top = floor - height.parse::<i32>().unwrap(),
+                    (_, ("_", text)) => word(text, floor + 10),
+                    _ if clue == "gap" => pack.class = Object::GAP.into(),
+                    _ => word(clue, floor - 100),
+                }
+            }
+            seen.objects.push(pack);
+            if clues.contains('_') {
+                seen.objects
+                    .push(object(Object::TAG, [left + 5, floor + 2, left + 85, floor + 40]));
+            }
+        }
+    }
+    seen.photo = Some(crate::seen::Photo {
+        width: 100 * rows[0].len() as u32 + 100,
+        height: 300 * rows.len() as u32 + 100,
+        ..Default::default()
+    });
+    seen
+}
+
+fn visit(store: &str, photos: Vec<Seen>) -> Vec<Shelf> {
+    let photo = |(task, seen)| Photo {
+        job: 1,
+        task,
+        uri: format!("file:///{task}.jpg"),
+        outcome: Outcome::Seen(seen),
+    };
+    let visit = Visit {
+        name: "visit".into(),
+        store: store.into(),
+        day: date(2027, 1, 4),
+        photos: (0..).zip(photos).map(photo).collect(),
+        closed: true,
+        answers: Vec::new(),
+    };
+    let photos: Vec<&Photo> = visit.photos.iter().collect();
+    let (shelves, _) = read::visit(&visit, &photos, &Index::new(catalogue()));
+    shelves.into_iter().flatten().collect()
+}
+
+fn row(packs: &[&str]) -> Shelf {
+    visit("", vec![photo(&[packs])]).remove(0)
+}
+
+/// The product of each pack, or else its brand.
+fn names(shelf: &Shelf) -> String {
+    let names = shelf
+        .facings
+        .iter()
+        .map(|it| it.sku.as_deref().or(it.brand.as_deref()).unwrap_or("?"));
+    names.collect::<Vec<_>>().join(" ")
+}
+
+/// A pack whose picture leaves open which of two products it is.
+const OPEN: &str = "lemon=46 lime=42";
+
+fn open(clues: &str) -> String {
+    format!("{OPEN} {clues}")
+}
+
+#[test]
+fn a_pack_is_named_once_that_is_likelier_than_not() {
+    assert_eq!(names(&row(&["lemon=60 lime=20"])), "lemon");
+    assert_eq!(names(&row(&[OPEN])), "Korvin");
+    assert_eq!(names(&row(&["", "withdrawn=95"])), "? ?");
+    let unknown = row(&["lime=4 lemon=10"]);
+    let candidates = unknown.facings[0].candidates.iter().map(|it| it.sku.as_str());
+    assert_eq!(names(&unknown), "?");
+    assert!(candidates.eq(["lemon", "lime"]));
+}
+
+#[test]
+fn words_decide_between_candidates_also_for_equal_packs() {
+    assert_eq!(names(&row(&[&open("LIME")])), "lime");
+    assert_eq!(names(&row(&[&open("#1"), &open("#1 LIME")])), "lime lime");
+    assert_eq!(names(&row(&["lemon=60 VELDRA"])), "Veldra");
+    assert_eq!(
+        names(&row(&["lemon=20 KORVIN"])),
+        "Korvin",
+        "the brand has unlisted products too"
+    );
+}
+
+#[test]
+fn a_product_without_a_picture_is_named_by_its_words() {
+    assert_eq!(
+        names(&row(&["lemon=55 KORVIN PLUM #1", "lemon=55 #1"])),
+        "plum plum"
+    );
+    assert_eq!(names(&row(&["_KORVIN _PLUM"])), "plum");
+}
+
+#[test]
+fn the_tag_decides_an_open_pack_and_never_a_clear_one() {
+    for tag in ["_2,49", "_LIME", "_4006381333931"] {
+        assert_eq!(names(&row(&[&open(tag)])), "lime", "{tag}");
+    }
+    assert_eq!(names(&row(&["lemon=97 lime=1 _KORVIN _LIME _2,49"])), "lemon");
+}
+
+#[test]
+fn equal_packs_share_a_name_but_repeat_their_mistakes() {
+    assert_eq!(
+        names(&row(&["lime=80 #1", &open("#1"), "lime=80 #1"])),
+        "lime lime lime"
+    );
+    assert_eq!(names(&row(&["lime=95", OPEN, "lime=95"])), "lime lime lime");
+    let many = row(&["lemon=55 #1"; 12]);
+    assert!(
+        many.facings.iter().all(|it| (55..80).contains(&it.confidence)),
+        "{many:?}"
+    );
+    assert_eq!(names(&row(&["lemon=20 #1"; 6])), "? ? ? ? ? ?");
+}
+
+#[test]
+fn the_height_tells_two_sizes_of_one_design_apart() {
+    let [large, small] = ["^200", "^140"].map(|height| format!("cola-l=45 cola-s=45 #1 {height}"));
+    assert_eq!(names(&row(&[&large, &large, &small])), "cola-l cola-l cola-s");
+    assert_eq!(names(&row(&[&large, &large])), "Veldra Veldra");
+}
+
+#[test]
+fn a_product_of_the_photos_category_is_likelier() {
+    let shelf = row(&[
+        "tonic=95",
+        "tonic=95",
+        "cola-l=95",
+        "cola-l=95",
+        "soap1=48 lemon=40",
+    ]);
+    assert_eq!(shelf.facings[4].sku.as_deref(), Some("lemon"));
+}
+
+#[test]
+fn the_planogram_decides_an_open_pack_and_never_a_clear_one() {
+    let planned = |pack| names(&visit("planned", vec![photo(&[&["tonic=95", pack]])])[0]);
+    assert_eq!(planned(OPEN), "tonic lime");
+    assert_eq!(planned("lemon=80 lime=15"), "tonic lemon");
+}
+
+#[test]
+fn an_overlapping_photo_is_a_second_view_despite_unknown_and_wrong_packs() {
+    let soaps: Vec<String> = (0..12).map(|at| format!("soap{at}=90")).collect();
+    let soaps: Vec<&str> = soaps.iter().map(String::as_str).collect();
+    let first = photo(&[
+        &soaps[..6],
+        &soaps[6..],
+        &["", "", "tonic=90", OPEN, "", "cola-l=60"],
+    ]);
+    let second = photo(&[
+        &soaps[1..6],
+        &soaps[7..],
+        &["", "tonic=90", "lime=90", "", "cola-s=60"],
+    ]);
+    let shelves = visit("", vec![first, second]);
+    assert_eq!(shelves[0].facings[15].sku.as_deref(), Some("lime"));
+    let facings = shelves.iter().flat_map(|shelf| &shelf.facings);
+    assert_eq!(facings.filter(|it| it.duplicate_of.is_none()).count(), 18);
+}
+
+#[test]
+fn a_tag_is_for_the_pack_above_it_and_its_equals() {
+    let tags = |packs: &[&str]| -> Vec<Option<u32>> { row(packs).facings.iter().map(|it| it.tag).collect() };
+    let packs = ["lemon=90 _1,99", "", "lemon=90", "tonic=90", "#1", "#1 _3,49"];
+    assert_eq!(tags(&packs), [Some(0), None, Some(0), None, Some(1), Some(1)]);
+    let sold_out = row(&["lemon=90", "gap _2,49", "tonic=90 _3,49"]);
+    assert_eq!((sold_out.facings[0].tag, sold_out.gaps[0].tag), (None, Some(0)));
+}
+
+#[test]
+fn any_scores_give_sorted_probabilities_in_any_order_of_the_boxes() {
+    let clues = [
+        "lemon=60",
+        "lime=35",
+        "lime=1e300",
+        "tonic=-5",
+        "cola-l=NaN",
+        "cola-s=50",
+        "cola-l=100",
+        "soap1=0",
+        "#1",
+        "#2",
+        "^0",
+        "^-50",
+        "^120",
+        "KORVIN",
+        "PLUM",
+        "_2,49",
+        "_VELDRA",
+        "gap",
+    ];
+    let mut dice = Dice(1);
+    for round in 0..100 {
+        let mut pack = |_| [0; 3].map(|_| clues[dice.below(clues.len())]).join(" ");
+        let packs: Vec<String> = (0..12).map(&mut pack).collect();
+        let packs: Vec<&str> = packs.iter().map(String::as_str).collect();
+        let mut seen = photo(&[&packs[..6], &packs[6..]]);
+        let shelves = visit("planned", vec![seen.clone()]);
+        for facing in &shelves[0].facings {
+            let percents: Vec<u32> = facing.candidates.iter().map(|it| it.percent.into()).collect();
+            assert!(percents.is_sorted_by(|a, b| a >= b), "{facing:?}");
+            assert!(
+                percents.iter().sum::<u32>() <= 100 + percents.len() as u32 / 2,
+                "{facing:?}"
+            );
+            assert!(
+                facing.sku.is_none() || (50..100).contains(&facing.confidence),
+                "{facing:?}"
+            );
+        }
+        seen.objects.reverse();
+        seen.words.reverse();
+        assert_eq!(visit("planned", vec![seen]), shelves, "round {round}");
+    }
+}

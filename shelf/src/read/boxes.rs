@@ -1,0 +1,65 @@
+//! Reads a photo whose recogniser has compared how packs look. Start with [`shelf`].
+//!
+//! Such a recogniser finds packs, tags and gaps itself. So each of its boxes is one item, and nothing is added.
+
+use super::index::Index;
+use super::notation::Notation;
+use super::scene::{Scene, Text};
+use crate::naming::{Clues, Look};
+use crate::shelf::{Facing, Gap, Shelf, Tag};
+
+/// Adds the scene's packs, tags and gaps to `shelf`, and returns what names the packs. The facings have no names and
+/// no tags yet.
+pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: Notation) -> Clues<'a> {
+    let rails = scene.rails();
+    let (packs, others) = rails.rows().split_at(scene.packs.len());
+    let (gaps, tags) = others.split_at(scene.gaps.len());
+    let words = |texts: &[Text<'_>]| texts.iter().flat_map(|text| index.read(text.text)).collect();
+    let mut clues = Clues::default();
+    shelf.rows = rails.floors.len() as u32;
+    for (row, at) in in_order(packs, |at| scene.packs[at].spot.x()) {
+        let pack = &scene.packs[at];
+        shelf.facings.push(Facing {
+            area: pack.object.area,
+            row,
+            is_cut: pack.is_cut,
+            ..Facing::default()
+        });
+        clues.packs.push(Look {
+            object: pack.object,
+            words: words(&pack.texts),
+        });
+    }
+    for (row, at) in in_order(tags, |at| scene.tags[at].spot.x()) {
+        shelf.tags.push(Tag {
+            price: notation.price(scene.tags[at].print),
+            area: scene.tags[at].area,
+            row,
+            duplicate_of: None,
+        });
+        clues.tags.push(
+            scene
+                .tag_texts
+                .get(at)
+                .map_or_else(Vec::new, |texts| words(texts)),
+        );
+    }
+    let gap = |(row, at): (u32, usize)| Gap {
+        area: scene.gaps[at].object.area,
+        row,
+        tag: None,
+        duplicate_of: None,
+    };
+    shelf.gaps = in_order(gaps, |at| scene.gaps[at].spot.x())
+        .into_iter()
+        .map(gap)
+        .collect();
+    clues
+}
+
+/// The rows and indexes of items, sorted by row and then by `x`.
+fn in_order(rows: &[usize], x: impl Fn(usize) -> f64) -> Vec<(u32, usize)> {
+    let mut order: Vec<(u32, usize)> = rows.iter().map(|row| *row as u32).zip(0..).collect();
+    order.sort_by(|one, other| one.0.cmp(&other.0).then(x(one.1).total_cmp(&x(other.1))));
+    order
+}
