@@ -1,7 +1,8 @@
-//! Calls of the `Shelf` service: catalogues, reports of visits, and webhooks.
+//! Calls of the `Shelf` service: catalogues, reports of visits, learnt pictures, and webhooks.
 
 use bytes::Bytes;
 use rebound_core::command::Part;
+use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
 use tonic::transport::Channel;
@@ -104,17 +105,61 @@ impl Client {
         verdict: &str,
         note: &str,
     ) -> Result<(), ClientError> {
-        let make = |timeout_us| v1::AnswerRequest {
-            timeout_us,
+        let answer = v1::AnswerRequest {
             visit: visit.to_owned(),
             action: action.to_owned(),
             verdict: verdict.to_owned(),
             note: note.to_owned(),
+            ..Default::default()
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.answer_with(answer).await.map(drop)
+    }
+
+    /// Records an answer with all its fields, such as `yes` to a question with the place that shows the product.
+    pub async fn answer_with(&self, answer: v1::AnswerRequest) -> Result<v1::AnswerReply, ClientError> {
+        let make = |timeout_us| v1::AnswerRequest {
+            timeout_us,
+            ..answer.clone()
+        };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
             shelf(c).answer(r).await
-        });
-        reply.await.map(drop)
+        })
+        .await
+    }
+
+    /// All pictures that were learnt from answers, and the catalogue's pictures that workers could not use.
+    pub async fn pictures(&self) -> Result<v1::PicturesReply, ClientError> {
+        let mut all = v1::PicturesReply::default();
+        loop {
+            let make = |timeout_us| v1::PicturesRequest {
+                timeout_us,
+                after: all.learnt.last().map(|one| one.id.clone()).unwrap_or_default(),
+            };
+            let page = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+                shelf(c).pictures(r).await
+            });
+            let page = page.await?;
+            all.unused.extend(page.unused);
+            if page.learnt.is_empty() {
+                return Ok(all);
+            }
+            all.learnt.extend(page.learnt);
+        }
+    }
+
+    /// Removes learnt pictures. An id that no picture has is skipped.
+    pub async fn remove_pictures(&self, ids: &[String]) -> Result<(), ClientError> {
+        for ids in ids.chunks(LIST_MAX as usize) {
+            let make = |timeout_us| v1::RemovePicturesRequest {
+                timeout_us,
+                ids: ids.to_vec(),
+            };
+            let removed = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+                shelf(c).remove_pictures(r).await
+            });
+            removed.await?;
+        }
+        Ok(())
     }
 
     /// The environment's webhook, and the reports that still wait for delivery or whose delivery was given up.

@@ -69,6 +69,8 @@ pub const RULES: &[(&str, Rule)] = &[
     ("/rebound.v1.Shelf/Visits", READ),
     ("/rebound.v1.Shelf/Report", READ),
     ("/rebound.v1.Shelf/Answer", SUBMIT),
+    ("/rebound.v1.Shelf/Pictures", READ),
+    ("/rebound.v1.Shelf/RemovePictures", OPERATE),
     ("/rebound.v1.Shelf/Webhook", READ),
     ("/rebound.v1.Shelf/SetWebhook", OPERATE),
     ("/rebound.v1.Shelf/TestWebhook", OPERATE),

@@ -97,6 +97,7 @@ fn each_role_has_its_calls() {
         "Operator/Ping",
         "Operator/Workers",
         "Shelf/Catalogues",
+        "Shelf/Pictures",
         "Shelf/ReadCatalogue",
         "Shelf/Report",
         "Shelf/Visits",
@@ -109,7 +110,12 @@ fn each_role_has_its_calls() {
         "Jobs/Open",
         "Shelf/Answer",
     ];
-    let operators = ["Shelf/SetWebhook", "Shelf/TestWebhook", "Shelf/WriteCatalogue"];
+    let operators = [
+        "Shelf/RemovePictures",
+        "Shelf/SetWebhook",
+        "Shelf/TestWebhook",
+        "Shelf/WriteCatalogue",
+    ];
     let may = |role, path: &str| {
         let rule = rule(path).expect("it is in the list");
         let ada = Principal::Holder(client("north", role));

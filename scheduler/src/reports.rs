@@ -13,21 +13,23 @@ use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::replica::{Answer, JobView, Order, Read, Request, VisitView};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::state::documents::Document;
-use rebound_core::state::visits::{ANSWERS, CATALOGUE, REPORT, STORE_LABEL};
+use rebound_core::state::visits::{CATALOGUE, REPORT, STORE_LABEL};
 use rebound_core::types::{Caller, JobId, SECOND, TraceId};
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Report};
 use rebound_shelf::seen::Seen;
 use rebound_shelf::visit::{self, Outcome, Photo, Visit};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use crate::node::{Answered, Handle};
 use crate::store::photos::Fetched;
 
+pub mod answers;
 pub mod delivery;
 mod indexes;
+pub mod learnt;
 
 use indexes::Indexes;
 
@@ -52,7 +54,7 @@ pub enum Told {
 struct MadeFrom {
     /// The revision of the catalogue.
     catalogue: u64,
-    /// The revision of the rep's answers.
+    /// The sum of the revisions of the rep's answers to actions and to questions.
     answers: u64,
 }
 
@@ -65,6 +67,8 @@ pub struct Reports {
     /// How many reports are computed at once: one for each processor.
     room: Arc<Semaphore>,
     indexes: Indexes,
+    /// Held while an answer and what it teaches are written, so that both follow the same answer.
+    answering: Arc<Mutex<()>>,
     receivers: delivery::Receivers,
 }
 
@@ -90,6 +94,7 @@ impl Reports {
             actor: format!("server {server}"),
             room: Arc::new(Semaphore::new(processors)),
             indexes: Indexes::default(),
+            answering: Arc::default(),
             receivers,
         }
     }
@@ -133,10 +138,10 @@ impl Reports {
     /// otherwise it is preliminary.
     pub async fn newest(&self, environment: &str, visit: &str) -> Result<Made, Refused> {
         let view = self.view(environment, visit).await?;
-        let answers = self.open(environment, &format!("{ANSWERS}{visit}"), 0).await?;
+        let (answers, _) = self.answers(environment, visit).await?;
         let now = MadeFrom {
             catalogue: view.catalogue,
-            answers: answers.map_or(0, |answers| answers.revision),
+            answers,
         };
         let changed = view.jobs.iter().map(|job| job.job.changed).max().unwrap_or(0);
         let is_current = |report: &Document| {
@@ -192,41 +197,6 @@ impl Reports {
             Err(Refused::Rejected(Rejected::Changed { .. })) => self.revision(environment, visit, 0).await,
             Err(refused) => Err(refused),
         }
-    }
-
-    /// Records a rep's answer to one of the actions that a report asks for. The next request for the newest report then
-    /// makes a new report that includes the answer.
-    pub async fn answer(&self, by: &Caller, visit: &str, answer: visit::Answer) -> Result<(), Refused> {
-        let environment = &by.environment;
-        self.view(environment, visit).await?;
-        let name = format!("{ANSWERS}{visit}");
-        loop {
-            let (after, mut answers) = self.answers(environment, visit).await?;
-            answers.retain(|one| one.action != answer.action);
-            answers.push(answer.clone());
-            let content = serde_json::to_vec(&answers).map_err(|_| Refused::Unknown)?;
-            let finish = Finish {
-                lasts: REPORT_LASTS,
-                ..Finish::default()
-            };
-            match self
-                .put(environment, &by.actor, &name, after, content, finish)
-                .await
-            {
-                // Another answer was written concurrently: read the answers again, and retry.
-                Err(Refused::Rejected(Rejected::Changed { .. })) => {}
-                written => return written.map(drop),
-            }
-        }
-    }
-
-    /// What reps have answered to the actions of a visit, and the revision of that list.
-    async fn answers(&self, environment: &str, visit: &str) -> Result<(u64, Vec<visit::Answer>), Refused> {
-        let found = self.open(environment, &format!("{ANSWERS}{visit}"), 0).await?;
-        Ok(found.map_or((0, Vec::new()), |found| {
-            let answers = serde_json::from_slice(&found.content).unwrap_or_default();
-            (found.revision, answers)
-        }))
     }
 
     async fn compute(

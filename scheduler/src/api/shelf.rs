@@ -1,18 +1,21 @@
-//! The `Shelf` service: catalogues, reports, the rep's answers and webhooks. [`crate::reports`] does the work.
+//! The `Shelf` service: catalogues, reports, the rep's answers, learnt pictures and webhooks. [`crate::reports`] does the work.
 
 use rebound_core::command::{Command, Finish, Part, Sent};
+use rebound_core::limits::LIST_MAX;
 use rebound_core::replica::{Answer, Read, Request as Asked};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::state::Document;
 use rebound_core::state::visits::{CATALOGUE, REPORT};
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_server::Shelf;
-use rebound_shelf::visit::{self, Verdict};
+use rebound_shelf::visit::Verdict;
 use tonic::{Request, Response, Status};
 
 use super::{Api, From, draw_trace, unexpected};
 use crate::node::Answered;
+use crate::reports::answers::Said;
 use crate::reports::delivery::Hook;
+use crate::reports::learnt::{Crop, Learnt};
 use crate::reports::{Made, Reports};
 use crate::store::photos::Fetched;
 
@@ -24,6 +27,8 @@ const KEY_CHARACTERS: usize = 32;
 const KEY_BYTES_MAX: usize = 256;
 /// Longest remark of a rep, in bytes.
 const NOTE_BYTES_MAX: usize = 1_000;
+/// Largest crop that comes with an answer, in bytes.
+const CROP_BYTES_MAX: usize = 1 << 20;
 
 fn invalid(field: &'static str, why: impl Into<String>) -> Rejected {
     Rejected::Invalid {
@@ -197,34 +202,40 @@ impl Shelf for Api {
 
     async fn answer(&self, request: Request<v1::AnswerRequest>) -> Answers<v1::AnswerReply> {
         let from = From::of(&request);
-        let v1::AnswerRequest {
-            visit,
-            action,
-            verdict,
-            note,
-            ..
-        } = request.into_inner();
-        let verdict = match verdict.as_str() {
-            "done" => Verdict::Done,
-            "not-possible" => Verdict::NotPossible,
-            "wrong" => Verdict::Wrong,
-            _ => return Err(self.rejected(invalid("verdict", "must be done, not-possible or wrong"))),
-        };
-        if note.len() > NOTE_BYTES_MAX {
-            return Err(self.rejected(invalid(
-                "note",
-                format!("must have at most {NOTE_BYTES_MAX} bytes"),
-            )));
+        let wire = request.into_inner();
+        let visit = wire.visit.clone();
+        let said = said(wire).map_err(|rejected| self.rejected(rejected))?;
+        let learnt = self.reports()?.answer(&from.caller, &visit, said).await;
+        let learnt = learnt.map_err(|refused| self.status(&refused))?;
+        Ok(Response::new(v1::AnswerReply {
+            learnt: learnt.unwrap_or_default(),
+        }))
+    }
+
+    async fn pictures(&self, request: Request<v1::PicturesRequest>) -> Answers<v1::PicturesReply> {
+        let from = From::of(&request);
+        let after = request.into_inner().after;
+        let all = self.reports()?.learnt(&from.caller.environment).await;
+        let all = all.map_err(|refused| self.status(&refused))?;
+        let later = all.into_iter().filter(|(one, _)| one.id > after);
+        Ok(Response::new(v1::PicturesReply {
+            learnt: later.take(LIST_MAX as usize).map(learnt).collect(),
+            unused: Vec::new(),
+        }))
+    }
+
+    async fn remove_pictures(
+        &self,
+        request: Request<v1::RemovePicturesRequest>,
+    ) -> Answers<v1::RemovePicturesReply> {
+        let from = From::of(&request);
+        let ids = request.into_inner().ids;
+        if ids.len() > LIST_MAX as usize {
+            return Err(self.rejected(invalid("ids", format!("must be at most {LIST_MAX}"))));
         }
-        let answer = visit::Answer {
-            action,
-            verdict,
-            note,
-            confirmed: None,
-        };
-        let answered = self.reports()?.answer(&from.caller, &visit, answer).await;
-        answered.map_err(|refused| self.status(&refused))?;
-        Ok(Response::new(v1::AnswerReply {}))
+        let removed = self.reports()?.remove_learnt(&from.caller, &ids).await;
+        removed.map_err(|refused| self.status(&refused))?;
+        Ok(Response::new(v1::RemovePicturesReply {}))
     }
 
     async fn webhook(&self, request: Request<v1::WebhookRequest>) -> Answers<v1::WebhookReply> {
@@ -294,6 +305,54 @@ impl Shelf for Api {
             Err(why) => (false, why),
         };
         Ok(Response::new(v1::TestWebhookReply { ok, answer }))
+    }
+}
+
+/// Checks an answer as far as that needs no report.
+fn said(wire: v1::AnswerRequest) -> Result<Said, Rejected> {
+    let verdict = Verdict::named(&wire.verdict);
+    let verdict =
+        verdict.ok_or_else(|| invalid("verdict", "must be done, not-possible, wrong, yes or no"))?;
+    if wire.note.len() > NOTE_BYTES_MAX {
+        return Err(invalid(
+            "note",
+            format!("must have at most {NOTE_BYTES_MAX} bytes"),
+        ));
+    }
+    if !wire.crop.is_empty() {
+        let is_picture = wire.crop.starts_with(b"\xff\xd8\xff") || wire.crop.starts_with(b"\x89PNG");
+        if !is_picture || wire.crop.len() > CROP_BYTES_MAX {
+            let why = format!("must be a JPEG or PNG of at most {CROP_BYTES_MAX} bytes");
+            return Err(invalid("crop", why));
+        }
+        if wire.place == 0 {
+            return Err(invalid("crop", "needs a place"));
+        }
+    }
+    Ok(Said {
+        id: wire.action,
+        verdict,
+        note: wire.note,
+        place: (wire.place > 0).then_some(wire.place),
+        revision: wire.revision,
+        crop: wire.crop,
+    })
+}
+
+fn learnt((one, problem): (Learnt, Option<String>)) -> v1::LearntPicture {
+    v1::LearntPicture {
+        id: one.id,
+        sku: one.pack.sku,
+        picture: match one.crop {
+            Crop::Stored(digest) => digest,
+            Crop::Uncut(_) | Crop::Failed(_) => String::new(),
+        },
+        visit: one.visit,
+        question: one.question,
+        by: one.by,
+        at_us: one.at_us,
+        photo: one.pack.uri,
+        problem: problem.unwrap_or_default(),
     }
 }
 
