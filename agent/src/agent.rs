@@ -3,6 +3,7 @@
 
 mod int8;
 mod kept;
+mod report;
 mod start;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,6 +21,7 @@ use tracing::{error, info, warn};
 use crate::config::Config;
 use crate::credentials;
 use crate::fetch::{Fetcher, Photo};
+use crate::galleries::{Chosen, Galleries};
 use crate::imds::{Imds, Notice, WATCH_EVERY, watch};
 use crate::link::{Event, Link};
 use crate::machine::limits::NOTICE_MARGIN_US;
@@ -28,8 +30,9 @@ use crate::results::Results;
 use crate::runner::{self, Execution, Runner};
 use crate::spool::{Spool, SpoolError};
 pub use int8::Int8;
+use report::Report;
 pub use start::{LOCK_FILE, StartError};
-use start::{buckets, end_earlier, lock, open_fetcher, open_results, start_recognisers};
+use start::{buckets, end_earlier, lock, open_fetcher, open_galleries, open_results, start_recognisers};
 
 /// Version that the agent reports to servers. `+next` marks a build of the next version, with which tests try upgrades.
 pub const VERSION: &str = match cfg!(feature = "next") {
@@ -109,6 +112,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         data_dir: config.data_dir.clone(),
         spool,
         spool_fails: false,
+        galleries: open_galleries(&config, buckets.clone(), &runner, &link)?,
         runner,
         link,
         outgoing: None,
@@ -170,7 +174,7 @@ fn watch_machine(config: &Config) -> Result<mpsc::Receiver<Notice>, StartError> 
 
 /// A fetch or an attempt that has ended: the task and the outcome.
 enum Done {
-    Fetched(TaskKey, Result<Photo, Failure>),
+    Fetched(TaskKey, Result<(Photo, Chosen), Failure>),
     Finished(TaskKey, Result<Bytes, Failure>),
 }
 
@@ -200,9 +204,10 @@ struct Agent {
     /// Two senders per running attempt. Dropping them cancels the attempt and also the upload of its result to S3.
     stops: BTreeMap<TaskKey, [oneshot::Sender<()>; 2]>,
     fetches: BTreeMap<TaskKey, AbortHandle>,
-    /// Photos fetched for tasks that have not started.
-    photos: BTreeMap<TaskKey, Photo>,
+    /// Photos fetched for tasks that have not started, each with its gallery.
+    photos: BTreeMap<TaskKey, (Photo, Chosen)>,
     fetcher: Fetcher,
+    galleries: Galleries,
     results: Option<Results>,
     noop_bytes: usize,
     noop_us: u64,
@@ -407,8 +412,12 @@ impl Agent {
         let done = self.done.clone();
         let (fetcher, uri) = (self.fetcher.clone(), uri.to_string());
         let room = fetcher.ask(&uri);
+        let (galleries, spec) = (
+            self.galleries.clone(),
+            self.machine.spec_of(task).unwrap_or_default(),
+        );
         let fetching = tokio::spawn(async move {
-            let outcome = fetcher.fetch(&uri, room).await;
+            let outcome = tokio::try_join!(fetcher.fetch(&uri, room), galleries.of(task, &spec.recogniser));
             // Sending fails only if the agent's loop has ended; then the outcome does not matter.
             let _ = done.send(Done::Fetched(task, outcome)).await;
         });
@@ -419,12 +428,9 @@ impl Agent {
         if spec.recogniser.split('@').next() == Some(NOOP) {
             return self.start_noop(task, uri);
         }
-        let photo = match self
-            .photos
-            .remove(&task)
-            .map_or_else(|| Photo::unfetched(uri), Ok)
-        {
-            Ok(photo) => photo,
+        let unfetched = || Photo::unfetched(uri).map(|photo| (photo, Chosen::default()));
+        let (photo, gallery) = match self.photos.remove(&task).map_or_else(unfetched, Ok) {
+            Ok(fetched) => fetched,
             Err(failure) => {
                 self.inputs.push_back(Input::Finished {
                     task,
@@ -444,7 +450,7 @@ impl Agent {
                         spec,
                         alone,
                         photo,
-                        action: crate::recognise::frame::Action::Recognise,
+                        action: gallery.action(),
                         max_result_bytes,
                         label,
                     },
@@ -566,32 +572,5 @@ impl Agent {
         if tokio::time::timeout(FAREWELL_TIMEOUT, over).await.is_err() {
             info!("the server did not end the stream");
         }
-    }
-}
-
-/// Reports the end of an attempt to the agent's loop. With `--results`, it first copies a successful result to S3,
-/// unless the attempt is stopped.
-struct Report {
-    task: TaskKey,
-    results: Option<(Results, String)>,
-    /// Largest result that the cluster accepts, in bytes. A larger one is not copied to S3.
-    max_result_bytes: usize,
-    unwanted: oneshot::Receiver<()>,
-    done: mpsc::Sender<Done>,
-}
-
-impl Report {
-    async fn finished(self, outcome: Result<Bytes, Failure>) {
-        let outcome = match (&self.results, outcome) {
-            (Some((results, cluster)), Ok(output)) if output.len() <= self.max_result_bytes => {
-                tokio::select! {
-                    kept = results.keep(cluster, self.task, &output) => Ok(kept),
-                    // The task was stopped, so its result will be ignored. Cancel the upload to S3.
-                    _ = self.unwanted => Ok(output),
-                }
-            }
-            (_, outcome) => outcome,
-        };
-        let _ = self.done.send(Done::Finished(self.task, outcome)).await;
     }
 }

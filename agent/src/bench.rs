@@ -5,6 +5,7 @@
 //! be written to a [`table`] that the pricer, the servers and the simulator read.
 
 pub mod photos;
+mod pictures;
 pub mod table;
 mod usage;
 
@@ -20,6 +21,7 @@ use serde::Serialize;
 
 use crate::machine::limits::MAX_SLOTS;
 use crate::recognise::child::MAX_THREADS;
+use crate::recognise::frame::Action;
 use crate::recognise::manifest::Manifest;
 use crate::recognise::session;
 use crate::runner::{Runner, RunnerConfig};
@@ -45,6 +47,10 @@ pub struct BenchArgs {
     /// Folder of photos; default: four rendered shelves that come with the program
     #[arg(long, value_name = "DIR")]
     pub photos: Option<PathBuf>,
+
+    /// Folder of the products' pictures, for a recogniser that uses them: SKU.jpg, SKU_2.jpg, or a subfolder SKU
+    #[arg(long, value_name = "DIR")]
+    pub pictures: Option<PathBuf>,
 
     /// How many photos to recognise at a time, one row for each number; default: 1, 2, 4 and so on, up to one for each
     /// CPU
@@ -169,14 +175,24 @@ async fn measure(args: &BenchArgs) -> Result<Measured, String> {
         return Err(format!("--gpus: {problem}"));
     }
     let photos = Photos::open(args.photos.as_deref()).map_err(|problem| format!("--photos: {problem}"))?;
-    let bench = Bench {
+    let mut bench = Bench {
         manifest: &manifest,
         photos: &photos,
         threads: args.threads_per_slot,
         gpus: args.gpus,
         span: Duration::from_secs(args.seconds) / slots.len() as u32,
         next: Cell::new(0),
+        action: Action::Recognise,
     };
+    let gallery = tempfile::NamedTempFile::new().map_err(|error| format!("no temporary file: {error}"))?;
+    if let Some(folder) = &args.pictures {
+        if !manifest.uses_pictures() {
+            return Err(format!("--pictures: the recogniser {} uses none", manifest.name));
+        }
+        let runner = bench.start(1).await?;
+        let made = pictures::gallery(&runner, &manifest.name, folder, gallery.path()).await;
+        bench.action = Action::RecogniseWith(made.map_err(|problem| format!("--pictures: {problem}"))?);
+    }
     let mut rows = Vec::new();
     for slots in slots {
         rows.push(bench.row(slots).await?);
@@ -216,6 +232,8 @@ struct Bench<'a> {
     span: Duration,
     /// Number of the next photo.
     next: Cell<usize>,
+    /// Says with which gallery the photos are read, if any.
+    action: Action,
 }
 
 impl Bench<'_> {
@@ -294,8 +312,11 @@ impl Bench<'_> {
     async fn photo(&self, runner: &Runner) -> Result<(), String> {
         let number = self.next.replace(self.next.get() + 1);
         let path = self.photos.get(number);
-        let recognised = runner.recognise(&self.manifest.name, self.gpus.min(1), path);
-        recognised.await.map(drop)
+        let recognised = runner.run(&self.manifest.name, self.gpus.min(1), path, self.action.clone());
+        recognised
+            .await
+            .map(drop)
+            .map_err(|failure| format!("{}: {}", path.display(), failure.message))
     }
 }
 

@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
+use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
 use crate::address::{Address, AddressError, Reach};
@@ -87,6 +88,8 @@ pub struct Link {
     /// closes that stream. Streams are numbered from 1, in the order of [`Event::Up`].
     give_up: watch::Sender<u64>,
     streams: u64,
+    /// The stream's connection, while a leader speaks on it.
+    pub channel: watch::Receiver<Option<Channel>>,
 }
 
 impl Link {
@@ -94,11 +97,18 @@ impl Link {
     pub fn start(servers: Vec<Address>, security: Security) -> Link {
         let (sender, events) = mpsc::channel(INCOMING_MESSAGES);
         let (give_up, given_up) = watch::channel(0);
-        tokio::spawn(run(Search::new(servers, security), sender, given_up));
+        let (tell_channel, channel) = watch::channel(None);
+        tokio::spawn(run(
+            Search::new(servers, security),
+            sender,
+            given_up,
+            tell_channel,
+        ));
         Link {
             events,
             give_up,
             streams: 0,
+            channel,
         }
     }
 
@@ -275,7 +285,12 @@ fn refusal(status: &tonic::Status) -> v1::Refusal {
     v1::Refusal::decode(status.details()).unwrap_or_default()
 }
 
-async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watch::Receiver<u64>) {
+async fn run(
+    mut search: Search,
+    events: mpsc::Sender<Event>,
+    mut given_up: watch::Receiver<u64>,
+    channel: watch::Sender<Option<Channel>>,
+) {
     let mut next_attempt = Instant::now();
     let mut stream = 0;
     while !events.is_closed() {
@@ -295,9 +310,8 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
         let relay = past.as_ref().map(|_| search.named.as_str());
         let (tell_relayed, relayed) = watch::channel(false);
         let patience = search.patience();
-        let mut spoke = false;
         let heard = tokio::select! {
-            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed, &mut spoke) => ended,
+            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed, &channel) => ended,
             never = search.idle.stand_by(&search.servers, &server, &search.security) => never,
             leader = direct(past.clone(), &search.security, relayed, search.direct_after) => {
                 search.try_direct(leader);
@@ -305,6 +319,7 @@ async fn run(mut search: Search, events: mpsc::Sender<Event>, mut given_up: watc
             }
             _ = given_up.wait_for(|given_up| *given_up >= stream) => Ended { heard: false, status: None },
         };
+        let spoke = channel.send_if_modified(|channel| channel.take().is_some());
         search.failures = if heard.heard {
             0
         } else {
@@ -363,7 +378,8 @@ struct Ended {
 
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
 /// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
-/// so. Sets `heard` at the first message, so that a caller who cancels this function still knows about it.
+/// so. Puts the connection into `channel` at the first message. So other calls can use it, and a caller who cancels this
+/// function knows that a leader has spoken.
 async fn converse(
     connection: &mut Connection,
     patience: Duration,
@@ -371,9 +387,13 @@ async fn converse(
     events: &mpsc::Sender<Event>,
     relay: Option<&str>,
     tell_relayed: &watch::Sender<bool>,
-    heard: &mut bool,
+    channel: &watch::Sender<Option<Channel>>,
 ) -> Ended {
-    let ended = |heard, status| Ended { heard, status };
+    let heard = || channel.borrow().is_some();
+    let ended = |status| Ended {
+        heard: heard(),
+        status,
+    };
     // Let the agent send at once: the server may wait for the agent's first message before it accepts the stream.
     let mut request = tonic::Request::new(ReceiverStream::new(messages));
     if let Some(leader) = relay.and_then(|leader| MetadataValue::try_from(leader).ok()) {
@@ -385,22 +405,22 @@ async fn converse(
             tell_relayed.send_replace(response.metadata().contains_key(RELAY_KEY));
             response.into_inner()
         }
-        Ok(Err(status)) => return ended(*heard, Some(status)),
-        Err(_) => return ended(*heard, None),
+        Ok(Err(status)) => return ended(Some(status)),
+        Err(_) => return ended(None),
     };
     loop {
         match incoming.next().await {
             Some(Ok(message)) => {
-                if !*heard {
+                if !heard() {
                     info!(relayed = *tell_relayed.borrow(), "a leader answers");
+                    channel.send_replace(Some(connection.channel.clone()));
                 }
-                *heard = true;
                 if events.send(Event::Message(message)).await.is_err() {
-                    return ended(*heard, None);
+                    return ended(None);
                 }
             }
-            Some(Err(status)) => return ended(*heard, Some(status)),
-            None => return ended(*heard, None),
+            Some(Err(status)) => return ended(Some(status)),
+            None => return ended(None),
         }
     }
 }

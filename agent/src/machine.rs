@@ -499,6 +499,12 @@ impl Machine {
         found.map_or_else(Bytes::new, |(run, _)| self.work.runs[run].photos.trace_id.clone())
     }
 
+    /// The spec of a task; `None` if the worker does not hold the task.
+    pub fn spec_of(&self, task: TaskKey) -> Option<Arc<v1::Spec>> {
+        let (run, _) = self.work.find(task)?;
+        Some(self.work.specs.get(&self.work.runs[run].spec)?.spec.clone())
+    }
+
     /// Counters of rare events since the start of the process.
     pub fn counts(&self) -> Counts {
         self.counts

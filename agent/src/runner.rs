@@ -218,7 +218,14 @@ impl Runner {
             }
             let message =
                 format!("this worker's {name} was replaced after the agent had started; restart the agent");
-            return Err(Failure::new(v1::Cause::Recogniser, message));
+            // Work for a gallery is handed back, so that no picture gets the blame.
+            let is_photo = matches!(execution.action, Action::Recognise | Action::RecogniseWith(_));
+            let cause = if is_photo {
+                v1::Cause::Recogniser
+            } else {
+                v1::Cause::Released
+            };
+            return Err(Failure::new(cause, message));
         }
         let limit = photo_timeout(&execution.spec, manifest);
         let request = request(&execution, manifest, limit);
@@ -295,6 +302,11 @@ impl Runner {
     /// The manifest of the recogniser that a job names, as `NAME` or `NAME@PREFIX`.
     pub fn manifest(&self, recogniser: &str) -> Option<&Manifest> {
         self.manifests.get(plain_name(recogniser))
+    }
+
+    /// How many photos are processed at a time.
+    pub fn slots(&self) -> usize {
+        self.config.slots
     }
 
     /// The ids of all idle child processes.

@@ -37,6 +37,7 @@ mod backup;
 mod call;
 mod environment;
 mod error;
+mod files;
 mod fleet;
 pub mod limits;
 mod members;
@@ -69,6 +70,7 @@ use call::{Limits, Repeat, as_us};
 pub use environment::EnvironmentName;
 pub use error::ClientError;
 use error::{Refused, refused};
+pub use files::file_digest;
 use limits::{ANSWER_BYTES_MAX, ATTEMPT_TIMEOUT, STATUS_TIMEOUT};
 pub use rebound_tls::{
     Asks, Credentials, EnrolError, Invitation, InvitationError, Live, Security, enrol, renew,

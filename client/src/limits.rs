@@ -8,6 +8,8 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// Time limit of one try of a call that may be repeated. `Client::watch` has its own.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit of one try to send or get a file, unless the client's own time limit is longer.
+pub const FILE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for a connection to a server.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for one server's status.

@@ -21,6 +21,8 @@ use tonic::{Code, Request, Response, Status};
 use crate::access::Known;
 use crate::config::Config;
 use crate::entrance::Entrance;
+use crate::files::Files;
+use crate::galleries::Galleries;
 use crate::gate::{Gate, Scope};
 use crate::node::{Answered, Handle, doors};
 use crate::notes::Notes;
@@ -33,6 +35,7 @@ use crate::telemetry;
 mod access;
 pub mod agents;
 mod backup;
+pub(crate) mod files;
 mod fleet;
 mod flights;
 mod identity;
@@ -81,6 +84,8 @@ pub struct Api {
     notes: Notes,
     /// Makes shelf reports.
     reports: Option<Reports>,
+    /// The file store, and the galleries in it.
+    files: Option<(Files, Galleries)>,
 }
 
 impl Api {
@@ -99,6 +104,7 @@ impl Api {
             known: Known::default(),
             notes: Notes::default(),
             reports: None,
+            files: None,
         }
     }
 
@@ -435,7 +441,7 @@ pub fn services(api: Api, entrance: &Entrance, gate: &Gate) -> tonic::service::R
         entrance.apart(ENROL_BYTES_COMING_MAX).guard(gate.guard(access)),
         check_protocol,
     );
-    tonic::service::Routes::new(jobs)
+    files::add(tonic::service::Routes::new(jobs), &api, entrance, gate)
         .add_service(operator)
         .add_service(fleet)
         .add_service(access)

@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 mod check;
 mod cloudwatch;
+mod files;
 mod locate;
 mod market;
 mod queue;
@@ -21,6 +22,7 @@ mod tls;
 pub(crate) use check::loopback;
 pub use check::{LOG_KEEP_MIN, MEMBERS_MAX};
 pub use cloudwatch::CloudWatchConfig;
+pub use files::FilesConfig;
 use locate::Locate;
 pub use market::{CLOCK_RATE_MAX, ClockConfig, CloudConfig, Driver, MarketConfig};
 pub use queue::QueueConfig;
@@ -209,6 +211,9 @@ pub struct Config {
     /// Where shelf reports may be sent.
     #[serde(default, skip_serializing_if = "ReportsConfig::is_default")]
     pub reports: ReportsConfig,
+    /// Where pictures and galleries are kept.
+    #[serde(default, skip_serializing_if = "FilesConfig::is_default")]
+    pub files: FilesConfig,
     /// Replaces the system's wall clock when a simulated market runs; must be the same on all servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockConfig>,

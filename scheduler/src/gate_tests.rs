@@ -87,6 +87,9 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
 #[test]
 fn each_role_has_its_calls() {
     let readers = [
+        "Files/Galleries",
+        "Files/Get",
+        "Files/Missing",
         "Fleet/Costs",
         "Jobs/Get",
         "Jobs/List",
@@ -104,6 +107,7 @@ fn each_role_has_its_calls() {
         "Shelf/Webhook",
     ];
     let submitters = [
+        "Files/Put",
         "Jobs/Append",
         "Jobs/Cancel",
         "Jobs/Close",

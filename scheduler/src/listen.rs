@@ -123,7 +123,9 @@ pub(crate) async fn serve_peers(
     live: Option<Arc<Live>>,
     stop: watch::Receiver<bool>,
 ) {
-    let service = v1::peers_server::PeersServer::new(service).max_decoding_message_size(FRAME_BYTES_MAX);
+    let service = Arc::new(service);
+    let copies = v1::copies_server::CopiesServer::from_arc(service.clone());
+    let service = v1::peers_server::PeersServer::from_arc(service).max_decoding_message_size(FRAME_BYTES_MAX);
     let greeted = accepted(listener).map(move |stream| {
         let live = live.clone();
         async move { Connection::of_server(stream.ok()?, live.as_deref()).await }
@@ -132,6 +134,7 @@ pub(crate) async fn serve_peers(
     let incoming = greeted.filter_map(|peer| std::future::ready(peer.map(Ok::<_, io::Error>)));
     let served = grpc()
         .add_service(service)
+        .add_service(copies)
         .serve_with_incoming_shutdown(incoming, stopped(stop));
     if let Err(error) = served.await {
         tracing::error!(%error, "the peers' listener failed");

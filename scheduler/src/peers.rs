@@ -326,6 +326,15 @@ pub(crate) async fn client(
     id: ReplicaId,
     security: &Security,
 ) -> Result<PeersClient<Channel>, String> {
+    let channel = connect_to(address, id, security).await?;
+    // This client also receives the leader's messages for relayed agents, so the size limit must fit the longest of
+    // those.
+    let client = PeersClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
+    Ok(client.max_encoding_message_size(FRAME_BYTES_MAX))
+}
+
+/// Opens a new connection to the server with this id.
+pub(crate) async fn connect_to(address: &str, id: ReplicaId, security: &Security) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
     let endpoint = endpoint
         .connect_timeout(CONNECT_TIMEOUT)
@@ -335,17 +344,13 @@ pub(crate) async fn client(
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(STREAM_WINDOW);
     // tonic's own message is only "transport error"; the reason is in its source.
-    let channel = rebound_tls::connect(&endpoint, security, Some(id.0))
+    rebound_tls::connect(&endpoint, security, Some(id.0))
         .await
         .map_err(|error| {
             let reason =
                 std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
             format!("{address}: {reason}")
-        })?;
-    // This client also receives the leader's messages for relayed agents, so the size limit must fit the longest of
-    // those.
-    let client = PeersClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
-    Ok(client.max_encoding_message_size(FRAME_BYTES_MAX))
+        })
 }
 
 fn connect(

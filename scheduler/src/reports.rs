@@ -451,7 +451,8 @@ impl Reports {
         }
     }
 
-    async fn read(&self, environment: &str, read: Read) -> Result<Answered, Refused> {
+    /// Reads the cluster's state in an environment. This server must lead.
+    pub(crate) async fn read(&self, environment: &str, read: Read) -> Result<Answered, Refused> {
         let by = caller(environment, &self.actor);
         self.handle
             .ask(by, TraceId::default(), 0, Request::Read(read))

@@ -28,7 +28,9 @@ use crate::cloud::local::Local;
 use crate::cloud::{Cloud, NoCloud};
 use crate::config::{Config, Driver};
 use crate::entrance::raise_open_files;
+use crate::files::{Files, sweep};
 use crate::flight::Recorder;
+use crate::galleries::Galleries;
 use crate::gate::Gate;
 use crate::join::join;
 use crate::listen::{bind, serve_clients, serve_peers};
@@ -103,6 +105,9 @@ pub enum StartError {
     /// Calls to webhooks cannot be made.
     #[error("reports: {0}")]
     Reports(String),
+    /// The folder of the file store cannot be read.
+    #[error("the folder `files` in the data directory: {0}")]
+    Files(std::io::Error),
     /// The operating system refused something that the process needs, such as a thread.
     #[error("a thread could not be started: {0}")]
     Thread(std::io::Error),
@@ -176,7 +181,15 @@ impl Server {
             config.server,
             receivers(&config, roster.cluster())?,
         );
+        let files = Files::open(&config, roster.clone()).map_err(StartError::Files)?;
+        let galleries = Galleries::new(
+            doors.handle.clone(),
+            config.server,
+            reports.clone(),
+            files.clone(),
+        );
         let api = api.reporting(reports.clone());
+        let api = api.storing(files.clone(), galleries.clone());
         let service = PeerService::new(
             &config,
             roster.clone(),
@@ -196,6 +209,7 @@ impl Server {
             ..Default::default()
         };
         let (orders, ordered) = mpsc::unbounded_channel();
+        tokio::spawn(sweep::run(files, reports.clone(), galleries, handle.clone()));
         tokio::spawn(reports.run(ordered));
         let outside = Outside {
             jobs,
@@ -280,12 +294,7 @@ impl Server {
 /// Where this server may send reports.
 fn receivers(config: &Config, cluster: &str) -> Result<Receivers, StartError> {
     let access = Access::or_local(config.cloud.socket());
-    let home = config
-        .cloud
-        .region
-        .first()
-        .map_or("us-east-1", |region| &region.name);
-    let buckets = Arc::new(Buckets::new(home, access));
+    let buckets = Arc::new(Buckets::new(config.cloud.home(), access));
     let bucket = config.reports.copy_to.as_deref().and_then(parse_bucket);
     Receivers::new(cluster, config.reports.allowed(), bucket, buckets).map_err(StartError::Reports)
 }

@@ -30,8 +30,10 @@ macro_rules! kept {
 }
 
 mod facts;
+mod files;
 
 pub use facts::events;
+pub use files::{file_failure, files_bytes, files_lack_copies, gallery_built, pictures_left_out};
 
 /// How often the recorder merges new histogram samples into counts. Until then each sample takes memory, even if nobody
 /// reads the metrics.
@@ -89,6 +91,7 @@ pub fn logging(config: &LoggingConfig) {
 }
 
 fn describe() {
+    files::describe();
     describe_counter!("rebound_tasks_queued_total", "Photos queued");
     describe_counter!("rebound_jobs_opened_total", "Jobs opened");
     describe_counter!("rebound_jobs_ended_total", "Jobs ended, by how");

@@ -17,7 +17,9 @@ use super::int8;
 use crate::config::Config;
 use crate::fetch::Fetcher;
 use crate::fetch::web::WebError;
+use crate::galleries::Galleries;
 use crate::imds::ImdsError;
+use crate::link::Link;
 use crate::machine::NOOP;
 use crate::recognise::manifest::{self, Kind, Manifest};
 use crate::recognise::tree::end_marked;
@@ -33,6 +35,12 @@ const S3_HOME: &str = "us-east-1";
 
 /// Name of the folder for downloaded photos in the data directory.
 pub const PHOTO_FOLDER: &str = "photos";
+
+/// Name of the folder for galleries in the data directory.
+const GALLERY_FOLDER: &str = "galleries";
+
+/// Name of the folder in the data directory for downloaded photos from which crops are cut.
+const CROP_FOLDER: &str = "crops";
 
 /// Why the agent cannot start.
 #[derive(Debug, Error)]
@@ -149,6 +157,26 @@ pub(super) fn open_fetcher(config: &Config, buckets: Arc<Buckets>) -> Result<Fet
         config.max_photo_bytes,
         config.max_loaded_bytes,
     )?)
+}
+
+/// Prepares the getting and building of galleries.
+pub(super) fn open_galleries(
+    config: &Config,
+    buckets: Arc<Buckets>,
+    runner: &Runner,
+    link: &Link,
+) -> Result<Galleries, StartError> {
+    let (crops, bytes) = (config.data_dir.join(CROP_FOLDER), config.max_photo_bytes);
+    let fetcher = Fetcher::open(crops, config.allow_url.clone(), buckets, bytes, bytes)?;
+    let path = config.data_dir.join(GALLERY_FOLDER);
+    let opened = Galleries::open(
+        path.clone(),
+        config.name.clone(),
+        link.channel.clone(),
+        runner.clone(),
+        fetcher,
+    );
+    opened.map_err(|error| StartError::DataDir { path, error })
 }
 
 /// Loads the recognisers that `--recogniser` names, and fails if one does not load. Without that option, tries all

@@ -81,7 +81,7 @@ fn unpacked() -> std::io::Result<TempDir> {
     Ok(folder)
 }
 
-fn in_folder(folder: &Path) -> Result<Vec<PathBuf>, String> {
+pub(super) fn in_folder(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let entries = std::fs::read_dir(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     let is_photo = |path: &PathBuf| {
         let ending = path.extension().map(|ending| ending.to_ascii_lowercase());

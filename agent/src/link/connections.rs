@@ -42,6 +42,8 @@ const STANDBY_FOR: (Duration, Duration) = (Duration::from_secs(300), Duration::f
 /// A connection to a server, on which the agent can ask for a stream.
 pub(super) struct Connection {
     pub client: AgentsClient<Channel>,
+    /// The same connection, for other services.
+    pub channel: Channel,
     server: Address,
     replace_at: Instant,
 }
@@ -109,7 +111,8 @@ pub(super) async fn connect(server: &Address, security: &Security) -> Result<Con
         .await
         .inspect_err(|error| debug!(%server, %error, "no connection"))?;
     Ok(Connection {
-        client: AgentsClient::new(channel).max_decoding_message_size(MAX_SERVER_MESSAGE_BYTES),
+        client: AgentsClient::new(channel.clone()).max_decoding_message_size(MAX_SERVER_MESSAGE_BYTES),
+        channel,
         server: server.clone(),
         replace_at: Instant::now() + random(STANDBY_FOR),
     })

@@ -495,6 +495,7 @@ fn config(
         queue: Vec::new(),
         cloudwatch: None,
         reports: ReportsConfig::default(),
+        files: Default::default(),
         clock: layout.clock,
         members,
     }

@@ -16,6 +16,10 @@ use bytes::Bytes;
 
 use crate::{Access, chain};
 
+mod objects;
+
+pub use objects::Content;
+
 /// How long a presigned URL is valid; the request must begin in this time.
 const GOOD_FOR: Duration = Duration::from_secs(300);
 /// Maximum number of S3 buckets whose region is cached.
@@ -146,24 +150,20 @@ impl Buckets {
     ///
     /// An error message that describes the failed request to S3.
     pub async fn put_once(&self, bucket: &str, key: &str, body: &[u8]) -> Result<Option<Bytes>, String> {
-        let mut moved = false;
-        loop {
-            let region = lock(&self.regions).get(bucket).cloned();
-            let client = self.client(region.as_deref().unwrap_or(&self.home)).await;
+        let put = |client: Client| {
             let request = client.put_object().bucket(bucket).key(key).if_none_match("*");
-            let sent = request.body(ByteStream::from(body.to_vec())).send().await;
-            let Err(error) = sent else { return Ok(None) };
-            if error.code() == Some("PreconditionFailed") {
-                let first = client.get_object().bucket(bucket).key(key).send().await;
-                let first = first.map_err(|error| chain(&error))?.body.collect().await;
-                return Ok(Some(first.map_err(|error| chain(&error))?.into_bytes()));
+            request.body(ByteStream::from(body.to_vec())).send()
+        };
+        match self.send(bucket, put).await {
+            Ok(_) => Ok(None),
+            Err(error) if error.code() == Some("PreconditionFailed") => {
+                let first = self.send(bucket, |client| {
+                    client.get_object().bucket(bucket).key(key).send()
+                });
+                let first = first.await.map_err(|error| chain(&error))?.body.collect().await;
+                Ok(Some(first.map_err(|error| chain(&error))?.into_bytes()))
             }
-            let answer = error.raw_response().map(|answer| answer.headers());
-            let elsewhere = answer.and_then(|headers| headers.get(REGION_HEADER));
-            if moved || !elsewhere.is_some_and(|region| self.is_in(bucket, region)) {
-                return Err(chain(&error));
-            }
-            moved = true;
+            Err(error) => Err(chain(&error)),
         }
     }
 

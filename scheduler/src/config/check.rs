@@ -48,6 +48,7 @@ impl Config {
         super::queue::check(&self.queue)?;
         self.cloudwatch.as_ref().map_or(Ok(()), |to| to.check())?;
         self.reports.check()?;
+        self.files.check()?;
         self.clock.as_ref().map_or(Ok(()), |clock| clock.check())?;
         self.check_bounds()
     }

@@ -105,6 +105,11 @@ pub struct ClockConfig {
 }
 
 impl CloudConfig {
+    /// The AWS region in which a bucket is looked for first.
+    pub fn home(&self) -> &str {
+        self.region.first().map_or("us-east-1", |region| &region.name)
+    }
+
     /// The parsed [`CloudConfig::address`], if there is one.
     pub fn socket(&self) -> Option<SocketAddr> {
         self.address.parse().ok()

@@ -490,5 +490,6 @@ impl Peers for PeerService {
     }
 }
 
+mod copies;
 #[cfg(test)]
 mod tests;

@@ -121,13 +121,13 @@ impl Reports {
     pub async fn pictures(&self, environment: &str) -> Result<Vec<Picture>, Refused> {
         let revision = self.catalogue_revision(environment).await?;
         let index = self.index(environment, revision).await?;
+        let learnt = with_problems(index.catalogue(), self.all_learnt(environment).await?);
         let pack_shots = index.catalogue().products.iter().flat_map(|product| {
             product.pictures.iter().map(|digest| Picture {
                 sku: product.sku.clone(),
                 source: Source::PackShot(digest.clone()),
             })
         });
-        let learnt = with_problems(index.catalogue(), self.all_learnt(environment).await?);
         let used = learnt.into_iter().filter(|(_, problem)| problem.is_none());
         let crops = used.filter_map(|(one, _)| {
             Some(Picture {

@@ -355,6 +355,8 @@ pub enum Answer {
         /// µs without a word from any leader after which the worker must start no new photos.
         orphan_for: u64,
     },
+    /// The worker holds the run, which belongs to this environment.
+    Held { environment: String },
     /// The replicated settings.
     Settings(Settings),
     /// All environments: each with its allotment and the number of idempotency keys it remembers.

@@ -9,7 +9,7 @@ use crate::reply::Rejected;
 use crate::state::cluster::environments::Environment;
 use crate::state::work::jobs::{Job, Phase, TaskEnd};
 use crate::state::work::workers::Worker;
-use crate::types::{EnvId, InstanceId, JobId, WorkerId};
+use crate::types::{EnvId, Index, InstanceId, JobId, WorkerId};
 
 impl JobView {
     /// Removes what would tell a caller about other environments.
@@ -74,6 +74,11 @@ impl Replica {
                 }
             }
             Read::Task { job, task } => self.task(environment, job, task),
+            Read::Held {
+                ref worker,
+                job,
+                given,
+            } => self.held(worker, job, given).ok_or(unknown(job)),
             Read::Settings => Ok(Answer::Settings(self.state.meta().settings.clone())),
             Read::Environments => Ok(self.environments()),
             Read::Members => Ok(self.member_views()),
@@ -113,6 +118,16 @@ impl Replica {
             Read::Fleet => Ok(Answer::Fleet(Box::new(self.fleet_view()))),
             Read::Workers { own } => Ok(Answer::Workers(self.worker_views(own.then_some(environment)))),
         }
+    }
+
+    /// The answer to [`Read::Held`]; `None` if the worker holds no such run.
+    fn held(&self, worker: &str, job: JobId, given: Index) -> Option<Answer> {
+        let runs = self.state.runs.of_worker(self.state.workers.named(worker)?);
+        let (key, _) = runs
+            .iter()
+            .find(|(key, run)| key.job == job && run.given.0 == given)?;
+        let environment = self.state.environments.get(key.env)?.name.clone();
+        Some(Answer::Held { environment })
     }
 
     /// All workers. If `environment` is set, only workers that hold its photos or whose machines were bought for it.

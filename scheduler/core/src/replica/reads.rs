@@ -1,7 +1,7 @@
 //! What can be read from a replica. Start with [`Read`].
 
 use crate::state::work::jobs::{Job, Phase};
-use crate::types::{EntryId, JobId, Time};
+use crate::types::{EntryId, Index, JobId, Time};
 
 /// Which jobs to list: those that match every field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,6 +46,12 @@ pub enum Read {
     Photos { job: JobId, task: u64 },
     /// One task of a job.
     Task { job: JobId, task: u64 },
+    /// The environment of a run that the worker with this name holds, whatever the caller's environment.
+    Held {
+        worker: String,
+        job: JobId,
+        given: Index,
+    },
     /// All workers, also ended ones that are remembered. With `own`, only workers that have photos of the caller's
     /// environment or run on a machine that was bought for it, and nothing about other environments' photos.
     Workers { own: bool },

@@ -294,6 +294,7 @@ fn answered(names: &Names, answer: &Answer) -> String {
         Answer::Welcome { worker, .. } => format!("welcome, {}", names.worker(*worker)),
         Answer::Fetch(Fetch::Document { .. })
         | Answer::Documents(_)
+        | Answer::Held { .. }
         | Answer::Visit(_)
         | Answer::Visits(_) => format!("{answer:?}"),
     }

@@ -1,0 +1,209 @@
+//! Gets the gallery with which a run's photos must be read: asks the leader, and then fetches the gallery, builds it, or
+//! waits for the worker that builds it. Start with [`Galleries::of`].
+//!
+//! This is part of fetching a photo. So a photo that waits for its gallery has no slot, and its time limit does not
+//! run. The agent asks once for each run: a run is assigned after its photos were submitted, so the answer has all
+//! pictures that came before them.
+
+pub mod build;
+mod cache;
+mod remote;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use rebound_proto::v1;
+use rebound_proto::v1::gallery_reply::Next;
+use rebound_proto::v1::gallery_request::News;
+use tokio::sync::watch;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+use tracing::warn;
+
+use crate::fetch::Fetcher;
+use crate::machine::{Failure, TaskKey};
+use crate::recognise::frame::Action;
+use crate::recognise::manifest::Manifest;
+use crate::runner::Runner;
+use build::{Builder, Unsent};
+use cache::{Cache, Stored};
+use remote::Remote;
+
+/// How often a worker renews its lease while it cuts or builds. The lease lasts 10 s.
+const RENEW_EVERY: Duration = Duration::from_secs(2);
+/// How often in a row the leader may name a gallery that the file store lacks, before the run's photos fail.
+const LOSSES_MAX: u32 = 3;
+
+/// A run's gallery, or `None` if its environment has no pictures; or why there is no answer.
+type Found = Result<Option<Arc<Stored>>, Failure>;
+/// Gets [`Found`] when the search has ended. The search stops asking when the last receiver is dropped.
+type Search = watch::Receiver<Option<Found>>;
+
+/// The galleries on this worker. Clones share all state.
+#[derive(Clone)]
+pub struct Galleries(Arc<Shared>);
+
+struct Shared {
+    /// This worker's name.
+    worker: String,
+    channel: watch::Receiver<Option<Channel>>,
+    runner: Runner,
+    /// Fetches the photos from which crops are cut. It has disk space of its own, because photos that wait for the
+    /// gallery may hold all the other.
+    fetcher: Fetcher,
+    cache: Cache,
+    /// The search for each run, by job and fence, while a photo needs it.
+    searches: Mutex<BTreeMap<(u64, u64), Weak<Search>>>,
+    unsent: Mutex<Option<Unsent>>,
+}
+
+/// The gallery of one photo, if it has one. The gallery's file stays until this is dropped.
+#[derive(Default)]
+pub struct Chosen {
+    file: Option<Arc<Stored>>,
+    _search: Option<Arc<Search>>,
+}
+
+impl Chosen {
+    /// What the recogniser's process must do with the photo.
+    pub fn action(&self) -> Action {
+        self.file
+            .as_ref()
+            .map_or(Action::Recognise, |file| Action::RecogniseWith(file.gallery()))
+    }
+}
+
+impl Galleries {
+    /// Empties `folder`, and keeps galleries in it. `channel` has the connection on which a leader speaks, if any.
+    pub fn open(
+        folder: PathBuf,
+        worker: String,
+        channel: watch::Receiver<Option<Channel>>,
+        runner: Runner,
+        fetcher: Fetcher,
+    ) -> std::io::Result<Galleries> {
+        Ok(Galleries(Arc::new(Shared {
+            worker,
+            channel,
+            runner,
+            fetcher,
+            cache: Cache::open(folder)?,
+            searches: Mutex::default(),
+            unsent: Mutex::default(),
+        })))
+    }
+
+    /// The gallery for a task whose job names this recogniser. Waits as long as a worker builds it, or no leader speaks.
+    pub async fn of(&self, task: TaskKey, recogniser: &str) -> Result<Chosen, Failure> {
+        let Some(manifest) = self
+            .0
+            .runner
+            .manifest(recogniser)
+            .filter(|one| one.uses_pictures())
+        else {
+            return Ok(Chosen::default());
+        };
+        let search = self.search(task, manifest);
+        let found = Search::clone(&search)
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|found| found.clone());
+        let file = found.unwrap_or_else(|| Err(Failure::new(v1::Cause::Released, "the agent ends")))?;
+        Ok(Chosen {
+            file,
+            _search: Some(search),
+        })
+    }
+
+    /// The search for the gallery of a task's run; begins it if there is none.
+    fn search(&self, TaskKey { job, given, .. }: TaskKey, manifest: &Manifest) -> Arc<Search> {
+        let mut searches = self.0.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        searches.retain(|_, search| search.strong_count() > 0);
+        if let Some(search) = searches.get(&(job, given)).and_then(Weak::upgrade) {
+            return search;
+        }
+        let (tell, search) = watch::channel(None);
+        let search = Arc::new(search);
+        searches.insert((job, given), Arc::downgrade(&search));
+        let claim = v1::Claim {
+            worker: self.0.worker.clone(),
+            job,
+            given,
+            lease: rand::random(),
+        };
+        let remote = Remote::new(self.0.channel.clone(), claim, manifest);
+        let (shared, manifest) = (self.0.clone(), manifest.clone());
+        tokio::spawn(async move {
+            let found = shared.find(&remote, &manifest, &tell).await.map_err(|status| {
+                let why = format!(
+                    "the gallery of the environment's pictures is unavailable: {}",
+                    status.message()
+                );
+                if !tell.is_closed() {
+                    warn!(job, recogniser = manifest.name, "{why}");
+                }
+                Failure::new(v1::Cause::Fetch, why)
+            });
+            tell.send_replace(Some(found));
+        });
+        search
+    }
+}
+
+impl Shared {
+    /// Does what the leader says until it names a gallery. Work under a lease is finished even if no photo needs it
+    /// any more, because other workers wait for it.
+    async fn find(
+        &self,
+        remote: &Remote,
+        manifest: &Manifest,
+        tell: &watch::Sender<Option<Found>>,
+    ) -> Result<Option<Arc<Stored>>, Status> {
+        let builder = Builder {
+            shared: self,
+            remote,
+            manifest,
+        };
+        let (mut news, mut losses) = (None, 0);
+        loop {
+            let has_news = news.is_some();
+            let next = tokio::select! {
+                next = remote.ask(news.take()) => next,
+                () = tell.closed(), if !has_news => return Err(Status::cancelled("no photo needs it")),
+            };
+            news = match next {
+                // Servers of an earlier version have no pictures.
+                Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+                Err(status) => return Err(status),
+                Ok(Next::Ready(digest)) if digest.is_empty() => return Ok(None),
+                Ok(Next::Ready(digest)) => match self.cache.get(remote, &digest).await {
+                    Err(status) if status.code() == Code::NotFound && losses < LOSSES_MAX => {
+                        losses += 1;
+                        Some(News::Lost(digest))
+                    }
+                    got => return got.map(Some),
+                },
+                Ok(Next::Wait(_)) => None,
+                Ok(Next::Cut(order)) => Some(News::Cut(leased(remote, builder.cut(order)).await?)),
+                Ok(Next::Build(order)) => Some(News::Built(leased(remote, builder.build(order)).await?)),
+            };
+        }
+    }
+}
+
+/// Does the work, and renews the lease meanwhile.
+async fn leased<T>(remote: &Remote, work: impl Future<Output = T>) -> T {
+    let renew = async {
+        loop {
+            tokio::time::sleep(RENEW_EVERY).await;
+            remote.renew().await;
+        }
+    };
+    tokio::select! {
+        done = work => done,
+        never = renew => never,
+    }
+}

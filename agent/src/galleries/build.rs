@@ -1,0 +1,308 @@
+//! The work of the worker that has the lease: cuts crops out of photos, and builds a gallery. Pictures are decoded only
+//! in recogniser processes, so a bad one harms nothing else. Start with [`describe`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Arc, PoisonError};
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures_util::stream::iter;
+use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use rebound_proto::v1::{self, Cause};
+use sha2::{Digest as _, Sha256};
+use tokio::sync::Semaphore;
+use tonic::{Code, Status};
+use tracing::{info, warn};
+
+use super::Shared;
+use super::cache::Stored;
+use super::remote::{Remote, disk};
+use crate::machine::Failure;
+use crate::recognise::frame::Action;
+use crate::recognise::gallery::{Entry, Gallery, PictureKind};
+use crate::recognise::manifest::Manifest;
+use crate::runner::Runner;
+
+/// How many pictures are downloaded ahead of those that are being described.
+const PICTURES_AHEAD: usize = 8;
+/// How many photos are fetched and cut at once.
+const CUTS_AT_ONCE: usize = 4;
+/// Maximum number of left-out pictures that the leader is told by name.
+const PROBLEMS_MAX: usize = 1_000;
+/// Longest reason that the leader is told, in bytes.
+const WHY_BYTES_MAX: usize = 200;
+
+/// What a descriptor depends on: the picture's digest and its kind.
+type Key = (String, PictureKind);
+
+/// Why a picture has no descriptor. `missing`: the file store lacks it.
+struct Problem {
+    why: String,
+    missing: bool,
+}
+
+/// A gallery that could not be uploaded. It is kept, so that the next try need not describe its pictures again.
+pub(super) struct Unsent {
+    recogniser_digest: String,
+    basis: Bytes,
+    about: v1::Gallery,
+    file: Arc<Stored>,
+}
+
+/// Has a recogniser's process describe one picture. Tries again once if the process dies or hangs, because the picture
+/// may not be the reason.
+pub async fn describe(
+    runner: &Runner,
+    recogniser: &str,
+    picture: &Path,
+    kind: PictureKind,
+) -> Result<Vec<u8>, Failure> {
+    let run = || runner.run(recogniser, 0, picture, Action::Describe(kind));
+    let answer = match run().await {
+        Err(failure) if matches!(failure.cause, Cause::Crashed | Cause::Timeout) => run().await,
+        answer => answer,
+    }?;
+    let descriptor = serde_json::from_slice::<&str>(&answer)
+        .ok()
+        .and_then(|text| hex::decode(text).ok());
+    descriptor.ok_or_else(|| Failure::new(Cause::Recogniser, "its answer is not a descriptor"))
+}
+
+/// Carries out the leader's orders for one recogniser. Its errors are those of the worker or the cluster: a bad picture
+/// is none.
+pub(super) struct Builder<'a> {
+    pub shared: &'a Shared,
+    pub remote: &'a Remote,
+    pub manifest: &'a Manifest,
+}
+
+impl Builder<'_> {
+    /// Cuts the crops, and uploads them.
+    pub async fn cut(&self, order: v1::CutCrops) -> Result<v1::CropsCut, Status> {
+        let turn = Semaphore::new(1);
+        let cuts: Vec<_> = order
+            .crops
+            .into_iter()
+            .map(|crop| self.cut_one(crop, &turn))
+            .collect();
+        let crops = iter(cuts)
+            .buffered(CUTS_AT_ONCE)
+            .try_collect::<Vec<_>>()
+            .boxed()
+            .await?;
+        Ok(v1::CropsCut { crops })
+    }
+
+    async fn cut_one(&self, order: v1::CropOrder, turn: &Semaphore) -> Result<v1::CropCut, Status> {
+        let (path, Shared { fetcher, runner, .. }) = (self.shared.cache.new_file()?, self.shared);
+        let cut = async {
+            let edges = order.edges[..].try_into();
+            let edges =
+                edges.map_err(|_| Failure::new(Cause::Input, "the place does not have four edges"))?;
+            let fetch = || fetcher.fetch(&order.photo, fetcher.ask(&order.photo));
+            let photo = match fetch().await {
+                Err(failure) if failure.cause == Cause::Fetch => fetch().await,
+                photo => photo,
+            }?;
+            let (_turn, to) = (turn.acquire().await, path.to_path_buf());
+            runner
+                .run(&self.manifest.name, 0, photo.path(), Action::Cut { edges, to })
+                .await
+        };
+        let (mut digest, mut why) = (String::new(), String::new());
+        match cut.await {
+            Ok(_) => {
+                digest = hex::encode(Sha256::digest(tokio::fs::read(&path).await.map_err(disk)?));
+                self.remote.put(&digest, &path).await?;
+            }
+            Err(failure) if failure.cause == Cause::Released => {
+                return Err(Status::internal(failure.message));
+            }
+            Err(failure) => why = shortened(&failure.message),
+        }
+        Ok(v1::CropCut {
+            id: order.id,
+            digest,
+            why,
+        })
+    }
+
+    /// Builds the gallery, and uploads it.
+    pub async fn build(&self, order: v1::BuildGallery) -> Result<v1::GalleryBuilt, Status> {
+        let (basis, recogniser_digest) = (order.basis.clone(), self.manifest.digest_hex());
+        let unsent = || self.shared.unsent.lock().unwrap_or_else(PoisonError::into_inner);
+        let same = unsent().take_if(|one| one.basis == basis && one.recogniser_digest == recogniser_digest);
+        let (about, file) = match same {
+            Some(Unsent { about, file, .. }) => (about, file),
+            None => self.make(order).await?,
+        };
+        if let Err(status) = self.remote.put(&file.digest, &file.path).await {
+            *unsent() = Some(Unsent {
+                recogniser_digest,
+                basis,
+                about,
+                file,
+            });
+            return Err(status);
+        }
+        self.shared.cache.add(file);
+        Ok(v1::GalleryBuilt {
+            basis,
+            gallery: Some(about),
+        })
+    }
+
+    /// Writes the gallery's file. Describes only the pictures that the previous gallery lacks.
+    async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<Stored>), Status> {
+        let (begun, recogniser) = (Instant::now(), &self.manifest.name);
+        let mut known = self.previous(&order.previous).await?;
+        let new: BTreeSet<Key> = order
+            .pictures
+            .iter()
+            .map(key)
+            .filter(|key| !known.contains_key(key))
+            .collect();
+        let described = new.len();
+        info!(
+            recogniser,
+            pictures = order.pictures.len(),
+            new = described,
+            "building a gallery"
+        );
+        let slots = self.shared.runner.slots();
+        let turns = Semaphore::new(slots);
+        let all: Vec<_> = new.into_iter().map(|key| self.picture(key, &turns)).collect();
+        let new: Vec<_> = iter(all)
+            .buffer_unordered(slots + PICTURES_AHEAD)
+            .try_collect::<Vec<_>>()
+            .boxed()
+            .await?;
+        known.extend(new);
+        let path = self.shared.cache.new_file()?;
+        let (about, file) = blocking(move || {
+            let (gallery, mut about) = assemble(order.pictures, &known);
+            about.digest = gallery.write(&path)?.digest;
+            let (digest, bytes) = (about.digest.clone(), std::fs::metadata(&path)?.len());
+            Ok((about, Arc::new(Stored { digest, path, bytes })))
+        })
+        .await?;
+        let took_ms = begun.elapsed().as_millis() as u64;
+        info!(
+            recogniser,
+            digest = about.digest,
+            described,
+            left_out = about.left_out,
+            took_ms,
+            "a gallery is built"
+        );
+        Ok((about, file))
+    }
+
+    /// The descriptors in the previous gallery; none if there is none, or if it is gone.
+    async fn previous(&self, digest: &str) -> Result<BTreeMap<Key, Result<Vec<u8>, Problem>>, Status> {
+        if digest.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let read = match self.shared.cache.get(self.remote, digest).await {
+            Ok(file) => blocking(move || Gallery::read(&file.path)).await,
+            Err(status) if status.code() == Code::NotFound => Err(status),
+            Err(status) => return Err(status),
+        };
+        let gallery = read.unwrap_or_else(|status| {
+            warn!(
+                digest,
+                why = status.message(),
+                "the previous gallery is unusable: all pictures are described again"
+            );
+            Gallery::default()
+        });
+        let entries = gallery.entries.into_iter();
+        Ok(entries
+            .map(|entry| ((entry.picture, entry.kind), Ok(entry.descriptor)))
+            .collect())
+    }
+
+    /// Downloads a picture, and describes it when it has its turn.
+    async fn picture(&self, key: Key, turns: &Semaphore) -> Result<(Key, Result<Vec<u8>, Problem>), Status> {
+        let path = self.shared.cache.new_file()?;
+        let (why, missing) = match self
+            .remote
+            .get(&key.0, &path, self.manifest.limits.max_photo_bytes)
+            .await
+        {
+            Ok(_) => {
+                let _turn = turns.acquire().await;
+                match describe(&self.shared.runner, &self.manifest.name, &path, key.1).await {
+                    Ok(descriptor) => return Ok((key, Ok(descriptor))),
+                    Err(Failure {
+                        cause: Cause::Released | Cause::Fetch,
+                        message,
+                    }) => return Err(Status::internal(message)),
+                    Err(failure) => (failure.message, false),
+                }
+            }
+            Err(status) => match status.code() {
+                Code::NotFound => (
+                    "the file store lacks this picture; import it again".to_owned(),
+                    true,
+                ),
+                Code::OutOfRange => (status.message().to_owned(), false),
+                _ => return Err(status),
+            },
+        };
+        warn!(picture = key.0, why, "a picture is left out of the gallery");
+        Ok((key, Err(Problem { why, missing })))
+    }
+}
+
+fn key(picture: &v1::GalleryPicture) -> Key {
+    let kind = if picture.crop {
+        PictureKind::Crop
+    } else {
+        PictureKind::PackShot
+    };
+    (picture.digest.clone(), kind)
+}
+
+/// The gallery of these pictures in their order, and what the leader is told about it. `known` has every picture.
+fn assemble(
+    pictures: Vec<v1::GalleryPicture>,
+    known: &BTreeMap<Key, Result<Vec<u8>, Problem>>,
+) -> (Gallery, v1::Gallery) {
+    let (mut gallery, mut about) = (Gallery::default(), v1::Gallery::default());
+    for picture in pictures {
+        let key = key(&picture);
+        match &known[&key] {
+            Ok(descriptor) => gallery.entries.push(Entry {
+                sku: picture.sku,
+                picture: picture.digest,
+                kind: key.1,
+                descriptor: descriptor.clone(),
+            }),
+            Err(problem) => about.problems.push(v1::PictureProblem {
+                sku: picture.sku,
+                digest: picture.digest,
+                why: shortened(&problem.why),
+                missing: problem.missing,
+            }),
+        }
+    }
+    (about.pictures, about.left_out) = (gallery.entries.len() as u32, about.problems.len() as u32);
+    // The leader looks out for missing pictures, so these come first.
+    about.problems.sort_by_key(|problem| !problem.missing);
+    about.problems.truncate(PROBLEMS_MAX);
+    (gallery, about)
+}
+
+fn shortened(why: &str) -> String {
+    why[..why.floor_char_boundary(WHY_BYTES_MAX)].to_owned()
+}
+
+/// Runs work on the disk in another thread, so that the agent's only thread keeps sending heartbeats.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, Status> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(std::io::Error::other).flatten().map_err(disk)
+}

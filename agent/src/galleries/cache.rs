@@ -1,0 +1,127 @@
+//! The galleries on this worker's disk. Start with [`Cache`].
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tempfile::{NamedTempFile, TempPath};
+use tokio::sync::OnceCell;
+use tonic::Status;
+
+use super::remote::{Remote, disk};
+use crate::recognise::gallery::GalleryFile;
+
+/// Disk space for galleries that no photo needs now, in bytes. Those that were used last stay.
+const CACHE_BYTES_MAX: u64 = 512 * 1024 * 1024;
+/// Maximum number of galleries that are kept.
+const GALLERIES_MAX: usize = 64;
+/// Largest gallery, in bytes: the largest file of the file store.
+const GALLERY_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// A gallery's file. Dropping this deletes it.
+pub(super) struct Stored {
+    pub digest: String,
+    pub path: TempPath,
+    pub bytes: u64,
+}
+
+impl Stored {
+    pub fn gallery(&self) -> GalleryFile {
+        GalleryFile {
+            digest: self.digest.clone(),
+            path: self.path.to_path_buf(),
+        }
+    }
+}
+
+/// Has a gallery once it is on the disk.
+type Place = Arc<OnceCell<Arc<Stored>>>;
+
+/// The galleries that were used last. A gallery gets here only by its digest, which the leader names for one
+/// environment's photos.
+pub(super) struct Cache {
+    folder: PathBuf,
+    /// By digest, the one that was used last first.
+    places: Mutex<Vec<(String, Place)>>,
+}
+
+impl Cache {
+    /// Deletes what an earlier agent has left in `folder`.
+    pub fn open(folder: PathBuf) -> io::Result<Cache> {
+        if folder.try_exists()? {
+            std::fs::remove_dir_all(&folder)?;
+        }
+        std::fs::create_dir_all(&folder)?;
+        Ok(Cache {
+            folder: std::path::absolute(folder)?,
+            places: Mutex::default(),
+        })
+    }
+
+    /// A new, empty file in the cache's folder.
+    pub fn new_file(&self) -> Result<TempPath, Status> {
+        Ok(NamedTempFile::new_in(&self.folder)
+            .map_err(disk)?
+            .into_temp_path())
+    }
+
+    /// The gallery with this digest. Downloads it if need be, once for all callers.
+    pub async fn get(&self, remote: &Remote, digest: &str) -> Result<Arc<Stored>, Status> {
+        let download = || async {
+            let (digest, path) = (digest.to_owned(), self.new_file()?);
+            let bytes = remote.get(&digest, &path, GALLERY_BYTES_MAX).await?;
+            Ok(Arc::new(Stored { digest, path, bytes }))
+        };
+        self.place(digest).get_or_try_init(download).await.cloned()
+    }
+
+    /// Adds a gallery that this worker has built.
+    pub fn add(&self, stored: Arc<Stored>) {
+        // This fails only if the cache has the same gallery already.
+        let _ = self.place(&stored.digest).set(stored);
+    }
+
+    /// The place of a gallery, which becomes the one that was used last. Drops those for which there is no room.
+    fn place(&self, digest: &str) -> Place {
+        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = places.iter().position(|(known, _)| known == digest);
+        let place = at.map(|at| places.remove(at).1).unwrap_or_default();
+        places.insert(0, (digest.to_owned(), place.clone()));
+        places.truncate(GALLERIES_MAX);
+        let mut bytes = 0;
+        places.retain(|(_, place)| {
+            bytes += place.get().map_or(0, |stored| stored.bytes);
+            bytes <= CACHE_BYTES_MAX
+        });
+        place
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_galleries_that_were_used_last_stay_and_one_in_use_is_not_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = Cache::open(dir.path().join("galleries")).unwrap();
+        let add = |digest: &str| {
+            let stored = Arc::new(Stored {
+                digest: digest.to_owned(),
+                path: cache.new_file().unwrap(),
+                bytes: CACHE_BYTES_MAX / 2,
+            });
+            cache.add(stored.clone());
+            stored
+        };
+        let (a, b) = (add("a").gallery().path, add("b"));
+        cache.place("a");
+        add("c");
+        cache.place("c");
+        assert!(a.exists() && cache.place("b").get().is_none());
+        let path = b.gallery().path;
+        assert!(path.exists());
+        drop(b);
+        assert!(!path.exists());
+    }
+}

@@ -1,0 +1,182 @@
+//! The worker's calls of the service `Galleries`. Start with [`Remote`].
+//!
+//! They use the connection of the agent's stream, so they need no handshake and reach a server that the agent can reach.
+
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::stream::{once, unfold};
+use futures_util::{FutureExt as _, StreamExt as _};
+use rebound_proto::v1;
+use rebound_proto::v1::galleries_client::GalleriesClient;
+use rebound_proto::v1::gallery_reply::Next;
+use rebound_proto::v1::gallery_request::News;
+use sha2::{Digest as _, Sha256};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+use tracing::debug;
+
+use crate::recognise::manifest::Manifest;
+
+/// How often a call is tried. Time in which no leader speaks uses up no tries.
+const TRIES: u32 = 9;
+/// The pause after a call's first failure. It doubles with each further one, to 13 s in all.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+/// Time limit of one question to the leader.
+const ASK_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit of one try to send or get a file.
+const FILE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Length of the parts in which a file is sent, in bytes.
+const PART_BYTES: u64 = 256 * 1024;
+/// Largest reply, in bytes: room for the list of a full gallery's pictures.
+const REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The cluster, as the search for one run's gallery calls it.
+pub(super) struct Remote {
+    channel: watch::Receiver<Option<Channel>>,
+    /// The question without news. Its claim also goes with each file.
+    request: v1::GalleryRequest,
+}
+
+impl Remote {
+    pub fn new(channel: watch::Receiver<Option<Channel>>, claim: v1::Claim, manifest: &Manifest) -> Remote {
+        let request = v1::GalleryRequest {
+            claim: Some(claim),
+            recogniser: manifest.name.clone(),
+            recogniser_digest: manifest.digest_hex(),
+            news: None,
+        };
+        Remote { channel, request }
+    }
+
+    /// Tells the leader the news, and returns what to do next.
+    pub async fn ask(&self, news: Option<News>) -> Result<Next, Status> {
+        let request = &v1::GalleryRequest {
+            news,
+            ..self.request.clone()
+        };
+        let ask = |mut client: GalleriesClient<Channel>| async move { client.ask(request.clone()).await };
+        let next = self.call(ASK_TIMEOUT, ask).await?.into_inner().next;
+        next.ok_or_else(|| Status::internal("the leader's reply is of an unknown kind"))
+    }
+
+    /// Renews the lease. If that fails, another worker may do the same work, which does no harm.
+    pub async fn renew(&self) {
+        if let Err(status) = self.ask(Some(News::Working(v1::Nothing {}))).await {
+            debug!(why = status.message(), "the lease for a gallery was not renewed");
+        }
+    }
+
+    /// Downloads a file and verifies it. Returns its length. The error's code is `NotFound` if the file store lacks the
+    /// file, and `OutOfRange` if it has more than `max_bytes`.
+    pub async fn get(&self, digest: &str, to: &Path, max_bytes: u64) -> Result<u64, Status> {
+        let get = |mut client: GalleriesClient<Channel>| async move {
+            let request = v1::GetFileRequest {
+                digest: digest.to_owned(),
+                claim: self.request.claim.clone(),
+            };
+            let mut parts = client.get(request).await?.into_inner();
+            let mut file = tokio::fs::File::create(to).await.map_err(disk)?;
+            let (mut hash, mut bytes) = (Sha256::new(), 0);
+            while let Some(v1::FilePart { content }) = parts.message().await? {
+                bytes += content.len() as u64;
+                if bytes > max_bytes {
+                    return Err(Status::out_of_range(format!(
+                        "the file has more than {max_bytes} bytes"
+                    )));
+                }
+                hash.update(&content);
+                file.write_all(&content).await.map_err(disk)?;
+            }
+            file.flush().await.map_err(disk)?;
+            if hex::encode(hash.finalize()) != digest {
+                return Err(Status::data_loss(format!("file {digest} arrived damaged")));
+            }
+            Ok(bytes)
+        };
+        self.call(FILE_TIMEOUT, get).await
+    }
+
+    /// Uploads the file with this digest.
+    pub async fn put(&self, digest: &str, from: &Path) -> Result<(), Status> {
+        let put = |mut client: GalleriesClient<Channel>| async move {
+            let head = v1::PutFileRequest {
+                digest: digest.to_owned(),
+                claim: self.request.claim.clone(),
+                ..Default::default()
+            };
+            let parts = unfold(tokio::fs::File::open(from).await.map_err(disk)?, next_part);
+            client
+                .put(once(std::future::ready(head)).chain(parts).boxed())
+                .boxed()
+                .await
+        };
+        self.call(FILE_TIMEOUT, put).await.map(drop)
+    }
+
+    /// Makes a call when a leader speaks, and repeats it while another try may succeed.
+    async fn call<A, Sent>(
+        &self,
+        limit: Duration,
+        send: impl Fn(GalleriesClient<Channel>) -> Sent,
+    ) -> Result<A, Status>
+    where
+        Sent: Future<Output = Result<A, Status>>,
+    {
+        let (mut channels, mut tries) = (self.channel.clone(), 0);
+        loop {
+            let channel = channels
+                .wait_for(Option::is_some)
+                .await
+                .ok()
+                .and_then(|channel| channel.clone());
+            let channel = channel.ok_or_else(|| Status::cancelled("the agent ends"))?;
+            let sent = send(GalleriesClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX));
+            let answer = tokio::select! {
+                answer = timeout(limit, sent) => answer,
+                // The agent has given this server up. That is not the call's failure.
+                _ = channels.changed() => continue,
+            };
+            let status = match answer {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(status)) => status,
+                Err(_) => Status::deadline_exceeded(format!("no answer within {limit:?}")),
+            };
+            tries += 1;
+            if tries == TRIES
+                || matches!(
+                    status.code(),
+                    Code::NotFound | Code::OutOfRange | Code::Unimplemented
+                )
+            {
+                return Err(status);
+            }
+            debug!(why = status.message(), "a call for a gallery is repeated");
+            sleep(FIRST_PAUSE * (1 << (tries - 1))).await;
+        }
+    }
+}
+
+/// The next message of an upload. If the file cannot be read, the upload ends early, and the server refuses it for its
+/// digest.
+async fn next_part(mut file: tokio::fs::File) -> Option<(v1::PutFileRequest, tokio::fs::File)> {
+    let mut content = Vec::with_capacity(PART_BYTES as usize);
+    let read = (&mut file)
+        .take(PART_BYTES)
+        .read_to_end(&mut content)
+        .await
+        .ok()?;
+    let part = v1::PutFileRequest {
+        content: content.into(),
+        ..Default::default()
+    };
+    (read > 0).then_some((part, file))
+}
+
+/// A failure of this worker's disk.
+pub(super) fn disk(error: std::io::Error) -> Status {
+    Status::internal(format!("this worker's disk: {error}"))
+}

@@ -1,0 +1,123 @@
+//! Uploads, downloads, lists and deletes objects that need not fit into memory. Each error is a message that describes
+//! the failed request.
+
+use std::path::Path;
+use std::pin::Pin;
+
+use aws_sdk_s3::Client;
+use aws_sdk_s3::error::SdkError;
+use aws_sdk_s3::primitives::ByteStream;
+use tokio::io::AsyncRead;
+
+use super::{Buckets, REGION_HEADER, lock};
+use crate::chain;
+
+/// The content of an object, which arrives as it is read.
+pub type Content = Pin<Box<dyn AsyncRead + Send>>;
+
+impl Buckets {
+    /// Uploads a file. It replaces an object with the same key.
+    pub async fn upload(&self, bucket: &str, key: &str, path: &Path) -> Result<(), String> {
+        let request = |client: Client| async move {
+            let body = ByteStream::from_path(path)
+                .await
+                .map_err(SdkError::construction_failure)?;
+            client
+                .put_object()
+                .bucket(bucket)
+                .key(key)
+                .body(body)
+                .send()
+                .await
+        };
+        self.send(bucket, request)
+            .await
+            .map(drop)
+            .map_err(|error| chain(&error))
+    }
+
+    /// The content of an object; `None` if there is none with this key.
+    pub async fn download(&self, bucket: &str, key: &str) -> Result<Option<Content>, String> {
+        match self
+            .send(bucket, |client| {
+                client.get_object().bucket(bucket).key(key).send()
+            })
+            .await
+        {
+            Ok(object) => Ok(Some(Box::pin(object.body.into_async_read()))),
+            Err(error)
+                if error
+                    .as_service_error()
+                    .is_some_and(|error| error.is_no_such_key()) =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(chain(&error)),
+        }
+    }
+
+    /// True if there is an object with this key.
+    pub async fn has(&self, bucket: &str, key: &str) -> Result<bool, String> {
+        match self
+            .send(bucket, |client| {
+                client.head_object().bucket(bucket).key(key).send()
+            })
+            .await
+        {
+            Ok(_) => Ok(true),
+            Err(error) if error.as_service_error().is_some_and(|error| error.is_not_found()) => Ok(false),
+            Err(error) => Err(chain(&error)),
+        }
+    }
+
+    /// Deletes an object, if there is one with this key.
+    pub async fn delete(&self, bucket: &str, key: &str) -> Result<(), String> {
+        let deleted = self.send(bucket, |client| {
+            client.delete_object().bucket(bucket).key(key).send()
+        });
+        deleted.await.map(drop).map_err(|error| chain(&error))
+    }
+
+    /// All keys that begin with `prefix`.
+    pub async fn keys(&self, bucket: &str, prefix: &str) -> Result<Vec<String>, String> {
+        let (mut keys, mut next) = (Vec::new(), None);
+        loop {
+            let request = |client: Client| {
+                let request = client.list_objects_v2().bucket(bucket).prefix(prefix);
+                request.set_continuation_token(next.clone()).send()
+            };
+            let page = self.send(bucket, request).await.map_err(|error| chain(&error))?;
+            keys.extend(
+                page.contents
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|object| object.key),
+            );
+            next = page.next_continuation_token;
+            if next.is_none() {
+                return Ok(keys);
+            }
+        }
+    }
+
+    /// Sends a request. If S3 answers that the bucket is in another region, sends it again there.
+    pub(super) async fn send<A, E, Sent>(
+        &self,
+        bucket: &str,
+        request: impl Fn(Client) -> Sent,
+    ) -> Result<A, SdkError<E>>
+    where
+        Sent: Future<Output = Result<A, SdkError<E>>>,
+    {
+        let region = lock(&self.regions).get(bucket).unwrap_or(&self.home).clone();
+        let answer = request(self.client(&region).await).await;
+        let refusal = answer.as_ref().err().and_then(SdkError::raw_response);
+        let named = refusal.and_then(|refusal| refusal.headers().get(REGION_HEADER));
+        let Some(elsewhere) = named.filter(|named| *named != region).map(str::to_owned) else {
+            return answer;
+        };
+        drop(answer);
+        self.is_in(bucket, &elsewhere);
+        request(self.client(&elsewhere).await).await
+    }
+}

@@ -1,0 +1,370 @@
+//! The file store: pictures, galleries and other content that is too large for the log. Start with [`Files`].
+//!
+//! A file is named by its environment and the sha256 of its content, so it never changes, and every call can be
+//! repeated. Files are in S3, or else in a folder on each server. A file in folders counts as stored when two servers
+//! have synced it. The leader's [`sweep`] copies it to the others, and deletes files that nothing refers to.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use prost::Message as _;
+use rebound_aws::Access;
+use rebound_aws::s3::Buckets;
+use rebound_core::state::Role;
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use tokio::sync::Notify;
+use tonic::{Code, Status};
+
+use crate::config::Config;
+use crate::reports::delivery::parse_bucket;
+use crate::roster::Roster;
+use crate::telemetry;
+
+mod folder;
+mod holder;
+mod name;
+mod parts;
+pub mod sweep;
+
+pub use folder::Folder;
+pub(crate) use holder::lists;
+use holder::{Bucket, Holder, Peer};
+pub use name::{Digest, Name};
+pub use parts::Parts;
+
+/// Largest file, in bytes.
+pub const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Maximum number of digests in one message.
+pub const DIGESTS_MAX: usize = 1_000;
+/// How many servers must have a file before it counts as stored, unless the cluster has only one.
+const COPIES: usize = 2;
+/// Time limit for the leader's answer to a worker's question that this server passes on.
+const PASS_ON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+
+/// Why a call of the file store failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum FileError {
+    /// The request breaks a rule.
+    #[error("{0}")]
+    Invalid(String),
+    /// The environment has no such file.
+    #[error("there is no file {0}")]
+    Missing(Digest),
+    /// The content is not the file's.
+    #[error("content: its sha256 is not {0}")]
+    Damaged(Digest),
+    /// A quota or the disk has no room for the file.
+    #[error("the file store is full: {0}")]
+    Full(String),
+    /// A disk, another server or S3 has failed. The call may succeed later.
+    #[error("the file store is unavailable: {0}")]
+    Unavailable(String),
+}
+
+impl From<io::Error> for FileError {
+    fn from(error: io::Error) -> FileError {
+        FileError::Unavailable(error.to_string())
+    }
+}
+
+impl From<FileError> for Status {
+    fn from(error: FileError) -> Status {
+        use v1::refusal::Kind;
+        let (code, kind) = match error {
+            FileError::Invalid(_) | FileError::Damaged(_) => (Code::InvalidArgument, Kind::Rejected),
+            FileError::Missing(_) => (Code::NotFound, Kind::NotFound),
+            FileError::Full(_) => (Code::ResourceExhausted, Kind::Quota),
+            FileError::Unavailable(_) => (Code::Unavailable, Kind::Unknown),
+        };
+        let refusal = v1::Refusal {
+            kind: kind.into(),
+            message: error.to_string(),
+            ..Default::default()
+        };
+        Status::with_details(code, error.to_string(), refusal.encode_to_vec().into())
+    }
+}
+
+/// The file store as this server reaches it. Clones share all state.
+#[derive(Clone)]
+pub struct Files(Arc<Shared>);
+
+struct Shared {
+    folder: Arc<Folder>,
+    /// If set, files are there and not in folders.
+    bucket: Option<Arc<Bucket>>,
+    roster: Arc<Roster>,
+    peers: Mutex<BTreeMap<ReplicaId, Arc<Peer>>>,
+    /// Files that nothing refers to, each with the time from which it may be deleted. Held while files are deleted.
+    unused: tokio::sync::Mutex<BTreeMap<Name, Instant>>,
+    /// Asks for a sweep soon.
+    wake: Notify,
+    puts: AtomicU64,
+}
+
+impl Files {
+    /// Opens this server's folder. Blocks while it counts the files.
+    pub fn open(config: &Config, roster: Arc<Roster>) -> io::Result<Files> {
+        let folder = Arc::new(Folder::open(&config.data_dir, &config.files)?);
+        let bucket = config.files.bucket.as_deref().and_then(parse_bucket);
+        let bucket = bucket.map(|(name, prefix)| Bucket {
+            buckets: Buckets::new(config.cloud.home(), Access::or_local(config.cloud.socket())),
+            name,
+            prefix,
+            folder: folder.clone(),
+        });
+        Ok(Files(Arc::new(Shared {
+            folder,
+            bucket: bucket.map(Arc::new),
+            roster,
+            peers: Mutex::default(),
+            unused: Default::default(),
+            wake: Notify::new(),
+            puts: AtomicU64::new(0),
+        })))
+    }
+
+    /// This server's own copies.
+    pub fn folder(&self) -> &Arc<Folder> {
+        &self.0.folder
+    }
+
+    /// How many files were stored through this server since it started.
+    pub fn puts(&self) -> u64 {
+        self.0.puts.load(Ordering::Relaxed)
+    }
+
+    /// The holder that is asked first, and the others.
+    fn holders(&self) -> (Holder, Vec<Holder>) {
+        match &self.0.bucket {
+            Some(bucket) => (Holder::Bucket(bucket.clone()), Vec::new()),
+            None => (
+                Holder::Folder(self.0.folder.clone()),
+                self.peers().into_values().map(Holder::Peer).collect(),
+            ),
+        }
+    }
+
+    /// The cluster's other members.
+    fn peers(&self) -> BTreeMap<ReplicaId, Arc<Peer>> {
+        let (roster, members) = (&self.0.roster, self.0.roster.members());
+        let mut peers = self.0.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        peers.retain(|id, _| members.contains_key(id));
+        for id in members.into_keys().filter(|id| *id != roster.own()) {
+            peers
+                .entry(id)
+                .or_insert_with(|| Arc::new(Peer::new(id, roster.clone())));
+        }
+        peers.clone()
+    }
+
+    /// How many holders must have a file before it counts as stored. A server that is still joining does not raise it.
+    fn copies_needed(&self) -> usize {
+        let members = self.0.roster.members();
+        let voters = members
+            .values()
+            .filter(|member| member.role != Role::Learner)
+            .count();
+        if self.0.bucket.is_some() {
+            1
+        } else {
+            voters.clamp(1, COPIES)
+        }
+    }
+
+    /// Stores a file, and returns when it would survive the loss of a server. Call it on the leader, and refer to the
+    /// file within [`sweep::UNUSED_STAYS`].
+    pub async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        self.spare(std::slice::from_ref(name)).await;
+        let stored = self.store(name, parts).await;
+        self.0.puts.fetch_add(1, Ordering::Relaxed);
+        stored.inspect_err(|why| failed("put", name, why))
+    }
+
+    async fn store(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let (first, others) = self.holders();
+        first.put(name, parts).await?;
+        // The copies go on when this call has returned.
+        let send = |other: Holder| {
+            let (files, first, name) = (self.clone(), first.clone(), name.clone());
+            tokio::spawn(async move {
+                let lost = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
+                let copied = async { other.put(&name, first.get(&name).await?.ok_or_else(lost)?).await };
+                copied.await.inspect_err(|_| files.0.wake.notify_one())
+            })
+        };
+        let mut copies: FuturesUnordered<_> = others.into_iter().map(send).collect();
+        let (mut needed, mut last) = (self.copies_needed() - 1, None);
+        while needed > 0 {
+            match copies.next().await {
+                Some(Ok(Ok(()))) => needed -= 1,
+                Some(Ok(Err(error))) => last = Some(error),
+                Some(Err(_)) | None => {
+                    return Err(
+                        last.unwrap_or(FileError::Unavailable("no second server has the file".to_owned()))
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Files::put`], for content in memory. Returns its digest.
+    pub async fn put_bytes(&self, environment: &str, content: Bytes) -> Result<String, FileError> {
+        let name = Name::new(environment, Digest::of(&content))?;
+        self.put(&name, parts::of_bytes(content)).await?;
+        Ok(name.digest.to_string())
+    }
+
+    /// A file's content, from another server if this one lacks it.
+    pub async fn get(&self, name: &Name) -> Result<Parts, FileError> {
+        let found = self.find(name).await;
+        found.inspect_err(|why| failed("get", name, why))
+    }
+
+    async fn find(&self, name: &Name) -> Result<Parts, FileError> {
+        let (first, others) = self.holders();
+        let mut errors = Vec::new();
+        match first.get(name).await {
+            Ok(Some(parts)) => return Ok(parts),
+            Ok(None) => {}
+            Err(error) => errors.push(error),
+        }
+        let mut answers: FuturesUnordered<_> = others.iter().map(|other| other.get(name)).collect();
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(Some(parts)) => {
+                    self.0.wake.notify_one();
+                    return Ok(parts);
+                }
+                Ok(None) => {}
+                Err(error) => errors.push(error),
+            }
+        }
+        self.heard_enough(errors)?;
+        Err(FileError::Missing(name.digest))
+    }
+
+    /// Fails if so many holders gave no answer that they could have all copies of a stored file.
+    fn heard_enough(&self, mut errors: Vec<FileError>) -> Result<(), FileError> {
+        if errors.len() < self.copies_needed() {
+            Ok(())
+        } else {
+            Err(errors.swap_remove(0))
+        }
+    }
+
+    /// Like [`Files::get`], but reads the whole file into memory.
+    pub async fn bytes(&self, environment: &str, digest: &str) -> Result<Bytes, FileError> {
+        let parts = self.get(&Name::new(environment, digest.parse()?)?).await?;
+        Ok(parts.try_collect::<Vec<_>>().await?.concat().into())
+    }
+
+    /// Those of the files that no server has.
+    pub async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError> {
+        self.fewer_than(1, environment, digests).await
+    }
+
+    /// Those of the files that must be sent, because they are missing or would not survive the loss of a server. Call
+    /// it on the leader, and refer to the other files within [`sweep::UNUSED_STAYS`].
+    pub async fn unsafe_or_missing(
+        &self,
+        environment: &str,
+        digests: &[String],
+    ) -> Result<Vec<String>, FileError> {
+        self.fewer_than(self.copies_needed(), environment, digests).await
+    }
+
+    /// Those of the files that have fewer than this many copies.
+    async fn fewer_than(
+        &self,
+        copies: usize,
+        environment: &str,
+        digests: &[String],
+    ) -> Result<Vec<String>, FileError> {
+        let (first, mut holders) = self.holders();
+        holders.push(first);
+        let mut few = Vec::new();
+        for names in Name::all(environment, digests)?.chunks(DIGESTS_MAX) {
+            self.spare(names).await;
+            let mut found: BTreeMap<Digest, usize> = names.iter().map(|name| (name.digest, 0)).collect();
+            let mut answers: FuturesUnordered<_> = holders
+                .iter()
+                .map(|holder| holder.missing(names.to_vec()))
+                .collect();
+            let mut errors = Vec::new();
+            while !found.is_empty()
+                && let Some(answer) = answers.next().await
+            {
+                match answer {
+                    Ok(mut lacking) => {
+                        lacking.sort();
+                        found.retain(|digest, count| {
+                            *count += usize::from(
+                                lacking.binary_search_by_key(digest, |name| name.digest).is_err(),
+                            );
+                            *count < copies
+                        });
+                    }
+                    Err(error) => errors.push(error),
+                }
+            }
+            if !found.is_empty() {
+                self.heard_enough(errors)
+                    .inspect_err(|why| failed("missing", &names[0], why))?;
+            }
+            few.extend(found.keys().map(Digest::to_string));
+        }
+        Ok(few)
+    }
+
+    /// Keeps the sweep from deleting these files soon: somebody is about to refer to them.
+    async fn spare(&self, names: &[Name]) {
+        let mut unused = self.0.unused.lock().await;
+        for name in names {
+            unused.remove(name);
+        }
+    }
+
+    /// Has a file deleted soon, unless something still refers to it.
+    pub async fn retire(&self, name: Name) {
+        self.0.unused.lock().await.insert(name, Instant::now());
+        self.0.wake.notify_one();
+    }
+
+    /// Passes a worker's question on to the leader, on the connection for files.
+    pub(crate) async fn ask_leader(
+        &self,
+        leader: ReplicaId,
+        request: v1::GalleryRequest,
+    ) -> Result<v1::GalleryReply, Status> {
+        let peer = self.peers().remove(&leader);
+        let peer = peer.ok_or_else(|| Status::unavailable("the leader's address is not known here"))?;
+        let passed = v1::PassedGalleryRequest {
+            hello: Some(self.0.roster.hello(leader)),
+            request: Some(request),
+        };
+        peer.call(
+            PASS_ON_TIMEOUT,
+            |mut client| async move { client.ask(passed).await },
+        )
+        .await
+    }
+}
+
+/// Logs and counts a failure of the store. A caller's own mistake is none.
+fn failed(call: &'static str, name: &Name, why: &FileError) {
+    telemetry::file_failure(match why {
+        FileError::Full(_) => "full",
+        FileError::Unavailable(_) => "unavailable",
+        FileError::Invalid(_) | FileError::Missing(_) | FileError::Damaged(_) => return,
+    });
+    tracing::warn!(call, environment = name.environment, digest = %name.digest, %why, "a call of the file store failed");
+}

@@ -1,0 +1,106 @@
+//! The service `Copies`: other servers use the files in this server's folder, and pass on workers' questions.
+
+use std::sync::Arc;
+
+use futures_util::stream::{BoxStream, iter};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use rebound_proto::v1::copies_server::Copies;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::{PeerService, remote, stranger};
+use crate::api::agents::first_word;
+use crate::api::files::{FileParts, sent, uploaded};
+use crate::entrance::Remote;
+use crate::files::{DIGESTS_MAX, FileError, Folder, Name, lists};
+
+type Answers<A> = Result<Response<A>, Status>;
+
+impl PeerService {
+    /// Checks that the caller is a server of this cluster, and means this server.
+    fn is_member(&self, hello: Option<&v1::PeerHello>, remote: &Remote) -> Result<(), Status> {
+        self.is_server(remote)?;
+        self.proves(hello, remote)?;
+        let is_meant = |hello: &&v1::PeerHello| {
+            hello.cluster == self.roster.cluster() && hello.to == self.roster.own().0
+        };
+        let hello = hello.filter(is_meant);
+        let hello =
+            hello.ok_or_else(|| Status::permission_denied("hello: names another cluster or server"))?;
+        self.roster
+            .admits(ReplicaId(hello.from), hello.incarnation)
+            .map_err(stranger)
+    }
+
+    /// Checks the caller. Returns this server's folder, and the files that the request names.
+    fn named(&self, request: &v1::CopyRequest, remote: &Remote) -> Result<(&Arc<Folder>, Vec<Name>), Status> {
+        self.is_member(request.hello.as_ref(), remote)?;
+        Ok((
+            self.api.files()?.folder(),
+            Name::all(&request.environment, &request.digests)?,
+        ))
+    }
+}
+
+fn only(names: &[Name]) -> Result<&Name, Status> {
+    match names {
+        [name] => Ok(name),
+        _ => Err(Status::invalid_argument("digests: must be one")),
+    }
+}
+
+#[tonic::async_trait]
+impl Copies for PeerService {
+    type GetStream = FileParts;
+    type ListStream = BoxStream<'static, Result<v1::CopyList, Status>>;
+
+    async fn put(&self, request: Request<Streaming<v1::CopyRequest>>) -> Answers<v1::PutFileReply> {
+        let remote = remote(&request);
+        self.is_server(&remote)?;
+        let mut messages = request.into_inner();
+        let first = first_word(&mut messages).await?;
+        let (folder, names) = self.named(&first, &remote)?;
+        let parts = uploaded(first.content, messages.map_ok(|message| message.content));
+        match folder.put(only(&names)?, parts).await {
+            Ok(()) => Ok(Response::new(v1::PutFileReply {})),
+            // The calling server adds that the store is full.
+            Err(FileError::Full(why)) => Err(Status::resource_exhausted(why)),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn get(&self, request: Request<v1::CopyRequest>) -> Answers<FileParts> {
+        let (folder, names) = self.named(request.get_ref(), &remote(&request))?;
+        let parts = folder.get(only(&names)?).await?;
+        parts
+            .map(sent)
+            .ok_or_else(|| Status::not_found("this server lacks the file"))
+    }
+
+    async fn missing(&self, request: Request<v1::CopyRequest>) -> Answers<v1::MissingFilesReply> {
+        let (folder, names) = self.named(request.get_ref(), &remote(&request))?;
+        let missing = folder.missing(names).await?;
+        let digests = missing.iter().map(|name| name.digest().to_string()).collect();
+        Ok(Response::new(v1::MissingFilesReply { digests }))
+    }
+
+    async fn delete(&self, request: Request<v1::CopyRequest>) -> Answers<v1::Nothing> {
+        let (folder, names) = self.named(request.get_ref(), &remote(&request))?;
+        folder.delete(names).await?;
+        Ok(Response::new(v1::Nothing {}))
+    }
+
+    async fn list(&self, request: Request<v1::CopyRequest>) -> Answers<Self::ListStream> {
+        let (folder, _) = self.named(request.get_ref(), &remote(&request))?;
+        Ok(Response::new(
+            iter(lists(folder.list().await?, DIGESTS_MAX)).map(Ok).boxed(),
+        ))
+    }
+
+    async fn ask(&self, request: Request<v1::PassedGalleryRequest>) -> Answers<v1::GalleryReply> {
+        self.is_member(request.get_ref().hello.as_ref(), &remote(&request))?;
+        let request = request.into_inner().request.unwrap_or_default();
+        self.api.answer_gallery(request).await.map(Response::new)
+    }
+}

@@ -1,0 +1,51 @@
+//! Metrics of the file store and of galleries.
+
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+
+pub(super) fn describe() {
+    describe_gauge!(
+        "rebound_files_bytes",
+        "Bytes in this server's folder of files, as its quota counts them"
+    );
+    describe_gauge!(
+        "rebound_files_lacking_copies",
+        "On the leader: files that fewer than two answering servers have"
+    );
+    describe_counter!(
+        "rebound_file_failures_total",
+        "Failures of the file store, by kind"
+    );
+    describe_counter!(
+        "rebound_galleries_built_total",
+        "Galleries that workers have built"
+    );
+    describe_counter!(
+        "rebound_pictures_left_out_total",
+        "Pictures that workers could not use, counted for each gallery"
+    );
+}
+
+/// Sets how many bytes this server's folder of files holds.
+pub fn files_bytes(bytes: u64) {
+    gauge!("rebound_files_bytes").set(bytes as f64);
+}
+
+/// Sets how many files would not survive the loss of a server.
+pub fn files_lack_copies(files: usize) {
+    gauge!("rebound_files_lacking_copies").set(files as f64);
+}
+
+/// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
+pub fn file_failure(kind: &'static str) {
+    counter!("rebound_file_failures_total", "kind" => kind).increment(1);
+}
+
+/// Counts a finished gallery.
+pub fn gallery_built() {
+    counter!("rebound_galleries_built_total").increment(1);
+}
+
+/// Counts pictures that a worker could not describe or cut.
+pub fn pictures_left_out(pictures: u32) {
+    counter!("rebound_pictures_left_out_total").increment(pictures.into());
+}
