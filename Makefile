@@ -278,4 +278,4 @@ machine: build ## How fast this machine reads shelves, and what a thousand photo
 clean-data: ## Remove what setup fetched (ONNX Runtime, models, Python); builds stay; a second
 	@echo "clean-data: removes the fetched ONNX Runtime, models and Python environment. The next setup fetches them anew."
 	@rm -rf -- "$${XDG_CACHE_HOME:-$$HOME/.cache}"/rebound/{onnxruntime,python,recognisers} .cache
-	@rm -f -- agent/recognisers/shelf-text/*.onnx
+	@rm -f -- agent/recognisers/{shelf,shelf-text}/{det,rec}.onnx

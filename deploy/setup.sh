@@ -5,14 +5,14 @@
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
 #   deploy/setup.sh programs         Chromium and age, for the tests that need them; as root only
 #   deploy/setup.sh runtime          ONNX Runtime's shared library, for the agent's recognisers
-#   deploy/setup.sh models           the models of the recogniser shelf-text
+#   deploy/setup.sh models           the models that read words, for the recognisers shelf and shelf-text
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
 #   deploy/setup.sh python --int8    Python with what makes a model compute with 8-bit integers
 #   deploy/setup.sh python --moto    Python with moto (a mock of AWS) and a reader of Terraform files, for the AWS tests
 #   deploy/setup.sh all              system, runtime and models
 #
 # `python` prints the path of its Python last. `runtime`, `models` and `python` write only to
-# ${XDG_CACHE_HOME:-~/.cache}/rebound, agent/recognisers/shelf-text, pip's cache and a temporary directory.
+# ${XDG_CACHE_HOME:-~/.cache}/rebound, agent/recognisers, pip's cache and a temporary directory.
 set -euo pipefail
 
 readonly RUNTIME_VERSION=1.31.1
@@ -201,6 +201,14 @@ setup_models() {
   say "the models of shelf-text are in $SHELF_TEXT"
 }
 
+# The recogniser shelf reads words with the same two models.
+share_models() {
+  local file shelf="$HERE/agent/recognisers/shelf"
+  while read -r file _; do
+    cmp -s -- "$SHELF_TEXT/$file" "$shelf/$file" || { cp -- "$SHELF_TEXT/$file" "$shelf/$file.part" && mv -f -- "$shelf/$file.part" "$shelf/$file"; }
+  done <<<"$SHELF_TEXT_MODELS"
+}
+
 # ---- which ----------------------------------------------------------------------------------------------------------
 
 case "${1:-}" in
@@ -208,8 +216,8 @@ case "${1:-}" in
   campaigns) setup_campaigns ;;
   programs) setup_programs ;;
   runtime) setup_runtime ;;
-  models) setup_models ;;
+  models) setup_models; share_models ;;
   python) setup_python "${2:-}" ;;
-  all) setup_system; setup_runtime; setup_models ;;
+  all) setup_system; setup_runtime; setup_models; share_models ;;
   *) sed -n '2,/^set /s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
 esac

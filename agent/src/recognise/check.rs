@@ -107,6 +107,7 @@ fn check_files(file: &Path, files: &[FileEntry]) -> Result<(), ManifestError> {
 fn check_settings(file: &Path, document: &Document) -> Result<Settings, ManifestError> {
     let Document {
         classifier,
+        shelf,
         objects,
         detector,
         reader,
@@ -117,13 +118,14 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
         let problem = format!("a recogniser of kind {:?} needs this section", document.kind);
         ManifestError::new(file, &format!("[{section}]"), problem, "add it")
     };
-    let reads_words = matches!(document.kind, Kind::ShelfText | Kind::Detector);
+    let reads_words = matches!(document.kind, Kind::Shelf | Kind::ShelfText | Kind::Detector);
     let mut sections = vec![
         (
             "classifier",
             classifier.is_some(),
             document.kind == Kind::Classifier,
         ),
+        ("shelf", shelf.is_some(), document.kind == Kind::Shelf),
         ("objects", objects.is_some(), document.kind == Kind::Detector),
         ("detector", detector.is_some(), reads_words),
         ("reader", reader.is_some(), reads_words),
@@ -151,6 +153,11 @@ fn check_settings(file: &Path, document: &Document) -> Result<Settings, Manifest
             let settings = classifier.ok_or_else(|| absent("classifier"))?;
             settings.check(file)?;
             Ok(Settings::Classifier(settings))
+        }
+        Kind::Shelf => {
+            let settings = shelf.ok_or_else(|| absent("shelf"))?;
+            settings.check(file)?;
+            Ok(Settings::Shelf(settings, words(detector, reader)?))
         }
         Kind::ShelfText => {
             let (detector, reader) = words(detector, reader)?;

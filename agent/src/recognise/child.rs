@@ -26,6 +26,7 @@ use super::gallery::{Gallery, GalleryFile, MAX_DESCRIPTOR_BYTES};
 use super::manifest::{CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings};
 use super::photo::{self, PhotoLimits};
 use super::session;
+use super::shelf::Shelf;
 use super::shelf_text::ShelfText;
 use super::{command, crop, tree};
 
@@ -143,6 +144,11 @@ impl Worker {
             Settings::Classifier(settings) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = Classifier::load(&manifest, settings, &environment, args.threads)?;
+                Self::OnPixels(tried(loaded)?)
+            }
+            Settings::Shelf(settings, words) => {
+                let environment = session::environment_on(args.gpu)?;
+                let loaded = Shelf::load(&manifest, settings, words, &environment, args.threads)?;
                 Self::OnPixels(tried(loaded)?)
             }
             Settings::ShelfText(detector, reader) => {

@@ -8,7 +8,7 @@ use super::shelf_text::Word;
 const RESULT_FRAME_BYTES: usize = 192;
 
 /// One thing that a detector has found.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Object {
     /// The class's name in the recogniser's manifest.
     pub class: String,
@@ -17,6 +17,21 @@ pub struct Object {
     /// Left, top, right and bottom in pixels of the upright photo.
     #[serde(rename = "box")]
     pub area: [i32; 4],
+    /// The products that this pack may be by its look, the likeliest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Candidate>,
+    /// Packs with the same number look the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<u32>,
+}
+
+/// A product that a pack may be.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Candidate {
+    /// The customer's number of the product.
+    pub sku: String,
+    /// The probability, 0 to 1. What the candidates of a pack leave to 1 stands for "none of these".
+    pub score: f64,
 }
 
 impl Object {
@@ -75,7 +90,7 @@ mod tests {
         let object = |class: &str, confidence| Object {
             class: class.into(),
             confidence,
-            area: [0; 4],
+            ..Object::default()
         };
         let mut words = vec![word("sure", 0.9), word("unsure", 0.3)];
         let mut objects = vec![object("doubtful", 0.2), object("certain", 0.8)];

@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::check::check;
 pub use super::settings::{
-    ClassifierSettings, CommandSettings, DetectorSettings, ObjectsSettings, ReaderSettings,
+    ClassifierSettings, CommandSettings, DetectorSettings, ObjectsSettings, ReaderSettings, ShelfSettings,
 };
 
 /// The manifest's file name in a recogniser's folder.
@@ -84,6 +84,8 @@ impl ManifestError {
 pub enum Kind {
     /// An ONNX model that returns a probability for each label.
     Classifier,
+    /// Four ONNX models: they find packs, compare them with pictures of products, and find and read words.
+    Shelf,
     /// Two ONNX models: one finds lines of text, the other reads them.
     ShelfText,
     /// A customer's own ONNX model that finds products, price tags and gaps.
@@ -161,6 +163,7 @@ pub(super) struct Document {
     #[serde(default)]
     pub(super) files: Vec<FileEntry>,
     pub(super) classifier: Option<ClassifierSettings>,
+    pub(super) shelf: Option<ShelfSettings>,
     pub(super) objects: Option<ObjectsSettings>,
     pub(super) detector: Option<DetectorSettings>,
     pub(super) reader: Option<ReaderSettings>,
@@ -172,6 +175,8 @@ pub(super) struct Document {
 pub enum Settings {
     /// Settings of a recogniser of [`Kind::Classifier`].
     Classifier(ClassifierSettings),
+    /// Settings of a recogniser of [`Kind::Shelf`], and those with which it reads words.
+    Shelf(ShelfSettings, (DetectorSettings, ReaderSettings)),
     /// Settings of the two models of a [`Kind::ShelfText`] recogniser: one finds lines of text, the other reads them.
     ShelfText(DetectorSettings, ReaderSettings),
     /// Settings of a recogniser of [`Kind::Detector`]. If it also reads words, it has the settings of `shelf-text` too.
@@ -247,7 +252,7 @@ impl Manifest {
 
     /// True if the recogniser compares packs with the pictures of the job's environment, so that it needs a gallery.
     pub fn uses_pictures(&self) -> bool {
-        false
+        self.kind == Kind::Shelf
     }
 
     /// [`Manifest::digest`] in lower-case hex.

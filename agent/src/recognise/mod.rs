@@ -8,7 +8,7 @@
 //! - [`photo`]: opens and decodes untrusted photos
 //! - [`quality`]: measures how good a photo is
 //! - [`resize`]: prepares pictures in the same way as in the models' training
-//! - [`classifier`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
+//! - [`classifier`], [`shelf`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
 //! - [`gallery`]: the descriptors of the pictures with which a recogniser compares packs
 //! - [`found`]: makes what was found fit into a result
 //! - [`runtime`], [`session`]: ONNX Runtime
@@ -31,6 +31,7 @@ pub mod resize;
 pub mod runtime;
 pub mod session;
 pub mod settings;
+pub mod shelf;
 pub mod shelf_text;
 pub mod tree;
 

@@ -122,6 +122,50 @@ impl ClassifierSettings {
     }
 }
 
+/// The manifest's section `[shelf]`: the models that find packs and describe them. Their files have the roles `finder`
+/// and `describer`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShelfSettings {
+    /// The finder sees the photo with as many pixels as a square with this side has.
+    pub side: u32,
+    /// Packs, tags and gaps with a lower confidence are left out.
+    pub min_confidence: f32,
+    /// At this likeness of a pack and a picture, "this product" and "none of them" are equally likely.
+    pub even_likeness: f32,
+    /// Each step of this size in likeness multiplies a product's odds by e.
+    pub likeness_step: f32,
+    /// Two packs on one photo look the same from this likeness on.
+    pub same_likeness: f32,
+    /// About so many letters are read outside price tags on one photo, if the environment has pictures.
+    pub pack_letters: u32,
+}
+
+impl ShelfSettings {
+    pub(super) fn check(&self, file: &Path) -> Result<(), ManifestError> {
+        in_range(
+            file,
+            "shelf.side",
+            self.side.into(),
+            32,
+            (MAX_INPUT_SIDE / 2).into(),
+        )?;
+        fraction(file, "shelf.min_confidence", self.min_confidence, 1.0)?;
+        fraction(file, "shelf.even_likeness", self.even_likeness, 1.0)?;
+        fraction(file, "shelf.same_likeness", self.same_likeness, 1.0)?;
+        if !(0.005..=1.0).contains(&self.likeness_step) {
+            let problem = format!("{} is out of range", self.likeness_step);
+            return Err(ManifestError::new(
+                file,
+                "shelf.likeness_step",
+                problem,
+                "give 0.005 to 1",
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// The manifest's section `[objects]`: a customer's own model that finds products, price tags and gaps. The model's
 /// file has the role `model`.
 #[derive(Clone, Debug, Deserialize)]

@@ -125,6 +125,7 @@ impl Detector {
             class: classes[sighting.class].clone(),
             confidence: rounded(sighting.confidence),
             area: sighting.area.map(|side| side.round() as i32),
+            ..Object::default()
         };
         Ok(suppress(found, classes, self.settings.max_overlap)
             .into_iter()

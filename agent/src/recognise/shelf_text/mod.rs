@@ -33,6 +33,7 @@ use super::manifest::{DetectorSettings, Manifest, ReaderSettings};
 use super::quality::Quality;
 use super::session;
 use detect::Detector;
+use geometry::Rectangle;
 use print::Print;
 use read::Reader;
 
@@ -107,10 +108,37 @@ impl ShelfText {
         photo: &RgbImage,
         done: &mut dyn FnMut(Stage),
     ) -> Result<Vec<Word>, Failure> {
+        let lines = self.detector.find(photo, done)?;
+        self.read_by_stage(photo, lines, None, done)
+    }
+
+    /// The lines of text on the photo, in reading order.
+    pub fn lines(&mut self, photo: &RgbImage) -> Result<Vec<Rectangle>, Failure> {
+        self.detector.find(photo, &mut |_| ())
+    }
+
+    /// Reads these lines of the photo, in their order. With a `budget`, it stops after about that many letters. Lines
+    /// that look like one that was read cost nothing.
+    pub fn read(
+        &mut self,
+        photo: &RgbImage,
+        lines: impl IntoIterator<Item = Rectangle>,
+        budget: Option<u32>,
+    ) -> Result<Vec<Word>, Failure> {
+        self.read_by_stage(photo, lines, budget, &mut |_| ())
+    }
+
+    fn read_by_stage(
+        &mut self,
+        photo: &RgbImage,
+        lines: impl IntoIterator<Item = Rectangle>,
+        mut budget: Option<u32>,
+        done: &mut dyn FnMut(Stage),
+    ) -> Result<Vec<Word>, Failure> {
         let step = photo.width().max(photo.height()) / PRINTS_SIDE;
         let mut readings: Vec<Reading> = Vec::new();
         let mut words = Vec::new();
-        for found in self.detector.find(photo, done)? {
+        for found in lines {
             let line = found.cut_out(photo);
             done(Stage::Cut);
             let print = Print::of(&line, step);
@@ -118,7 +146,11 @@ impl ShelfText {
             done(Stage::Compare);
             let at = match known {
                 Some(at) => at,
+                None if budget == Some(0) => continue,
                 None => {
+                    // A letter is about half as wide as its line is high.
+                    let letters = (2 * line.width()).div_ceil(line.height().max(1));
+                    budget = budget.map(|left| left.saturating_sub(letters));
                     let (text, confidence) = self.reader.read(&line)?;
                     done(Stage::Read);
                     readings.push(Reading {

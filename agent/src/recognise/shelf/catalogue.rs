@@ -1,0 +1,139 @@
+//! Compares a pack with the pictures of a customer's products. Start with [`Catalogue::candidates`].
+
+use std::collections::BTreeMap;
+
+use super::descriptor::Descriptor;
+use crate::recognise::found::Candidate;
+use crate::recognise::frame::Failure;
+use crate::recognise::gallery::{Gallery, PictureKind};
+use crate::recognise::settings::ShelfSettings;
+
+/// A pack is compared closely with so many pictures, which a quick search has chosen.
+const SHORTLIST: usize = 96;
+/// Maximum number of candidates for a pack.
+const CANDIDATES: usize = 5;
+/// Candidates with a lower score are left out.
+const MIN_SCORE: f64 = 0.002;
+/// A crop of a shelf photo shares light and blur with all packs on shelves, so it must be more alike than a pack shot.
+const CROP_HANDICAP: f32 = 0.03;
+/// The natural logarithms of the aspect ratios of a pack and its picture usually differ by about this much.
+const ASPECT_SPREAD: f32 = 0.3;
+
+/// The pictures of a gallery, ready for comparisons.
+pub struct Catalogue {
+    descriptors: Vec<Descriptor>,
+    /// For each descriptor, its product and what its picture shows.
+    pictures: Vec<(String, PictureKind)>,
+}
+
+impl Catalogue {
+    pub fn of(gallery: Gallery) -> Result<Self, Failure> {
+        let (mut descriptors, mut pictures) = (Vec::new(), Vec::new());
+        for entry in gallery.entries {
+            let foreign = || {
+                Failure::recogniser(format!(
+                    "another recogniser described the picture {}",
+                    entry.picture
+                ))
+            };
+            descriptors.push(Descriptor::from_bytes(&entry.descriptor).ok_or_else(foreign)?);
+            pictures.push((entry.sku, entry.kind));
+        }
+        Ok(Self {
+            descriptors,
+            pictures,
+        })
+    }
+
+    /// The products that the pack may be, the likeliest first.
+    pub fn candidates(&self, pack: &Descriptor, settings: &ShelfSettings) -> Vec<Candidate> {
+        // The log odds of each product against "none of these". A product counts with its best picture.
+        let mut products: BTreeMap<&str, f64> = BTreeMap::new();
+        for at in pack.nearest(&self.descriptors, SHORTLIST) {
+            let (picture, (sku, kind)) = (&self.descriptors[at], &self.pictures[at]);
+            let even = match kind {
+                PictureKind::PackShot => settings.even_likeness,
+                PictureKind::Crop => settings.even_likeness + CROP_HANDICAP,
+            };
+            let odds = (pack.likeness(picture) - even) / settings.likeness_step - misfit(pack, picture);
+            let best = products.entry(sku).or_insert(f64::MIN);
+            *best = best.max(odds.into());
+        }
+        let total = 1.0 + products.values().map(|odds| odds.exp()).sum::<f64>();
+        let mut candidates: Vec<Candidate> = products
+            .into_iter()
+            .map(|(sku, odds)| Candidate {
+                sku: sku.into(),
+                score: (odds.exp() / total * 1000.0).floor() / 1000.0,
+            })
+            .filter(|candidate| candidate.score >= MIN_SCORE)
+            .collect();
+        candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
+        candidates.truncate(CANDIDATES);
+        candidates
+    }
+}
+
+/// How much the shapes of a pack and a picture speak against one product, in log odds. The descriptor does not see
+/// shapes, because it stretches each pack to a square. The value grows slowly: a rail or the photo's edge may hide much.
+fn misfit(pack: &Descriptor, picture: &Descriptor) -> f32 {
+    ((pack.aspect / picture.aspect).ln() / ASPECT_SPREAD)
+        .powi(2)
+        .ln_1p()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::descriptor::tests::pack;
+    use super::*;
+    use crate::recognise::gallery::Entry;
+
+    const SETTINGS: ShelfSettings = ShelfSettings {
+        side: 900,
+        min_confidence: 0.5,
+        even_likeness: 0.6,
+        likeness_step: 0.02,
+        same_likeness: 0.8,
+        pack_letters: 0,
+    };
+
+    fn scores(pack: &Descriptor, pictures: &[(&str, Descriptor)]) -> Vec<(String, f64)> {
+        let entry = |(sku, descriptor): &(&str, Descriptor)| Entry {
+            sku: (*sku).into(),
+            picture: String::new(),
+            kind: PictureKind::PackShot,
+            descriptor: descriptor.to_bytes(),
+        };
+        let entries = pictures.iter().map(entry).collect();
+        let candidates = Catalogue::of(Gallery { entries })
+            .unwrap()
+            .candidates(pack, &SETTINGS);
+        candidates
+            .into_iter()
+            .map(|each| (each.sku, each.score))
+            .collect()
+    }
+
+    #[test]
+    fn a_pack_that_matches_nothing_has_no_candidate_even_among_one_product() {
+        let milk = [("milk", pack(|cell| cell))];
+        assert_eq!(scores(&pack(|cell| cell), &milk), [("milk".into(), 0.999)]);
+        assert_eq!(scores(&pack(|cell| cell + 32), &milk), []);
+        assert_eq!(scores(&pack(|cell| cell), &[]), []);
+    }
+
+    #[test]
+    fn products_that_look_the_same_share_the_score_however_many_pictures_they_have() {
+        let pictures = ["large", "large", "small"].map(|sku| (sku, pack(|cell| cell)));
+        let expected = [("large".into(), 0.499), ("small".into(), 0.499)];
+        assert_eq!(scores(&pack(|cell| cell), &pictures), expected);
+    }
+
+    #[test]
+    fn the_shape_decides_between_two_sizes_of_one_design() {
+        let mut wide = pack(|cell| cell);
+        wide.aspect *= 2.0;
+        let found = scores(&wide, &[("single", pack(|cell| cell)), ("twin", wide.clone())]);
+        assert!(found[0].0 == "twin" && found[0].1 > 0.75, "{found:?}");
+    }
+}

@@ -1,0 +1,46 @@
+//! Tells which packs on a photo look the same.
+
+use super::descriptor::Descriptor;
+
+/// A pack is compared closely with this many first packs of groups.
+const SHORTLIST: usize = 4;
+
+/// The number of each pack's group; `None` if it looks like no other pack.
+///
+/// A pack joins the group whose first pack it is most alike, with a likeness of `same` at least. It is not compared with
+/// later members: a chain of small steps would join different flavours. So pass the surest packs first.
+pub fn of(packs: &[Descriptor], same: f32) -> Vec<Option<u32>> {
+    let (mut firsts, mut sizes): (Vec<Descriptor>, Vec<u32>) = (Vec::new(), Vec::new());
+    let mut groups = Vec::with_capacity(packs.len());
+    for pack in packs {
+        let near = pack.nearest(&firsts, SHORTLIST).into_iter();
+        let alike = near.map(|group| (pack.likeness(&firsts[group]), group));
+        let best = alike
+            .filter(|(likeness, _)| *likeness >= same)
+            .max_by(|a, b| a.0.total_cmp(&b.0));
+        let group = best.map_or(firsts.len(), |(_, group)| group);
+        if group == firsts.len() {
+            firsts.push(pack.clone());
+            sizes.push(0);
+        }
+        sizes[group] += 1;
+        groups.push(group);
+    }
+    groups
+        .into_iter()
+        .map(|group| (sizes[group] > 1).then_some(group as u32))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::descriptor::tests::pack;
+    use super::*;
+
+    #[test]
+    fn small_steps_do_not_chain_into_one_group() {
+        // Each pack differs from the one before in one more row of eight.
+        let packs = [0, 8, 16].map(|changed| pack(|cell| if cell < changed { 63 } else { cell }));
+        assert_eq!(of(&packs, 0.85), [Some(0), Some(0), None]);
+    }
+}
