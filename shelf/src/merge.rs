@@ -6,13 +6,14 @@ mod compare;
 mod displays;
 mod fixture;
 mod groups;
+mod rough;
 #[cfg(test)]
 mod tests;
 mod view;
 
 pub use fixture::{Fixture, fixtures};
 
-use align::{Alignment, align};
+use align::Alignment;
 use displays::Maps;
 use groups::{Groups, Member};
 use view::{Kind, View};
@@ -93,9 +94,21 @@ fn clear(shelf: &mut Shelf) {
 fn alignments(views: &[View]) -> Vec<([usize; 2], Alignment)> {
     let pairs = (0..views.len()).flat_map(|second| (0..second).map(move |first| [first, second]));
     let found = pairs.filter_map(|pair| Some((pair, align(&views[pair[0]], &views[pair[1]])?)));
-    let mut found: Vec<_> = found.filter(|(_, found)| found.evidence >= LIKELY).collect();
+    let mut found: Vec<_> = found.collect();
     found.sort_by(|(_, a), (_, b)| b.certainty().total_cmp(&a.certainty()));
     found
+}
+
+/// Lays two photos over each other. A detector's boxes may show a real shelf, where only a rough match is possible.
+fn align(first: &View, second: &View) -> Option<Alignment> {
+    let exact = align::align(first, second);
+    let rough = (first.is_boxed && second.is_boxed).then(|| rough::align(first, second));
+    let found = rough
+        .flatten()
+        .into_iter()
+        .chain(exact)
+        .filter(|found| found.evidence >= LIKELY);
+    found.max_by(|a, b| a.certainty().total_cmp(&b.certainty()))
 }
 
 /// `group` holds the appearances of one item on several photos. Keeps the one with the best quality, and marks the

@@ -96,6 +96,9 @@ pub struct Facing {
     /// True if an edge of the photo cuts off a part of the pack. Not written to JSON.
     #[serde(skip)]
     pub is_cut: bool,
+    /// True if a detector has found the pack. Else its box is estimated from its words. Not written to JSON.
+    #[serde(skip)]
+    pub is_boxed: bool,
 }
 
 /// A product that a pack may be.

@@ -45,6 +45,26 @@ pub struct Alignment {
 }
 
 impl Alignment {
+    /// The alignment by the `best` comparison. `rival` is the next best one that pairs other items.
+    pub fn new(
+        first: &View,
+        second: &View,
+        best: &Comparison,
+        rival: Option<&Comparison>,
+        map: Transform,
+    ) -> Alignment {
+        let is_duplicate = |&[ours, theirs]: &[usize; 2]| {
+            let (ours, theirs) = (&first.items[ours], &second.items[theirs]);
+            ours.kind == theirs.kind && !ours.is_cut && !theirs.is_cut
+        };
+        Alignment {
+            pairs: best.pairs.iter().copied().filter(is_duplicate).collect(),
+            map,
+            evidence: best.evidence - CHANCE,
+            lead: best.evidence - rival.map_or(0.0, |rival| rival.evidence),
+        }
+    }
+
     pub fn certainty(&self) -> f64 {
         self.evidence.min(self.lead)
     }
@@ -80,16 +100,8 @@ pub fn align(first: &View, second: &View) -> Option<Alignment> {
     tried.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
     let (best, others) = tried.split_first()?;
     let rival = others.iter().find(|other| best.differs(other));
-    let is_duplicate = |&[ours, theirs]: &[usize; 2]| {
-        let (ours, theirs) = (&first.items[ours], &second.items[theirs]);
-        ours.kind == theirs.kind && !ours.is_cut && !theirs.is_cut
-    };
-    Some(Alignment {
-        pairs: best.pairs.iter().copied().filter(is_duplicate).collect(),
-        map: fit_near(&start, first, second, &best.pairs),
-        evidence: best.evidence - CHANCE,
-        lead: best.evidence - rival.map_or(0.0, |rival| rival.evidence),
-    })
+    let map = fit_near(&start, first, second, &best.pairs);
+    Some(Alignment::new(first, second, best, rival, map))
 }
 
 /// Fits a map from positions on the second photo to positions on the first. Each pair has the indexes of one item on

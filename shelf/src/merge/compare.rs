@@ -181,7 +181,7 @@ fn content(one: &Item, other: &Item, before: Label) -> f64 {
 }
 
 /// Whether an item of the other photo lies wholly within `view`. `transform` maps the other photo to `view`.
-fn shows(view: &View, transform: &Transform, item: &Item) -> bool {
+pub fn shows(view: &View, transform: &Transform, item: &Item) -> bool {
     let centre = transform.apply(item.centre);
     let is_inside = |axis: usize| {
         let margin = WHOLE * item.size[axis] * transform.scale();

@@ -318,6 +318,49 @@ fn a_second_placement_of_the_same_products_is_not_merged() {
     assert_eq!(count(&shelves), 60);
 }
 
+/// A photo on which a detector has found the packs. Each row lies `lean` pixels further right than the one above it.
+fn detected(rows: &[&str], lean: i32) -> Option<Shelf> {
+    let mut shelf = photo(rows)?;
+    for facing in &mut shelf.facings {
+        let shift = lean * facing.row as i32;
+        facing.area.left += shift;
+        facing.area.right += shift;
+        facing.is_boxed = true;
+    }
+    Some(shelf)
+}
+
+#[test]
+fn real_photos_are_merged_despite_missed_unknown_and_misnamed_packs() {
+    let left = detected(&["aab cd?eef", "ghh?ij klm", "nop qrs?tu", "vw?xyzA BC"], 0);
+    let right = detected(&["cd ee?DDE", "i?jkZmF G", "qr sttHH?", " zABBCIJJ"], 25);
+    let mut shelves = [left.clone(), right];
+    assert!(merge(&mut shelves)[0].merged);
+    // Both photos have found 19 of the 24 packs that they share.
+    assert_eq!(count(&shelves), 36 + 32 - 19);
+    let other_bay = detected(&["ffe dd?aab", "mlk?ji hhg", "uts rqp?on", "CB?AzyX wv"], 0);
+    assert_eq!(merge(&mut [left, other_bay]), []);
+}
+
+#[test]
+fn a_detected_pack_at_the_side_counts_on_the_photo_that_shows_it_whole() {
+    let mut left = detected(&["abcdefghij", "klmnopqrst"], 0);
+    for facing in left.iter_mut().flat_map(|shelf| &mut shelf.facings) {
+        if facing.area.left == 900 {
+            (facing.area.right, facing.is_cut, facing.confidence) = (920, true, 99);
+        }
+    }
+    let mut shelves = [left, detected(&["fghijuvwxy", "pqrstzABCD"], 0)];
+    merge(&mut shelves);
+    assert_eq!(count(&shelves), 30);
+    let mut cut = shelves
+        .iter()
+        .flatten()
+        .flat_map(Shelf::packs)
+        .filter(|pack| pack.is_cut);
+    assert!(cut.all(|pack| pack.duplicate_of.is_some()));
+}
+
 #[test]
 fn the_photo_that_shows_a_facing_best_counts() {
     let mut shelves = [

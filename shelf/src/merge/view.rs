@@ -23,6 +23,8 @@ pub struct View {
     pub slope: f64,
     /// The least distance from a row to the next. If there is one row only, the height of its tallest item.
     pub rise: f64,
+    /// True if a detector has found packs on the photo.
+    pub is_boxed: bool,
 }
 
 /// A facing, gap or tag.
@@ -32,6 +34,8 @@ pub struct Item {
     /// True for an item that the photo's edge cuts off ([`Shelf::cut`]). Such an item helps to align photos, but is
     /// neither counted nor marked as a duplicate.
     pub is_cut: bool,
+    /// True for a facing that the photo's edge cuts off ([`Facing::is_cut`]). It counts, unless another photo shows it.
+    pub is_part: bool,
     /// The item's index in the list of facings, gaps or tags of its [`Shelf`] or [`Cut`].
     pub index: usize,
     pub row: u32,
@@ -172,6 +176,7 @@ impl Item {
         Item {
             kind,
             is_cut: false,
+            is_part: false,
             index,
             row,
             label,
@@ -232,6 +237,7 @@ impl View {
         let Cut { facings, tags } = &shelf.cut;
         let pack = |at, it: &Facing, label| Item {
             confidence: it.confidence,
+            is_part: it.is_cut && it.is_boxed,
             ..Item::new(Kind::Facing, at, it.row, it.area, label)
         };
         let whole = shelf.facings.iter().enumerate();
@@ -251,6 +257,7 @@ impl View {
         }
         items.sort_by(|a, b| a.line().cmp(&b.line()).then(a.centre[0].total_cmp(&b.centre[0])));
         note_neighbours(&mut items);
+        complete_parts(&mut items, f64::from(shelf.width));
         let mut named: BTreeMap<Label, Vec<usize>> = BTreeMap::new();
         let known = (0..).zip(&items).filter(|(_, item)| item.label != Label::Unknown);
         known.for_each(|(at, item)| named.entry(item.label).or_default().push(at));
@@ -262,13 +269,14 @@ impl View {
             size: size(shelf, &items),
             facing: facing(&items),
             slope,
+            is_boxed: shelf.facings.iter().any(|facing| facing.is_boxed),
             items,
         }
     }
 
-    /// How well the photo shows an item: how much is known of it, how certain that is, and how far the item is from the
+    /// How well the photo shows an item: whether it is whole, how much is known of it, how certain that is, and how far the item is from the
     /// photo's left or right edge.
-    pub fn quality(&self, item: usize) -> (u8, u8, i64) {
+    pub fn quality(&self, item: usize) -> (bool, u8, u8, i64) {
         let item = &self.items[item];
         let known = match item.label {
             Label::Product(..) => 2,
@@ -276,7 +284,7 @@ impl View {
             Label::Gap | Label::Unknown => 0,
         };
         let edge = item.centre[0].min(self.size[0] - item.centre[0]);
-        (known, item.confidence, edge as i64)
+        (!item.is_part, known, item.confidence, edge as i64)
     }
 }
 
@@ -291,6 +299,29 @@ fn note_neighbours(items: &mut [Item]) {
             };
             items[at - 1].beside[1] = beside;
             items[at].beside[0] = beside;
+        }
+    }
+}
+
+/// Widens the packs that the photo's sides cut off to the width of the nearest whole pack in their row, so that their
+/// centres are where the next photo shows them.
+fn complete_parts(items: &mut [Item], photo_width: f64) {
+    for row in items.chunk_by_mut(|a, b| a.line() == b.line()) {
+        let mut whole = row
+            .iter()
+            .filter(|item| item.kind == Kind::Facing && !item.is_part);
+        let (Some(first), last) = (whole.next().copied(), whole.next_back().copied()) else {
+            continue;
+        };
+        for item in row.iter_mut().filter(|item| item.is_part) {
+            let (side, whole) = if 2.0 * item.centre[0] < photo_width {
+                (-1.0, first)
+            } else {
+                (1.0, last.unwrap_or(first))
+            };
+            let lost = (whole.size[0] - item.size[0]).max(0.0);
+            item.centre[0] += side * lost / 2.0;
+            item.size[0] += lost;
         }
     }
 }

@@ -23,6 +23,7 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
             area: pack.object.area,
             row,
             is_cut: pack.is_cut,
+            is_boxed: true,
             ..Facing::default()
         });
         clues.packs.push(Look {

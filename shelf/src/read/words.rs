@@ -154,6 +154,7 @@ fn add(shelf: &mut Shelf, number: u32, row: &Row<'_>, scene: &Scene<'_>, notatio
                 percent: pack.name.confidence,
             })),
             is_cut,
+            is_boxed: pack.is_boxed(),
             ..Facing::default()
         }
     };
