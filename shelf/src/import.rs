@@ -8,6 +8,8 @@
 //! 3. `cells` reads numbers, days and so on, and `lists` makes products, stores and rules of them.
 //! 4. `reader` runs these steps on each table.
 //! 5. `update` puts the lists into a catalogue, and `checks` finds references to things that it lacks.
+//!
+//! [`pictures`] says which files and URLs show which product.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +26,7 @@ mod date;
 mod file;
 mod lists;
 mod names;
+pub mod pictures;
 mod psa;
 mod reader;
 #[cfg(test)]
@@ -52,6 +55,8 @@ pub struct Import {
     /// How each table was understood, except for tables that explain column names. People should read this, because a
     /// column may be ignored.
     pub tables: Vec<TableReport>,
+    /// The files and URLs that the lists of products name, in the order of their rows. The caller reads them.
+    pub pictures: Vec<pictures::Named>,
     /// Which stores use which planograms; empty: no file says it.
     users: BTreeSet<(Scope, String)>,
     /// Maps the barcode numbers in `.psa` planogram files to the customer's product numbers.

@@ -26,7 +26,7 @@ const LINT_OFF: [&str; 2] = [
 
 /// For each package, which of the project's packages its Cargo.toml may list as dependencies. Names are written without
 /// the prefix `rebound-`. Every package must have a row here.
-const MAY_NAME: [(&str, &str); 25] = [
+const MAY_NAME: [(&str, &str); 26] = [
     ("rebound-proto", ""),
     ("rebound-text", ""),
     ("rebound-shelf", "text"),
@@ -34,6 +34,7 @@ const MAY_NAME: [(&str, &str); 25] = [
     ("rebound-tls", "proto"),
     ("rebound-core", "proto"),
     ("rebound-client", "core proto tls"),
+    ("rebound-pictures", "client shelf text"),
     ("rebound-aws", ""),
     ("rebound-cloudwatch", "aws"),
     ("rebound-pricer", "core text"),
@@ -52,7 +53,7 @@ const MAY_NAME: [(&str, &str); 25] = [
     ("rebound-console", "client core pricer proto text"),
     (
         "rebound-dev",
-        "client console core ec2 photos pricer proto scheduler shelf sim text tls",
+        "client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
     ),
     (
         "rebound-sim-program",
@@ -64,7 +65,7 @@ const MAY_NAME: [(&str, &str); 25] = [
     ),
     (
         "rebound",
-        "client console core dev ec2 pricer proto scheduler shelf text",
+        "client console core dev ec2 pictures pricer proto scheduler shelf text",
     ),
     ("rebound-tests", "core pricer proto scheduler sim world"),
 ];

@@ -16,6 +16,7 @@ mod market;
 mod members;
 mod moto;
 mod photos;
+mod pictures;
 mod planning;
 mod planted;
 mod proto;

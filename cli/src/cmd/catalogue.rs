@@ -1,6 +1,7 @@
 //! `rebound catalogue`: what the customer wants on the shelves. This program parses the imported files itself, so that
 //! it can show their errors at once. The cluster gets the finished catalogue.
 
+use std::mem::take;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -8,15 +9,18 @@ use rebound_client::ClientError;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, time};
+use rebound_pictures::Outcome;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::changes::{Change, between};
-use rebound_shelf::import::{File, TableReport, Warning, read};
+use rebound_shelf::import::{File, Kind, TableReport, Warning, read};
 use rebound_shelf::pack::{pack, unpack};
 use rebound_shelf::report::Language;
 use serde::{Deserialize, Serialize};
 
 use super::select::agrees;
+
+mod pictures;
 
 /// Maximum size of an imported file, in bytes. An XLSX workbook that holds the largest allowed catalogue is smaller.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -24,7 +28,8 @@ const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// The subcommands of `rebound catalogue`.
 #[derive(Debug, Subcommand)]
 pub enum CatalogueCommand {
-    /// Read products, stores, must-stock lists, prices, planograms, targets and displays from CSV, XLSX and PSA files
+    /// Read products, stores, must-stock lists, prices, planograms, targets and displays from CSV, XLSX and PSA files,
+    /// and the products' pictures
     Import(ImportArgs),
     /// List the revisions that are kept
     List,
@@ -40,6 +45,9 @@ pub enum CatalogueCommand {
         /// The number of the later revision; the newest one if not given
         to: Option<u64>,
     },
+    /// List, save and remove the products' pictures, also those that were learnt from answers
+    #[command(subcommand)]
+    Pictures(pictures::PicturesCommand),
 }
 
 /// Options of `rebound catalogue import`.
@@ -50,8 +58,15 @@ pub struct ImportArgs {
     ///
     /// If a column has a name that is not understood, add a table with the columns `column` and `field`, which says
     /// what the column means.
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required_unless_present = "pictures", value_name = "FILE")]
     files: Vec<PathBuf>,
+    /// A folder with pictures that are named by SKU or barcode, such as 4711.jpg, 4711_2.png or 4711/front.jpg; may be
+    /// repeated
+    ///
+    /// They replace their products' earlier pictures, and the URLs of these products in the column `picture` are not
+    /// loaded. Other products keep their pictures.
+    #[arg(long, value_name = "FOLDER")]
+    pictures: Vec<PathBuf>,
     /// The language of the reports; the present one if not given
     #[arg(long, value_enum)]
     language: Option<Tongue>,
@@ -91,6 +106,7 @@ struct Sizes {
     planograms: usize,
     targets: usize,
     displays: usize,
+    pictures: usize,
 }
 
 impl Sizes {
@@ -103,6 +119,7 @@ impl Sizes {
             planograms: catalogue.planograms.len(),
             targets: catalogue.targets.len(),
             displays: catalogue.displays.len(),
+            pictures: catalogue.picture_count(),
         }
     }
 }
@@ -115,6 +132,8 @@ struct ImportView {
     tables: Vec<TableReport>,
     changes: Vec<Change>,
     warnings: Vec<Warning>,
+    /// `None`: the import has neither products nor pictures.
+    pictures: Option<Outcome>,
 }
 
 #[derive(Serialize)]
@@ -143,6 +162,7 @@ impl From<v1::Revision> for RevisionView {
 pub async fn run(ctx: &mut Context, command: CatalogueCommand) -> Result<Exit, Failure> {
     match command {
         CatalogueCommand::Import(args) => import(ctx, args).await,
+        CatalogueCommand::Pictures(command) => pictures::run(ctx, command).await,
         CatalogueCommand::List => {
             let all = ctx.client().catalogues().await?;
             let views: Vec<RevisionView> = all.into_iter().map(RevisionView::from).collect();
@@ -172,52 +192,50 @@ pub async fn run(ctx: &mut Context, command: CatalogueCommand) -> Result<Exit, F
 }
 
 async fn import(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
+    if let Some(wrong) = args.pictures.iter().find(|folder| !folder.is_dir()) {
+        return Err(Failure::usage(format!("{} is not a folder", wrong.display())).at("--pictures"));
+    }
     let files = args.files.iter().map(|path| load(path));
     let files: Vec<File> = files.collect::<Result<_, _>>()?;
-    let import = read(&files).map_err(|errors| {
+    let mut import = read(&files).map_err(|errors| {
         let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
         Failure::usage(lines.join("\n"))
     })?;
-    let (revision, before) = match open(ctx, 0).await {
-        Ok(found) => found,
-        Err(failure) if failure.exit == Exit::NotFound => (0, Catalogue::default()),
-        Err(failure) => return Err(failure),
-    };
-    let tables = import.tables.clone();
+    let (revision, before) = newest(ctx).await?;
+    let (tables, named) = (take(&mut import.tables), take(&mut import.pictures));
+    let has_pictures = import.kinds.contains(&Kind::Products) || !args.pictures.is_empty();
     let (mut after, warnings) = before.with(import);
     if let Some(language) = args.language {
         after.language = language.into();
     }
-    let changes = between(&before, &after);
+    if !args.pictures.is_empty() && after.products.is_empty() {
+        let why = "the catalogue has no products to which pictures could belong; give their list too";
+        return Err(Failure::usage(why).at("--pictures"));
+    }
+    if !args.dry_run && !args.yes {
+        confirm(&between(&before, &after))?;
+    }
+    let mut pictures = None;
+    if has_pictures {
+        let client = ctx.client();
+        pictures =
+            Some(rebound_pictures::add(&mut after, &named, &args.pictures, &client, args.dry_run).await?);
+    }
+    let is_same = before == after;
     let mut view = ImportView {
         revision: None,
         tables,
-        changes,
+        changes: between(&before, &after),
         warnings,
+        pictures,
     };
-    let is_same = before == after;
     if !args.dry_run && !is_same {
-        let lost: Vec<&Change> = view.changes.iter().filter(|change| change.drops_most()).collect();
-        if let Some(change) = lost.first().filter(|_| !args.yes) {
-            let question = format!(
-                "{} of {} {} would be gone. Is the file complete? Go on?",
-                change.removed.count,
-                change.before,
-                change.list.name()
-            );
-            if !agrees(&question)? {
-                return Err(Failure::failed("Nothing was changed."));
-            }
-        }
-        let note = serde_json::to_string(&Sizes::of(&after)).unwrap_or_default();
-        let written = ctx
-            .client()
-            .write_catalogue(revision, pack(&after).into(), &note)
-            .await;
-        view.revision = Some(written?);
+        view.revision = Some(write(ctx, revision, &after).await?);
     }
     ctx.out.one(&view, |out, view| {
-        out.table(&mut tables_table(&view.tables))?;
+        if !view.tables.is_empty() {
+            out.table(&mut tables_table(&view.tables))?;
+        }
         let remarks = view.tables.iter().flat_map(|table| &table.remarks);
         remarks.into_iter().try_for_each(|remark| out.line(remark))?;
         if !view.changes.is_empty() {
@@ -227,6 +245,9 @@ async fn import(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         for warning in &view.warnings {
             out.line(&format!("Warning: {warning}"))?;
         }
+        if let Some(outcome) = &view.pictures {
+            pictures::print_outcome(out, outcome, &after)?;
+        }
         out.line("")?;
         out.line(&match view.revision {
             Some(revision) => format!("This is revision {revision} of the catalogue."),
@@ -235,6 +256,41 @@ async fn import(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         })
     })?;
     Ok(Exit::Ok)
+}
+
+/// Asks before more than half of a list is gone.
+fn confirm(changes: &[Change]) -> Result<(), Failure> {
+    let Some(change) = changes.iter().find(|change| change.drops_most()) else {
+        return Ok(());
+    };
+    let question = format!(
+        "{} of {} {} would be gone. Is the file complete? Go on?",
+        change.removed.count,
+        change.before,
+        change.list.name()
+    );
+    if agrees(&question)? {
+        Ok(())
+    } else {
+        Err(Failure::failed("Nothing was changed."))
+    }
+}
+
+/// Writes the revision that follows `after`, and returns its number.
+async fn write(ctx: &Context, after: u64, catalogue: &Catalogue) -> Result<u64, Failure> {
+    let note = serde_json::to_string(&Sizes::of(catalogue)).unwrap_or_default();
+    Ok(ctx
+        .client()
+        .write_catalogue(after, pack(catalogue).into(), &note)
+        .await?)
+}
+
+/// The newest revision of the catalogue; revision 0 and an empty catalogue if there is none.
+async fn newest(ctx: &Context) -> Result<(u64, Catalogue), Failure> {
+    match open(ctx, 0).await {
+        Err(failure) if failure.exit == Exit::NotFound => Ok((0, Catalogue::default())),
+        found => found,
+    }
 }
 
 fn load(path: &Path) -> Result<File, Failure> {
@@ -271,6 +327,7 @@ fn revisions_table(views: &[RevisionView]) -> Table {
         ("PLANOGRAMS", Align::Right),
         ("TARGETS", Align::Right),
         ("DISPLAYS", Align::Right),
+        ("PICTURES", Align::Right),
     ]);
     for view in views {
         let Sizes {
@@ -281,9 +338,10 @@ fn revisions_table(views: &[RevisionView]) -> Table {
             planograms,
             targets,
             displays,
+            pictures,
         } = view.sizes;
         let sizes = [
-            products, stores, must_stock, prices, planograms, targets, displays,
+            products, stores, must_stock, prices, planograms, targets, displays, pictures,
         ];
         let mut row = vec![view.revision.to_string(), time(view.at_us), view.by.clone()];
         row.extend(sizes.map(|size| size.to_string()));

@@ -1,5 +1,7 @@
 //! The `Shelf` service: catalogues, reports, the rep's answers, learnt pictures and webhooks. [`crate::reports`] does the work.
 
+use std::collections::BTreeMap;
+
 use rebound_core::command::{Command, Finish, Part, Sent};
 use rebound_core::limits::LIST_MAX;
 use rebound_core::replica::{Answer, Read, Request as Asked};
@@ -15,7 +17,7 @@ use super::{Api, From, draw_trace, unexpected};
 use crate::node::Answered;
 use crate::reports::answers::Said;
 use crate::reports::delivery::Hook;
-use crate::reports::learnt::{Crop, Learnt};
+use crate::reports::learnt::Learnt;
 use crate::reports::{Made, Reports};
 use crate::store::photos::Fetched;
 
@@ -203,8 +205,11 @@ impl Shelf for Api {
     async fn answer(&self, request: Request<v1::AnswerRequest>) -> Answers<v1::AnswerReply> {
         let from = From::of(&request);
         let wire = request.into_inner();
-        let visit = wire.visit.clone();
-        let said = said(wire).map_err(|rejected| self.rejected(rejected))?;
+        let (visit, crop) = (wire.visit.clone(), wire.crop.clone());
+        let mut said = said(wire).map_err(|rejected| self.rejected(rejected))?;
+        if !crop.is_empty() {
+            said.crop = Some(self.files()?.put_bytes(&from.caller.environment, crop).await?);
+        }
         let learnt = self.reports()?.answer(&from.caller, &visit, said).await;
         let learnt = learnt.map_err(|refused| self.status(&refused))?;
         Ok(Response::new(v1::AnswerReply {
@@ -215,12 +220,21 @@ impl Shelf for Api {
     async fn pictures(&self, request: Request<v1::PicturesRequest>) -> Answers<v1::PicturesReply> {
         let from = From::of(&request);
         let after = request.into_inner().after;
-        let all = self.reports()?.learnt(&from.caller.environment).await;
-        let all = all.map_err(|refused| self.status(&refused))?;
+        let environment = &from.caller.environment;
+        let both = tokio::try_join!(
+            self.reports()?.learnt(environment),
+            self.galleries()?.unusable(environment)
+        );
+        let (all, unusable) = both.map_err(|refused| self.status(&refused))?;
+        let unusable: BTreeMap<String, String> = unusable.into_iter().collect();
         let later = all.into_iter().filter(|(one, _)| one.id > after);
+        let learnt = later.map(|(one, problem)| learnt(one, problem, &unusable));
+        let learnt = learnt.take(LIST_MAX as usize).collect();
+        let unused = unusable.into_iter().filter(|_| after.is_empty());
+        let unused = unused.map(|(picture, problem)| v1::UnusedPicture { picture, problem });
         Ok(Response::new(v1::PicturesReply {
-            learnt: later.take(LIST_MAX as usize).map(learnt).collect(),
-            unused: Vec::new(),
+            learnt,
+            unused: unused.take(LIST_MAX as usize).collect(),
         }))
     }
 
@@ -335,18 +349,18 @@ fn said(wire: v1::AnswerRequest) -> Result<Said, Rejected> {
         note: wire.note,
         place: (wire.place > 0).then_some(wire.place),
         revision: wire.revision,
-        crop: wire.crop,
+        crop: None,
     })
 }
 
-fn learnt((one, problem): (Learnt, Option<String>)) -> v1::LearntPicture {
+/// `unusable` says why workers could not use the files with these digests.
+fn learnt(one: Learnt, problem: Option<String>, unusable: &BTreeMap<String, String>) -> v1::LearntPicture {
+    let picture = one.crop.digest().unwrap_or_default();
+    let problem = problem.or_else(|| unusable.get(&picture).cloned());
     v1::LearntPicture {
         id: one.id,
         sku: one.pack.sku,
-        picture: match one.crop {
-            Crop::Stored(digest) => digest,
-            Crop::Uncut(_) | Crop::Failed(_) => String::new(),
-        },
+        picture,
         visit: one.visit,
         question: one.question,
         by: one.by,

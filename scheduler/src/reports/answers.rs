@@ -27,8 +27,8 @@ pub struct Said {
     pub place: Option<u32>,
     /// The revision of the report that the rep saw; 0: the newest one that has the question.
     pub revision: u64,
-    /// That part of the photo as JPEG or PNG; empty: a worker must cut it out.
-    pub crop: bytes::Bytes,
+    /// The digest of that part of the photo in the file store; `None`: a worker must cut it out.
+    pub crop: Option<String>,
 }
 
 impl Reports {
@@ -53,7 +53,10 @@ impl Reports {
         };
         let mut new = None;
         if let Some(pack) = answer.confirmed.clone() {
-            let crop = Crop::Uncut(self.whole_uri(environment, &pack).await?);
+            let crop = match said.crop {
+                Some(digest) => Crop::Stored(digest),
+                None => Crop::Uncut(self.whole_uri(environment, &pack).await?),
+            };
             new = Some(Learnt::new(by, view.now.0, visit, &said.id, pack, crop));
         }
         let _turn = self.answering.lock().await;

@@ -15,6 +15,7 @@ use rebound_core::reply::{Refused, Rejected};
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Caller;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
+use rebound_shelf::pack::unpack;
 use rebound_shelf::visit::Confirmed;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -81,6 +82,16 @@ pub enum Crop {
     Failed(String),
 }
 
+impl Crop {
+    /// The digest of its file, if it has one.
+    pub fn digest(self) -> Option<String> {
+        match self {
+            Crop::Stored(digest) => Some(digest),
+            Crop::Uncut(_) | Crop::Failed(_) => None,
+        }
+    }
+}
+
 impl Learnt {
     /// What the answer to a question teaches. The same answer gives the same id.
     pub fn new(by: &Caller, at_us: u64, visit: &str, question: &str, pack: Confirmed, crop: Crop) -> Learnt {
@@ -119,10 +130,9 @@ impl Reports {
 
     /// The pictures that recognition uses in an environment, pack shots first: at most [`PICTURES_MAX`].
     pub async fn pictures(&self, environment: &str) -> Result<Vec<Picture>, Refused> {
-        let revision = self.catalogue_revision(environment).await?;
-        let index = self.index(environment, revision).await?;
-        let learnt = with_problems(index.catalogue(), self.all_learnt(environment).await?);
-        let pack_shots = index.catalogue().products.iter().flat_map(|product| {
+        let catalogue = self.catalogue(environment).await?;
+        let learnt = with_problems(&catalogue, self.all_learnt(environment).await?);
+        let pack_shots = catalogue.products.iter().flat_map(|product| {
             product.pictures.iter().map(|digest| Picture {
                 sku: product.sku.clone(),
                 source: Source::PackShot(digest.clone()),
@@ -252,6 +262,19 @@ impl Reports {
                 .collect()),
             _ => Err(Refused::Unknown),
         }
+    }
+
+    /// The newest catalogue; an empty one if there is none. One that cannot be read is an error, so that nobody takes
+    /// its pictures for unused.
+    async fn catalogue(&self, environment: &str) -> Result<Catalogue, Refused> {
+        let Some(found) = self.open(environment, CATALOGUE, 0).await? else {
+            return Ok(Catalogue::default());
+        };
+        let unpacked = tokio::task::spawn_blocking(move || unpack(&found.content)).await;
+        unpacked.map_err(|_| Refused::Unknown)?.map_err(|why| {
+            tracing::error!(environment, %why, "a catalogue cannot be read, so its pictures are not known");
+            Refused::Unknown
+        })
     }
 
     /// The newest revision of the catalogue; 0: there is none.

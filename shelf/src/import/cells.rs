@@ -382,6 +382,11 @@ fn clean(text: &str) -> String {
     }
 }
 
+/// True if the text is empty, a placeholder or an error of the spreadsheet.
+pub fn is_blank(text: &str) -> bool {
+    clean(text).is_empty() || ERRORS.contains(&text)
+}
+
 /// Placeholders that mean an empty cell.
 const NOTHING: [&str; 4] = ["-", "–", "n/a", "null"];
 

@@ -5,7 +5,7 @@ use rebound_text::{Row, loose_name};
 use strsim::osa_distance;
 
 use super::names::Names;
-use super::words::{Field, Kind, PLANS, Plan, SIGNS};
+use super::words::{Field, Kind, LINK, PICTURE, PLANS, Plan, SIGNS};
 
 /// A column's name needs at least this many letters to be recognised despite one wrong letter. Shorter names are too
 /// similar to others.
@@ -139,6 +139,7 @@ impl Heading {
         }
         let unit = self::words(text).pop().filter(is_unit).unwrap_or_default();
         let (whole, name) = (loose_name(text), loose_name(&words.concat()));
+        let name = as_picture(&name).unwrap_or(name);
         let named = names.get(text);
         let is_own = |field: &Field| field.name().replace('_', "") == whole;
         let mut fields = PLANS.iter().flat_map(|plan| plan.fields);
@@ -185,6 +186,16 @@ impl Heading {
     }
 }
 
+/// The plain name of a column of pictures, such as `image` for `image2url`.
+fn as_picture(name: &str) -> Option<String> {
+    let name = name.replace(|c: char| c.is_ascii_digit(), "");
+    let links = LINK.split(' ').chain([""]);
+    let mut rests = links
+        .flat_map(|link| [name.strip_suffix(link), name.strip_prefix(link)])
+        .flatten();
+    rests.find(|rest| has_name(PICTURE, rest)).map(str::to_owned)
+}
+
 fn words(text: &str) -> Vec<&str> {
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '%' && c != '€');
     words.filter(|word| !word.is_empty()).collect()
@@ -214,6 +225,11 @@ fn assign(headings: &[Heading], plan: &Plan) -> Columns {
                 _ => None,
             });
         let ranks: Vec<(usize, usize)> = ranks.collect();
+        // Pictures are the one field that may have several columns.
+        if *field == Field::Picture {
+            ranks.iter().for_each(|(_, at)| fields[*at] = Some(*field));
+            continue;
+        }
         let Some((best, at)) = ranks.iter().min().copied() else {
             continue;
         };

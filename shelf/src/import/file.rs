@@ -26,6 +26,8 @@ const ODS: &[u8] = b"application/vnd.oasis.opendocument.spreadsheet";
 pub struct Sheet {
     /// The file's name, with the name of the sheet if the workbook has several.
     pub name: String,
+    /// The file's name alone.
+    pub file: String,
     content: Content,
     /// True if the text was not Unicode and was read as Windows-1252.
     pub is_windows: bool,
@@ -84,6 +86,7 @@ pub fn sheets(file: &File) -> Result<Vec<Sheet>, FileError> {
             };
             Ok(vec![Sheet {
                 name: file.name.clone(),
+                file: file.name.clone(),
                 content: Content::Text(text),
                 is_windows,
             }])
@@ -135,6 +138,7 @@ fn workbook(file: &File) -> Result<Vec<Sheet>, FileError> {
                 1 => file.name.clone(),
                 _ => format!("{}[{name}]", file.name),
             },
+            file: file.name.clone(),
             content: Content::Cells(match cells(&mut workbook, name).map_err(damaged)? {
                 Some(rows) => rows,
                 None => return Err(wrong(format!("has too many cells in the sheet `{name}`"))),

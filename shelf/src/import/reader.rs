@@ -10,6 +10,7 @@ use super::columns::{Column, Columns};
 use super::file::Sheet;
 use super::lists::Lists;
 use super::names::Names;
+use super::pictures::{self, Named};
 use super::words::Kind;
 use super::{ColumnReport, Import, TableReport, psa};
 
@@ -113,7 +114,7 @@ impl Reader {
         self.lists.start(&sheet.name, columns);
         let mut rows = 0;
         for row in table {
-            let added = row.and_then(|row| self.lists.add(&Cells { row: &row, columns }));
+            let added = row.and_then(|row| self.read_row(sheet, &Cells { row: &row, columns }));
             self.errors.extend(added.err());
             if self.errors.len() >= ERRORS_MAX {
                 return;
@@ -121,6 +122,18 @@ impl Reader {
             rows += 1;
         }
         self.report(sheet, Some(columns.kind), rows, &columns.all);
+    }
+
+    fn read_row(&mut self, sheet: &Sheet, cells: &Cells<'_>) -> Result<(), FileError> {
+        self.lists.add(cells)?;
+        for picture in pictures::in_row(cells) {
+            self.import.pictures.push(Named {
+                sku: cells.product()?,
+                list: sheet.file.clone(),
+                picture: picture.to_owned(),
+            });
+        }
+        Ok(())
     }
 
     fn read_psa(&mut self, sheet: &Sheet, text: &str) -> Result<(), FileError> {

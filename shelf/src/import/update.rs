@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
-use super::Import;
 use super::checks::{Warning, check, warning};
 use super::words::Kind;
+use super::{Import, pictures};
 use crate::catalogue::{Catalogue, DisplayRule, MustStock, Planogram, PriceRule, Scope};
 
 impl Catalogue {
     /// Returns this catalogue with the imported lists in place of its own. Lists that were not imported stay, but take
     /// the new lists' spelling of names and numbers. Imported planograms are added to the existing ones. Stores keep
-    /// their planograms, unless a file says which stores use which.
+    /// their planograms, unless a file says which stores use which. Products keep their pictures.
     ///
     /// The warnings name probable mistakes in the new catalogue, mostly references to things that it lacks.
     #[must_use]
@@ -21,7 +21,10 @@ impl Catalogue {
         let mut renewed = BTreeSet::new();
         for kind in &import.kinds {
             match kind {
-                Kind::Products => new.products = take(&mut lists.products),
+                Kind::Products => {
+                    new.products = take(&mut lists.products);
+                    pictures::keep(&mut new.products, self);
+                }
                 Kind::Stores => new.stores = take(&mut lists.stores),
                 Kind::MustStock => new.must_stock = take(&mut lists.must_stock),
                 Kind::Prices => new.prices = take(&mut lists.prices),
@@ -234,7 +237,7 @@ impl Spelling {
 }
 
 /// Finds the customer's number of a product or store from another spelling of the number, a barcode or a name.
-struct Numbers<'a> {
+pub(super) struct Numbers<'a> {
     numbers: BTreeSet<&'a str>,
     /// `None`: it may be several things.
     others: BTreeMap<String, Option<&'a str>>,
@@ -243,7 +246,7 @@ struct Numbers<'a> {
 impl<'a> Numbers<'a> {
     /// Indexes a list. `number` returns an item's number. `name` returns its barcode or name, which is used only if no
     /// number matches.
-    fn of<T>(list: &'a [T], number: fn(&T) -> &str, name: fn(&T) -> &str) -> Numbers<'a> {
+    pub fn of<T>(list: &'a [T], number: fn(&T) -> &str, name: fn(&T) -> &str) -> Numbers<'a> {
         let mut others = BTreeMap::new();
         for key in [number, name] {
             let mut found: BTreeMap<String, Option<&str>> = BTreeMap::new();
@@ -265,13 +268,15 @@ impl<'a> Numbers<'a> {
         }
     }
 
+    /// The customer's number that `text` stands for. `None` if `text` is unknown or ambiguous.
+    pub fn find(&self, text: &str) -> Option<&'a str> {
+        let exact = self.numbers.get(text).copied();
+        exact.or_else(|| *self.others.get(&loose(text))?)
+    }
+
     /// Replaces `text` by the customer's number that it stands for. False if `text` is unknown or ambiguous.
     fn correct(&self, text: &mut String) -> bool {
-        if self.numbers.contains(text.as_str()) {
-            return true;
-        }
-        let known = self.others.get(&loose(text)).copied().flatten();
-        known.map(|number| number.clone_into(text)).is_some()
+        self.find(text).map(|number| number.clone_into(text)).is_some()
     }
 }
 

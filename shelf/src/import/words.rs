@@ -49,6 +49,7 @@ pub enum Field {
     Height,
     Own,
     Aliases,
+    Picture,
     Store,
     Chain,
     Channel,
@@ -91,6 +92,7 @@ impl Field {
             Field::Height => "height_mm",
             Field::Own => "own",
             Field::Aliases => "aliases",
+            Field::Picture => "picture",
             Field::Store => "store",
             Field::Chain => "chain",
             Field::Channel => "channel",
@@ -196,6 +198,7 @@ pub const PLANS: [Plan; 7] = [
                 Field::Aliases,
                 &["aliases alias othername othernames anderenamen autresnoms otrosnombres synonyms"],
             ),
+            (Field::Picture, &[PICTURE]),
         ],
         needed: &[&[Field::Sku, Field::Gtin], &[Field::Name]],
     },
@@ -361,6 +364,13 @@ const NAME: &str = "name title productname itemname articlename bezeichnung arti
      artikelname produktname produktbezeichnung artikeltext materialkurztext nom libelle designation \
      libelleproduit nomproduit nombre nombreproducto denominacion name1 skuname skudescription";
 const DESCRIPTION: &str = "description itemdescription productdescription beschreibung descripcion";
+/// Names for a picture. A column's name may also have a number, as in `picture 2`, and one of the [`LINK`] words.
+pub const PICTURE: &str = "picture pictures pic image images img photo photos packshot packshots productpicture \
+     productimage productimages productphoto mainimage frontimage imagefront additionalimage bild bilder produktbild \
+     produktbilder artikelbild foto fotos produktfoto abbildung visuel imageproduit photoproduit imagen imagenes";
+/// Words before or after a name for a picture, as in `Image URL`.
+pub const LINK: &str =
+    "url urls link links src path file files filename name datei dateiname pfad lien fichier";
 const BRAND: &str = "brand brandname marke markenname marque marca";
 const CATEGORY: &str = "category categoryname productgroup productcategory kategorie warengruppe \
      produktgruppe categorie rayon famille categoria familia warengrp";

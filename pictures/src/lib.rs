@@ -1,0 +1,238 @@
+//! Gives the products of a catalogue their pictures. Start with [`add`]. Its steps:
+//!
+//! 1. [`find`] says which files and URLs belong to which product.
+//! 2. `budget` leaves out what the limits have no room for.
+//! 3. [`read`] and [`Web`] load each picture, and `prepare` makes it small, upright and opaque.
+//! 4. The cluster's file store gets the pictures that it lacks.
+//! 5. `alike` finds products that their pictures cannot tell apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use indicatif::ProgressBar;
+use rebound_client::{Client, ClientError, file_digest};
+use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::import::pictures::Named;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+
+mod alike;
+mod budget;
+mod find;
+mod load;
+mod prepare;
+
+use alike::Signature;
+pub use find::{Found, Source, find};
+pub use load::{Web, read};
+pub use prepare::{crop, decode, jpeg, prepare, shrink};
+
+/// How many pictures are loaded at once.
+const LOADS_AT_ONCE: usize = 32;
+/// How many calls to the file store are made at once.
+const CALLS_AT_ONCE: usize = 8;
+/// For how many pictures one call asks whether the file store has them.
+const BATCH: usize = 64;
+/// Maximum number of stored pictures that an import downloads, to compare them with its own.
+const COMPARED_MAX: usize = 2_000;
+
+/// Why a picture cannot be used. The text follows the picture's name: `a.jpg` "does not exist".
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Unusable(pub String);
+
+/// What [`add`] did, and what people should know.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Outcome {
+    /// How many files and URLs gave a picture.
+    pub read: usize,
+    /// How many different pictures the file store did not have yet.
+    pub new: usize,
+    /// Pictures that were left out.
+    pub problems: Vec<Problem>,
+    /// Pictures in the folders whose names fit no product.
+    pub unmatched: Vec<String>,
+    /// The SKUs of all products that have no picture.
+    pub without: Vec<String>,
+    /// Pairs of SKUs whose pictures look too alike to tell the products apart.
+    pub alike: Vec<[String; 2]>,
+}
+
+/// A picture that was left out.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Problem {
+    /// Empty if the problem is not that of one product.
+    pub sku: String,
+    /// The path, or the URL without its query and password.
+    pub picture: String,
+    pub problem: String,
+}
+
+/// What is remembered of a picture after its bytes have gone to the file store.
+#[derive(Clone)]
+struct Prepared {
+    digest: String,
+    signature: Signature,
+}
+
+/// Reads the pictures that lists have `named` and that are in `folders`, and puts them in the place of their products'
+/// earlier pictures. A product without any keeps what it has. With `is_dry`, nothing is uploaded.
+///
+/// # Errors
+///
+/// Only if the cluster fails. A bad picture is a [`Problem`].
+pub async fn add(
+    catalogue: &mut Catalogue,
+    named: &[Named],
+    folders: &[PathBuf],
+    client: &Client,
+    is_dry: bool,
+) -> Result<Outcome, ClientError> {
+    let mut found = find(catalogue, named, folders);
+    if !found.pictures.is_empty() {
+        // Lists must still import where the servers are too old to have a file store.
+        match client.missing_files(&[file_digest(b"")]).await {
+            Err(why @ ClientError::Internal { .. }) => {
+                found.pictures.clear();
+                found.problems.push(Problem {
+                    sku: String::new(),
+                    picture: "each picture".to_owned(),
+                    problem: format!("is left out, because the file store cannot be used: {why}"),
+                });
+            }
+            asked => drop(asked?),
+        }
+    }
+    budget::limit(catalogue, &mut found);
+    let sources: BTreeSet<&Source> = found.pictures.values().flatten().collect();
+    let (prepared, new) = store(sources, client, is_dry).await?;
+    let mut problems = found.problems;
+    for product in &mut catalogue.products {
+        let Some(sources) = found.pictures.get(&product.sku) else {
+            continue;
+        };
+        let digests = sources.iter().map(|source| {
+            let one = prepared[source].as_ref();
+            let one = one.inspect_err(|why| problems.push(source.problem(&product.sku, &why.0)));
+            one.ok().map(|one| one.digest.clone())
+        });
+        product.pictures = budget::replace(&product.pictures, digests.collect());
+    }
+    problems.sort();
+    let usable: Vec<Prepared> = prepared.into_values().flatten().collect();
+    let without = catalogue.products.iter().filter(|one| one.pictures.is_empty());
+    Ok(Outcome {
+        read: usable.len(),
+        new,
+        problems,
+        unmatched: found.unmatched,
+        without: without.map(|one| one.sku.clone()).collect(),
+        alike: compare(catalogue, usable, client).await?,
+    })
+}
+
+/// Prepares pictures, and uploads those that the file store lacks. Also returns how many it lacked.
+async fn store(
+    sources: BTreeSet<&Source>,
+    client: &Client,
+    is_dry: bool,
+) -> Result<(BTreeMap<Source, Result<Prepared, Unusable>>, usize), ClientError> {
+    let web = Arc::new(Web::new());
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let processors = Arc::new(Semaphore::new(processors));
+    let bar = ProgressBar::new(sources.len() as u64);
+    // Each picture has a task of its own, so that downloads go on during uploads.
+    let tasks = sources.into_iter().map(|source| {
+        let task = tokio::spawn(load_one(source.clone(), web.clone(), processors.clone()));
+        async move { (source, task.await.unwrap_or_else(|why| Err(crashed(&why)))) }
+    });
+    let mut batches = stream::iter(tasks).buffer_unordered(LOADS_AT_ONCE).chunks(BATCH);
+    let (mut prepared, mut new) = (BTreeMap::new(), BTreeSet::new());
+    while let Some(batch) = batches.next().await {
+        bar.inc(batch.len() as u64);
+        let mut files = BTreeMap::new();
+        for (source, loaded) in batch {
+            let one = loaded.map(|(one, bytes)| {
+                files.insert(one.digest.clone(), bytes);
+                one
+            });
+            prepared.insert(source.clone(), one);
+        }
+        let digests: Vec<String> = files.keys().cloned().collect();
+        let missing = client.missing_files(&digests).await?;
+        if !is_dry {
+            let uploads = missing.iter().filter_map(|digest| files.remove(digest));
+            let uploads = stream::iter(uploads).map(|bytes| client.put_file(bytes));
+            uploads
+                .buffer_unordered(CALLS_AT_ONCE)
+                .try_collect::<Vec<_>>()
+                .await?;
+        }
+        new.extend(missing);
+    }
+    bar.finish_and_clear();
+    Ok((prepared, new.len()))
+}
+
+async fn load_one(
+    source: Source,
+    web: Arc<Result<Web, Unusable>>,
+    processors: Arc<Semaphore>,
+) -> Result<(Prepared, Bytes), Unusable> {
+    let load: Box<dyn FnOnce() -> Result<Vec<u8>, Unusable> + Send> = match source {
+        Source::File(path) => Box::new(move || read(&path)),
+        Source::Url(url) => {
+            let bytes = web.as_ref().as_ref().map_err(Unusable::clone)?.get(&url).await;
+            Box::new(move || bytes)
+        }
+    };
+    let _processor = processors.acquire().await;
+    let work = tokio::task::spawn_blocking(move || {
+        let (bytes, image) = prepare::prepare(load()?)?;
+        let prepared = Prepared {
+            digest: file_digest(&bytes),
+            signature: Signature::of(&image),
+        };
+        Ok((prepared, Bytes::from(bytes)))
+    });
+    work.await.map_err(|why| crashed(&why))?
+}
+
+fn crashed(why: &tokio::task::JoinError) -> Unusable {
+    Unusable(format!("cannot be read: {why}"))
+}
+
+/// Finds products that look alike, among those with a picture that was just `read` and the others of their brands.
+async fn compare(
+    catalogue: &Catalogue,
+    read: Vec<Prepared>,
+    client: &Client,
+) -> Result<Vec<[String; 2]>, ClientError> {
+    let mut known: BTreeMap<String, Signature> =
+        read.into_iter().map(|one| (one.digest, one.signature)).collect();
+    let pictures = || {
+        let products = catalogue.products.iter();
+        products.flat_map(|product| product.pictures.iter().map(move |digest| (product, digest)))
+    };
+    let (fresh, stored): (Vec<_>, Vec<_>) = pictures().partition(|(_, digest)| known.contains_key(*digest));
+    let brands: BTreeSet<&str> = fresh.iter().map(|(product, _)| product.brand.as_str()).collect();
+    let siblings = stored
+        .iter()
+        .filter(|(product, _)| brands.contains(product.brand.as_str()));
+    let downloads = stream::iter(siblings.take(COMPARED_MAX))
+        .map(|(_, digest)| async move { (digest, client.file(digest).await) });
+    let mut downloads = downloads.buffer_unordered(CALLS_AT_ONCE);
+    while let Some((digest, bytes)) = downloads.next().await {
+        // Workers report stored pictures that are missing or broken.
+        match bytes.map(|bytes| decode(&bytes)) {
+            Ok(Ok(image)) => drop(known.insert((*digest).clone(), Signature::of(&image))),
+            Ok(Err(_)) | Err(ClientError::NotFound { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let all = pictures().filter_map(|(product, digest)| Some((product.sku.as_str(), known.get(digest)?)));
+    Ok(alike::pairs(all.collect()))
+}
