@@ -1,5 +1,5 @@
-//! Gets the gallery with which a run's photos must be read: asks the leader, and then fetches the gallery, builds it, or
-//! waits for the worker that builds it. Start with [`Galleries::of`].
+//! Gets the gallery with which a run's photos must be read: asks the leader, and then fetches the gallery, builds it,
+//! or waits for the worker that builds it. Start with [`Galleries::of`].
 //!
 //! This is part of fetching a photo. So a photo that waits for its gallery has no slot, and its time limit does not
 //! run. The agent asks once for each run: a run is assigned after its photos were submitted, so the answer has all
@@ -95,7 +95,7 @@ impl Galleries {
         })))
     }
 
-    /// The gallery for a task whose job names this recogniser. Waits as long as a worker builds it, or no leader speaks.
+    /// The gallery for a task whose job names this recogniser. Waits while a worker builds it, or no leader speaks.
     pub async fn of(&self, task: TaskKey, recogniser: &str) -> Result<Chosen, Failure> {
         let Some(manifest) = self
             .0

@@ -4,7 +4,8 @@
 //! - [`machine`]: what the worker does, and when
 //! - [`agent`]: the loop that feeds events to the state machine and carries out its actions
 //! - [`link`]: the stream to the leader · [`spool`]: results on disk · [`fetch`]: photos · [`runner`]: child processes
-//! - [`recognise`]: recognisers, and the child process that runs one · [`galleries`]: what they compare packs with
+//! - [`recognise`]: recognisers, and the child process that runs one
+//! - [`galleries`]: what they compare packs with
 //! - [`imds`]: the identity of the EC2 machine, and notices that it will be taken back · [`results`]: copies of results
 //!   in S3
 //! - [`config`]: flags, environment variables and the TOML file · [`credentials`]: the machine's certificate

@@ -378,8 +378,8 @@ struct Ended {
 
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
 /// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
-/// so. Puts the connection into `channel` at the first message. So other calls can use it, and a caller who cancels this
-/// function knows that a leader has spoken.
+/// so. Puts the connection into `channel` at the first message. So other calls can use it, and a caller who cancels
+/// this function knows that a leader has spoken.
 async fn converse(
     connection: &mut Connection,
     patience: Duration,

@@ -2,6 +2,7 @@
 //! everything is linked only once; only `figures.rs` must be a program of its own.
 
 mod cluster;
+mod files;
 mod future;
 mod killed;
 mod relay;

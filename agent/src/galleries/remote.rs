@@ -1,6 +1,6 @@
 //! The worker's calls of the service `Galleries`. Start with [`Remote`].
 //!
-//! They use the connection of the agent's stream, so they need no handshake and reach a server that the agent can reach.
+//! They use the connection of the agent's stream, so they need no handshake, and their server is reachable.
 
 use std::path::Path;
 use std::time::Duration;
@@ -138,7 +138,7 @@ impl Remote {
             let answer = tokio::select! {
                 answer = timeout(limit, sent) => answer,
                 // The agent has given this server up. That is not the call's failure.
-                _ = channels.changed() => continue,
+                Ok(()) = channels.changed() => continue,
             };
             let status = match answer {
                 Ok(Ok(answer)) => return Ok(answer),

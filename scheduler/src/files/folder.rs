@@ -151,8 +151,8 @@ impl Folder {
         blocking(sync).await
     }
 
-    /// A file's content; `None` if the folder lacks it. A damaged file is deleted when the stream ends, so that the next
-    /// call finds another server's copy.
+    /// A file's content; `None` if the folder lacks it. A damaged file is deleted when the stream ends, so that the
+    /// next call finds another server's copy.
     pub async fn get(self: &Arc<Self>, name: &Name) -> Result<Option<Parts>, FileError> {
         let Some(file) = absent(tokio::fs::File::open(self.root.join(name.path())).await)? else {
             return Ok(None);

@@ -18,8 +18,8 @@ use tonic::{Code, Response, Status};
 
 use super::parts::{self, Parts};
 use super::{FileError, Folder, Name};
-use crate::peers;
 use crate::roster::Roster;
+use crate::{peers, telemetry};
 
 /// Time limit of a call to another server that moves no file.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,6 +54,25 @@ pub(super) struct Bucket {
 impl Bucket {
     fn key(&self, name: &Name) -> String {
         format!("{}{}", self.prefix, name.path())
+    }
+
+    /// An object's content. An object with other content than its name says is deleted, so that the file counts as
+    /// missing and can be stored again.
+    fn verified(self: Arc<Self>, name: Name, parts: Parts) -> Parts {
+        let key = self.key(&name);
+        let discard = move |error| {
+            let (bucket, key) = (self.clone(), key.clone());
+            async move {
+                let FileError::Damaged(digest) = error else {
+                    return Err(error);
+                };
+                telemetry::file_failure("damaged");
+                let deleted = s3(bucket.buckets.delete(&bucket.name, &key)).await;
+                tracing::error!(key, ?deleted, "a file in S3 is damaged");
+                Err(FileError::Unavailable(format!("file {digest} in S3 was damaged")))
+            }
+        };
+        parts::verified(name.digest, parts).or_else(discard).boxed()
     }
 }
 
@@ -208,7 +227,7 @@ impl Holder {
             }
             Holder::Bucket(bucket) => {
                 let content = s3(bucket.buckets.download(&bucket.name, &bucket.key(name))).await?;
-                Ok(content.map(|content| parts::verified(name.digest, parts::of_reader(content))))
+                Ok(content.map(|content| bucket.clone().verified(name.clone(), parts::of_reader(content))))
             }
         }
     }

@@ -137,6 +137,10 @@ impl Cluster {
             .collect()
     }
 
+    pub fn data_dir(&self, at: usize) -> &std::path::Path {
+        &self.configs[at].data_dir
+    }
+
     pub fn handle(&self, at: usize) -> &Handle {
         self.servers[at].as_ref().unwrap().handle()
     }
