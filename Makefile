@@ -27,6 +27,15 @@ OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
 DEMO_FLAGS ?= --recogniser shelf-text --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
 PHOTOS ?= ../shared/data/photos/grocery-store
+# Photos of real shelves and the pictures of their products, for benchmarks.
+SHELF_PHOTOS ?= ../shared/data/shelves/crisps/photos
+SHELF_PICTURES ?= ../shared/data/shelves/crisps/packshots
+# Training: the folder with the photos that train/README.md names, the steps of each model, and a Python with PyTorch
+# if you have one.
+DATA ?= ../shared/data
+FINDER_STEPS ?= 2000
+DESCRIBER_STEPS ?= 1200
+TRAIN_PYTHON ?=
 
 # Cargo builds with the release profile, and with exactly the versions in Cargo.lock.
 CARGO_FLAGS := --release --locked
@@ -121,13 +130,15 @@ features: rust ## Writes workspace-hack/Cargo.toml anew: after dependencies or t
 	@cargo hakari generate
 
 .PHONY: lint
-lint: setup ## Format, clippy (warnings are errors), shell syntax; about 3 minutes once, then seconds
-	@echo "lint: cargo fmt, clippy and bash -n. About 3 minutes after a first build, then seconds."
+lint: setup ## Format, clippy (warnings are errors), shell syntax, ruff and mypy; about 3 minutes once, then seconds
+	@echo "lint: cargo fmt, clippy, bash -n, ruff and mypy. About 3 minutes after a first build, then seconds."
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 \
 		|| rustup component add rustfmt clippy
 	@for script in .ci/run $$(find . -name '*.sh' -not -path './target/*' -not -path './.*'); do \
 		bash -n "$$script" || exit 1; \
 	done
+	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd train; \
+	"$$python" -m ruff format --check --quiet; "$$python" -m ruff check --quiet; "$$python" -m mypy .
 	@cargo fmt --all --check
 	@$(ENV) cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 
@@ -258,6 +269,28 @@ bench-shelf: setup ## shelf-text beside rapidocr-onnxruntime on 24 rendered shel
 		echo; echo "words that $$name found:"; $(REBOUND) photos score "$$shelves/words/$$name.jsonl" --truth "$$shelves"; \
 	done
 
+.PHONY: bench-gallery
+bench-gallery: setup ## The time of each stage of shelf, and its memory, with 200, 2 000 and 20 000 pictures; about 3 minutes
+	@echo "bench-gallery: shelf on the photos of SHELF_PHOTOS, with three sizes of gallery. About 3 minutes."
+	@$(ENV) set -e; cargo build $(CARGO_FLAGS) $(DEMO) --bins --example shelf; \
+	for count in 200 2000 20000; do \
+		"$${CARGO_TARGET_DIR:-target}/release/examples/shelf" agent/recognisers/shelf $(SHELF_PHOTOS) $(SHELF_PICTURES) $$count >/dev/null; \
+	done
+
+.PHONY: train
+train: setup ## Trains the two models of shelf with SEED=1, and puts them in place; half an hour on two cores; can be stopped and continued
+	@echo "train: the finder and the describer, one core each. About half an hour. After a stop, make train goes on."
+	@$(ENV) set -e; python="$(TRAIN_PYTHON)"; [ -n "$$python" ] || python=$$(set -o pipefail; bash deploy/setup.sh train | tail -n 1); \
+	out="$${CARGO_TARGET_DIR:-target}/train-$(SEED)"; \
+	if [ ! -f "$$out/rendered/truth.json" ]; then \
+		cargo build $(CARGO_FLAGS) $(DEMO) --bins; \
+		$(REBOUND) photos render --visit --out "$$out/rendered" --count 26 --seed 900000 --quiet; \
+	fi; \
+	export DATA="$(DATA)" RENDERED="$$out/rendered" MALLOC_MMAP_THRESHOLD_=4000000000 MALLOC_TRIM_THRESHOLD_=4000000000; \
+	printf '%s\n' "finder --steps $(FINDER_STEPS)" "describer --steps $(DESCRIBER_STEPS)" \
+		| xargs -P 2 -L 1 "$$python" train/train.py --seed $(SEED) --out "$$out"; \
+	"$$python" train/install.py "$$out"
+
 .PHONY: int8
 int8: setup ## The recogniser shelf-text-int8 in target/int8, for processors with VNNI or AMX; a minute after the build
 	@echo "int8: makes shelf-text-int8 from shelf-text, with ranges measured on 16 rendered shelves. A minute after the build."
@@ -271,11 +304,11 @@ int8: setup ## The recogniser shelf-text-int8 in target/int8, for processors wit
 
 .PHONY: machine
 machine: build ## How fast this machine reads shelves, and what a thousand photos then cost; writes both to the docs; 3 minutes, alone
-	@echo "machine: rebound-agent bench with shelf-text, then a simulated day at that speed. 3 minutes; nothing else should run."
-	@$(ENV) python3 scenarios/shelf_text.py $(REBOUND) $(BENCH_SECONDS)
+	@echo "machine: rebound-agent bench with shelf, then a simulated day at that speed. 3 minutes; nothing else should run."
+	@$(ENV) python3 scenarios/shelf.py $(REBOUND) $(BENCH_SECONDS) $(SHELF_PHOTOS) $(SHELF_PICTURES)
 
 .PHONY: clean-data
 clean-data: ## Remove what setup fetched (ONNX Runtime, models, Python); builds stay; a second
 	@echo "clean-data: removes the fetched ONNX Runtime, models and Python environment. The next setup fetches them anew."
-	@rm -rf -- "$${XDG_CACHE_HOME:-$$HOME/.cache}"/rebound/{onnxruntime,python,recognisers} .cache
+	@rm -rf -- "$${XDG_CACHE_HOME:-$$HOME/.cache}"/rebound/{onnxruntime,python,recognisers,train} .cache
 	@rm -f -- agent/recognisers/{shelf,shelf-text}/{det,rec}.onnx

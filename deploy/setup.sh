@@ -9,6 +9,8 @@
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
 #   deploy/setup.sh python --int8    Python with what makes a model compute with 8-bit integers
 #   deploy/setup.sh python --moto    Python with moto (a mock of AWS) and a reader of Terraform files, for the AWS tests
+#   deploy/setup.sh python --lint    Python with ruff and mypy
+#   deploy/setup.sh train            fonts, and a Python of its own with PyTorch, to train the recogniser shelf
 #   deploy/setup.sh all              system, runtime and models
 #
 # `python` prints the path of its Python last. `runtime`, `models` and `python` write only to
@@ -139,6 +141,7 @@ setup_python() {
   [ "${1:-}" != --ocr ] || { wanted="$HERE/tests/reference/requirements-ocr.txt"; stamp="$VENV/.requirements-ocr"; }
   [ "${1:-}" != --int8 ] || { wanted="$HERE/tests/reference/requirements-int8.txt"; stamp="$VENV/.requirements-int8"; }
   [ "${1:-}" != --moto ] || { wanted="$HERE/tests/reference/requirements-moto.txt"; stamp="$VENV/.requirements-moto"; }
+  [ "${1:-}" != --lint ] || { wanted="$HERE/train/requirements-lint.txt"; stamp="$VENV/.requirements-lint"; }
   # Several tests may call this at once. Let only one install at a time.
   mkdir -p "$CACHE"
   exec 9>"$CACHE/.python.lock"
@@ -150,6 +153,22 @@ setup_python() {
     cp -- "$wanted" "$stamp"
   fi
   echo "$VENV/bin/python"
+}
+
+# PyTorch takes gigabytes and only training needs it, so it gets an environment of its own. Prints the path of its Python.
+setup_train() {
+  local package missing=() venv="$CACHE/train"
+  for package in dejavu-core league-spartan lobster comfortaa cabin kaushanscript dancingscript leckerli-one liberation2 noto-color-emoji; do
+    dpkg -s "fonts-$package" >/dev/null 2>&1 || missing+=("fonts-$package")
+  done
+  install_packages "${missing[@]}" >&2
+  if ! cmp -s "$HERE/train/requirements.txt" "$venv/.requirements"; then
+    say "installing PyTorch into $venv (some minutes, once)"
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check -r "$HERE/train/requirements.txt" >&2
+    cp -- "$HERE/train/requirements.txt" "$venv/.requirements"
+  fi
+  echo "$venv/bin/python"
 }
 
 # ---- ONNX Runtime ---------------------------------------------------------------------------------------------------
@@ -204,6 +223,7 @@ setup_models() {
 # The recogniser shelf reads words with the same two models.
 share_models() {
   local file shelf="$HERE/agent/recognisers/shelf"
+  [ -d "$shelf" ] || return 0
   while read -r file _; do
     cmp -s -- "$SHELF_TEXT/$file" "$shelf/$file" || { cp -- "$SHELF_TEXT/$file" "$shelf/$file.part" && mv -f -- "$shelf/$file.part" "$shelf/$file"; }
   done <<<"$SHELF_TEXT_MODELS"
@@ -218,6 +238,7 @@ case "${1:-}" in
   runtime) setup_runtime ;;
   models) setup_models; share_models ;;
   python) setup_python "${2:-}" ;;
+  train) setup_train ;;
   all) setup_system; setup_runtime; setup_models; share_models ;;
   *) sed -n '2,/^set /s/^# \{0,1\}//p' "${BASH_SOURCE[0]}" >&2; exit 2 ;;
 esac

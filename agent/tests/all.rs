@@ -7,4 +7,5 @@ mod fake;
 mod recognise_child;
 mod recognise_detector;
 mod recognise_reference;
+mod recognise_shelf;
 mod support;

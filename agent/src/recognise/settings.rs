@@ -129,8 +129,8 @@ impl ClassifierSettings {
 pub struct ShelfSettings {
     /// The finder sees the photo with as many pixels as a square with this side has.
     pub side: u32,
-    /// Packs, tags and gaps with a lower confidence are left out.
-    pub min_confidence: f32,
+    /// Packs, tags and gaps, in this order, with a lower confidence are left out.
+    pub min_confidence: [f32; 3],
     /// At this likeness of a pack and a picture, "this product" and "none of them" are equally likely.
     pub even_likeness: f32,
     /// Each step of this size in likeness multiplies a product's odds by e.
@@ -150,7 +150,9 @@ impl ShelfSettings {
             32,
             (MAX_INPUT_SIDE / 2).into(),
         )?;
-        fraction(file, "shelf.min_confidence", self.min_confidence, 1.0)?;
+        for least in self.min_confidence {
+            fraction(file, "shelf.min_confidence", least, 1.0)?;
+        }
         fraction(file, "shelf.even_likeness", self.even_likeness, 1.0)?;
         fraction(file, "shelf.same_likeness", self.same_likeness, 1.0)?;
         if !(0.005..=1.0).contains(&self.likeness_step) {

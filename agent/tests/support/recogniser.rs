@@ -151,7 +151,21 @@ impl Child {
         self.ask_all(path, 20 * 1024 * 1024, timeout_ms)
     }
 
+    pub fn ask_to(&mut self, action: frame::Action, path: &Path) -> Outcome {
+        self.request(action, path, 20 * 1024 * 1024, 0)
+    }
+
     fn ask_all(&mut self, path: &Path, max_photo_bytes: u64, timeout_ms: u64) -> Outcome {
+        self.request(frame::Action::Recognise, path, max_photo_bytes, timeout_ms)
+    }
+
+    fn request(
+        &mut self,
+        action: frame::Action,
+        path: &Path,
+        max_photo_bytes: u64,
+        timeout_ms: u64,
+    ) -> Outcome {
         let id = self.next_id;
         self.next_id += 1;
         let request = Request {
@@ -161,7 +175,7 @@ impl Child {
             max_pixels: 50_000_000,
             max_result_bytes: frame::MAX_RESULT_BYTES,
             timeout_ms,
-            action: frame::Action::Recognise,
+            action,
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {

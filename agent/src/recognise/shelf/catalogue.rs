@@ -90,7 +90,7 @@ mod tests {
 
     const SETTINGS: ShelfSettings = ShelfSettings {
         side: 900,
-        min_confidence: 0.5,
+        min_confidence: [0.5; 3],
         even_likeness: 0.6,
         likeness_step: 0.02,
         same_likeness: 0.8,

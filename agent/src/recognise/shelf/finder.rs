@@ -76,7 +76,7 @@ impl Found {
 pub struct Finder {
     session: Session,
     side: f32,
-    min_confidence: f32,
+    min_confidence: [f32; 3],
 }
 
 impl Finder {
@@ -140,7 +140,7 @@ impl Finder {
                 confidence: scores[cell],
                 area: area(cell),
             });
-            found.extend(merged(votes.collect(), self.min_confidence));
+            found.extend(merged(votes.collect(), self.min_confidence[class as usize]));
         }
         Ok(found)
     }

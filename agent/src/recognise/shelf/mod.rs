@@ -11,6 +11,7 @@
 
 mod area;
 mod catalogue;
+mod cents;
 mod describer;
 mod descriptor;
 mod finder;

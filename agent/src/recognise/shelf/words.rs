@@ -92,6 +92,7 @@ pub fn on_tags(text: &mut ShelfText, photo: &RgbImage, tags: &[Area]) -> Result<
                 .iter()
                 .filter(|line| tag.on_sheet.contains(line.centre()) && line.height() >= least);
             for mut word in text.read(&sheet, own.take(LINES_OF_TAG).copied(), None)? {
+                super::cents::part(&mut word, &sheet);
                 word.corners = word.corners.map(|corner| tag.back(corner));
                 words.push(word);
             }

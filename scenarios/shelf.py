@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Measures how fast this machine reads shelves, plays shelf-text-burst.toml at that speed, and writes the results where
-they stand: shelf-text.csv, the table in docs/BENCHMARKS.md and the price of a thousand photos in README.md.
+"""Measures how fast this machine reads shelves, plays shelf-burst.toml at that speed, and writes the results where
+they stand: shelf.csv, the table in docs/BENCHMARKS.md and the price of a thousand photos in README.md.
 
-Usage: shelf_text.py REBOUND SECONDS; rebound-agent lies beside REBOUND. Run it on a machine that does nothing else.
+Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. Run it
+on a machine that does nothing else.
 """
 
 import json
@@ -37,14 +38,15 @@ def replaced(path, pattern, text):
 def main():
     rebound, seconds = Path(sys.argv[1]).resolve(), sys.argv[2]
     bench = [rebound.with_name("rebound-agent"), "bench", "--recognisers", ROOT / "agent" / "recognisers"]
-    speed = HERE / "shelf-text.csv.part"
+    bench += ["--recogniser", "shelf", "--photos", Path(sys.argv[3]).resolve(), "--pictures", Path(sys.argv[4]).resolve()]
+    speed = HERE / "shelf.csv.part"
     speed.unlink(missing_ok=True)
     machine = asked(*bench, "--seconds", seconds, "--out", speed)
     disturbed = max(row["others"] for row in machine["rows"])
     if disturbed > OTHERS_MAX:
         speed.unlink()
         sys.exit(f"Other programs used {disturbed:.0%} of the processors: nothing was written.")
-    speed.replace(HERE / "shelf-text.csv")
+    speed.replace(HERE / "shelf.csv")
     rows = "".join(
         f"| {row['slots']} | {row['photos_per_second']:.2f} | {row['cpu_seconds']:.2f} | {row['memory_mib']} "
         f"| {row['first_result_seconds']:.1f} |\n"
@@ -52,7 +54,7 @@ def main():
     )
     replaced(ROOT / "docs" / "BENCHMARKS.md", re.escape(HEADER) + r"(\|.*\n)*" + DISTURBED, HEADER + rows)
 
-    played = asked(rebound, "sim", "run", HERE / "shelf-text-burst.toml", "--as-is", "--policy", "default")
+    played = asked(rebound, "sim", "run", HERE / "shelf-burst.toml", "--as-is", "--policy", "default")
     run = played["runs"][0]
     thousand = run["cost_usd"] * 1_000 / run["outcome"]["photos"]
     figure = f"{PRICE} [{thousand:.3f} USD](docs/PLANNING.md#what-a-thousand-photos-cost) |"

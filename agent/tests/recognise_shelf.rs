@@ -1,0 +1,151 @@
+//! The recogniser `shelf` as a process, with the models that ship.
+
+use std::path::{Path, PathBuf};
+
+use image::{Rgb, RgbImage, imageops};
+use rebound_agent::recognise::frame::{Action, Outcome};
+use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
+use serde_json::Value;
+
+use crate::support::recogniser::{Child, recogniser, runtime_is_here, shared_data};
+
+fn shelf() -> Option<Child> {
+    if !runtime_is_here() || !recogniser("shelf").join("rec.onnx").exists() {
+        eprintln!("skipped: ONNX Runtime or the models are not here (`make runtime models` installs them)");
+        return None;
+    }
+    Some(Child::ready(&recogniser("shelf"), 1))
+}
+
+fn asked(child: &mut Child, action: Action, path: &Path) -> Value {
+    match child.ask_to(action, path) {
+        Outcome::Ok(value) => value,
+        Outcome::Error(failure) => panic!("{}: {failure}", path.display()),
+    }
+}
+
+/// The action that reads a photo with these pack shots. The name of each file is its SKU.
+fn with_pictures(child: &mut Child, pictures: &[PathBuf], folder: &Path) -> Action {
+    let kind = PictureKind::PackShot;
+    let entry = |path: &PathBuf| Entry {
+        sku: path.file_stem().unwrap().to_str().unwrap().into(),
+        picture: "0".repeat(64),
+        kind,
+        descriptor: hex::decode(asked(child, Action::Describe(kind), path).as_str().unwrap()).unwrap(),
+    };
+    let entries = pictures.iter().map(entry).collect();
+    Action::RecogniseWith(Gallery { entries }.write(&folder.join("gallery")).unwrap())
+}
+
+fn packs(result: &Value) -> Vec<&Value> {
+    let objects = result["objects"].as_array().unwrap().iter();
+    objects.filter(|object| object["class"] == "product").collect()
+}
+
+fn edges(object: &Value) -> [u32; 4] {
+    serde_json::from_value(object["box"].clone()).unwrap()
+}
+
+fn overlap(a: [u32; 4], b: [u32; 4]) -> f64 {
+    let size = |[left, top, right, bottom]: [u32; 4]| {
+        f64::from(right.saturating_sub(left) * bottom.saturating_sub(top))
+    };
+    let common = size([a[0].max(b[0]), a[1].max(b[1]), a[2].min(b[2]), a[3].min(b[3])]);
+    common / (size(a) + size(b) - common)
+}
+
+#[test]
+fn a_picture_names_its_packs_only_while_its_gallery_is_in_use() {
+    let Some(mut child) = shelf() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let photo = Path::new(env!("CARGO_MANIFEST_DIR")).join("assets/shelves/shelf-0001.jpg");
+    let plain = asked(&mut child, Action::Recognise, &photo);
+    let pack = *packs(&plain)
+        .iter()
+        .find(|pack| pack["group"].is_number())
+        .expect("equal packs");
+    let [left, top, right, bottom] = edges(pack);
+    let cut = image::open(&photo)
+        .unwrap()
+        .crop_imm(left, top, right - left, bottom - top);
+    let mut shot = RgbImage::from_pixel(900, 900, Rgb([255; 3]));
+    imageops::replace(&mut shot, &cut.to_rgb8(), 200, 100);
+    let picture = folder.path().join("4711.png");
+    shot.save(&picture).unwrap();
+
+    let action = with_pictures(&mut child, &[picture], folder.path());
+    let named = asked(&mut child, action, &photo);
+    let is_named = |other: &&Value| {
+        other["candidates"][0]["score"]
+            .as_f64()
+            .is_some_and(|score| score > 0.9)
+    };
+    let (equal, others): (Vec<&Value>, Vec<&Value>) = packs(&named)
+        .iter()
+        .partition(|other| other["group"] == pack["group"]);
+    assert!(equal.len() > 1 && equal.iter().all(is_named), "{named}");
+    assert!(
+        others.iter().filter(|other| is_named(other)).count() * 3 < others.len(),
+        "{named}"
+    );
+    assert!(named["gallery"].is_string());
+    assert_eq!(asked(&mut child, Action::Recognise, &photo), plain);
+}
+
+#[test]
+fn pictures_and_photos_of_odd_shapes_have_no_packs() {
+    let Some(mut child) = shelf() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    for (width, height) in [(1, 1), (1, 3000), (3000, 2), (640, 480)] {
+        let path = folder.path().join("blank.png");
+        RgbImage::from_pixel(width, height, Rgb([200; 3]))
+            .save(&path)
+            .unwrap();
+        let action = with_pictures(&mut child, std::slice::from_ref(&path), folder.path());
+        let result = asked(&mut child, action, &path);
+        assert!(packs(&result).is_empty(), "{width} × {height}: {result}");
+    }
+}
+
+#[test]
+fn most_packs_on_a_real_shelf_are_found_and_have_a_likely_product() {
+    let Some(crisps) = shared_data()
+        .map(|data| data.join("shelves/crisps"))
+        .filter(|data| data.exists())
+    else {
+        return eprintln!("skipped: there are no real photos here ($REBOUND_SHARED_DATA)");
+    };
+    let Some(mut child) = shelf() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let pictures = std::fs::read_dir(crisps.join("packshots")).unwrap();
+    let pictures: Vec<PathBuf> = pictures.map(|entry| entry.unwrap().path()).collect();
+    let action = with_pictures(&mut child, &pictures, folder.path());
+    let name = "IMG_1866_chips_frame_00065.jpg";
+    let result = asked(&mut child, action, &crisps.join("photos").join(name));
+
+    let truth: Value = serde_json::from_slice(&std::fs::read(crisps.join("truth.json")).unwrap()).unwrap();
+    let (wanted, found) = (packs(&truth[name]), packs(&result));
+    let partner = |pack: &&Value| {
+        found
+            .iter()
+            .find(|other| overlap(edges(pack), edges(other)) >= 0.5)
+    };
+    let hits: Vec<_> = wanted.iter().filter_map(partner).collect();
+    let likely = hits
+        .iter()
+        .filter(|pack| pack["candidates"][0]["score"].as_f64() > Some(0.5))
+        .count();
+    assert!(
+        hits.len() * 10 >= wanted.len() * 8,
+        "{} of {}",
+        hits.len(),
+        wanted.len()
+    );
+    assert!(
+        found.len() < wanted.len() * 2,
+        "{} for {}",
+        found.len(),
+        wanted.len()
+    );
+    assert!(likely * 2 > hits.len(), "{likely} of {}", hits.len());
+}
