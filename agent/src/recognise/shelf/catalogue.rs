@@ -14,6 +14,9 @@ const SHORTLIST: usize = 96;
 const CANDIDATES: usize = 5;
 /// Candidates with a lower score are left out.
 const MIN_SCORE: f64 = 0.002;
+/// A pack that matches nothing keeps so many candidates, however unlikely. It may be a new design of one of them, and a
+/// question to the rep needs a place to point to.
+const HINTS: usize = 2;
 /// A crop of a shelf photo shares light and blur with all packs on shelves, so it must be more alike than a pack shot.
 const CROP_HANDICAP: f32 = 0.03;
 /// The natural logarithms of the aspect ratios of a pack and its picture usually differ by about this much.
@@ -60,17 +63,18 @@ impl Catalogue {
             *best = best.max(odds.into());
         }
         let total = 1.0 + products.values().map(|odds| odds.exp()).sum::<f64>();
-        let mut candidates: Vec<Candidate> = products
-            .into_iter()
-            .map(|(sku, odds)| Candidate {
-                sku: sku.into(),
-                score: (odds.exp() / total * 1000.0).floor() / 1000.0,
-            })
-            .filter(|candidate| candidate.score >= MIN_SCORE)
-            .collect();
-        candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
-        candidates.truncate(CANDIDATES);
-        candidates
+        let mut products: Vec<(&str, f64)> = products.into_iter().collect();
+        products.sort_by(|a, b| b.1.total_cmp(&a.1));
+        let is_unknown = products.first().is_some_and(|(_, odds)| *odds < 0.0);
+        let is_kept = |(rank, (_, odds)): &(usize, (&str, f64))| {
+            odds.exp() / total >= MIN_SCORE || (is_unknown && *rank < HINTS)
+        };
+        let kept = products.into_iter().enumerate().take(CANDIDATES).filter(is_kept);
+        kept.map(|(_, (sku, odds))| Candidate {
+            sku: sku.into(),
+            score: (odds.exp() / total * 1000.0).floor() / 1000.0,
+        })
+        .collect()
     }
 }
 
@@ -115,10 +119,10 @@ mod tests {
     }
 
     #[test]
-    fn a_pack_that_matches_nothing_has_no_candidate_even_among_one_product() {
+    fn a_pack_that_matches_nothing_has_no_likely_candidate_even_among_one_product() {
         let milk = [("milk", pack(|cell| cell))];
         assert_eq!(scores(&pack(|cell| cell), &milk), [("milk".into(), 0.999)]);
-        assert_eq!(scores(&pack(|cell| cell + 32), &milk), []);
+        assert_eq!(scores(&pack(|cell| cell + 32), &milk), [("milk".into(), 0.0)]);
         assert_eq!(scores(&pack(|cell| cell), &[]), []);
     }
 
