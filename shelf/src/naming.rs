@@ -42,8 +42,8 @@ const SAME_HEIGHT: f64 = 0.8;
 pub struct Clues<'a> {
     /// One for each of [`Shelf::facings`].
     pub packs: Vec<Look<'a>>,
-    /// The words on each of [`Shelf::tags`].
-    pub tags: Vec<Vec<Read>>,
+    /// One for each of [`Shelf::tags`].
+    pub tags: Vec<TagLook>,
     /// True if the packs were compared with the catalogue's pictures.
     pub has_gallery: bool,
 }
@@ -52,6 +52,13 @@ pub struct Clues<'a> {
 pub struct Look<'a> {
     pub object: &'a Object,
     pub words: Vec<Read>,
+}
+
+/// What was recorded of one price tag.
+pub struct TagLook {
+    pub words: Vec<Read>,
+    /// True if the price is in so small a print that a digit may be misread.
+    pub is_faint: bool,
 }
 
 /// The evidence about the packs of a visit.
@@ -99,7 +106,11 @@ impl<'a> Naming<'a> {
                 .iter()
                 .map(|look| Words::new(&look.words, index))
                 .collect(),
-            tags: clues.tags.iter().map(|words| Words::new(words, index)).collect(),
+            tags: clues
+                .tags
+                .iter()
+                .map(|tag| Words::new(&tag.words, index))
+                .collect(),
         };
         let photos: Vec<Photo<'a>> = clues.iter().map(photo).collect();
         let pictured = photos
@@ -156,6 +167,7 @@ impl<'a> Naming<'a> {
                 belief.weigh(context.evidence(pack, self.index, plan));
             }
             write(shelf, &beliefs);
+            tags::forget_misread(shelf, &photo.clues.tags, rules);
         }
     }
 

@@ -129,7 +129,7 @@ impl Photos<'_> {
     fn grow(&self, seed: [usize; 2], start: &Transform) -> (Comparison, Transform) {
         let (mut map, mut anchors, mut found) = (*start, Vec::new(), Comparison::default());
         let from = self.items(seed)[1].centre;
-        for reach in REACHES {
+        for (round, reach) in REACHES.into_iter().enumerate() {
             found = self.compare(&map, &anchors, |item| {
                 distance(item.centre, from) <= reach * self.second.facing
             });
@@ -138,7 +138,8 @@ impl Photos<'_> {
                 let [ours, theirs] = self.items(*pair);
                 ours.kind != Kind::Gap && ours.label.agrees(theirs.label) == Some(true)
             });
-            if anchors.is_empty() {
+            // Most seeds are chance, and no second pair joins them.
+            if anchors.len() <= round.min(1) {
                 return (Comparison::default(), map);
             }
             let centres = anchors

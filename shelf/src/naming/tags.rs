@@ -3,8 +3,9 @@
 //! A tag belongs to what stands above it, and to the equal packs beside that. Any other pack gets no tag: its own tag
 //! may have been missed, and a neighbour's price would be a wrong one.
 
-use super::Look;
+use super::{Look, TagLook};
 use crate::geometry::Area;
+use crate::report::rules::Rules;
 use crate::shelf::{Facing, Shelf};
 
 /// Sets the tags of the shelf's facings and gaps. `looks` has one entry for each facing.
@@ -66,6 +67,22 @@ pub fn assign(shelf: &mut Shelf, looks: &[Look<'_>]) {
     }
     for (gap, tag) in shelf.gaps.iter_mut().zip(of_gaps) {
         gap.tag = number(tag);
+    }
+}
+
+/// Forgets prices in a faint print that differ from the agreed price of their product in one digit. Such a digit is
+/// more often misread than wrong.
+pub fn forget_misread(shelf: &mut Shelf, looks: &[TagLook], rules: &Rules<'_>) {
+    for facing in &shelf.facings {
+        let (Some(tag), Some(sku)) = (facing.tag.map(|tag| tag as usize), &facing.sku) else {
+            continue;
+        };
+        let Some(agreed) = rules.price(sku).filter(|_| looks[tag].is_faint) else {
+            continue;
+        };
+        shelf.tags[tag]
+            .price
+            .take_if(|seen| strsim::hamming(&seen.to_string(), &agreed.to_string()) == Ok(1));
     }
 }
 

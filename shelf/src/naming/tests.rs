@@ -266,6 +266,26 @@ fn a_tag_is_for_the_pack_above_it_and_its_equals() {
 }
 
 #[test]
+fn one_other_digit_in_a_faint_print_is_no_price() {
+    let price = |text: &str, height: i32| {
+        let mut seen = photo(&[&[&format!("lemon=90 _{text}")]]);
+        for corner in &mut seen.words[0].corners[2..] {
+            corner[1] += height - 20;
+        }
+        visit("", vec![seen])[0].tags[0].price.map(|price| price.0)
+    };
+    assert_eq!(
+        [
+            price("1,90", 12),
+            price("1,90", 25),
+            price("1,99", 12),
+            price("2,49", 12)
+        ],
+        [None, Some(190), Some(199), Some(249)]
+    );
+}
+
+#[test]
 fn any_scores_give_sorted_probabilities_in_any_order_of_the_boxes() {
     let clues = [
         "lemon=60",

@@ -40,7 +40,7 @@ pub const OTHER_PRICE: f64 = -0.4;
 /// The pack's height does not fit the product, but fits another product of its brand.
 pub const OTHER_SIZE: f64 = -2.5;
 /// A neighbour of the same size, which is not in the pack's group, is surely the product.
-pub const NEIGHBOUR: f64 = 1.0;
+pub const NEIGHBOUR: f64 = 1.5;
 /// Any other pack on the photo is surely the product.
 pub const ELSEWHERE: f64 = 0.3;
 /// The least and the most that a category counts, by how much more of the photo it fills than of the catalogue.

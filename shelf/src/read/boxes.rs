@@ -1,12 +1,16 @@
 //! Reads a photo whose recogniser has compared how packs look. Start with [`shelf`].
 //!
-//! Such a recogniser finds packs, tags and gaps itself. So each of its boxes is one item, and nothing is added.
+//! Such a recogniser finds packs, tags and gaps itself. So its boxes are the items, and words add none.
 
+use super::holes::without_packs;
 use super::index::Index;
 use super::notation::Notation;
 use super::scene::{Scene, Text};
-use crate::naming::{Clues, Look};
+use crate::naming::{Clues, Look, TagLook};
 use crate::shelf::{Facing, Gap, Shelf, Tag};
+
+/// Two gaps are one if less than this fraction of the smaller width lies between them, and no pack.
+const PIECES: f64 = 0.5;
 
 /// Adds the scene's packs, tags and gaps to `shelf`, and returns what names the packs. The facings have no names and
 /// no tags yet.
@@ -38,12 +42,13 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
             row,
             duplicate_of: None,
         });
-        clues.tags.push(
-            scene
+        clues.tags.push(TagLook {
+            words: scene
                 .tag_texts
                 .get(at)
                 .map_or_else(Vec::new, |texts| words(texts)),
-        );
+            is_faint: scene.tags[at].is_faint(),
+        });
     }
     let gap = |(row, at): (u32, usize)| Gap {
         area: scene.gaps[at].object.area,
@@ -55,6 +60,17 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
         .into_iter()
         .map(gap)
         .collect();
+    // The detector finds a wide gap in pieces.
+    shelf.gaps.dedup_by(|next, gap| {
+        let both = gap.area.union(next.area);
+        let is_near =
+            -gap.area.shared(next.area)[0] < PIECES * f64::from(gap.area.width().min(next.area.width()));
+        let is_one = gap.row == next.row && is_near && without_packs(both, &shelf.facings) == Some(both);
+        if is_one {
+            gap.area = both;
+        }
+        is_one
+    });
     clues
 }
 

@@ -19,7 +19,9 @@ pub const SMALL_PRINT: f64 = 0.7;
 /// If another number on the tag has more than this fraction of the largest one's height, either may be the price.
 const RIVAL: f64 = 0.9;
 /// The least confidence of the reader in a price on a tag that a detector has found.
-const CONFIDENCE_LEAST: f64 = 0.75;
+const CONFIDENCE_LEAST: f64 = 0.85;
+/// The height in pixels from which a price is read reliably, with its smaller cents.
+const CLEAR_HEIGHT: f64 = 20.0;
 
 /// A price tag.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +35,11 @@ pub struct Label {
 }
 
 impl Label {
+    /// True if the print is so small that the reader mixes up digits.
+    pub fn is_faint(&self) -> bool {
+        self.height < CLEAR_HEIGHT
+    }
+
     /// The tag of a price that was read where no detector has found a tag.
     pub fn around(print: Print, text: &Text<'_>) -> Label {
         Label {
@@ -58,6 +65,7 @@ impl Label {
             height >= PRICE_HEIGHT * tag.spot.height()
                 && text.confidence >= CONFIDENCE_LEAST
                 && !text.is_cut
+                && !tag.is_cut
                 && !numbers.iter().any(is_rival)
                 && !others.iter().any(is_misread)
         });

@@ -17,6 +17,8 @@ const WHOLE_SIGNS: [char; 6] = ['¥', '￥', '円', '税', '₩', '฿'];
 const CENT_SIGNS: [char; 3] = ['€', '$', '£'];
 /// Tags show a notation if there is one sign of it for this many bare numbers.
 const BARE_FOR_SIGN: usize = 8;
+/// Whole prices need this many signs, and as many more for each sign of cents: a lost point also leaves bare digits.
+const WHOLE_FOR_CENTS: usize = 3;
 
 /// How a store writes prices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -72,10 +74,13 @@ impl Notation {
             for print in scene.tags.iter().filter_map(|tag| tag.print) {
                 match print {
                     Print::Price(price) => cents += usize::from(!price.0.is_multiple_of(100)),
+                    Print::Raised(_) => cents += 1,
                     // Whole numbers have two digits more often than a reader loses all but the cents.
                     Print::Digits(10..100) => (whole, bare) = (whole + 1, bare + 1),
-                    Print::Digits(_) => bare += 1,
-                    Print::Offer | Print::Thousands(_) => {}
+                    Print::Digits(100..) => {
+                        (whole, bare) = (whole + usize::from(scene.parts_cents), bare + 1)
+                    }
+                    Print::Digits(_) | Print::Offer | Print::Thousands(_) => {}
                 }
             }
             for text in scene.tag_texts.iter().flatten().chain(&scene.texts) {
@@ -83,11 +88,11 @@ impl Notation {
                 cents += usize::from(text.text.contains(CENT_SIGNS));
             }
         }
-        let shows = |signs: usize, against: usize| signs > against && signs * BARE_FOR_SIGN >= bare;
-        if shows(cents, whole) {
-            Notation::Cents
-        } else if shows(whole, 2 * cents + 1) {
+        let shows = |signs: usize| signs > 0 && signs * BARE_FOR_SIGN >= bare;
+        if shows(whole) && whole >= WHOLE_FOR_CENTS * (cents + 1) {
             Notation::Whole
+        } else if shows(cents) && cents >= whole {
+            Notation::Cents
         } else {
             Notation::Unknown
         }
@@ -96,7 +101,9 @@ impl Notation {
     /// The price of one pack that a print gives.
     pub fn price(self, print: Option<Print>) -> Option<Price> {
         match (print?, self) {
-            (Print::Price(price), _) => Some(price),
+            (Print::Price(price), _) | (Print::Raised(price), Notation::Cents | Notation::Unknown) => {
+                Some(price)
+            }
             (Print::Digits(digits @ 100..), Notation::Cents) => Some(Price(digits)),
             (Print::Digits(digits @ 10..) | Print::Thousands(digits), Notation::Whole) => {
                 Some(Price(100 * digits))

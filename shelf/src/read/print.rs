@@ -14,12 +14,16 @@ const FOR: [&str; 6] = ["for", "für", "fur", "pour", "por", "per"];
 const PER_UNIT: [&str; 9] = ["/kg", "/l", "/100", "/oz", "kg=", "l=", "g=", "per", "当"];
 /// Maximum number of digits of a price. Longer numbers are codes.
 const DIGITS_MAX: usize = 5;
+/// A reduced price is at least this fraction of the old one.
+const REDUCED_LEAST: f64 = 0.7;
 
 /// A text that may be on a price tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Print {
     /// `12,90`, `€ 3,49`, `12,-` or `¥198`.
     Price(Price),
+    /// `12 90`: a whole number, and cents that were read apart from it.
+    Raised(Price),
     /// `2 for 5`: a tag, but not the price of one pack.
     Offer,
     /// `1299`: a whole price, a price whose cents are printed smaller, or another number.
@@ -46,7 +50,7 @@ impl Print {
             }
             [price] => decimal(price).map(Print::Price).or_else(|| digits(price)),
             // Text recognition may see a space before or after the decimal separator, or before raised cents.
-            [whole, cents] => Print::with_cents(whole, cents),
+            [one, other] => Print::with_cents(one, other).or_else(|| reduced(one, other)),
             _ => None,
         }
     }
@@ -54,12 +58,26 @@ impl Print {
     /// The price of a whole number and its cents, which were read apart.
     pub fn with_cents(whole: &str, cents: &str) -> Option<Print> {
         let [whole, cents] = [whole, cents].map(str::to_lowercase);
-        let whole = without(&whole, &CURRENCIES).trim_end_matches(['.', ',']);
-        let cents = without(&cents, &CURRENCIES).trim_start_matches(['.', ',']);
-        let has_digits = [whole, cents].map(|part| part.contains(|c: char| c.is_ascii_digit() || c == '-'));
-        let price = decimal(&format!("{whole}.{cents}")).filter(|_| has_digits == [true; 2]);
-        price.map(Print::Price)
+        let [whole, cents] = [&whole, &cents].map(|part| without(part, &CURRENCIES));
+        let bare = [
+            whole.trim_end_matches(['.', ',']),
+            cents.trim_start_matches(['.', ',']),
+        ];
+        let has_digits = bare.map(|part| part.contains(|c: char| c.is_ascii_digit() || c == '-'));
+        let price = decimal(&bare.join(".")).filter(|_| has_digits == [true; 2]);
+        price.map(if bare == [whole, cents] {
+            Print::Raised
+        } else {
+            Print::Price
+        })
     }
+}
+
+/// The new price, if it was read in one line with the old one. Two prices that differ more may be a unit price.
+fn reduced(one: &str, other: &str) -> Option<Print> {
+    let (one, other) = (decimal(one)?, decimal(other)?);
+    let (new, old) = (one.min(other), one.max(other));
+    (new.number() >= REDUCED_LEAST * old.number()).then_some(Print::Price(new))
 }
 
 /// True for a text such as `€/kg` or `1 l =`.
@@ -109,7 +127,7 @@ fn digits(text: &str) -> Option<Print> {
     let number = integer(text)?;
     match text.as_bytes() {
         // No whole price begins with 0.
-        [b'0', _, _] => Some(Print::Price(Price(number))),
+        [b'0', _, _] => Some(Print::Raised(Price(number))),
         [b'0', ..] => None,
         // A separator of thousands: there are no cents.
         [.., b'.' | b',', _, _, _] => Some(Print::Thousands(number)),
@@ -160,12 +178,14 @@ mod tests {
             ("1299", Some(Print::Digits(1299))),
             ("12", Some(Print::Digits(12))),
             ("1,280", Some(Print::Thousands(1280))),
-            ("12 99", price(1299)),
-            ("099", price(99)),
+            ("12 99", Some(Print::Raised(Price(1299)))),
+            ("099", Some(Print::Raised(Price(99)))),
             ("1€99", price(199)),
             ("12,-", price(1200)),
             ("¥198", price(19800)),
             ("1,280円", price(128_000)),
+            ("16.61 13.29", price(1329)),
+            ("1,49 0,99", None),
             ("-30%", None),
             ("0,750", None),
             ("10 ml", None),

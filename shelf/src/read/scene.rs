@@ -31,6 +31,8 @@ pub struct Scene<'a> {
     pub tilt: Tilt,
     /// The photo's left and right side. The right one is infinite if the photo's width is not known.
     pub sides: (f64, f64),
+    /// True if the recogniser puts a space before cents that are printed smaller, as `shelf` does.
+    pub parts_cents: bool,
     /// The edges that the words outside of boxes show.
     pub edges: Edges,
     /// First the tags that a detector has found.
@@ -76,6 +78,7 @@ impl<'a> Scene<'a> {
         let mut scene = Scene {
             tilt,
             sides: (0.0, width),
+            parts_cents: seen.compares_packs(),
             ..Scene::default()
         };
         // Sort, so that the order in which things were recorded decides nothing.
@@ -117,6 +120,7 @@ impl<'a> Scene<'a> {
         scene.tag_texts = tags.into_iter().map(|tag| tag.texts).collect();
         if seen.compares_packs() {
             scene.texts.clear();
+            scene.drop_lone_tags();
         }
         scene.find_tags();
         scene
@@ -132,6 +136,19 @@ impl<'a> Scene<'a> {
             .collect();
         let tags: Vec<Spot> = self.tags.iter().map(|tag| tag.spot).collect();
         Rails::of(&things, &tags)
+    }
+
+    /// Drops tags without a price that are alone in their row. They are mistakes, and would shift the rows' numbers.
+    fn drop_lone_tags(&mut self) {
+        let rails = self.rails();
+        let is_alone = |row: &usize| rails.rows().iter().filter(|other| *other == row).count() == 1;
+        let rows = &rails.rows()[self.packs.len() + self.gaps.len()..];
+        for (at, row) in rows.iter().enumerate().rev() {
+            if self.tags[at].print.is_none() && is_alone(row) {
+                self.tags.remove(at);
+                self.tag_texts.remove(at);
+            }
+        }
     }
 
     /// Moves the prices from `texts` to `tags` and finds the edges of shelves. Drops all other text on these edges.
@@ -156,6 +173,9 @@ impl<'a> Scene<'a> {
             .collect();
         let all: Vec<Spot> = found.iter().map(|tag| tag.spot).collect();
         found.retain(|small| !all.iter().any(|large| is_small_print(&small.spot, large)));
+        // Small print may be all that the photo shows of a tag at its side.
+        let usual = median(found.iter().map(|tag| tag.spot.height())).unwrap_or(0.0);
+        found.retain(|tag| tag.spot.height() >= SMALL_PRINT * usual);
         let spots: Vec<Spot> = self.tags.iter().chain(&found).map(|tag| tag.spot).collect();
         self.edges = Edges::of_tags(&spots);
         let least_height = PRICE_HEIGHT * median(spots.iter().map(Spot::height)).unwrap_or(0.0);

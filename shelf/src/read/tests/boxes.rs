@@ -156,6 +156,22 @@ fn a_gap_never_contains_a_pack_and_a_missed_pack_is_no_gap() {
 }
 
 #[test]
+fn the_pieces_of_a_gap_are_one_gap_and_a_lone_tag_without_a_price_is_no_row() {
+    let mut objects = packs(400, 1, 400, 150);
+    objects.extend(
+        [[0, 200], [210, 390], [490, 700]].map(|[left, right]| object(Object::GAP, [left, 250, right, 400])),
+    );
+    objects.push(object(Object::TAG, [300, 0, 320, 15]));
+    let shelf = shelf(&compared(objects, Vec::new()), &Index::default());
+    let gaps: Vec<[i32; 2]> = shelf
+        .gaps
+        .iter()
+        .map(|gap| [gap.area.left, gap.area.right])
+        .collect();
+    assert_eq!((gaps, shelf.rows), (vec![[0, 390], [490, 700]], 1));
+}
+
+#[test]
 fn signs_beside_a_detectors_boxes_are_no_packs() {
     let words = vec![word("SPECIAL OFFER", 500, 150), word("KORVIN", 500, -400)];
     let seen = Seen {

@@ -52,7 +52,8 @@ fn prices(seen: &Seen, list: Option<(u32, &str)>) -> String {
 /// The prices of tags that a detector has found.
 fn boxed(tags: &[&[Line]], list: Option<(u32, &str)>) -> String {
     let boxes = (1..=tags.len() as i32).map(|at| object(Object::TAG, [200 * at, 0, 200 * at + 100, 50]));
-    prices(&compared(boxes.collect(), words(tags)), list)
+    let pack = object(Object::PRODUCT, [200, -150, 300, 0]);
+    prices(&compared(boxes.chain([pack]).collect(), words(tags)), list)
 }
 
 #[test]
@@ -89,6 +90,12 @@ fn the_price_list_or_the_other_tags_say_what_bare_digits_mean() {
     assert_eq!(boxed(&[bare], Some((24800, ""))), "199.00");
     assert_eq!(boxed(&[bare], Some((1000, "jpy"))), "199.00");
     assert_eq!(boxed(&[bare], None), "-");
+    assert_eq!(boxed(&[bare; 3], None), "199.00 199.00 199.00");
+    assert_eq!(
+        boxed(&[&[("2 70", LARGE)]], Some((24800, ""))),
+        "-",
+        "a stray space"
+    );
     assert_eq!(boxed(&[bare, &[("2", WHOLE), ("49", RAISED)]], None), "1.99 2.49");
     assert_eq!(
         boxed(&[bare, &[("¥248", LARGE)], &[("88", LARGE)]], None),
@@ -116,5 +123,6 @@ fn raised_cents_are_read_without_a_detector() {
     let glued: &[Line] = &[("479", LARGE)];
     let apart: &[Line] = &[("1", WHOLE), ("49", RAISED), ("5.31", SMALL)];
     assert_eq!(loose(&[glued, apart]), "4.79 1.49");
+    assert_eq!(loose(&[apart, apart, &[("5.31", SMALL)]]), "1.49 1.49");
     assert_eq!(loose(&[glued, glued, glued]), "4.79 4.79 4.79");
 }
