@@ -26,6 +26,8 @@ const APART_MOST: f64 = 0.55;
 /// The usual distance between the two positions of an item, as a fraction of its size, and the usual logarithm of the
 /// ratio of its two heights.
 const USUAL_ERROR: f64 = 0.25;
+/// An overlap needs this many pairs with equal names for each pair with different ones.
+const AGREEING: usize = 2;
 
 // Evidence for an overlap, as in `compare.rs`.
 /// An item in exactly the right place, and the least for one that is off.
@@ -147,6 +149,12 @@ impl Photos<'_> {
                 .map(|pair| self.items(*pair))
                 .map(|[to, from]| [from.centre, to.centre]);
             map = start.fit(centres, STIFFNESS * self.first.facing);
+        }
+        // Rare products in a few matching places must not outweigh a shelf that differs everywhere else.
+        let items = found.pairs.iter().map(|pair| self.items(*pair));
+        let differing = items.filter(|[ours, theirs]| ours.label.agrees(theirs.label) == Some(false));
+        if anchors.len() < AGREEING * differing.count() {
+            return (Comparison::default(), map);
         }
         (found, map)
     }

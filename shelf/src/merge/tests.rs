@@ -338,7 +338,7 @@ fn real_photos_are_merged_despite_missed_unknown_and_misnamed_packs() {
     assert!(merge(&mut shelves)[0].merged);
     // Both photos have found 19 of the 24 packs that they share.
     assert_eq!(count(&shelves), 36 + 32 - 19);
-    let other_bay = detected(&["ffe dd?aab", "mlk?ji hhg", "uts rqp?on", "CB?AzyX wv"], 0);
+    let other_bay = detected(&["ffe dd?aab", "ji?mlk hhg", "on uts?rqp", "wv?yX CBAz"], 0);
     assert_eq!(merge(&mut [left, other_bay]), []);
 }
 
