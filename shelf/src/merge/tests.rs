@@ -339,7 +339,11 @@ fn real_photos_are_merged_despite_missed_unknown_and_misnamed_packs() {
     // Both photos have found 19 of the 24 packs that they share.
     assert_eq!(count(&shelves), 36 + 32 - 19);
     let other_bay = detected(&["ffe dd?aab", "ji?mlk hhg", "on uts?rqp", "wv?yX CBAz"], 0);
-    assert_eq!(merge(&mut [left, other_bay]), []);
+    assert!(
+        merge(&mut [left, other_bay])
+            .iter()
+            .all(|overlap| !overlap.merged)
+    );
 }
 
 #[test]
