@@ -14,6 +14,7 @@ mod catalogue;
 mod cents;
 mod describer;
 mod descriptor;
+mod digits;
 mod finder;
 mod groups;
 mod words;
