@@ -20,8 +20,15 @@ const BESIDE: f64 = 0.35;
 const ALONG: f64 = 0.1;
 /// A tag stands for a pack on its rail, of this fraction of the usual height of packs.
 const ABOVE_TAG: f64 = 0.6;
-/// So few packs without a tag are no row if they stand beside another row's packs: they lie on top or stand behind.
-const STRAYS_MAX: usize = 2;
+/// Packs without a tag are strays if together they have less than this fraction of the width of the fullest row.
+const STRAYS: f64 = 0.35;
+/// A stray pack is *small* if it has less than this fraction of the height of a pack near it.
+const SMALL: f64 = 0.6;
+/// A tag belongs to the row of a pack if it hangs less than this fraction of that pack's height below it. No other shelf
+/// fits in between.
+const NO_ROOM: f64 = 0.65;
+/// A small stray belongs to the row of a pack if its foot is within this fraction of that pack's height, above or below.
+const CLOSE: f64 = 0.4;
 
 /// The rows of a photo, numbered from 0 at the top.
 #[derive(Clone, Debug, Default)]
@@ -61,18 +68,16 @@ impl Rails {
         }
         let layers = layers(&items, &sets);
         let is_base = |at: usize| layers.iter().all(|layer| !layer.members.contains(&at));
-        let is_base: Vec<bool> = (0..items.len()).map(is_base).collect();
+        let mut is_base: Vec<bool> = (0..items.len()).map(is_base).collect();
         for layer in &layers {
             sets.join(layer.members[0], layer.support);
         }
         for &[one, other] in links.iter().filter(|[a, b]| is_base[*a] && is_base[*b]) {
             sets.join_if_free(one, other);
         }
-        let is_stray = |set: &[usize]| set.len() <= STRAYS_MAX && set.iter().all(|at| !items[*at].is_tag);
-        for &[one, other] in &links {
-            if is_stray(sets.members(one)) != is_stray(sets.members(other)) {
-                sets.join(one, other);
-            }
+        for (strays, pack) in strays(&items, &sets, usual) {
+            strays.iter().for_each(|at| is_base[*at] = false);
+            sets.join(pack, strays[0]);
         }
         let floor = |set: &[usize]| {
             let feet = set.iter().filter(|at| is_base[**at]);
@@ -122,14 +127,36 @@ impl Item {
             && one.space_to(&other) <= NEAR * one.width().max(other.width())
     }
 
-    /// True if this is above `other`. The height of the place above a tag is a guess, so only its foot counts.
+    /// True if this is above `other`. The height of the place above a tag is a guess, so only its foot counts. A
+    /// tag may hang well below its packs, so no pack is above a tag.
     fn is_above(&self, other: &Item) -> bool {
         let is_apart = if self.is_tag && !other.is_tag {
             self.spot.bottom < other.spot.y()
         } else {
-            self.spot.bottom < other.spot.bottom && !self.is_beside(other)
+            self.is_tag == other.is_tag && self.spot.bottom < other.spot.bottom && !self.is_beside(other)
         };
         is_apart && self.spot.shares_column(&other.spot)
+    }
+
+    /// How far this stray is from a pack; `None` if it may be on another shelf. `usual` is the usual height of packs.
+    fn distance(&self, pack: &Item, usual: f64) -> Option<f64> {
+        let (stray, spot) = (self.spot, pack.spot);
+        let (space, is_near) = if self.is_tag {
+            let below = stray.bottom - spot.bottom;
+            (
+                below.abs(),
+                stray.bottom > spot.y() && below < NO_ROOM * spot.height().max(usual),
+            )
+        } else {
+            let space = (stray.top - spot.bottom).max(spot.top - stray.bottom);
+            let off = (stray.bottom - spot.bottom).max(spot.top - stray.bottom);
+            let is_small = stray.height() < SMALL * spot.height();
+            (
+                space,
+                self.is_beside(pack) || (is_small && off < CLOSE * spot.height()),
+            )
+        };
+        is_near.then(|| space + ALONG * (stray.x() - spot.x()).abs())
     }
 
     fn rests_on(&self, other: &Item) -> bool {
@@ -177,6 +204,30 @@ fn layers(items: &[Item], lines: &Sets) -> Vec<Layer> {
     without_tags.filter_map(layer).collect()
 }
 
+/// Sets that are no row, each with a pack of the row that it belongs to: tags that hang low, and a few packs without a
+/// tag that lie on top, stand behind or are mistakes.
+fn strays(items: &[Item], sets: &Sets, usual: f64) -> Vec<(Vec<usize>, usize)> {
+    let packs =
+        |set: &[usize]| -> Vec<usize> { set.iter().copied().filter(|at| !items[*at].is_tag).collect() };
+    let width = |set: &[usize]| packs(set).iter().map(|at| items[*at].spot.width()).sum::<f64>();
+    let fullest = sets.all().map(width).fold(0.0, f64::max);
+    let (strays, rows): (Vec<_>, Vec<_>) = sets.all().partition(|set| {
+        let count = packs(set).len();
+        count == 0 || (count == set.len() && width(set) < STRAYS * fullest)
+    });
+    let in_rows = packs(&rows.concat());
+    let nearest = |set: &[usize]| {
+        let pairs = set
+            .iter()
+            .flat_map(|stray| in_rows.iter().map(move |pack| (*stray, *pack)));
+        let near =
+            pairs.filter_map(|(stray, pack)| Some((items[stray].distance(&items[pack], usual)?, pack)));
+        let (_, pack) = near.min_by(|one, other| one.0.total_cmp(&other.0))?;
+        Some((set.to_vec(), pack))
+    };
+    strays.into_iter().filter_map(nearest).collect()
+}
+
 /// Disjoint sets of items, which know whether one has an item above an item of another.
 struct Sets {
     /// The set of each item.
@@ -196,10 +247,6 @@ impl Sets {
             members: (0..items.len()).map(|at| vec![at]).collect(),
             clashes: items.iter().map(clashes).collect(),
         }
-    }
-
-    fn members(&self, item: usize) -> &[usize] {
-        &self.members[self.of[item]]
     }
 
     fn all(&self) -> impl Iterator<Item = &[usize]> {

@@ -24,6 +24,8 @@ const BETWEEN_ROWS: f64 = 2.5;
 const AT_EDGE: f64 = 0.03;
 /// A pack contains a tag if it covers this fraction of it.
 const CONTAINED: f64 = 0.9;
+/// Two boxes show one tag if one covers this fraction of the other.
+const SAME_TAG: f64 = 0.7;
 
 /// A photo's words and objects.
 #[derive(Clone, Debug, Default)]
@@ -87,6 +89,7 @@ impl<'a> Scene<'a> {
             .map(|object| Thing::new(object, &tilt, seen))
             .collect();
         things.sort_by_key(|thing| thing.object.area);
+        things.retain(|thing| !objects.iter().any(|other| repeats_tag(thing.object, other)));
         let mut words: Vec<&Word> = words.iter().collect();
         words.sort_by_key(|word| word.corners);
         for word in words {
@@ -213,6 +216,18 @@ impl<'a> Scene<'a> {
             }
         }
     }
+}
+
+/// True if both are boxes of one tag, such as the whole and its lower half, and the detector is surer of `other`.
+fn repeats_tag(tag: &Object, other: &Object) -> bool {
+    tag.class == Object::TAG
+        && other.class == Object::TAG
+        && (tag.confidence, tag.area) < (other.confidence, other.area)
+        && tag
+            .area
+            .covered_by(other.area)
+            .max(other.area.covered_by(tag.area))
+            >= SAME_TAG
 }
 
 /// True if `small` is a smaller print on the tag of `large`, such as an old price or a unit price.

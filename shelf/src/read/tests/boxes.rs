@@ -90,6 +90,21 @@ fn bays_with_different_shelves_keep_their_rows_apart() {
 }
 
 #[test]
+fn low_tags_and_small_mistakes_make_no_row_but_a_last_pack_does() {
+    let groups = [
+        (0, packs(0, 8, 200, 150)),
+        (1, packs(90, 1, 325, 35)),
+        (1, packs(0, 8, 500, 150)),
+        (2, packs(90, 1, 700, 150)),
+        (3, packs(0, 8, 900, 150)),
+    ];
+    check_rows(
+        &groups,
+        &[300, 500].map(|left| object(Object::TAG, [left, 275, left + 60, 300])),
+    );
+}
+
+#[test]
 fn an_empty_shelf_with_tags_is_a_row() {
     let groups = [(0, packs(0, 4, 200, 150)), (2, packs(0, 4, 600, 150))];
     let tags = [20, 200].map(|left| object(Object::TAG, [left, 402, left + 60, 430]));
@@ -169,6 +184,18 @@ fn the_pieces_of_a_gap_are_one_gap_and_a_lone_tag_without_a_price_is_no_row() {
         .map(|gap| [gap.area.left, gap.area.right])
         .collect();
     assert_eq!((gaps, shelf.rows), (vec![[0, 390], [490, 700]], 1));
+}
+
+#[test]
+fn a_tag_that_was_found_twice_is_one_tag() {
+    let mut objects = packs(0, 2, 200, 150);
+    objects.extend([205, 220].map(|top| object(Object::TAG, [20, top, 80, 240])));
+    assert_eq!(
+        shelf(&compared(objects, Vec::new()), &Index::default())
+            .tags
+            .len(),
+        1
+    );
 }
 
 #[test]
