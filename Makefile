@@ -25,7 +25,7 @@ MINUTES ?= 120
 BENCH_SECONDS ?= 120
 OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
-DEMO_FLAGS ?= --recogniser shelf-text --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
+DEMO_FLAGS ?= --recogniser shelf --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
 PHOTOS ?= ../shared/data/photos/grocery-store
 # Photos of real shelves and the pictures of their products, for benchmarks.
 SHELF_PHOTOS ?= ../shared/data/shelves/crisps/photos

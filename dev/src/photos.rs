@@ -3,5 +3,7 @@
 
 pub mod command;
 pub mod compare;
+mod recognise;
+mod score_shelves;
 
 pub use rebound_photos::*;

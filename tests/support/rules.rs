@@ -53,7 +53,7 @@ const MAY_NAME: [(&str, &str); 26] = [
     ("rebound-console", "client core pricer proto text"),
     (
         "rebound-dev",
-        "client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
+        "agent client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
     ),
     (
         "rebound-sim-program",

@@ -21,6 +21,7 @@ mod planning;
 mod planted;
 mod proto;
 mod relay;
+mod rendered;
 mod secure;
 mod snapshots;
 mod stale;

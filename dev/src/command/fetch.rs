@@ -9,16 +9,36 @@ use rebound_console::exit::Failure;
 
 /// The script that fetches ONNX Runtime and models through the machine's own Python, and checks their digests.
 const SETUP: &str = include_str!("../../../deploy/setup.sh");
-/// The recognisers that can be fetched: the name of each, and its manifest, which has the digests of its models.
-const KNOWN: [(&str, &str); 1] = [(
-    "shelf-text",
-    include_str!("../../../agent/recognisers/shelf-text/manifest.toml"),
-)];
+/// The recognisers that can be fetched, with the files that the project has of them: the manifests, which have the
+/// digests of all models, and the models that the project trains itself. The script fetches the others.
+const KNOWN: [(&str, &str, &[u8]); 4] = [
+    (
+        "shelf",
+        "manifest.toml",
+        include_bytes!("../../../agent/recognisers/shelf/manifest.toml"),
+    ),
+    (
+        "shelf",
+        "finder.onnx",
+        include_bytes!("../../../agent/recognisers/shelf/finder.onnx"),
+    ),
+    (
+        "shelf",
+        "describer.onnx",
+        include_bytes!("../../../agent/recognisers/shelf/describer.onnx"),
+    ),
+    (
+        "shelf-text",
+        "manifest.toml",
+        include_bytes!("../../../agent/recognisers/shelf-text/manifest.toml"),
+    ),
+];
 
 /// Fetches the recogniser `name` and ONNX Runtime, unless both are there already. Returns the folder with all fetched
 /// recognisers; none if no recogniser of this name can be fetched.
 pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, Failure> {
-    let Some((_, manifest)) = KNOWN.iter().find(|(known, _)| *known == name) else {
+    let is_manifest = |(known, file, _): &&(&str, &str, &[u8])| (*known, *file) == (name, "manifest.toml");
+    let Some((_, _, manifest)) = KNOWN.iter().find(is_manifest) else {
         return Ok(None);
     };
     let cache = cache()?;
@@ -26,7 +46,7 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
     let failed = |error: std::io::Error| Failure::failed(format!("{}: {error}", folder.display()));
     fs::create_dir_all(&folder).map_err(failed)?;
     let kept = folder.join(name);
-    let is_same = fs::read_to_string(kept.join("manifest.toml")).is_ok_and(|kept| kept == *manifest);
+    let is_same = fs::read(kept.join("manifest.toml")).is_ok_and(|kept| kept == *manifest);
     let has_runtime = cache.join("onnxruntime/libonnxruntime.so").exists();
     if is_same && is_whole(&kept) && has_runtime {
         return Ok(Some(folder));
@@ -43,9 +63,12 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
         place.path().join("agent/recognisers").join(name),
     );
     fs::create_dir_all(place.path().join("deploy")).map_err(failed)?;
-    fs::create_dir_all(&models).map_err(failed)?;
     fs::write(&script, SETUP).map_err(failed)?;
-    fs::write(models.join("manifest.toml"), manifest).map_err(failed)?;
+    for (recogniser, file, bytes) in KNOWN {
+        let folder = models.with_file_name(recogniser);
+        fs::create_dir_all(&folder).map_err(failed)?;
+        fs::write(folder.join(file), bytes).map_err(failed)?;
+    }
     for part in ["runtime", "models"] {
         run(&script, part)?;
     }
@@ -59,7 +82,7 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
 }
 
 /// Whether a recogniser's folder has its manifest and all files that the manifest names. In a clone of the project,
-/// `shelf-text` lacks its models until `make models` has run.
+/// `shelf` and `shelf-text` lack the models that read words until `make models` has run.
 pub fn is_whole(recogniser: &Path) -> bool {
     let manifest = fs::read_to_string(recogniser.join("manifest.toml"));
     let manifest = manifest.ok().and_then(|text| text.parse::<toml::Table>().ok());

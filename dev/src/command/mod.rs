@@ -39,8 +39,8 @@ const RENDERED_MAX: u64 = 24;
 /// Width and height of rendered photos, in pixels. At this size, the capital letters of brand names are at least 16
 /// pixels high.
 const RENDERED_SIZE: (u32, u32) = (1024, 768);
-/// The recogniser whose results are the input for shelf reports.
-const SHELF_TEXT: &str = "shelf-text";
+/// The recognisers that ship and whose results are the input for shelf reports.
+const FOR_REPORTS: [&str; 2] = ["shelf", "shelf-text"];
 /// Timeout of two waits: for the cluster to become idle, and for it to elect its first leader.
 const QUIET_WITHIN: Duration = Duration::from_secs(120);
 
@@ -140,7 +140,7 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Ok);
     }
     let seen = burst::run(ctx, &mut house, &args, &photos).await;
-    let reports = args.recogniser == SHELF_TEXT && args.photos.is_none();
+    let reports = FOR_REPORTS.contains(&args.recogniser.as_str()) && args.photos.is_none();
     let outcome = async {
         let seen = seen?;
         let page = match reports {
@@ -302,12 +302,14 @@ fn tls(args: &DevArgs) -> TlsMode {
 }
 
 fn layout(ctx: &mut Context, args: &DevArgs) -> Result<Layout, Failure> {
+    let name = &args.recogniser;
+    let folder = (name != "noop").then(|| recognisers(ctx, args.recognisers.as_deref(), name));
     Ok(Layout {
         cluster: "dev".into(),
         servers: args.servers,
         workers: args.workers,
         slots: args.slots,
-        recogniser: recognisers(ctx, args)?.map(|dir| (dir, args.recogniser.clone())),
+        recogniser: folder.transpose()?.map(|dir| (dir, name.clone())),
         log: LogConfig {
             keep: args.compact_every.unwrap_or(LogConfig::default().keep),
             archive: true,
@@ -328,33 +330,30 @@ fn shipped(beside: PathBuf) -> Vec<PathBuf> {
     [vec![beside.clone()], built, vec![in_clone(Path::new(""))]].concat()
 }
 
-/// The folder that contains the recogniser; none for `noop`.
-fn recognisers(ctx: &mut Context, args: &DevArgs) -> Result<Option<PathBuf>, Failure> {
-    if args.recogniser == "noop" {
-        return Ok(None);
-    }
-    let tried: Vec<PathBuf> = match &args.recognisers {
-        Some(dir) => vec![dir.clone()],
+/// The folder that contains the recogniser `name`: the one that the user has `named`, or one with those that ship.
+pub(crate) fn recognisers(ctx: &mut Context, named: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
+    let tried: Vec<PathBuf> = match named {
+        Some(dir) => vec![dir.to_owned()],
         None => shipped(beside::program("recognisers")?),
     };
     let found = tried.iter().find(|dir| {
-        let recogniser = dir.join(&args.recogniser);
+        let recogniser = dir.join(name);
         // If the user named the folder, check only for the recogniser's manifest. The agents report any other missing
         // files.
-        match args.recognisers {
+        match named {
             Some(_) => recogniser.join("manifest.toml").exists(),
             None => fetch::is_whole(&recogniser),
         }
     });
     if let Some(dir) = found {
-        return Ok(Some(dir.canonicalize().unwrap_or_else(|_| dir.clone())));
+        return Ok(dir.canonicalize().unwrap_or_else(|_| dir.clone()));
     }
-    let fetched = match args.recognisers {
+    let fetched = match named {
         Some(_) => None,
-        None => fetch::fetch(&args.recogniser, &mut |text| ctx.out.note(text))?,
+        None => fetch::fetch(name, &mut |text| ctx.out.note(text))?,
     };
     match fetched {
-        Some(dir) => Ok(Some(dir)),
+        Some(dir) => Ok(dir),
         None => {
             let tried = tried
                 .iter()
@@ -362,9 +361,8 @@ fn recognisers(ctx: &mut Context, args: &DevArgs) -> Result<Option<PathBuf>, Fai
                 .collect::<Vec<_>>()
                 .join(", ");
             let why = format!(
-                "no recogniser {:?} in {tried}; packages have recognisers in /opt/rebound/recognisers, clones of the \
-                 project in agent/recognisers: name such a folder with --recognisers",
-                args.recogniser
+                "no recogniser {name:?} in {tried}; packages have recognisers in /opt/rebound/recognisers, clones of the \
+                 project in agent/recognisers: name such a folder with --recognisers"
             );
             Err(Failure::usage(why).at("--recogniser"))
         }

@@ -1,5 +1,5 @@
 //! Renders and submits the photos of a whole store visit, and shows the report that the sales rep gets. `rebound dev`
-//! does this after its burst of photos if the recogniser is `shelf-text`. Start with [`show`].
+//! does this after its burst of photos if the recogniser is `shelf` or `shelf-text`. Start with [`show`].
 
 use std::path::{Path, PathBuf};
 
@@ -8,15 +8,16 @@ use rebound_client::{Client, Order, file_uri, random_key, random_trace_id, submi
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::counted;
+use rebound_pictures::{decode, jpeg, shrink};
 use rebound_proto::v1::{JobSpec, Label};
 use rebound_shelf::catalogue::Catalogue;
-use rebound_shelf::import::{self, File};
 use rebound_shelf::pack::pack;
-use rebound_shelf::page;
+use rebound_shelf::page::{self, Images};
 use rebound_shelf::report::Report;
 
 use crate::local::asked;
 use crate::photos::render::RenderOptions;
+use crate::photos::shelves::import;
 use crate::photos::visit::render::render;
 use crate::photos::{DEFAULT_HEIGHT, DEFAULT_QUALITY, DEFAULT_WIDTH};
 
@@ -27,6 +28,8 @@ const SEED: u64 = 1;
 const VISIT: (&str, &str) = ("visit-0001", "S0001");
 /// How many of the report's actions for the sales rep are printed. The report's HTML page lists them all.
 const ACTIONS_SHOWN: usize = 3;
+/// Longest side of a photo, and of a product's picture, on that page, in pixels.
+const SIDES: (u32, u32) = (1280, 240);
 
 /// Renders a visit, submits its photos, and prints the first few actions that its report gives the sales rep. Returns
 /// the path of the report's HTML page.
@@ -52,7 +55,7 @@ pub async fn show(
         "A rep visits a store and takes {} of its shelves",
         counted(summary.photos.photos.into(), "photo")
     ));
-    let catalogue = pack(&catalogue(&folder)?);
+    let catalogue = pack(&catalogue(ctx, client, &folder).await?);
     let written = client.write_catalogue(0, catalogue.into(), "{}").await;
     written.map_err(asked("catalogue"))?;
     let photos = files(&folder.join(VISIT.0), "jpg")?;
@@ -77,29 +80,55 @@ pub async fn show(
     let report: Report = serde_json::from_slice(&reply.report)
         .map_err(|error| Failure::failed(format!("the report cannot be read: {error}")))?;
     let actions = counted(report.actions.len() as u64, "action");
-    ctx.out.note(&format!("Its report has {actions}:"));
+    let questions = counted(report.questions.len() as u64, "question");
+    ctx.out
+        .note(&format!("Its report has {actions} and {questions}:"));
     for action in report.actions.iter().take(ACTIONS_SHOWN) {
         ctx.out.note(&format!("  {}. {}", action.priority, action.text));
     }
-    keep(&page::render(&report))
+    if let Some(question) = report.questions.first() {
+        ctx.out.note(&format!("  {}", question.text));
+    }
+    keep(&page::render_with(
+        &report,
+        &images(client, &report, &photos).await?,
+    ))
 }
 
-/// Reads the customer's files, as `rebound catalogue import` does.
-fn catalogue(folder: &Path) -> Result<Catalogue, Failure> {
-    let load = |path: PathBuf| {
-        let bytes = std::fs::read(&path).map_err(|error| unreadable(&path, &error))?;
-        let name = path.display().to_string();
-        Ok(File { name, bytes })
+/// Reads the customer's files and uploads the products' pictures, as `rebound catalogue import` does.
+async fn catalogue(ctx: &mut Context, client: &Client, folder: &Path) -> Result<Catalogue, Failure> {
+    let import = import(&files(folder, "csv")?).map_err(|error| Failure::failed(error.to_string()))?;
+    let named = import.pictures.clone();
+    let (mut catalogue, _) = Catalogue::default().with(import);
+    let added = rebound_pictures::add(&mut catalogue, &named, &[], client, false).await;
+    let added = added.map_err(asked("pictures"))?;
+    if let Some(first) = added.problems.first() {
+        return Err(Failure::failed(format!("{} {}", first.picture, first.problem)));
+    }
+    let products = counted(added.read as u64, "product");
+    ctx.out
+        .note(&format!("The catalogue has one picture each of {products}"));
+    Ok(catalogue)
+}
+
+/// What the report's page shows: the `photos` that were submitted, and pictures of products.
+async fn images(client: &Client, report: &Report, photos: &[PathBuf]) -> Result<Images, Failure> {
+    let small = |bytes: &[u8], side| match decode(bytes) {
+        Ok(image) => Ok(jpeg(&shrink(image, side))),
+        Err(why) => Err(Failure::failed(format!("an image for the report's page {why}"))),
     };
-    let tables: Vec<File> = files(folder, "csv")?
-        .into_iter()
-        .map(load)
-        .collect::<Result<_, Failure>>()?;
-    let import = import::read(&tables).map_err(|errors| {
-        let first = errors.first().map(ToString::to_string);
-        Failure::failed(first.unwrap_or_default())
-    })?;
-    Ok(Catalogue::default().with(import).0)
+    let mut images = Images::default();
+    for (index, shelf) in (0..).zip(&report.shelves) {
+        if let Some(path) = photos.get(shelf.task as usize) {
+            let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+            images.photos.insert(index, small(&bytes, SIDES.0)?);
+        }
+    }
+    for digest in Images::wanted(report) {
+        let bytes = client.file(digest).await.map_err(asked("picture"))?;
+        images.pictures.insert(digest.to_owned(), small(&bytes, SIDES.1)?);
+    }
+    Ok(images)
 }
 
 /// The files in a folder that have the extension `ending`, sorted by name.

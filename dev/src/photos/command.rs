@@ -1,13 +1,14 @@
-//! `rebound photos`: renders sample photos, and scores a recogniser on them.
+//! `rebound photos`: renders sample photos, and scores recognisers and reports.
 
 use clap::Subcommand;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted};
 
+use crate::photos::shelves::ShelvesArgs;
 use crate::photos::visit::render::VisitSummary;
 use crate::photos::visit::score::{Found, Questions, ScoreArgs, VisitScore};
-use crate::photos::{self, RenderError, compare, visit};
+use crate::photos::{self, RenderError, compare, score_shelves, visit};
 
 /// The subcommands of `rebound photos`.
 #[derive(Debug, Subcommand)]
@@ -18,6 +19,8 @@ pub enum PhotosCommand {
     Score(compare::ScoreArgs),
     /// Compare shelf reports of rendered visits with what is really on the shelves
     ScoreVisits(ScoreArgs),
+    /// Score a recogniser on real or rendered photos with a truth.json: packs, tags, gaps, names, prices and claims
+    ScoreShelves(ShelvesArgs),
 }
 
 /// Runs a `rebound photos` command.
@@ -27,6 +30,7 @@ pub fn run(ctx: &mut Context, command: &PhotosCommand) -> Result<Exit, Failure> 
         PhotosCommand::Render(args) => render(ctx, args),
         PhotosCommand::Score(args) => score(ctx, args),
         PhotosCommand::ScoreVisits(args) => score_visits(ctx, args),
+        PhotosCommand::ScoreShelves(args) => score_shelves::run(ctx, args),
     }
 }
 
@@ -45,7 +49,7 @@ fn render(ctx: &mut Context, args: &photos::RenderArgs) -> Result<Exit, Failure>
         ))
     })?;
     ctx.out.note(&format!(
-        "Next: rebound submit {} --recogniser shelf-text --wait",
+        "Next: rebound submit {} --recogniser shelf --wait",
         clean(&dir)
     ));
     Ok(Exit::Ok)
@@ -63,6 +67,8 @@ fn render_visits(ctx: &mut Context, args: &photos::RenderArgs) -> Result<Exit, F
             counted(summary.actions, "action")
         ))
     })?;
+    ctx.out
+        .note(&format!("Next: rebound catalogue import {}/*.csv", clean(&dir)));
     Ok(Exit::Ok)
 }
 
@@ -150,7 +156,7 @@ fn score_visits(ctx: &mut Context, args: &ScoreArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn percent(share: Option<f64>) -> String {
+pub(super) fn percent(share: Option<f64>) -> String {
     share.map_or("-".into(), |share| format!("{:.1} %", share * 100.0))
 }
 

@@ -1,0 +1,91 @@
+//! Runs a recogniser on this machine as an agent does, in a process `rebound-agent recognise`. Start with
+//! [`Process::start`].
+
+use std::io::BufReader;
+use std::path::Path;
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+
+use rebound_agent::recognise::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
+use rebound_agent::recognise::manifest::Manifest;
+use rebound_console::beside;
+use rebound_console::exit::Failure;
+
+/// A recogniser's process with one thread. It ends when this is dropped.
+pub struct Process {
+    pub manifest: Manifest,
+    child: Child,
+    requests: ChildStdin,
+    replies: BufReader<ChildStdout>,
+}
+
+impl Process {
+    /// Starts the recogniser in `folder`, and waits until it has loaded its models.
+    pub fn start(folder: &Path) -> Result<Process, Failure> {
+        let manifest =
+            Manifest::load(folder).map_err(|error| Failure::usage(error.to_string()).at("--recogniser"))?;
+        let program = beside::program("rebound-agent")?;
+        let failed = |error: &dyn std::fmt::Display| {
+            Failure::failed(format!("cannot run {}: {error}", program.display()))
+        };
+        let mut command = Command::new(&program);
+        command.args(["recognise", "--recogniser"]).arg(folder);
+        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut child = child.map_err(|error| failed(&error))?;
+        let (requests, replies) = child
+            .stdin
+            .take()
+            .zip(child.stdout.take())
+            .ok_or_else(|| failed(&"it has no pipes"))?;
+        let mut process = Process {
+            manifest,
+            child,
+            requests,
+            replies: BufReader::new(replies),
+        };
+        match frame::read(&mut process.replies) {
+            Ok(Some(FromChild::Ready { .. })) => Ok(process),
+            Ok(Some(FromChild::Fatal { message })) => Err(Failure::failed(message)),
+            _ => Err(failed(&"it ended before the recogniser was ready")),
+        }
+    }
+
+    /// Lets the recogniser work on one photo or picture. Fails only if the process has ended.
+    pub fn ask(&mut self, path: &Path, action: Action) -> Result<Outcome, Failure> {
+        let request = Request {
+            id: 0,
+            path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
+            max_photo_bytes: self.manifest.limits.max_photo_bytes,
+            max_pixels: self.manifest.limits.max_pixels,
+            max_result_bytes: MAX_RESULT_BYTES,
+            timeout_ms: 0,
+            action,
+        };
+        match frame::write(&mut self.requests, &request).and_then(|()| frame::read(&mut self.replies)) {
+            Ok(Some(FromChild::Reply(reply))) => Ok(reply.outcome),
+            _ => Err(Failure::failed(format!(
+                "the recogniser ended while it worked on {}",
+                path.display()
+            ))),
+        }
+    }
+
+    /// The processor time of the process and of its programs that have ended, in ms; `None` if Linux does not tell it.
+    pub fn processor_ms(&self) -> Option<f64> {
+        /// Linux counts these times in hundredths of a second.
+        const TICK_MS: f64 = 10.0;
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).ok()?;
+        // After the program's name come eleven other fields, and then the four times.
+        let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(4);
+        times
+            .map(|ticks| Some(ticks.parse::<f64>().ok()? * TICK_MS))
+            .sum()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both fail only if the process is gone already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

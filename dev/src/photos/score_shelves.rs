@@ -1,0 +1,193 @@
+//! `rebound photos score-shelves`: gets a recogniser's results on photos with a truth, and prints their score. Start
+//! with [`run`].
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rebound_agent::recognise::frame::{Action, Outcome};
+use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
+use rebound_client::file_digest;
+use rebound_console::context::Context;
+use rebound_console::exit::{Exit, Failure};
+use rebound_console::output::{Align, Table, clean, counted};
+use rebound_pictures::{Source, Unusable};
+use rebound_shelf::catalogue::Catalogue;
+
+use super::command::percent;
+use super::recognise::Process;
+use super::shelves::figures::ShelfScore;
+use super::shelves::results::{self, Recorded, Results};
+use super::shelves::{self, Set, ShelvesArgs, ShelvesError, sheet};
+use crate::command::recognisers;
+
+/// Runs `rebound photos score-shelves`.
+pub fn run(ctx: &mut Context, args: &ShelvesArgs) -> Result<Exit, Failure> {
+    let set = Set::open(&args.folder, args.truth.as_deref()).map_err(failed)?;
+    let store =
+        tempfile::tempdir().map_err(|error| Failure::failed(format!("no temporary folder: {error}")))?;
+    let catalogue = catalogue(ctx, args, store.path())?;
+    let results = match (&args.results, &args.recogniser) {
+        (Some(path), _) => results::read(path, &set).map_err(failed)?,
+        (None, name) => {
+            let name = name.as_deref().unwrap_or_default();
+            let folder = recognisers(ctx, args.recognisers.as_deref(), name)?.join(name);
+            let mut process = Process::start(&folder)?;
+            let action = gallery(ctx, &mut process, &catalogue, store.path())?;
+            recognise(ctx, &mut process, &set, &action)?
+        }
+    };
+    if let Some(path) = &args.save {
+        results::write(path, &results).map_err(failed)?;
+    }
+    let products = catalogue.products.iter();
+    let pictures =
+        products.filter_map(|one| Some((one.sku.clone(), store.path().join(one.pictures.first()?))));
+    let pictures: BTreeMap<String, PathBuf> = pictures.collect();
+    let score = set.score(catalogue, &results, args.seed).map_err(failed)?;
+    print(ctx, &score)?;
+    if let Some(path) = &args.sheet {
+        sheet::write(path, &set, &score.mistakes, args.worst.into(), &pictures).map_err(failed)?;
+    }
+    Ok(Exit::Ok)
+}
+
+fn failed(error: ShelvesError) -> Failure {
+    Failure::failed(error.to_string())
+}
+
+/// Reads the catalogue. Puts its pictures into the folder `store` as an import would store them, named by their
+/// digests. A picture that cannot be used is named and left out.
+fn catalogue(ctx: &mut Context, args: &ShelvesArgs, store: &Path) -> Result<Catalogue, Failure> {
+    let import = shelves::import(&args.catalogue).map_err(failed)?;
+    let named = import.pictures.clone();
+    let (mut catalogue, _) = Catalogue::default().with(import);
+    let mut found = rebound_pictures::find(&catalogue, &named, &args.pictures);
+    for one in &found.problems {
+        ctx.out.note(&clean(&format!("{} {}", one.picture, one.problem)));
+    }
+    let keep = |source: &Source| {
+        let Source::File(path) = source else {
+            return Err(Unusable(
+                "is a URL; download it into a folder for --pictures".into(),
+            ));
+        };
+        let (bytes, _) = rebound_pictures::prepare(rebound_pictures::read(path)?)?;
+        let digest = file_digest(&bytes);
+        let kept = std::fs::write(store.join(&digest), bytes);
+        kept.map(|()| digest)
+            .map_err(|error| Unusable(format!("cannot be copied: {error}")))
+    };
+    for product in &mut catalogue.products {
+        for source in found.pictures.remove(&product.sku).unwrap_or_default() {
+            match keep(&source) {
+                Ok(digest) => product.pictures.push(digest),
+                Err(why) => ctx
+                    .out
+                    .note(&clean(&format!("A picture of {} {why}", product.sku))),
+            }
+        }
+    }
+    Ok(catalogue)
+}
+
+/// Lets the recogniser describe the pictures in `store`, if it uses any. Returns what to ask of it for each photo.
+fn gallery(
+    ctx: &mut Context,
+    process: &mut Process,
+    catalogue: &Catalogue,
+    store: &Path,
+) -> Result<Action, Failure> {
+    if !process.manifest.uses_pictures() || catalogue.picture_count() == 0 {
+        return Ok(Action::Recognise);
+    }
+    ctx.out.note(&format!(
+        "Describing {}",
+        counted(catalogue.picture_count() as u64, "picture")
+    ));
+    let (mut gallery, kind) = (Gallery::default(), PictureKind::PackShot);
+    for product in &catalogue.products {
+        for picture in &product.pictures {
+            let descriptor = match process.ask(&store.join(picture), Action::Describe(kind))? {
+                Outcome::Ok(text) => {
+                    hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string())
+                }
+                Outcome::Error(why) => Err(why.message),
+            };
+            match descriptor {
+                Ok(descriptor) => gallery.entries.push(Entry {
+                    sku: product.sku.clone(),
+                    picture: picture.clone(),
+                    kind,
+                    descriptor,
+                }),
+                Err(why) => ctx.out.note(&clean(&format!(
+                    "A picture of {} is left out: {why}",
+                    product.sku
+                ))),
+            }
+        }
+    }
+    let file = gallery.write(&store.join("gallery"));
+    let file = file.map_err(|error| Failure::failed(format!("the gallery cannot be written: {error}")))?;
+    Ok(Action::RecogniseWith(file))
+}
+
+/// Runs the recogniser on each photo. A photo that fails is named, and gets the result `null`.
+fn recognise(
+    ctx: &mut Context,
+    process: &mut Process,
+    set: &Set,
+    action: &Action,
+) -> Result<Results, Failure> {
+    ctx.out.note(&format!(
+        "Recognising {}",
+        counted(set.boxes.len() as u64, "photo")
+    ));
+    if let (Some(first), Some(_)) = (set.boxes.keys().next(), action.gallery()) {
+        // The first request loads the gallery, which is not part of a photo's time.
+        process.ask(&set.path(first), action.clone())?;
+    }
+    let mut results = Results::new();
+    for photo in set.boxes.keys() {
+        let before = process.processor_ms();
+        let (result, after) = match process.ask(&set.path(photo), action.clone())? {
+            Outcome::Ok(result) => (result, process.processor_ms()),
+            Outcome::Error(why) => {
+                ctx.out.note(&clean(&format!("{photo}: {why}")));
+                (serde_json::Value::Null, None)
+            }
+        };
+        let recorded = Recorded {
+            photo: photo.clone(),
+            result,
+            processor_ms: after.zip(before).map(|(after, before)| after - before),
+        };
+        results.insert(photo.clone(), recorded);
+    }
+    Ok(results)
+}
+
+fn print(ctx: &mut Context, score: &ShelfScore) -> Result<(), Failure> {
+    Ok(ctx.out.one(score, |out, score| {
+        let columns = [
+            ("FIGURE", Align::Left),
+            ("COUNT", Align::Right),
+            ("OF", Align::Right),
+            ("SHARE", Align::Right),
+        ];
+        let mut table = Table::new(&columns);
+        for (what, count, of) in score.rows() {
+            let share = percent(Some(count as f64 / of as f64));
+            table.row([&what, &count.to_string(), &of.to_string(), &share]);
+        }
+        out.table(&mut table)?;
+        let mut line = format!("\n{}, {} failed", counted(score.photos, "photo"), score.failed);
+        if score.without_result > 0 {
+            line += &format!("; {} more have no result and do not count", score.without_result);
+        }
+        if let Some(seconds) = score.processor_seconds {
+            line += &format!("; {seconds:.2} s of processor time a photo");
+        }
+        out.line(&(line + "."))
+    })?)
+}
