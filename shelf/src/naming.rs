@@ -1,6 +1,6 @@
 //! Decides which product each pack is, if the recogniser has compared how packs look. Start with [`Naming::name`].
 //!
-//! 1. **Pictures.** The scores of a pack, of the equal packs on its photo and of its views on other photos are averaged.
+//! 1. **Pictures.** The scores of a pack, of its equals on the photo and of its views on other photos are averaged.
 //! 2. **Words** on any of these packs change the odds, and may propose a product without a picture.
 //! 3. **The rest** builds on what all packs are after that: the tag, the size, the neighbours, the planogram.
 //!

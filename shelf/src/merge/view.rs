@@ -274,8 +274,8 @@ impl View {
         }
     }
 
-    /// How well the photo shows an item: whether it is whole, how much is known of it, how certain that is, and how far the item is from the
-    /// photo's left or right edge.
+    /// How well the photo shows an item: whether it is whole, how much is known of it, how certain that is, and how far
+    /// the item is from the photo's left or right edge.
     pub fn quality(&self, item: usize) -> (bool, u8, u8, i64) {
         let item = &self.items[item];
         let known = match item.label {

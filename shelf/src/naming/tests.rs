@@ -62,7 +62,8 @@ fn catalogue() -> Catalogue {
 }
 
 /// A photo of rows of packs. A pack is written as its clues: `lime=60` is a candidate with its score in percent, `#1`
-/// its group, `^140` its height, `_2,49` a word on a tag below it, and anything else a word on the pack. `gap` is a gap.
+/// its group, `^140` its height, `_2,49` a word on a tag below it, and anything else a word on the pack. `gap` is a
+/// gap.
 fn photo(rows: &[&[&str]]) -> Seen {
     let mut seen = Seen {
         gallery: Some("ab12".into()),

@@ -27,8 +27,8 @@ pub const PART_OF_NAME: f64 = 0.4;
 /// The factor for these odds if the product has a picture: then the picture should have matched.
 pub const UNLIKE_PICTURE: f64 = 0.05;
 
-/// Packs often stand above a neighbour's tag. So words on the tag count this fraction of those on the pack, and the odds
-/// of a product that they name have the factor [`TAG_NAME`].
+/// Packs often stand above a neighbour's tag. So words on the tag count this fraction of those on the pack, and the
+/// odds of a product that they name have the factor [`TAG_NAME`].
 pub const TAG_WORDS: f64 = 0.6;
 pub const TAG_NAME: f64 = 0.15;
 /// The tag has the product's number or barcode.

@@ -24,10 +24,11 @@ const ABOVE_TAG: f64 = 0.6;
 const STRAYS: f64 = 0.35;
 /// A stray pack is *small* if it has less than this fraction of the height of a pack near it.
 const SMALL: f64 = 0.6;
-/// A tag belongs to the row of a pack if it hangs less than this fraction of that pack's height below it. No other shelf
-/// fits in between.
+/// A tag belongs to the row of a pack if it hangs less than this fraction of that pack's height below it. No other
+/// shelf fits in between.
 const NO_ROOM: f64 = 0.65;
-/// A small stray belongs to the row of a pack if its foot is within this fraction of that pack's height, above or below.
+/// A small stray belongs to the row of a pack if its foot is within this fraction of that pack's height, above or
+/// below.
 const CLOSE: f64 = 0.4;
 
 /// The rows of a photo, numbered from 0 at the top.
