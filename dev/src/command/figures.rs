@@ -170,6 +170,15 @@ pub fn show(
     Ok(())
 }
 
+/// The words in a result, or for a recogniser that finds objects the class of each.
+fn found(output: &Value) -> Option<Vec<&str>> {
+    if let Some(words) = words(output) {
+        return Some(words.map(|(word, _)| word).collect());
+    }
+    let objects = output.get("objects")?.as_array()?.iter();
+    Some(objects.filter_map(|one| one.get("class")?.as_str()).collect())
+}
+
 /// Prints a few photos with their results.
 fn show_photos(out: &mut rebound_console::output::Out, results: &[Vec<TaskResult>]) -> std::io::Result<()> {
     let mut seen: BTreeMap<String, String> = BTreeMap::new();
@@ -181,11 +190,13 @@ fn show_photos(out: &mut rebound_console::output::Out, results: &[Vec<TaskResult
         let Ok(output) = serde_json::from_slice::<Value>(&result.output) else {
             continue;
         };
-        let told = match (top_label(&output), words(&output)) {
+        let told = match (top_label(&output), found(&output)) {
             (Some((label, p)), _) => format!("{label} ({:.0} %)", p * 100.0),
             (_, Some(words)) => {
                 let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-                words.for_each(|(word, _)| *counts.entry(word).or_default() += 1);
+                words
+                    .into_iter()
+                    .for_each(|word| *counts.entry(word).or_default() += 1);
                 let mut counts: Vec<_> = counts.into_iter().collect();
                 counts.sort_by_key(|(word, count)| (std::cmp::Reverse(*count), *word));
                 let shown = counts
@@ -210,7 +221,7 @@ fn show_photos(out: &mut rebound_console::output::Out, results: &[Vec<TaskResult
     Ok(())
 }
 
-/// The labels or words that were found most often, over all photos.
+/// The labels, words or objects that were found most often, over all photos.
 fn counts(results: &[Vec<TaskResult>]) -> Table {
     let mut counts: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     let mut photos = 0u64;
@@ -226,8 +237,10 @@ fn counts(results: &[Vec<TaskResult>]) -> Table {
         let mut here: BTreeMap<String, u64> = BTreeMap::new();
         if let Some((label, _)) = top_label(&output) {
             here.insert(label.to_owned(), 1);
-        } else if let Some(words) = words(&output) {
-            words.for_each(|(word, _)| *here.entry(word.to_owned()).or_default() += 1);
+        } else if let Some(words) = found(&output) {
+            words
+                .into_iter()
+                .for_each(|word| *here.entry(word.to_owned()).or_default() += 1);
         }
         for (text, seen) in here {
             let sum = counts.entry(text).or_default();
