@@ -9,6 +9,7 @@ mod campaigns;
 mod deploy;
 mod ec2;
 mod failover;
+mod galleries;
 mod intake;
 mod limits;
 mod long;
