@@ -175,8 +175,12 @@ impl Shared {
                 () = tell.closed(), if !has_news => return Err(Status::cancelled("no photo needs it")),
             };
             news = match next {
-                // Servers of an earlier version have no pictures.
-                Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+                Err(status) if status.code() == Code::Unimplemented => {
+                    warn!(
+                        "a server of an earlier version has no galleries: photos are read without pictures"
+                    );
+                    return Ok(None);
+                }
                 Err(status) => return Err(status),
                 Ok(Next::Ready(digest)) if digest.is_empty() => return Ok(None),
                 Ok(Next::Ready(digest)) => match self.cache.get(remote, &digest).await {

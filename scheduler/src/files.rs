@@ -216,10 +216,17 @@ impl Files {
         Ok(())
     }
 
-    /// Like [`Files::put`], for content in memory. Returns its digest.
+    /// Like [`Files::put`], but leaves the last room to galleries.
+    pub async fn put_for_client(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let room = self.0.folder.has_room_for_clients(name);
+        room.inspect_err(|why| failed("put", name, why))?;
+        self.put(name, parts).await
+    }
+
+    /// Like [`Files::put_for_client`], for content in memory. Returns its digest.
     pub async fn put_bytes(&self, environment: &str, content: Bytes) -> Result<String, FileError> {
         let name = Name::new(environment, Digest::of(&content))?;
-        self.put(&name, parts::of_bytes(content)).await?;
+        self.put_for_client(&name, parts::of_bytes(content)).await?;
         Ok(name.digest.to_string())
     }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rebound_core::replica::{Answer, Read, Request};
 use rebound_core::reply::Refused;
-use rebound_core::types::{Caller, Index, JobId, TraceId};
+use rebound_core::types::{Caller, Index, JobId, SECOND, TraceId};
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
@@ -32,6 +32,8 @@ const LEASE: Duration = Duration::from_secs(10);
 const WAIT: Duration = Duration::from_secs(2);
 /// How often the leader looks whether missing pictures are back, if no file was stored meanwhile.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
+/// A gallery that lacks pictures is built again at this age, in µs: an hour.
+const TRY_AGAIN_AFTER: u64 = 3600 * SECOND;
 /// The leader forgets what it has in memory about a gallery for which nobody has asked for this long.
 const FORGET: Duration = Duration::from_secs(3600);
 /// Maximum number of crops that a worker is told to cut at once.
@@ -221,9 +223,11 @@ impl Galleries {
         pointer.take_if(|pointer| lost.as_ref() == Some(&pointer.gallery.digest));
         if let Some(pointer) = &pointer
             && pointer.basis.is_current(version)
-            && !self.is_mended(key, pointer).await?
+            && !self.may_be_better(key, pointer).await
         {
-            self.prolong(key, pointer).await?;
+            if let Err(why) = self.prolong(key, pointer).await {
+                tracing::warn!(environment = key.0, %why, "a gallery's document was not renewed; the next photo tries again");
+            }
             return Ok(self.ready(key, claim, covers, pointer.gallery.digest.clone()));
         }
         let covers = cut_covers.unwrap_or(covers);
@@ -282,6 +286,14 @@ impl Galleries {
         if released.is_some() {
             self.released.notify_waiters();
         }
+    }
+
+    /// True if a new build may take in pictures that the gallery lacks. Its worker may have been at fault.
+    async fn may_be_better(&self, key: &Key, pointer: &Pointer) -> bool {
+        let v1::Gallery { left_out, at_us, .. } = pointer.gallery;
+        let is_old = at_us + TRY_AGAIN_AFTER <= self.handle.standing().status.now.0;
+        // The file store logs its own failures. The gallery serves meanwhile.
+        left_out > 0 && (is_old || self.is_mended(key, pointer).await.unwrap_or(false))
     }
 
     /// True if the file store now has a picture that it lacked when the gallery was built.

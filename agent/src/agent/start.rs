@@ -18,6 +18,7 @@ use crate::config::Config;
 use crate::fetch::Fetcher;
 use crate::fetch::web::WebError;
 use crate::galleries::Galleries;
+use crate::galleries::build::CUTS_AT_ONCE;
 use crate::imds::ImdsError;
 use crate::link::Link;
 use crate::machine::NOOP;
@@ -37,10 +38,10 @@ const S3_HOME: &str = "us-east-1";
 pub const PHOTO_FOLDER: &str = "photos";
 
 /// Name of the folder for galleries in the data directory.
-const GALLERY_FOLDER: &str = "galleries";
+const GALLERY_FOLDER: &str = ".galleries";
 
 /// Name of the folder in the data directory for downloaded photos from which crops are cut.
-const CROP_FOLDER: &str = "crops";
+const CROP_FOLDER: &str = ".crops";
 
 /// Why the agent cannot start.
 #[derive(Debug, Error)]
@@ -167,7 +168,8 @@ pub(super) fn open_galleries(
     link: &Link,
 ) -> Result<Galleries, StartError> {
     let (crops, bytes) = (config.data_dir.join(CROP_FOLDER), config.max_photo_bytes);
-    let fetcher = Fetcher::open(crops, config.allow_url.clone(), buckets, bytes, bytes)?;
+    let room = bytes.saturating_mul(CUTS_AT_ONCE as u64);
+    let fetcher = Fetcher::open(crops, config.allow_url.clone(), buckets, bytes, room)?;
     let path = config.data_dir.join(GALLERY_FOLDER);
     let opened = Galleries::open(
         path.clone(),

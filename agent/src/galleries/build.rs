@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::iter;
@@ -27,7 +27,11 @@ use crate::runner::Runner;
 /// How many pictures are downloaded ahead of those that are being described.
 const PICTURES_AHEAD: usize = 8;
 /// How many photos are fetched and cut at once.
-const CUTS_AT_ONCE: usize = 4;
+pub const CUTS_AT_ONCE: usize = 4;
+/// After this time, no further crop of an order is begun, because photos wait. The next order has the others.
+const CUTS_FOR: Duration = Duration::from_secs(20);
+/// If the recogniser fails on most of a gallery's pictures, and on at least this many, the worker is at fault.
+const SICK_FROM: usize = 10;
 /// Maximum number of left-out pictures that the leader is told by name.
 const PROBLEMS_MAX: usize = 1_000;
 /// Longest reason that the leader is told, in bytes.
@@ -36,10 +40,11 @@ const WHY_BYTES_MAX: usize = 200;
 /// What a descriptor depends on: the picture's digest and its kind.
 type Key = (String, PictureKind);
 
-/// Why a picture has no descriptor. `missing`: the file store lacks it.
+/// Why a picture has no descriptor.
 struct Problem {
     why: String,
-    missing: bool,
+    /// `Fetch`: the file store lacks it. `Input`: it is broken or too large. Others: the recogniser has failed.
+    cause: Cause,
 }
 
 /// A gallery that could not be uploaded. It is kept, so that the next try need not describe its pictures again.
@@ -81,16 +86,20 @@ impl Builder<'_> {
     /// Cuts the crops, and uploads them.
     pub async fn cut(&self, order: v1::CutCrops) -> Result<v1::CropsCut, Status> {
         let turn = Semaphore::new(1);
-        let cuts: Vec<_> = order
-            .crops
-            .into_iter()
-            .map(|crop| self.cut_one(crop, &turn))
-            .collect();
+        let (turn, until) = (&turn, Instant::now() + CUTS_FOR);
+        let cut = |crop| async move {
+            if Instant::now() >= until {
+                return Ok(None);
+            }
+            self.cut_one(crop, turn).await.map(Some)
+        };
+        let cuts: Vec<_> = order.crops.into_iter().map(cut).collect();
         let crops = iter(cuts)
             .buffered(CUTS_AT_ONCE)
             .try_collect::<Vec<_>>()
             .boxed()
             .await?;
+        let crops = crops.into_iter().flatten().collect();
         Ok(v1::CropsCut { crops })
     }
 
@@ -179,6 +188,7 @@ impl Builder<'_> {
             .boxed()
             .await?;
         known.extend(new);
+        check_health(&known)?;
         let path = self.shared.cache.new_file()?;
         let (about, file) = blocking(move || {
             let (gallery, mut about) = assemble(order.pictures, &known);
@@ -226,7 +236,7 @@ impl Builder<'_> {
     /// Downloads a picture, and describes it when it has its turn.
     async fn picture(&self, key: Key, turns: &Semaphore) -> Result<(Key, Result<Vec<u8>, Problem>), Status> {
         let path = self.shared.cache.new_file()?;
-        let (why, missing) = match self
+        let (why, cause) = match self
             .remote
             .get(&key.0, &path, self.manifest.limits.max_photo_bytes)
             .await
@@ -239,21 +249,36 @@ impl Builder<'_> {
                         cause: Cause::Released | Cause::Fetch,
                         message,
                     }) => return Err(Status::internal(message)),
-                    Err(failure) => (failure.message, false),
+                    Err(failure) => (failure.message, failure.cause),
                 }
             }
             Err(status) => match status.code() {
                 Code::NotFound => (
                     "the file store lacks this picture; import it again".to_owned(),
-                    true,
+                    Cause::Fetch,
                 ),
-                Code::OutOfRange => (status.message().to_owned(), false),
+                Code::OutOfRange => (status.message().to_owned(), Cause::Input),
                 _ => return Err(status),
             },
         };
         warn!(picture = key.0, why, "a picture is left out of the gallery");
-        Ok((key, Err(Problem { why, missing })))
+        Ok((key, Err(Problem { why, cause })))
     }
+}
+
+/// Fails if the recogniser has failed on most pictures. No worker should use such a gallery.
+fn check_health(known: &BTreeMap<Key, Result<Vec<u8>, Problem>>) -> Result<(), Status> {
+    let problems = known.values().filter_map(|one| one.as_ref().err());
+    let failed: Vec<_> = problems
+        .filter(|one| !matches!(one.cause, Cause::Fetch | Cause::Input))
+        .collect();
+    if failed.len() >= SICK_FROM && failed.len() * 2 > known.len() {
+        let (count, why) = (failed.len(), &failed[0].why);
+        return Err(Status::internal(format!(
+            "the recogniser failed on {count} pictures: {why}"
+        )));
+    }
+    Ok(())
 }
 
 fn key(picture: &v1::GalleryPicture) -> Key {
@@ -284,7 +309,7 @@ fn assemble(
                 sku: picture.sku,
                 digest: picture.digest,
                 why: shortened(&problem.why),
-                missing: problem.missing,
+                missing: problem.cause == Cause::Fetch,
             }),
         }
     }
@@ -305,4 +330,28 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Status> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(std::io::Error::other).flatten().map_err(disk)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recogniser_that_fails_on_most_pictures_makes_no_gallery() {
+        let is_healthy = |good: usize, bad: usize, cause| {
+            let why = String::new;
+            let one = |at| {
+                if at < good {
+                    Ok(Vec::new())
+                } else {
+                    Err(Problem { why: why(), cause })
+                }
+            };
+            let known = (0..good + bad).map(|at| ((at.to_string(), PictureKind::PackShot), one(at)));
+            check_health(&known.collect()).is_ok()
+        };
+        assert!(!is_healthy(9, 10, Cause::Crashed));
+        assert!(is_healthy(10, 10, Cause::Crashed) && is_healthy(0, 9, Cause::Crashed));
+        assert!(is_healthy(0, 50, Cause::Input) && is_healthy(0, 50, Cause::Fetch));
+    }
 }

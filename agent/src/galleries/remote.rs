@@ -23,7 +23,9 @@ use crate::recognise::manifest::Manifest;
 
 /// How often a call is tried. Time in which no leader speaks uses up no tries.
 const TRIES: u32 = 9;
-/// The pause after a call's first failure. It doubles with each further one, to 13 s in all.
+/// How often a call is tried while the file store is unavailable: for two minutes.
+const TRIES_IF_UNAVAILABLE: u32 = 44;
+/// The pause after a call's first failure. It doubles six times, so that [`TRIES`] take 10 s.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Time limit of one question to the leader.
 const ASK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -146,7 +148,12 @@ impl Remote {
                 Err(_) => Status::deadline_exceeded(format!("no answer within {limit:?}")),
             };
             tries += 1;
-            if tries == TRIES
+            let most = if status.code() == Code::Unavailable {
+                TRIES_IF_UNAVAILABLE
+            } else {
+                TRIES
+            };
+            if tries >= most
                 || matches!(
                     status.code(),
                     Code::NotFound | Code::OutOfRange | Code::Unimplemented
@@ -155,7 +162,7 @@ impl Remote {
                 return Err(status);
             }
             debug!(why = status.message(), "a call for a gallery is repeated");
-            sleep(FIRST_PAUSE * (1 << (tries - 1))).await;
+            sleep(FIRST_PAUSE * (1 << (tries - 1).min(6))).await;
         }
     }
 }

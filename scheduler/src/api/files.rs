@@ -55,6 +55,19 @@ pub(crate) fn uploaded(
         .boxed()
 }
 
+/// The name and the content of the file that a client or a worker puts.
+fn incoming(
+    environment: &str,
+    first: v1::PutFileRequest,
+    others: Streaming<v1::PutFileRequest>,
+) -> Result<(Name, Parts), FileError> {
+    let name = Name::new(environment, first.digest.parse()?)?;
+    Ok((
+        name,
+        uploaded(first.content, others.map_ok(|message| message.content)),
+    ))
+}
+
 /// The answer to a call that gets a file.
 pub(crate) fn sent(parts: Parts) -> Response<FileParts> {
     Response::new(
@@ -99,18 +112,6 @@ impl Api {
             return Err(self.status(&Refused::NotLeader { leader }));
         }
         Ok(())
-    }
-
-    async fn put_file(
-        &self,
-        environment: &str,
-        first: v1::PutFileRequest,
-        others: Streaming<v1::PutFileRequest>,
-    ) -> Answers<v1::PutFileReply> {
-        let name = Name::new(environment, first.digest.parse()?)?;
-        let parts = uploaded(first.content, others.map_ok(|message| message.content));
-        self.files()?.put(&name, parts).await?;
-        Ok(Response::new(v1::PutFileReply {}))
     }
 
     async fn get_file(&self, environment: &str, digest: &str) -> Answers<FileParts> {
@@ -171,7 +172,9 @@ impl files_server::Files for Api {
         let from = From::of(&request);
         let mut messages = request.into_inner();
         let first = first_word(&mut messages).await?;
-        self.put_file(&from.caller.environment, first, messages).await
+        let (name, parts) = incoming(&from.caller.environment, first, messages)?;
+        self.files()?.put_for_client(&name, parts).await?;
+        Ok(Response::new(v1::PutFileReply {}))
     }
 
     async fn get(&self, request: Request<v1::GetFileRequest>) -> Answers<FileParts> {
@@ -222,7 +225,9 @@ impl galleries_server::Galleries for Api {
         let (_, extensions, mut messages) = request.into_parts();
         let first: v1::PutFileRequest = first_word(&mut messages).await?;
         let environment = self.claimed(&extensions, first.claim.as_ref()).await?;
-        self.put_file(&environment, first, messages).await
+        let (name, parts) = incoming(&environment, first, messages)?;
+        self.files()?.put(&name, parts).await?;
+        Ok(Response::new(v1::PutFileReply {}))
     }
 
     async fn get(&self, request: Request<v1::GetFileRequest>) -> Answers<FileParts> {

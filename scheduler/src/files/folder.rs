@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use tokio::io::AsyncWriteExt as _;
 
 use super::parts::{self, Parts};
-use super::{FileError, Name};
+use super::{Digest, FileError, Name};
 use crate::config::FilesConfig;
 use crate::telemetry;
 
@@ -21,6 +21,8 @@ const FOLDER: &str = "files";
 const INCOMING: &str = ".incoming";
 /// No file is accepted while the disk has less free space than this, in bytes: a full disk ends the server.
 const FREE_BYTES_MIN: u64 = 512 * 1024 * 1024;
+/// Clients' files are refused once this share of a quota is used, in percent.
+const CLIENTS_PERCENT: u64 = 90;
 /// Every file counts as this many bytes more than it has, so that a quota also bounds the number of files.
 const FILE_OVERHEAD: u64 = 4 * 1024;
 
@@ -74,27 +76,48 @@ impl Folder {
 
     /// Counts more bytes for an environment, if the quotas and the disk have room for them.
     fn reserve(&self, name: &Name, bytes: u64) -> Result<(), FileError> {
-        if free_bytes(&self.root)? < FREE_BYTES_MIN + bytes {
-            let mib = FREE_BYTES_MIN >> 20;
-            return Err(FileError::Full(format!(
-                "the server's disk has less than {mib} MiB free"
-            )));
-        }
+        disk_has(&self.root, FREE_BYTES_MIN + bytes)?;
         let mut used = self.used();
-        let all = used.values().sum::<u64>() + bytes;
-        let own = used.get(&name.environment).unwrap_or(&0) + bytes;
-        for (what, bytes, mib) in [
+        self.fits(&used, name, bytes, 100)?;
+        *used.entry(name.environment.clone()).or_default() += bytes;
+        telemetry::files_bytes(used.values().sum());
+        Ok(())
+    }
+
+    /// Fails if the room that is left is needed for galleries: without them, no photo is read.
+    pub(super) fn has_room_for_clients(&self, name: &Name) -> Result<(), FileError> {
+        disk_has(
+            self.root
+                .parent()
+                .filter(|_| !self.root.exists())
+                .unwrap_or(&self.root),
+            2 * FREE_BYTES_MIN,
+        )?;
+        self.fits(&self.used(), name, 0, CLIENTS_PERCENT)
+    }
+
+    /// Fails if more bytes for an environment would exceed this share of a quota.
+    fn fits(
+        &self,
+        used: &BTreeMap<String, u64>,
+        name: &Name,
+        bytes: u64,
+        percent: u64,
+    ) -> Result<(), FileError> {
+        let (own, all) = (
+            *used.get(&name.environment).unwrap_or(&0),
+            used.values().sum::<u64>(),
+        );
+        for (what, used, mib) in [
             ("environment_quota_mib", own, self.config.environment_quota_mib),
             ("quota_mib", all, self.config.quota_mib),
         ] {
-            if bytes > mib << 20 {
-                return Err(FileError::Full(format!(
-                    "files.{what} in the servers' settings allows {mib} MiB"
-                )));
+            if used + bytes > (mib << 20) * percent / 100 {
+                let why =
+                    format!("{percent} % of the {mib} MiB of files.{what} in the servers' settings are used");
+                return Err(FileError::Full(why));
             }
         }
-        used.insert(name.environment.clone(), own);
-        telemetry::files_bytes(all);
         Ok(())
     }
 
@@ -214,7 +237,9 @@ fn list(root: &Path) -> io::Result<Vec<Name>> {
     let mut names = Vec::new();
     for environment in absent(std::fs::read_dir(root))?.into_iter().flatten() {
         let environment = environment?;
-        if !environment.file_type()?.is_dir() {
+        // Other folders, such as `lost+found`, may not even be readable.
+        let example = format!("{}/{}", environment.file_name().display(), Digest::of(&[]));
+        if Name::at(&example).is_none() || !environment.file_type()?.is_dir() {
             continue;
         }
         for file in std::fs::read_dir(environment.path())? {
@@ -241,6 +266,17 @@ async fn blocking<T: Send + 'static>(
         .map_err(io::Error::other)??)
 }
 
+/// Fails unless the disk with this path has so many bytes free.
+fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
+    if free_bytes(path)? < bytes {
+        let mib = bytes >> 20;
+        return Err(FileError::Full(format!(
+            "the server's disk has less than {mib} MiB free"
+        )));
+    }
+    Ok(())
+}
+
 /// The free space of the disk with this path, in bytes.
 fn free_bytes(path: &Path) -> io::Result<u64> {
     let path = CString::new(path.as_os_str().as_bytes())?;
@@ -260,7 +296,6 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::files::Digest;
 
     fn open(dir: &Path) -> Arc<Folder> {
         let config = FilesConfig {
@@ -295,6 +330,20 @@ mod tests {
         folder.delete(vec![first]).await.unwrap();
         put(&folder, "north", 2).await.unwrap();
         assert_eq!(folder.list().await.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn the_last_tenth_of_a_quota_is_kept_for_galleries() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = open(dir.path());
+        let name = put(&folder, "north", 1).await.unwrap();
+        folder.has_room_for_clients(&name).unwrap();
+        folder.reserve(&name, 250 * 1024).unwrap();
+        assert!(matches!(
+            folder.has_room_for_clients(&name),
+            Err(FileError::Full(_))
+        ));
+        folder.reserve(&name, 50 * 1024).unwrap();
     }
 
     #[tokio::test]

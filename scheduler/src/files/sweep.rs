@@ -27,7 +27,8 @@ use crate::telemetry;
 pub const UNUSED_STAYS: Duration = Duration::from_secs(6 * 3600);
 /// Time between two sweeps, unless there is a reason for one.
 const EVERY: Duration = Duration::from_secs(600);
-/// Shortest time between two sweeps, and the time after which one that has failed is repeated.
+/// Shortest time between two sweeps, unless the members change. A sweep that has failed is repeated after this time,
+/// which doubles with each failure, up to [`EVERY`].
 const PAUSE: Duration = Duration::from_secs(10);
 /// How many files are copied to a server at once.
 const COPIES_AT_ONCE: usize = 8;
@@ -51,26 +52,41 @@ pub async fn run(files: Files, reports: Reports, galleries: Galleries, handle: H
             },
         }
         files.0.unused.lock().await.clear();
-        telemetry::files_lack_copies(0);
+        telemetry::files_lack_copies(Some(0));
     }
 }
 
 async fn lead(files: &Files, users: &mut Users) {
     let mut members = files.0.roster.watch();
+    let mut pause = PAUSE;
+    telemetry::files_lack_copies(None);
     loop {
         members.mark_unchanged();
         let (first, mut holders) = files.holders();
         holders.insert(0, first);
         let is_done = sweep(files, &holders, users).await;
-        tokio::time::sleep(PAUSE).await;
-        if is_done {
-            tokio::select! {
-                () = tokio::time::sleep(EVERY) => {}
-                () = files.0.wake.notified() => {}
-                Ok(()) = members.changed() => {}
+        let next = if is_done { EVERY } else { pause };
+        pause = if is_done { PAUSE } else { EVERY.min(pause * 2) };
+        let woken = async {
+            tokio::time::sleep(PAUSE).await;
+            files.0.wake.notified().await;
+        };
+        tokio::select! {
+            () = tokio::time::sleep(next) => {}
+            () = woken => {}
+            Ok(()) = members.changed() => {
+                pause = PAUSE;
+                telemetry::files_lack_copies(None);
             }
         }
     }
+}
+
+/// Publishes how many of `all` files would not survive the loss of a server.
+fn count_unsafe(files: &Files, held: &[(&Holder, BTreeSet<Name>)], all: &BTreeSet<Name>) {
+    let needed = files.copies_needed();
+    let is_unsafe = |name: &&Name| held.iter().filter(|(_, names)| names.contains(name)).count() < needed;
+    telemetry::files_lack_copies(Some(all.iter().filter(is_unsafe).count()));
 }
 
 /// Sweeps once. False if something failed.
@@ -87,6 +103,7 @@ async fn sweep(files: &Files, holders: &[Holder], users: &mut Users) -> bool {
         }
     }
     let mut all: BTreeSet<Name> = held.iter().flat_map(|(_, names)| names).cloned().collect();
+    count_unsafe(files, &held, &all);
     // Without files there is nothing to copy, and a server that does not answer is reported elsewhere.
     if all.is_empty() && files.0.bucket.is_none() {
         return problems.is_empty();
@@ -124,9 +141,7 @@ async fn sweep(files: &Files, holders: &[Holder], users: &mut Users) -> bool {
     for (holder, names) in &mut held {
         problems.extend(fill(files, holder, names, &all).await.err());
     }
-    let needed = files.copies_needed();
-    let is_unsafe = |name: &&Name| held.iter().filter(|(_, names)| names.contains(name)).count() < needed;
-    telemetry::files_lack_copies(all.iter().filter(is_unsafe).count());
+    count_unsafe(files, &held, &all);
     for why in &problems {
         telemetry::file_failure("sweep");
         tracing::warn!(why, "the sweep of the file store is incomplete; it is repeated");
@@ -216,8 +231,8 @@ struct Users {
 impl Users {
     /// The files that an environment refers to: the pictures of all kept catalogues, learnt pictures, and galleries.
     async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, Refused> {
-        let learnt = self.reports.learnt(environment).await?.into_iter();
-        let learnt = learnt.filter_map(|(one, _)| match one.crop {
+        let learnt = self.reports.all_learnt(environment).await?.into_iter();
+        let learnt = learnt.filter_map(|one| match one.crop {
             Crop::Stored(digest) => Some(digest),
             Crop::Uncut(_) | Crop::Failed(_) => None,
         });

@@ -228,7 +228,7 @@ impl Reports {
         }
     }
 
-    async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, Refused> {
+    pub(crate) async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, Refused> {
         let shards = self.shards(environment).await?;
         let opened = try_join_all(shards.keys().map(|shard| self.open_shard(environment, shard))).await?;
         Ok(opened.into_iter().flat_map(|(_, all)| all).collect())

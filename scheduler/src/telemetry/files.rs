@@ -30,9 +30,9 @@ pub fn files_bytes(bytes: u64) {
     gauge!("rebound_files_bytes").set(bytes as f64);
 }
 
-/// Sets how many files would not survive the loss of a server.
-pub fn files_lack_copies(files: usize) {
-    gauge!("rebound_files_lacking_copies").set(files as f64);
+/// Sets how many files would not survive the loss of a server; `None`: they are not counted yet.
+pub fn files_lack_copies(files: Option<usize>) {
+    gauge!("rebound_files_lacking_copies").set(files.map_or(f64::NAN, |files| files as f64));
 }
 
 /// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
