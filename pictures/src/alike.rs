@@ -13,7 +13,7 @@ const VALUES: usize = GRID * GRID * 3;
 const BLOCK_VALUES: usize = VALUES / (BLOCK * BLOCK);
 /// Pictures look alike up to this root mean square of the differences of their values, which run from 0 to 255. Two
 /// flavours of one brand differ by 20 and more.
-const DIFFERENCE_MAX: u32 = 14;
+const DIFFERENCE_MAX: u32 = 17;
 /// A pixel belongs to the border if no colour differs from the corner's by more than this.
 const BORDER_TOLERANCE: u8 = 24;
 /// A row or column belongs to the border unless more than one in this many of its pixels differ.

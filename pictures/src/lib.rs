@@ -83,7 +83,7 @@ struct Prepared {
 ///
 /// # Errors
 ///
-/// Only if the cluster fails. A bad picture is a [`Problem`].
+/// If the caller may not use the file store. A picture that cannot be read or stored is only a [`Problem`].
 pub async fn add(
     catalogue: &mut Catalogue,
     named: &[Named],
@@ -92,20 +92,6 @@ pub async fn add(
     is_dry: bool,
 ) -> Result<Outcome, ClientError> {
     let mut found = find(catalogue, named, folders);
-    if !found.pictures.is_empty() {
-        // Lists must still import where the servers are too old to have a file store.
-        match client.missing_files(&[file_digest(b"")]).await {
-            Err(why @ ClientError::Internal { .. }) => {
-                found.pictures.clear();
-                found.problems.push(Problem {
-                    sku: String::new(),
-                    picture: "each picture".to_owned(),
-                    problem: format!("is left out, because the file store cannot be used: {why}"),
-                });
-            }
-            asked => drop(asked?),
-        }
-    }
     budget::limit(catalogue, &mut found);
     let sources: BTreeSet<&Source> = found.pictures.values().flatten().collect();
     let (prepared, new) = store(sources, client, is_dry).await?;
@@ -130,11 +116,12 @@ pub async fn add(
         problems,
         unmatched: found.unmatched,
         without: without.map(|one| one.sku.clone()).collect(),
-        alike: compare(catalogue, usable, client).await?,
+        alike: compare(catalogue, usable, client).await,
     })
 }
 
-/// Prepares pictures, and uploads those that the file store lacks. Also returns how many it lacked.
+/// Prepares pictures, and uploads those that the file store lacks. Also returns how many it lacked. If the store fails,
+/// the remaining pictures are not tried: lists must import also where servers are too old to have a store.
 async fn store(
     sources: BTreeSet<&Source>,
     client: &Client,
@@ -145,7 +132,7 @@ async fn store(
     let processors = Arc::new(Semaphore::new(processors));
     let bar = ProgressBar::new(sources.len() as u64);
     // Each picture has a task of its own, so that downloads go on during uploads.
-    let tasks = sources.into_iter().map(|source| {
+    let tasks = sources.iter().copied().map(|source| {
         let task = tokio::spawn(load_one(source.clone(), web.clone(), processors.clone()));
         async move { (source, task.await.unwrap_or_else(|why| Err(crashed(&why)))) }
     });
@@ -153,28 +140,46 @@ async fn store(
     let (mut prepared, mut new) = (BTreeMap::new(), BTreeSet::new());
     while let Some(batch) = batches.next().await {
         bar.inc(batch.len() as u64);
-        let mut files = BTreeMap::new();
+        let usable = batch.iter().filter_map(|(_, loaded)| loaded.as_ref().ok());
+        let files = usable.map(|(one, bytes)| (one.digest.clone(), bytes.clone()));
+        match upload(files.collect(), client, is_dry).await {
+            Ok(missing) => new.extend(missing),
+            Err(why @ ClientError::Denied { .. }) => return Err(why),
+            Err(why) => {
+                let why = Unusable(format!("cannot be stored: {why}"));
+                for source in &sources {
+                    prepared
+                        .entry((*source).clone())
+                        .or_insert_with(|| Err(why.clone()));
+                }
+                break;
+            }
+        }
         for (source, loaded) in batch {
-            let one = loaded.map(|(one, bytes)| {
-                files.insert(one.digest.clone(), bytes);
-                one
-            });
-            prepared.insert(source.clone(), one);
+            prepared.insert(source.clone(), loaded.map(|(one, _)| one));
         }
-        let digests: Vec<String> = files.keys().cloned().collect();
-        let missing = client.missing_files(&digests).await?;
-        if !is_dry {
-            let uploads = missing.iter().filter_map(|digest| files.remove(digest));
-            let uploads = stream::iter(uploads).map(|bytes| client.put_file(bytes));
-            uploads
-                .buffer_unordered(CALLS_AT_ONCE)
-                .try_collect::<Vec<_>>()
-                .await?;
-        }
-        new.extend(missing);
     }
     bar.finish_and_clear();
     Ok((prepared, new.len()))
+}
+
+/// Sends the files that the store lacks, and returns their digests.
+async fn upload(
+    mut files: BTreeMap<String, Bytes>,
+    client: &Client,
+    is_dry: bool,
+) -> Result<Vec<String>, ClientError> {
+    let digests: Vec<String> = files.keys().cloned().collect();
+    let missing = client.missing_files(&digests).await?;
+    if !is_dry {
+        let uploads = missing.iter().filter_map(|digest| files.remove(digest));
+        let uploads = stream::iter(uploads).map(|bytes| client.put_file(bytes));
+        uploads
+            .buffer_unordered(CALLS_AT_ONCE)
+            .try_collect::<Vec<_>>()
+            .await?;
+    }
+    Ok(missing)
 }
 
 async fn load_one(
@@ -206,11 +211,7 @@ fn crashed(why: &tokio::task::JoinError) -> Unusable {
 }
 
 /// Finds products that look alike, among those with a picture that was just `read` and the others of their brands.
-async fn compare(
-    catalogue: &Catalogue,
-    read: Vec<Prepared>,
-    client: &Client,
-) -> Result<Vec<[String; 2]>, ClientError> {
+async fn compare(catalogue: &Catalogue, read: Vec<Prepared>, client: &Client) -> Vec<[String; 2]> {
     let mut known: BTreeMap<String, Signature> =
         read.into_iter().map(|one| (one.digest, one.signature)).collect();
     let pictures = || {
@@ -230,9 +231,10 @@ async fn compare(
         match bytes.map(|bytes| decode(&bytes)) {
             Ok(Ok(image)) => drop(known.insert((*digest).clone(), Signature::of(&image))),
             Ok(Err(_)) | Err(ClientError::NotFound { .. }) => {}
-            Err(error) => return Err(error),
+            // This is only a hint, and no reason to stop an import.
+            Err(_) => break,
         }
     }
     let all = pictures().filter_map(|(product, digest)| Some((product.sku.as_str(), known.get(digest)?)));
-    Ok(alike::pairs(all.collect()))
+    alike::pairs(all.collect())
 }

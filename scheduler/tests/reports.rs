@@ -2,7 +2,7 @@
 
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, Product};
-use rebound_shelf::pack::pack;
+use rebound_shelf::pack::{pack, unpack};
 use ring::hmac;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -174,6 +174,40 @@ fn a_report_reaches_its_receiver_once_it_works_whoever_leads() {
             (&2.into(), &4.into())
         );
         agent.stop().await;
+        cluster.stop_all().await;
+    });
+}
+
+#[test]
+fn pack_shots_outlive_a_writer_that_knows_no_pictures() {
+    runtime().block_on(async {
+        let cluster = Cluster::start().await;
+        let mut shelf = cluster.shelf(cluster.leader().await).await;
+        let writes = [(1, "{}", 1), (0, "{}", 1), (0, r#"{"pictures":0}"#, 0)];
+        for (after, (sent, note, kept)) in (0..).zip(writes) {
+            let catalogue = |pictures| Catalogue {
+                products: vec![Product {
+                    name: format!("name {after}"),
+                    pictures: vec!["0".repeat(64); pictures],
+                    ..Product::default()
+                }],
+                ..Catalogue::default()
+            };
+            let write = v1::WriteCatalogueRequest {
+                after,
+                content: pack(&catalogue(sent)).into(),
+                last: true,
+                note: note.into(),
+                ..Default::default()
+            };
+            let written = shelf.write_catalogue(write).await.unwrap().into_inner();
+            assert_eq!(written.revision, after + 1);
+            let read = shelf.read_catalogue(v1::ReadCatalogueRequest::default()).await;
+            assert_eq!(
+                unpack(&read.unwrap().into_inner().content).unwrap(),
+                catalogue(kept)
+            );
+        }
         cluster.stop_all().await;
     });
 }

@@ -99,12 +99,14 @@ fn import(cluster: &Cluster) {
 fn visit(cluster: &mut Cluster) {
     let photo = RgbImage::from_fn(6 * WIDTH, 2 * WIDTH, |x, _| Rgb(PACKS[(x / WIDTH) as usize]));
     photo.save(cluster.dir().join("shelf.png")).unwrap();
-    let objects = (0..6).map(|at| {
-        let (sku, score) = [("2", 0.3), ("2", 0.2)]
-            .get((at as usize).wrapping_sub(4))
-            .map_or(("1", 0.99), |doubt| *doubt);
-        json!({"class": "product", "confidence": 0.9, "box": [at * WIDTH, 0, (at + 1) * WIDTH, 2 * WIDTH],
-               "candidates": [{"sku": sku, "score": score}]})
+    let objects = (0_u32..).zip(PACKS).map(|(at, colour)| {
+        let candidates = match colour {
+            GREEN => json!([{"sku": "2", "score": 0.15}]),
+            BLUE => json!([{"sku": "3", "score": 0.1}, {"sku": "2", "score": 0.06}]),
+            _ => json!([{"sku": "1", "score": 0.99}]),
+        };
+        let area = [at * WIDTH, 0, (at + 1) * WIDTH, 2 * WIDTH];
+        json!({"class": "product", "confidence": 0.9, "box": area, "candidates": candidates})
     });
     let result = json!({"kind": "objects", "gallery": "0".repeat(64), "objects": objects.collect::<Vec<_>>(), "words": []});
     let folder = cluster.dir().join("recognisers");
@@ -133,7 +135,7 @@ fn pictures_are_imported_learnt_and_removed() {
             &cluster,
             &format!("visit answer monday here:2 yes --place {place}"),
         );
-        let [one] = learnt(&cluster)
+        let [one]: [Value; 1] = learnt(&cluster)
             .try_into()
             .expect("a changed answer replaces its picture");
         assert_eq!((&one["sku"], &one["visit"]), (&json!("2"), &json!("monday")));

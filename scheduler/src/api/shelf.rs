@@ -10,6 +10,7 @@ use rebound_core::state::Document;
 use rebound_core::state::visits::{CATALOGUE, REPORT};
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_server::Shelf;
+use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::visit::Verdict;
 use tonic::{Request, Response, Status};
 
@@ -57,7 +58,11 @@ impl Api {
 
     /// Checks a whole catalogue when its last part arrives, so that a damaged catalogue never replaces a good one. The
     /// earlier parts are already on disk.
-    async fn check_catalogue(&self, from: &From, part: &v1::WriteCatalogueRequest) -> Result<(), Status> {
+    async fn check_catalogue(
+        &self,
+        from: &From,
+        part: &v1::WriteCatalogueRequest,
+    ) -> Result<Catalogue, Status> {
         let mut content = match part.part {
             0 => Vec::new(),
             _ => {
@@ -75,12 +80,43 @@ impl Api {
             }
         };
         content.extend_from_slice(&part.content);
-        let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content).map(drop));
+        let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content));
         match checked.await {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(catalogue)) => Ok(catalogue),
             Ok(Err(why)) => Err(self.rejected(invalid("content", format!("is not a catalogue: {why}")))),
             Err(_) => Err(self.status(&Refused::Unknown)),
         }
+    }
+
+    /// A program that knows no pictures writes a catalogue without them, and its note does not count them. Writes such a
+    /// catalogue with the pack shots of the revision before, and returns the new revision. `None`: there is none to keep.
+    async fn keep_pack_shots(
+        &self,
+        from: &From,
+        last: &v1::WriteCatalogueRequest,
+        new: Catalogue,
+    ) -> Result<Option<u64>, Refused> {
+        let note: serde_json::Value = serde_json::from_str(&last.note).unwrap_or_default();
+        let knows_pictures = new.picture_count() > 0 || note.get("pictures").is_some();
+        let Some(reports) = self
+            .reports
+            .as_ref()
+            .filter(|_| !knows_pictures && last.after > 0)
+        else {
+            return Ok(None);
+        };
+        let (environment, actor) = (&from.caller.environment, &from.caller.actor);
+        let Some(content) = reports.with_pack_shots(environment, last.after, new).await? else {
+            return Ok(None);
+        };
+        let finish = Finish {
+            note: last.note.clone(),
+            ..Finish::default()
+        };
+        let written = reports.put(environment, actor, CATALOGUE, last.after, content, finish);
+        let revision = written.await?;
+        reports.expect_catalogue(environment, revision);
+        Ok(Some(revision))
     }
 }
 
@@ -94,7 +130,12 @@ impl Shelf for Api {
         let wire = request.into_inner();
         let is_last = wire.last;
         if is_last {
-            self.check_catalogue(&from, &wire).await?;
+            let catalogue = self.check_catalogue(&from, &wire).await?;
+            let kept = self.keep_pack_shots(&from, &wire, catalogue).await;
+            if let Some(revision) = kept.map_err(|refused| self.status(&refused))? {
+                let upload = wire.upload;
+                return Ok(Response::new(v1::WriteCatalogueReply { upload, revision }));
+            }
         }
         let part = Part {
             name: CATALOGUE.to_owned(),

@@ -39,7 +39,8 @@ impl Reports {
         let view = self.view(environment, visit).await?;
         let report = match said.verdict {
             Verdict::Yes | Verdict::No => {
-                let is_stored = view.report.is_some();
+                // While a job runs, the rep sees a preliminary report, and not the stored one.
+                let is_stored = view.report.is_some() && view.jobs.iter().all(|job| !job.job.phase.is_live());
                 Some(self.seen_report(environment, visit, &said, is_stored).await?)
             }
             _ => None,

@@ -15,7 +15,7 @@ use rebound_core::reply::{Refused, Rejected};
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Caller;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
-use rebound_shelf::pack::unpack;
+use rebound_shelf::pack::{pack, unpack};
 use rebound_shelf::visit::Confirmed;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -27,7 +27,7 @@ use crate::node::Answered;
 const LEARNT: &str = "learnt/";
 /// Into how many documents the list is split. Stored ids and names depend on it: never change it.
 const SHARDS: u64 = 64;
-/// Maximum number of learnt pictures of one product. The newest stay.
+/// Maximum number of stored learnt pictures of one product, and of its others. The newest stay.
 const OF_PRODUCT_MAX: usize = 5;
 /// Maximum number of learnt pictures in one document. The newest stay.
 const IN_SHARD_MAX: usize = PICTURES_MAX / SHARDS as usize;
@@ -108,6 +108,10 @@ impl Learnt {
         }
     }
 
+    fn is_stored(&self) -> bool {
+        matches!(self.crop, Crop::Stored(_))
+    }
+
     fn source(&self) -> Option<Source> {
         match &self.crop {
             Crop::Uncut(uri) => Some(Source::Uncut {
@@ -174,6 +178,8 @@ impl Reports {
             let is_waiting = |one: &&mut Learnt| one.id == id && matches!(one.crop, Crop::Uncut(_));
             if let Some(one) = all.iter_mut().find(is_waiting) {
                 one.crop = crop.clone();
+                let sku = one.pack.sku.clone();
+                drop_oldest(all, &sku);
             }
         };
         self.change(environment, &self.actor, shard_of_id(id), note).await
@@ -264,6 +270,27 @@ impl Reports {
         }
     }
 
+    /// `new` with the pack shots that its products have in the revision `after`; `None` if there are none.
+    pub async fn with_pack_shots(
+        &self,
+        environment: &str,
+        after: u64,
+        mut new: Catalogue,
+    ) -> Result<Option<Vec<u8>>, Refused> {
+        let Some(found) = self.open(environment, CATALOGUE, after).await? else {
+            return Ok(None);
+        };
+        let packed = tokio::task::spawn_blocking(move || {
+            let old = unpack(&found.content).ok()?;
+            for product in &mut new.products {
+                let before = old.product(&product.sku);
+                product.pictures = before.map(|one| one.pictures.clone()).unwrap_or_default();
+            }
+            (new.picture_count() > 0).then(|| pack(&new))
+        });
+        packed.await.map_err(|_| Refused::Unknown)
+    }
+
     /// The newest catalogue; an empty one if there is none. One that cannot be read is an error, so that nobody takes
     /// its pictures for unused.
     async fn catalogue(&self, environment: &str) -> Result<Catalogue, Refused> {
@@ -300,21 +327,24 @@ fn shard_of_id(id: &str) -> &str {
 
 /// Puts `new` in the place of what `visit` has taught about a product, and drops the oldest pictures beyond the limits.
 fn replace(all: &mut Vec<Learnt>, visit: &str, sku: &str, new: Option<&Learnt>) {
-    let is_stored = |one: &Learnt| matches!(one.crop, Crop::Stored(_));
-    if new.is_some_and(|new| all.iter().any(|one| one.id == new.id && is_stored(one))) {
+    if new.is_some_and(|new| all.iter().any(|one| one.id == new.id && one.is_stored())) {
         return;
     }
     all.retain(|one| one.visit != visit || one.pack.sku != sku);
     all.extend(new.cloned());
-    let of_product = |one: &&Learnt| one.pack.sku == sku;
-    if all.iter().filter(of_product).count() > OF_PRODUCT_MAX {
-        // A picture that could not be cut out goes first.
-        let oldest = all
-            .iter()
-            .filter(of_product)
-            .min_by_key(|one| one.source().is_some());
-        let oldest = oldest.map(|one| one.id.clone());
-        all.retain(|one| Some(&one.id) != oldest.as_ref());
+    drop_oldest(all, sku);
+}
+
+/// Keeps the limits after one picture of a product was added or stored. Only a stored picture pushes out a stored one
+/// of its product, because another may never be cut out.
+fn drop_oldest(all: &mut Vec<Learnt>, sku: &str) {
+    for is_stored in [true, false] {
+        let is_rival = |one: &Learnt| one.pack.sku == sku && one.is_stored() == is_stored;
+        if all.iter().filter(|one| is_rival(one)).count() > OF_PRODUCT_MAX
+            && let Some(oldest) = all.iter().position(is_rival)
+        {
+            all.remove(oldest);
+        }
     }
     all.drain(..all.len().saturating_sub(IN_SHARD_MAX));
 }
@@ -397,7 +427,12 @@ mod tests {
             teach(&mut all, &lesson(visit, "kefir", 0, crop));
         }
         let visits: Vec<u64> = all.iter().map(|one| one.at_us).collect();
-        assert_eq!(visits, [0, 2, 3, 5, 6, 7]);
+        assert_eq!(visits, [0, 2, 3, 4, 5, 6, 7]);
+        for visit in 10..20 {
+            teach(&mut all, &lesson(visit, "kefir", 0, Crop::Uncut(String::new())));
+        }
+        let visits: Vec<u64> = all.iter().map(|one| one.at_us).collect();
+        assert_eq!(visits, [0, 2, 3, 5, 6, 7, 15, 16, 17, 18, 19]);
         for visit in 8..400 {
             teach(&mut all, &lesson(visit, &visit.to_string(), 0, stored()));
         }
