@@ -16,6 +16,7 @@ use crate::read;
 use crate::shelf::{Fault, Shelf};
 use crate::visit::{Answer, Outcome, Photo, Visit};
 
+mod abbreviations;
 mod actions;
 mod align;
 mod compliance;

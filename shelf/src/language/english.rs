@@ -34,7 +34,7 @@ pub static TEXTS: Texts = Texts {
                 _ => format!("{} photos", photos.len()),
             };
             format!(
-                "Too few packs were recognised on {photos}: {named} of the {found} that were found. \
+                "Too few packs were recognised on {photos}: {found} found, {named} of them with a product or brand. \
                  So there are no shares, gaps or score for that shelf."
             )
         }
@@ -45,6 +45,9 @@ pub static TEXTS: Texts = Texts {
         Problem::UnknownStore { store } => {
             format!("Store {store} is not in the catalogue, so only rules for all stores were checked.")
         }
+        Problem::UpsideDown { planogram } => format!(
+            "Planogram {planogram} seems to count shelves from the bottom, so it was not used. Shelf 1 must be the top one."
+        ),
         Problem::NoRules => {
             "The catalogue has no must-stock list, prices or planogram for this store and day, \
             so there was nothing to check."

@@ -52,7 +52,7 @@ pub static TEXTS: Texts = Texts {
                 _ => format!("{} Fotos", photos.len()),
             };
             format!(
-                "Auf {photos} wurden zu wenige Packungen erkannt: {named} von {found} gefundenen. \
+                "Auf {photos} wurden zu wenige Packungen erkannt: {found} gefunden, {named} davon mit Produkt oder Marke. \
                  Deshalb gibt es für dieses Regal keine Anteile, Lücken oder Bewertung."
             )
         }
@@ -62,6 +62,9 @@ pub static TEXTS: Texts = Texts {
         }
         Problem::UnknownStore { store } => format!(
             "Markt {store} steht nicht im Katalog. Deshalb wurden nur Vorgaben für alle Märkte geprüft."
+        ),
+        Problem::UpsideDown { planogram } => format!(
+            "Planogramm {planogram} zählt die Böden wohl von unten und wurde nicht verwendet. Boden 1 muss der oberste sein."
         ),
         Problem::NoRules => {
             "Der Katalog hat für diesen Markt und Tag weder Pflichtsortiment noch Preise oder Planogramm. \

@@ -29,8 +29,15 @@ impl Page<'_> {
             }
         };
         let is_doubtful = self.report.displays.iter().any(DisplayCheck::is_doubtful);
+        let open = self
+            .report
+            .questions
+            .iter()
+            .filter(|one| one.answer.is_none())
+            .count();
         let content = html! {
             (list(&rows))
+            @if open > 0 && figures.availability.is_some() { p { ((self.labels.without_questions)(open)) } }
             @if is_doubtful { p { (texts.displays_twice) } }
         };
         section(texts.figures, &content)

@@ -99,6 +99,7 @@ fn a_rep_reads_first_what_to_do_and_where() {
              If a place shows the product, give its number too.|\
              No. |Oat|Is |Oat| here?|Place 1| Photo 1, shelf 1 of 2 from the top|\
              Key figures|On the shelf |1 of 3|33%|Displays |1 of 3|33%|Perfect store |50%|\
+             The products of open questions (1) are not in these figures.|\
              Some photos may show the same display, which is counted twice then.|"
         ),
         "{words}"

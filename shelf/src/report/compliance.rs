@@ -7,10 +7,13 @@ use super::scene::Scene;
 use super::{PlanogramCheck, Ratio, ShelfCheck};
 
 impl Fit<'_> {
-    /// Counts the planned facings that are on the photos, on the right shelf, and in the right place.
+    /// Counts the planned facings that are on the photos, on the right shelf, and in the right place. Products that
+    /// the catalogue lacks cannot be recognised, and do not count.
     pub fn check(&self, scene: &Scene) -> PlanogramCheck {
         let places = self.planogram.places.iter().zip(&self.right);
-        let places = places.filter(|(place, _)| self.bays.contains(&place.bay));
+        let places = places.filter(|(place, _)| {
+            self.bays.contains(&place.bay) && scene.catalogue.product(&place.sku).is_some()
+        });
         // `products` counts the planned facings of each product. `on_shelves` counts them for each pair of shelf and
         // product. `shelves` has two counts for each pair of bay and shelf: correctly placed facings and planned
         // facings.

@@ -79,10 +79,7 @@ impl<'a> Coverage<'a> {
     pub fn shelf_of(&self, product: &Product) -> Cover {
         // If planograms that match the photos list the product, one of the bays where they place it must be on the
         // photos. Otherwise the product's category must have been photographed.
-        let planned = self
-            .fits
-            .iter()
-            .filter_map(|fit| Some(fit.compares(fit.place_of(&product.sku)?)));
+        let planned = self.fits.iter().filter_map(|fit| fit.shows(&product.sku));
         match planned.max() {
             Some(true) => Cover::Whole,
             Some(false) => Cover::Elsewhere,

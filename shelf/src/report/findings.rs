@@ -11,15 +11,15 @@ use super::coverage::Coverage;
 use super::layout::Layout;
 use super::likeness::Likeness;
 use super::moves::moves;
-use super::planogram::Fit;
+use super::planogram::{Fit, is_upside_down};
 use super::recognition::Recognition;
 use super::rules::Rules;
 use super::scene::Scene;
 use super::stock::Check;
 use super::unknown::Unknown;
 use super::{
-    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Store, displays, prices, products,
-    questions, retakes, shares, warnings,
+    Basis, FORMAT, Figures, Overlap, PhotoShelf, Photos, Problem, Report, Store, Warning, displays, prices,
+    products, questions, retakes, shares, warnings,
 };
 
 impl Report {
@@ -40,23 +40,29 @@ impl Report {
         let likeness = Likeness::weigh(photos, &mut shelves, catalogue, &listed);
         let recognition = Recognition::new(photos, &shelves);
         recognition.withhold(&mut shelves);
-        let warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
+        let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
         questions::apply(&visit.answers, photos, &mut shelves, catalogue);
-        let retakes = retakes::retakes(photos, &shelves, &visit.answers, texts);
+        let retakes = retakes::retakes(photos, &shelves, &overlaps, &visit.answers, texts);
 
         let layout = Layout::new(&shelves);
         let planograms = store
             .planograms
             .iter()
             .filter_map(|name| catalogue.planogram(name));
-        let fits: Vec<Fit> = planograms
-            .filter_map(|plan| Fit::new(plan, &layout, catalogue))
-            .collect();
+        let (upside_down, planograms): (Vec<_>, Vec<_>) =
+            planograms.partition(|plan| is_upside_down(plan, &layout, catalogue));
+        for planogram in upside_down.iter().map(|plan| plan.name.clone()) {
+            warnings.push(Warning::new(Problem::UpsideDown { planogram }, texts));
+        }
+        let fits = planograms
+            .into_iter()
+            .filter_map(|plan| Fit::new(plan, &layout, catalogue));
+        let fits: Vec<Fit> = fits.collect();
         let in_place: BTreeMap<Place, &str> = fits.iter().flat_map(|fit| fit.in_place(&layout)).collect();
         let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout);
         let rules = Rules::new(catalogue, &store, visit.day, scene.by_sku.keys().copied());
 
-        let unknown = Unknown::all(&scene);
+        let unknown = Unknown::all(&scene, &rules);
         let check = Check {
             scene: &scene,
             rules: &rules,
@@ -64,6 +70,7 @@ impl Report {
             coverage: &Coverage::new(&scene, &rules, &fits, complete, &retakes),
             unknown: &unknown,
             likeness: &likeness,
+            photos,
             answers: &visit.answers,
         };
         let stock = check.stock();

@@ -17,12 +17,17 @@ const SHELF_MAX: usize = 1000;
 /// A bay is compared only if at least one in `FITTING` of its planned facings stands in its place. Otherwise it was not
 /// photographed, or is not filled by this planogram, and advice would be wrong.
 const FITTING: u32 = 3;
+/// A planogram is upside down only if this many rows fit it so. Two rows may just have been swapped in the store.
+const TURNED_ROWS_LEAST: usize = 3;
 
 /// How the photographed fixtures match one planogram.
 pub struct Fit<'a> {
     pub planogram: &'a Planogram,
     /// The bays that are compared.
     pub bays: BTreeSet<u32>,
+    /// The bays in which the catalogue lacks most of the planned facings. Too little can be recognised there to say that
+    /// such a bay was not photographed.
+    foreign_bays: BTreeSet<u32>,
     /// For each place of the planogram, how many facings stand there as planned.
     pub right: Vec<u32>,
     pub rows: Vec<Match>,
@@ -63,7 +68,7 @@ impl<'a> Fit<'a> {
         for (place, _) in rows.iter().flat_map(|row| &row.pairs) {
             right[*place] = places[*place].facings.min(right[*place] + 1);
         }
-        let bays = fitting_bays(places, &right);
+        let bays = fitting_bays(places, &right, catalogue);
         let mut by_sku = BTreeMap::new();
         for (index, place) in places.iter().enumerate().rev() {
             if bays.contains(&place.bay) || !by_sku.contains_key(place.sku.as_str()) {
@@ -73,6 +78,7 @@ impl<'a> Fit<'a> {
         (!bays.is_empty()).then_some(Fit {
             planogram,
             bays,
+            foreign_bays: foreign_bays(places, catalogue),
             right,
             rows,
             by_sku,
@@ -101,6 +107,13 @@ impl<'a> Fit<'a> {
     /// True if the bay of a place is compared.
     pub fn compares(&self, place: usize) -> bool {
         self.bays.contains(&self.planogram.places[place].bay)
+    }
+
+    /// Whether the bay of a product is on the photos; `None` if the planogram cannot tell.
+    pub fn shows(&self, sku: &str) -> Option<bool> {
+        let place = self.place_of(sku)?;
+        let is_compared = self.compares(place);
+        (is_compared || !self.foreign_bays.contains(&self.planogram.places[place].bay)).then_some(is_compared)
     }
 
     /// Finds a planned place on the photographed fixtures. Returns several spans if overlapping photos show the place
@@ -174,6 +187,18 @@ impl Span {
     }
 }
 
+/// True if a planogram fits the photos at least twice as well with its shelves in reverse order. Planning programs
+/// often count shelves from the bottom.
+pub fn is_upside_down(planogram: &Planogram, layout: &Layout, catalogue: &Catalogue) -> bool {
+    let mut turned = planogram.places.clone();
+    turned
+        .iter_mut()
+        .for_each(|place| place.shelf = u32::MAX - place.shelf);
+    let [upright, turned] = [&planogram.places, &turned].map(|places| matches(places, layout, catalogue));
+    let facings = |rows: &[Match]| rows.iter().map(|row| row.pairs.len()).sum::<usize>();
+    turned.len() >= TURNED_ROWS_LEAST && facings(&turned) >= 2 * facings(&upright)
+}
+
 /// Finds the planned shelf of each row, and in it the place of each facing. If only the brand of a facing is known, it
 /// may stand for any product of that brand.
 fn matches(places: &[Planned], layout: &Layout, catalogue: &Catalogue) -> Vec<Match> {
@@ -220,14 +245,30 @@ fn shelves(places: &[Planned]) -> Vec<(u32, Vec<usize>)> {
     shelves.into_iter().collect()
 }
 
-/// The bays in which enough facings stand as planned.
-fn fitting_bays(places: &[Planned], right: &[u32]) -> BTreeSet<u32> {
+/// The bays in which enough facings stand as planned. Products that the catalogue lacks cannot be recognised, and do
+/// not count.
+fn fitting_bays(places: &[Planned], right: &[u32], catalogue: &Catalogue) -> BTreeSet<u32> {
     let mut bays: BTreeMap<u32, [u64; 2]> = BTreeMap::new();
-    for (place, right) in places.iter().zip(right) {
+    let places = places.iter().zip(right);
+    for (place, right) in places.filter(|(place, _)| catalogue.product(&place.sku).is_some()) {
         let [sum, planned] = bays.entry(place.bay).or_default();
         *sum += u64::from(*right);
         *planned += u64::from(place.facings);
     }
     bays.retain(|_, [right, planned]| *right > 0 && *right * u64::from(FITTING) >= *planned);
     bays.into_keys().collect()
+}
+
+fn foreign_bays(places: &[Planned], catalogue: &Catalogue) -> BTreeSet<u32> {
+    let mut surplus: BTreeMap<u32, i64> = BTreeMap::new();
+    for place in places {
+        let sign = if catalogue.product(&place.sku).is_some() {
+            -1
+        } else {
+            1
+        };
+        *surplus.entry(place.bay).or_default() += sign * i64::from(place.facings);
+    }
+    surplus.retain(|_, foreign| *foreign > 0);
+    surplus.into_keys().collect()
 }

@@ -6,9 +6,18 @@ use crate::visit::{Outcome, Photo};
 
 /// A visit needs a product or brand for at least this percentage of its facings. The bound is low, because a catalogue
 /// may have only the customer's own products.
-const NAMED_LEAST: usize = 5;
+const NAMED_LEAST: usize = 20;
+/// The same with pictures, which tell better that the other packs are none of the catalogue's.
+const NAMED_WITH_PICTURES_LEAST: usize = 5;
 /// A photo needs at least this percentage of [settled](is_settled) facings.
 const SETTLED_LEAST: usize = 50;
+/// If only words were read, the facings must cover this percentage of the photo. On rendered shelves they cover 25 to
+/// 50 %.
+const COVERED_LEAST: f64 = 10.0;
+/// If only words were read and no prices, this percentage of the facings must have a product, and there must be
+/// [`FACINGS_LEAST`] of them. In shops, words name few packs, and most of those only by their brand.
+const PRODUCTS_LEAST: usize = 80;
+const FACINGS_LEAST: usize = 6;
 /// A pack matches no picture if its best candidate has less than this probability, in percent.
 const NO_MATCH_BELOW: u8 = 25;
 
@@ -19,6 +28,8 @@ pub enum Method {
     Words,
     /// A detector found the packs. Its classes or the words on the packs name them.
     Detector,
+    /// A detector found the packs and compared their looks, but had no pictures of products. Words name the packs.
+    Looks,
     /// A detector found the packs, and they were compared with the catalogue's pictures.
     Pictures,
 }
@@ -39,6 +50,7 @@ impl Method {
         };
         Some(match () {
             () if seen.gallery.is_some() => Method::Pictures,
+            () if seen.compares_packs() => Method::Looks,
             () if seen.objects.is_empty() => Method::Words,
             () => Method::Detector,
         })
@@ -50,7 +62,13 @@ impl Recognition {
     pub fn new(photos: &[&Photo], shelves: &[Option<Shelf>]) -> Recognition {
         let methods: Vec<_> = photos.iter().map(|photo| Method::of(photo)).collect();
         let facings = shelves.iter().flatten().flat_map(|shelf| &shelf.facings);
-        let names_enough = has_percent(facings, NAMED_LEAST, is_named);
+        let has_pictures = methods.contains(&Some(Method::Pictures));
+        let least = if has_pictures {
+            NAMED_WITH_PICTURES_LEAST
+        } else {
+            NAMED_LEAST
+        };
+        let names_enough = has_percent(facings, least, is_named);
         let mut poor = Vec::new();
         for (photo, (shelf, method)) in (0..).zip(shelves.iter().zip(&methods)) {
             let (Some(shelf), Some(method)) = (shelf, method) else {
@@ -61,7 +79,9 @@ impl Recognition {
                 !names_enough && shelf.gaps.is_empty() && shelf.displays.is_empty()
             } else {
                 let is_settled = |facing: &Facing| is_settled(facing, shelf, *method);
-                !names_enough || !has_percent(shelf.facings.iter(), SETTLED_LEAST, is_settled)
+                !names_enough
+                    || !has_percent(shelf.facings.iter(), SETTLED_LEAST, is_settled)
+                    || (*method == Method::Words && !is_legible(shelf))
             };
             if is_poor {
                 poor.push(photo);
@@ -110,11 +130,25 @@ fn is_settled(facing: &Facing, shelf: &Shelf, method: Method) -> bool {
     is_named(facing)
         || match method {
             Method::Pictures => facing.candidates.iter().all(|one| one.percent < NO_MATCH_BELOW),
-            Method::Words | Method::Detector => {
-                let tag = facing.tag.and_then(|tag| shelf.tags.get(tag as usize));
-                tag.is_some_and(|tag| tag.price.is_some())
-            }
+            Method::Words | Method::Detector | Method::Looks => has_price(facing, shelf),
         }
+}
+
+fn has_price(facing: &Facing, shelf: &Shelf) -> bool {
+    let tag = facing.tag.and_then(|tag| shelf.tags.get(tag as usize));
+    tag.is_some_and(|tag| tag.price.is_some())
+}
+
+/// True if words alone have found nearly all packs. Nothing counts those that they missed. But where even the small
+/// print of prices or varieties was read all over the shelf, no pack is without a readable word.
+fn is_legible(shelf: &Shelf) -> bool {
+    let facings = || shelf.facings.iter();
+    let size = |facing: &Facing| f64::from(facing.area.width()) * f64::from(facing.area.height());
+    let covered: f64 = facings().map(size).sum();
+    let has_prices = has_percent(facings(), SETTLED_LEAST, |facing| has_price(facing, shelf));
+    let has_products = has_percent(facings(), PRODUCTS_LEAST, |facing| facing.sku.is_some());
+    100.0 * covered >= COVERED_LEAST * f64::from(shelf.width) * f64::from(shelf.height)
+        && (has_prices || (has_products && shelf.facings.len() >= FACINGS_LEAST))
 }
 
 /// True if there are items, and at least `percent` of them pass the test.

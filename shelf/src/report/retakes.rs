@@ -4,8 +4,8 @@ use crate::language::Texts;
 use crate::shelf::{Fault, Shelf};
 use crate::visit::{Answer, Outcome, Photo};
 
-use super::Retake;
 use super::actions::answer_to;
+use super::{Overlap, Retake};
 
 impl Retake {
     /// Whether the photo may show something that was not read. False for a clear photo without a shelf. Also false once
@@ -22,10 +22,11 @@ impl Retake {
     }
 }
 
-/// The photos that failed or are not good enough. `shelves` has what was read on `photos`.
+/// The photos that failed or are not good enough, unless they were taken again. `shelves` has what was read on `photos`.
 pub fn retakes(
     photos: &[&Photo],
     shelves: &[Option<Shelf>],
+    overlaps: &[Overlap],
     answers: &[Answer],
     texts: &Texts,
 ) -> Vec<Retake> {
@@ -36,7 +37,7 @@ pub fn retakes(
             (_, Some(shelf)) => shelf.faults.clone(),
             (_, None) => continue,
         };
-        if faults.is_empty() {
+        if faults.is_empty() || is_retaken(index, photos, shelves, overlaps) {
             continue;
         }
         let reasons: Vec<_> = faults.iter().map(|fault| (texts.fault)(*fault)).collect();
@@ -51,4 +52,26 @@ pub fn retakes(
     }
     retakes.sort_by_key(|retake| retake.answer.is_some());
     retakes
+}
+
+/// True if a later photo has taken the place of this one: it is good, and joins the good photos that were submitted just
+/// before and just after it. At the end of a shelf nothing proves that, so the rep must answer.
+fn is_retaken(bad: usize, photos: &[&Photo], shelves: &[Option<Shelf>], overlaps: &[Overlap]) -> bool {
+    let mut order: Vec<usize> = (0..photos.len()).collect();
+    order.sort_by_key(|photo| (photos[*photo].job, photos[*photo].task));
+    let is_good = |photo: usize| {
+        shelves[photo]
+            .as_ref()
+            .is_some_and(|shelf| shelf.faults.is_empty())
+    };
+    let joins = |one: usize, other: usize| {
+        let pair = [one.min(other) as u32, one.max(other) as u32];
+        is_good(one) && is_good(other) && overlaps.iter().any(|it| it.merged && it.photos == pair)
+    };
+    (1..order.len()).any(|at| match order[at - 1..] {
+        [before, photo, after, ref later @ ..] if photo == bad => {
+            later.iter().any(|new| joins(before, *new) && joins(after, *new))
+        }
+        _ => false,
+    })
 }

@@ -73,6 +73,12 @@ impl<'a> Rules<'a> {
         Some(self.prices.get(sku)?.price)
     }
 
+    /// The SKUs of the products for which this is the agreed price.
+    pub fn costing(&self, price: Price) -> impl Iterator<Item = &'a str> {
+        let skus = self.prices.keys().copied();
+        skus.filter(move |sku| self.agrees(sku, price) == Some(true))
+    }
+
     /// Whether a price is the agreed one, within its tolerance; `None`: no price was agreed.
     pub fn agrees(&self, sku: &str, price: Price) -> Option<bool> {
         let rule = self.prices.get(sku)?;

@@ -4,8 +4,10 @@
 use std::collections::BTreeSet;
 
 use crate::catalogue::Product;
-use crate::visit::{Answer, Verdict};
+use crate::shelf::Place;
+use crate::visit::{Answer, Photo, Verdict};
 
+use super::abbreviations::is_printed;
 use super::actions::{Draft, must_stock_rank};
 use super::coverage::{Cover, Coverage};
 use super::likeness::{Likeness, NEAR};
@@ -43,6 +45,7 @@ pub struct Check<'c, 'a> {
     pub coverage: &'c Coverage<'c>,
     pub unknown: &'c [Unknown<'c>],
     pub likeness: &'c Likeness,
+    pub photos: &'c [&'c Photo],
     pub answers: &'c [Answer],
 }
 
@@ -121,7 +124,9 @@ impl<'a> Check<'_, 'a> {
             .unknown
             .iter()
             .filter(|facing| facing.may_be(product, &[], self.rules));
-        if let Some(first) = facings.first().filter(|_| is_covered)
+        // The page shows this pack, so take a whole one if there is one.
+        let is_cut = |at: &&Place| self.scene.pack(**at).is_some_and(|pack| pack.facing.is_cut);
+        if let Some(first) = facings.iter().min_by_key(is_cut).filter(|_| is_covered)
             && perhaps.take(lacking).count() < lacking
         {
             let task = Task::MoreFacings { have, want };
@@ -161,9 +166,10 @@ impl<'a> Check<'_, 'a> {
             Cover::Elsewhere => skip(WhyNotChecked::CategoryNotPhotographed),
             Cover::Whole | Cover::Partly | Cover::NoCategory => {
                 let mut unknown = self.unknown.iter();
-                let may_be_unknown = unknown.any(|facing| facing.may_be(product, &missing.spans, self.rules));
+                let may_be_unknown = unknown.any(|facing| facing.may_be(product, &missing.spans, self.rules))
+                    || is_printed(product, self.scene, self.photos);
                 let has_place = vacant.is_some_and(|vacant| vacant.is_its_own);
-                if recognition.uses(Method::Pictures) {
+                if recognition.uses(Method::Pictures) || recognition.uses(Method::Looks) {
                     // A detector misses packs, and leaves their tags alone. So only a gap shows an empty place.
                     let is_empty = has_place && vacant.is_some_and(|vacant| vacant.is_gap);
                     let is_shown = is_empty || (cover == Cover::Whole && self.is_surely_named(product));

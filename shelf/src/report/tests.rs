@@ -339,7 +339,12 @@ fn a_facing_that_was_not_recognised_may_be_the_missing_product() {
     let perhaps = Some(WhyNotChecked::NotRecognised);
     assert_eq!(why("oat*3=199 ?Holmara=249"), (0, perhaps), "brand and price fit");
     assert_eq!(why("oat*3=199 ?=249"), (0, perhaps), "the price fits");
-    assert_eq!(why("oat*3=199 ?Holmara=299"), (1, None), "the price is another");
+    assert_eq!(
+        why("oat*3=199 ?Holmara=299"),
+        (0, perhaps),
+        "the price may be wrong"
+    );
+    assert_eq!(why("oat*3=199 ?Holmara=199"), (1, None), "the price is oat's");
     assert_eq!(why("oat*3=199 ?Greniva=249"), (1, None), "the brand is another");
     assert_eq!(why("oat*3=199 ?=?"), (1, None), "nothing fits");
 }

@@ -1,7 +1,5 @@
 //! Facings that were not recognised, and which products they may be. Start with [`Unknown`].
 
-use std::collections::BTreeSet;
-
 use crate::catalogue::Product;
 use crate::price::Price;
 
@@ -23,19 +21,18 @@ pub struct Unknown<'a> {
     /// The products of the other facings that share this facing's price tag. If it has no tag, the products of its left
     /// and right neighbours.
     beside: Vec<&'a str>,
-    /// True if the facing's name is [shared](is_shared).
-    is_shared: bool,
+    /// True if that price is agreed for a product of the facing's brand.
+    has_known_price: bool,
 }
 
 impl<'a> Unknown<'a> {
     /// All such facings that count.
-    pub fn all(scene: &'a Scene<'a>) -> Vec<Unknown<'a>> {
+    pub fn all(scene: &'a Scene<'a>, rules: &Rules<'a>) -> Vec<Unknown<'a>> {
         let is_unknown = |pack: &&Pack| {
             let facing = pack.facing;
             pack.sku.is_none()
                 || scene.is_doubtful(pack)
                 || (facing.tag.is_none() && facing.confidence < SURE)
-                || is_shared(pack, scene)
         };
         let describe = |pack: &'a Pack<'a>| {
             let is_beside = |other: &&Pack| match pack.facing.tag {
@@ -43,12 +40,15 @@ impl<'a> Unknown<'a> {
                 None => other.facing.row == pack.facing.row && other.at.index.abs_diff(pack.at.index) == 1,
             };
             let photo = scene.packs[pack.at.photo as usize].iter();
+            let is_of_brand = |sku| scene.catalogue.product(sku).map(|one| one.brand.as_str()) == pack.brand;
             Unknown {
                 pack,
                 spot: scene.layout.spot(pack.at, pack.facing),
                 price: scene.price(pack),
                 beside: photo.filter(is_beside).filter_map(|other| other.sku).collect(),
-                is_shared: is_shared(pack, scene),
+                has_known_price: scene
+                    .price(pack)
+                    .is_some_and(|price| rules.costing(price).any(is_of_brand)),
             }
         };
         scene.counted().filter(is_unknown).map(describe).collect()
@@ -80,27 +80,13 @@ impl<'a> Unknown<'a> {
         let is_another = self.pack.facing.tag.is_some() && !self.beside.is_empty();
         let price = self.price.and_then(|price| rules.agrees(&product.sku, price));
         if self.pack.sku.is_some() || is_another {
-            return self.is_shared && price != Some(false);
+            return false;
         }
-        self.is_in(spans)
+        (self.is_in(spans) && (self.pack.brand.is_some() || price != Some(false)))
             || match self.pack.brand {
-                Some(_) => price != Some(false),
+                // A price that no product of the brand should have is just wrong, and excludes none.
+                Some(_) => price != Some(false) || !self.has_known_price,
                 None => price == Some(true) && self.pack.category == Some(&product.category),
             }
     }
-}
-
-/// True if the pack's name is uncertain, and packs above other price tags have it too. They are probably different
-/// products of one brand, whose names in the catalogue lack the words that are printed on them.
-fn is_shared(pack: &Pack, scene: &Scene) -> bool {
-    let Some(sku) = pack.sku.filter(|_| pack.facing.confidence < SURE) else {
-        return false;
-    };
-    let same = scene.packs[pack.at.photo as usize]
-        .iter()
-        .filter(|other| other.sku == Some(sku));
-    same.filter_map(|other| other.facing.tag)
-        .collect::<BTreeSet<u32>>()
-        .len()
-        > 1
 }

@@ -36,6 +36,15 @@ pub enum Problem {
     UnknownStore { store: String },
     /// No must-stock list, planogram, price or display is agreed for this store and day.
     NoRules,
+    /// This planogram fits the photos only if its shelves count from the bottom. It was not used.
+    UpsideDown { planogram: String },
+}
+
+impl Warning {
+    pub(super) fn new(problem: Problem, texts: &Texts) -> Warning {
+        let text = (texts.warning)(&problem);
+        Warning { problem, text }
+    }
 }
 
 /// The warnings of a visit, the most important first.
@@ -68,16 +77,15 @@ pub fn warnings(
     } else if rules.are_none() && store.planograms.is_empty() {
         problems.push(Problem::NoRules);
     }
-    let write = |problem| Warning {
-        text: (texts.warning)(&problem),
-        problem,
-    };
-    problems.into_iter().map(write).collect()
+    problems
+        .into_iter()
+        .map(|problem| Warning::new(problem, texts))
+        .collect()
 }
 
 /// True if the catalogue names stores, in its list of stores or in rules, and this one is not among them. A visit needs
 /// no store if all rules are for all stores.
-pub fn is_unknown(store: &str, catalogue: &Catalogue) -> bool {
+fn is_unknown(store: &str, catalogue: &Catalogue) -> bool {
     if catalogue.store(store).is_some() {
         return false;
     }

@@ -208,6 +208,17 @@ fn doubts(report: &Report) -> Vec<String> {
         let products = counted(count, "must-stock product");
         doubts.push(format!("Not checked: {products}. {why}."));
     }
+    let open = report
+        .questions
+        .iter()
+        .filter(|question| question.answer.is_none())
+        .count();
+    if open > 0 {
+        let questions = counted(open as u64, "open question");
+        doubts.push(format!(
+            "Not in the figures: the products of {questions}. `rebound visit answer` takes yes or no."
+        ));
+    }
     for planogram in &report.planograms_not_checked {
         doubts.push(format!(
             "Not checked: planogram {}. {}.",

@@ -4,7 +4,7 @@ use super::ratio;
 use super::store::{DAY, Visited, catalogue};
 use crate::catalogue::{Catalogue, DisplayRule, Period, Scope};
 use crate::report::{Report, WhyNoDisplays};
-use crate::seen::Seen;
+use crate::seen::{Object, Seen};
 use crate::shelf::{Display, Fault, Place};
 use crate::visit::{Outcome, Verdict};
 
@@ -31,6 +31,7 @@ fn visited(catalogue: Catalogue, photos: &[&[&str]]) -> Visited {
     for (photo, brands) in photos.iter().enumerate() {
         visited.visit.photos[photo].outcome = Outcome::Seen(Seen {
             finds_displays: true,
+            objects: vec![Object::default()],
             ..Seen::default()
         });
         visited.shelves[photo].as_mut().unwrap().displays = brands

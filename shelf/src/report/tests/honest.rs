@@ -4,7 +4,8 @@ use super::store::{Visited, catalogue, texts};
 use super::{not_checked, ratio};
 use crate::catalogue::Catalogue;
 use crate::price::Price;
-use crate::report::{Cause, Figures, Problem, Report, WhyNoPrice, WhyNotChecked};
+use crate::report::{Cause, Figures, Overlap, Problem, Report, WhyNoPrice, WhyNotChecked};
+use crate::shelf::Fault;
 
 fn customer() -> Catalogue {
     catalogue().must_stock(&[("nut", 1, 0), ("oat", 1, 0)])
@@ -24,7 +25,7 @@ fn a_photo_with_too_few_recognised_packs_gives_no_shares_gaps_or_score() {
     let report = Visited::new(customer().targets(&targets), &["oat ?*4 _ ?*4"]).report();
     assert_eq!(
         report.warnings[0].text,
-        "Too few packs were recognised on photo 1: 1 of the 9 that were found. \
+        "Too few packs were recognised on photo 1: 9 found, 1 of them with a product or brand. \
          So there are no shares, gaps or score for that shelf."
     );
     assert_eq!((&report.figures, report.shares.len()), (&Figures::default(), 0));
@@ -56,7 +57,9 @@ fn a_visit_on_which_no_pack_was_found_was_still_photographed() {
 
 #[test]
 fn readable_packs_of_competitors_are_no_failure_of_recognition() {
-    let report = Visited::new(customer(), &["oat*2=199 ?*4=99 ?*4=149", "?*4=299"]).report();
+    let report = Visited::new(customer(), &["oat*4=199 ?*2=99 ?*4=149", "?*4=299"])
+        .with_words("OAT")
+        .report();
     assert_eq!(problems(&report), []);
     assert_eq!(texts(&report), ["Put NUT on the shelf: it is missing."]);
 }
@@ -126,7 +129,9 @@ fn without_a_category_a_product_is_missing_only_at_its_empty_place() {
         .products
         .iter_mut()
         .for_each(|product| product.category.clear());
-    let report = Visited::new(plain.clone(), &["oat*3=199"]).report();
+    let report = Visited::new(plain.clone(), &["oat*3=199"])
+        .with_words("OAT")
+        .report();
     assert_eq!(
         (texts(&report).len(), report.not_checked[0].cause),
         (0, Some(Cause::NoCategory))
@@ -136,14 +141,86 @@ fn without_a_category_a_product_is_missing_only_at_its_empty_place() {
 }
 
 #[test]
-fn one_uncertain_name_above_several_tags_may_be_several_products() {
-    let mut visited = Visited::new(customer(), &["oat*2=199 oat*2=199"]);
-    assert_eq!(texts(&visited.report()), ["Put NUT on the shelf: it is missing."]);
-    let facings = &mut visited.shelves[0].as_mut().unwrap().facings;
-    facings.iter_mut().for_each(|facing| facing.confidence = 77);
+fn words_alone_are_trusted_only_if_small_print_reads_well() {
+    let is_poor = |photo| {
+        let report = Visited::new(customer(), &[photo]).with_words("OAT").report();
+        !report.warnings.is_empty()
+    };
+    assert!(
+        is_poor("oat ?Holmara*4 ?Greniva*3 ?"),
+        "as in a shop: large brands, and nothing else"
+    );
+    assert!(is_poor("oat*3"), "three lucky packs");
+    assert!(is_poor("oat=199"), "most of the photo has no word");
+    assert!(!is_poor("oat=199 ?Holmara*4=249"));
+    assert!(!is_poor("oat*4 corn*4 ?"));
+}
+
+#[test]
+fn a_product_whose_name_abbreviates_a_word_on_a_pack_is_not_missing() {
+    let mut catalogue = customer();
+    catalogue.products[1].name = "HOLMARA HZLNT 12X375G".into();
+    let claims = |text| {
+        texts(
+            &Visited::new(catalogue.clone(), &["oat*4=199"])
+                .with_words(text)
+                .report(),
+        )
+        .len()
+    };
+    assert_eq!((claims("Holmara Hazelnut"), claims("Holmara Honey")), (0, 1));
+}
+
+#[test]
+fn a_planogram_that_counts_from_the_bottom_is_not_used() {
+    let catalogue = customer().planned("oat*2 bran\nnut*2 wheat\ncorn*2 rice");
+    let report = Visited::new(catalogue, &["corn*2 rice\nnut*2 wheat\noat*2 bran"]).report();
+    assert_eq!(
+        problems(&report),
+        [Problem::UpsideDown {
+            planogram: "Plan".into()
+        }]
+    );
+    assert_eq!(
+        (texts(&report).len(), report.figures.availability),
+        (0, ratio(2, 2))
+    );
+}
+
+#[test]
+fn planned_products_that_the_catalogue_lacks_do_not_count() {
+    let catalogue = customer().planned("oat*2 nut foreign*7");
+    let report = Visited::new(catalogue, &["oat*2=199 ?*7=99"]).report();
+    assert_eq!(report.figures.planogram_compliance, ratio(2, 3));
+
+    // Nut is the only known product of the second bay, and the packs around its place have another price.
+    let mut catalogue = customer().prices(&[("nut", 249)]).planned("oat*2 nut foreign*7");
+    catalogue.planograms[0].places[1..]
+        .iter_mut()
+        .for_each(|place| place.bay = 2);
+    let report = Visited::new(catalogue, &["oat*2=199 ?*7=99"]).report();
+    assert_eq!(texts(&report), ["Put NUT on the shelf: it is missing."]);
+}
+
+#[test]
+fn a_later_photo_that_joins_the_neighbours_of_a_bad_one_replaces_it() {
+    let mut visited = Visited::new(customer(), &["oat corn", "", "rice wheat", "corn rice"]);
+    visited.shelves[1].as_mut().unwrap().faults = vec![Fault::Blurred];
+    let overlap = |photos| Overlap {
+        photos,
+        merged: true,
+        duplicates: 1,
+    };
+    visited.overlaps = vec![overlap([2, 3])];
     assert_eq!(
         not_checked(&visited.report()),
-        [("nut", WhyNotChecked::NotRecognised)]
+        [("nut", WhyNotChecked::RetakeNeeded)]
+    );
+    visited.overlaps.push(overlap([0, 3]));
+    let report = visited.report();
+    assert_eq!(
+        (texts(&report), report.retakes.len()),
+        (vec!["Put NUT on the shelf: it is missing."], 0)
     );
 }
 

@@ -191,6 +191,9 @@ fn everything() -> Report {
         Problem::NoProducts,
         Problem::UnknownStore { store: "21".into() },
         Problem::NoRules,
+        Problem::UpsideDown {
+            planogram: "Plan".into(),
+        },
     ];
     report.warnings = problems
         .map(|problem| Warning {

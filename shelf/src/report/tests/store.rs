@@ -10,7 +10,7 @@ use crate::geometry::Area;
 use crate::price::Price;
 use crate::read::Index;
 use crate::report::{Basis, Language, Overlap, Report};
-use crate::seen::Seen;
+use crate::seen::{Object, Seen, Word};
 use crate::shelf::{Candidate, Facing, Gap, Shelf, Tag};
 use crate::visit::{Answer, Outcome, Photo, Verdict, Visit};
 
@@ -228,7 +228,7 @@ pub struct Visited {
 }
 
 impl Visited {
-    /// A visit with these photos, all of which were read. No more will come.
+    /// A visit with these photos, all of which a detector has read. No more will come.
     pub fn new(mut catalogue: Catalogue, photos: &[&str]) -> Visited {
         catalogue.products.sort_by(|a, b| a.sku.cmp(&b.sku));
         catalogue
@@ -252,7 +252,11 @@ impl Visited {
             index: Index::new(catalogue),
         };
         for text in photos {
-            visited.add(Outcome::Seen(Seen::default()), Some(shelf(text)));
+            let detected = Seen {
+                objects: vec![Object::default()],
+                ..Seen::default()
+            };
+            visited.add(Outcome::Seen(detected), Some(shelf(text)));
         }
         visited
     }
@@ -269,6 +273,26 @@ impl Visited {
                 ..Seen::default()
             });
         }
+        self
+    }
+
+    /// Makes the photos such that only words were read on them: `text`, on the first pack. Crops them to their packs.
+    pub fn with_words(mut self, text: &str) -> Visited {
+        let word = Word {
+            text: text.into(),
+            confidence: 0.9,
+            corners: [[10, 10], [90, 10], [90, 30], [10, 30]],
+        };
+        for photo in &mut self.visit.photos {
+            photo.outcome = Outcome::Seen(Seen {
+                words: vec![word.clone()],
+                ..Seen::default()
+            });
+        }
+        self.shelves
+            .iter_mut()
+            .flatten()
+            .for_each(|shelf| (shelf.width, shelf.height) = (1000, 300));
         self
     }
 
