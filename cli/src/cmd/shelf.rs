@@ -5,16 +5,18 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Format, Table, time};
+use rebound_console::output::{Align, Format, Table, clean, time};
 use rebound_proto::v1;
 use rebound_shelf::page;
 use rebound_shelf::report::Report;
 use serde::Serialize;
 use serde_json::Value;
 
+mod answer;
+mod images;
 mod print;
 
 /// Pause between two polls of a report that is being watched.
@@ -46,30 +48,8 @@ pub enum VisitCommand {
         #[arg(long, value_name = "VISIT", default_value = "")]
         after: String,
     },
-    /// Record what the rep says about an action in a report
-    Answer {
-        /// The visit's name
-        visit: String,
-        /// The action's id, which the report shows
-        action: String,
-        /// What the rep says
-        #[arg(value_enum)]
-        verdict: Verdict,
-        /// A remark
-        #[arg(long, default_value = "")]
-        note: String,
-    },
-}
-
-/// What a rep says of an action.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Verdict {
-    /// The rep has done it
-    Done,
-    /// It cannot be done in this store
-    NotPossible,
-    /// The report is wrong
-    Wrong,
+    /// Record what the rep says about an action, or answers to a question
+    Answer(answer::AnswerArgs),
 }
 
 /// The subcommands of `rebound webhook`.
@@ -99,7 +79,7 @@ pub async fn report(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure
     loop {
         let reply = client.report(&args.visit, args.revision.unwrap_or(0)).await?;
         if shown.as_ref() != Some(&reply.report) {
-            show(ctx, &args, &reply)?;
+            show(ctx, &args, &reply).await?;
             // Whoever watches must see it now.
             ctx.out.flush()?;
             shown = Some(reply.report);
@@ -115,10 +95,19 @@ fn unreadable(error: serde_json::Error) -> Failure {
     Failure::failed(format!("the report cannot be read: {error}"))
 }
 
-fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> Result<(), Failure> {
+/// The report's page, with all photos and pictures that can be read. Notes name the others.
+async fn page(ctx: &mut Context, mut report: Report) -> String {
+    let (images, problems) = images::load(&ctx.client(), &mut report).await;
+    for problem in problems {
+        ctx.out.note(&clean(&problem));
+    }
+    page::render_with(&report, &images)
+}
+
+async fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> Result<(), Failure> {
     let report = || serde_json::from_slice::<Report>(&reply.report).map_err(unreadable);
     if let Some(file) = &args.page {
-        let page = page::render(&report()?);
+        let page = page(ctx, report()?).await;
         std::fs::write(file, page).map_err(|error| {
             Failure::failed(format!("{} cannot be written: {error}", file.display())).at("--page")
         })?;
@@ -132,7 +121,7 @@ fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> Result
             ctx.out.json(&all)?;
         }
         Format::Html => {
-            let page = page::render(&report()?);
+            let page = page(ctx, report()?).await;
             std::io::stdout().lock().write_all(page.as_bytes())?;
         }
         Format::Table => print::report(&mut ctx.out, &report()?)?,
@@ -146,13 +135,6 @@ struct VisitView {
     live_jobs: u64,
     /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
     report: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct AnswerView {
-    visit: String,
-    action: String,
-    verdict: String,
 }
 
 /// Runs a `rebound visit` command.
@@ -184,44 +166,9 @@ pub async fn visit(ctx: &mut Context, command: VisitCommand) -> Result<Exit, Fai
                 out.table(&mut table)
             })?;
         }
-        VisitCommand::Answer {
-            visit,
-            action,
-            verdict,
-            note,
-        } => {
-            let verdict = match verdict {
-                Verdict::Done => "done",
-                Verdict::NotPossible => "not-possible",
-                Verdict::Wrong => "wrong",
-            };
-            check_action(ctx, &visit, &action).await?;
-            ctx.client().answer(&visit, &action, verdict, &note).await?;
-            let view = AnswerView {
-                visit,
-                action,
-                verdict: verdict.to_owned(),
-            };
-            ctx.out.one(&view, |out, view| {
-                out.line(&format!("{}: {}", view.action, view.verdict))
-            })?;
-        }
+        VisitCommand::Answer(args) => answer::run(ctx, args).await?,
     }
     Ok(Exit::Ok)
-}
-
-/// Fails if the visit's newest report has no action with the id `action`. The user has then probably mistyped the id.
-async fn check_action(ctx: &Context, visit: &str, action: &str) -> Result<(), Failure> {
-    let reply = ctx.client().report(visit, 0).await?;
-    let report: Report = serde_json::from_slice(&reply.report).map_err(unreadable)?;
-    let retakes = report.retakes.iter().map(|retake| &retake.id);
-    let mut ids = report.actions.iter().map(|action| &action.id).chain(retakes);
-    if ids.any(|id| id == action) {
-        return Ok(());
-    }
-    Err(Failure::not_found(format!(
-        "The newest report of visit {visit} has no action {action:?}. `rebound report {visit}` shows the ids."
-    )))
 }
 
 #[derive(Serialize)]

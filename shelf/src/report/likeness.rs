@@ -4,7 +4,7 @@
 //! list is a prior: it decides between candidates that the pictures leave open.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalogue::Catalogue;
 use crate::shelf::{Candidate, Facing, Shelf};
@@ -79,17 +79,14 @@ impl Likeness {
         self.best(sku) >= PRESENT
     }
 
-    /// Where the rep should look for the product first. Equal neighbours are one place.
+    /// Where the rep should look for the product. Equal neighbours of a place come after all other packs.
     pub fn places(&self, sku: &str) -> Vec<Region> {
-        let mut chosen: Vec<&Lookalike> = Vec::new();
-        for pack in self.of(sku).iter().filter(|pack| !pack.is_duplicate) {
-            let is_same =
-                |other: &&Lookalike| other.region.photo == pack.region.photo && other.run == pack.run;
-            if chosen.len() < PLACES_MAX && !chosen.iter().any(is_same) {
-                chosen.push(pack);
-            }
-        }
-        chosen.iter().map(|pack| pack.region).collect()
+        let mut runs = BTreeSet::new();
+        let packs = self.of(sku).iter().filter(|pack| !pack.is_duplicate);
+        let (first, neighbours): (Vec<_>, Vec<_>) =
+            packs.partition(|pack| runs.insert((pack.region.photo, &pack.run)));
+        let packs = first.into_iter().chain(neighbours).take(PLACES_MAX);
+        packs.map(|pack| pack.region).collect()
     }
 
     fn of(&self, sku: &str) -> &[Lookalike] {
