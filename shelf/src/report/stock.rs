@@ -172,7 +172,10 @@ impl<'a> Check<'_, 'a> {
                 if recognition.uses(Method::Pictures) || recognition.uses(Method::Looks) {
                     // A detector misses packs, and leaves their tags alone. So only a gap shows an empty place.
                     let is_empty = has_place && vacant.is_some_and(|vacant| vacant.is_gap);
-                    let is_shown = is_empty || (cover == Cover::Whole && self.is_surely_named(product));
+                    // A pack without a picture gets the name of its lookalike, and may get it surely.
+                    let was_sought = is_compared || !recognition.uses(Method::Pictures);
+                    let is_shown =
+                        is_empty || (was_sought && cover == Cover::Whole && self.is_surely_named(product));
                     match () {
                         () if is_shown && !is_near && !may_be_unknown => Finding::Missing,
                         () if is_compared => Finding::Question,

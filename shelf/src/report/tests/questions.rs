@@ -167,7 +167,7 @@ fn a_product_without_a_picture_or_from_another_shelf_is_not_asked_about() {
         .must_stock(&[("mint", 1, 0), ("nut", 1, 0), ("oat", 1, 0)])
         .pictured();
     catalogue.products[1].pictures.clear();
-    let report = Visited::new(catalogue, &["oat*3 ?*3"]).with_gallery().report();
+    let report = Visited::new(catalogue, &["oat*3"]).with_gallery().report();
     assert_eq!(
         not_checked(&report),
         [
