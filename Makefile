@@ -34,7 +34,7 @@ SHELF_PICTURES ?= ../shared/data/shelves/crisps/packshots
 # if you have one.
 DATA ?= ../shared/data
 FINDER_STEPS ?= 2000
-DESCRIBER_STEPS ?= 1200
+DESCRIBER_STEPS ?= 1100
 TRAIN_PYTHON ?=
 
 # Cargo builds with the release profile, and with exactly the versions in Cargo.lock.

@@ -19,18 +19,13 @@ SUMMARY = 192
 REACH = 2
 FAMILIES = 12
 FLAVOURS = 3
-# A summary must also differ from so many of earlier steps, as it must from those of a large catalogue.
-RECENT = 720
 
 
 class Describer(nn.Module):
     """Gives a picture a summary for a quick search, and patches with weights for a close comparison."""
 
-    recent: Tensor
-
     def __init__(self) -> None:
         super().__init__()
-        self.register_buffer("recent", torch.zeros(RECENT, SUMMARY))
         self.backbone = Backbone(10)
         # Deep layers forget colours, which often are all that tells flavours apart. So they are added again.
         self.colours = nn.Sequential(nn.AvgPool2d(4), convolution(3, 32, 1), convolution(32, 32, 1), nn.AvgPool2d(4))
@@ -66,9 +61,7 @@ class Describer(nn.Module):
             each.chunk(2) for each in self(torch.from_numpy(pictures).permute(0, 3, 1, 2).float())
         )
         close = likeness(patches[0], weights[0], patches[1], weights[1]) * self.sharpness[0].exp()
-        pictured = torch.cat([summaries[1], self.recent])
-        self.recent = pictured[:RECENT].detach()
-        quick = summaries[0] @ pictured.T * self.sharpness[1].exp()
+        quick = summaries[0] @ summaries[1].T * self.sharpness[1].exp()
         return contrast(close) + 0.5 * contrast(quick)
 
 
@@ -94,6 +87,6 @@ def contrast(logits: Tensor) -> Tensor:
     comparable between packs, so that one threshold can refuse the packs that match nothing.
     """
     true = logits.diagonal()
-    false = logits - torch.eye(*logits.shape) * 1e4
+    false = logits - torch.eye(len(logits)) * 1e4
     anywhere = false.logsumexp((0, 1)) - np.log(len(logits))
     return (functional.softplus(false.logsumexp(1) - true).mean() + functional.softplus(anywhere - true).mean()) / 2

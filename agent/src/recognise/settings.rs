@@ -133,6 +133,8 @@ pub struct ShelfSettings {
     pub min_confidence: [f32; 3],
     /// At this likeness of a pack and a picture, "this product" and "none of them" are equally likely.
     pub even_likeness: f32,
+    /// How alike a pack usually is to the 5th to 16th best pictures. `even_likeness` holds for such a pack.
+    pub rival_likeness: f32,
     /// Each step of this size in likeness multiplies a product's odds by e.
     pub likeness_step: f32,
     /// Two packs on one photo look the same from this likeness on.
@@ -154,6 +156,7 @@ impl ShelfSettings {
             fraction(file, "shelf.min_confidence", least, 1.0)?;
         }
         fraction(file, "shelf.even_likeness", self.even_likeness, 1.0)?;
+        fraction(file, "shelf.rival_likeness", self.rival_likeness, 1.0)?;
         fraction(file, "shelf.same_likeness", self.same_likeness, 1.0)?;
         if !(0.005..=1.0).contains(&self.likeness_step) {
             let problem = format!("{} is out of range", self.likeness_step);

@@ -18,7 +18,14 @@ const MIN_SCORE: f64 = 0.002;
 /// question to the rep needs a place to point to.
 const HINTS: usize = 2;
 /// A crop of a shelf photo shares light and blur with all packs on shelves, so it must be more alike than a pack shot.
-const CROP_HANDICAP: f32 = 0.03;
+const CROP_HANDICAP: f32 = 0.04;
+/// The ranks, from 0, of the pictures that are surely of other products: the first few may be the right one and its
+/// flavours.
+const RIVALS: std::ops::Range<usize> = 4..16;
+/// If these are more or less alike than usual, the likeness that a product needs follows by this share.
+const RIVAL_WEIGHT: f32 = 0.7;
+/// In a gallery with fewer pictures the rivals count less: they are unlike the pack only because there are so few.
+const TRUSTED_PICTURES: f32 = 60.0;
 /// The natural logarithms of the aspect ratios of a pack and its picture usually differ by about this much.
 const ASPECT_SPREAD: f32 = 0.3;
 
@@ -50,17 +57,32 @@ impl Catalogue {
 
     /// The products that the pack may be, the likeliest first.
     pub fn candidates(&self, pack: &Descriptor, settings: &ShelfSettings) -> Vec<Candidate> {
-        // The log odds of each product against "none of these". A product counts with its best picture.
-        let mut products: BTreeMap<&str, f64> = BTreeMap::new();
+        let mut compared = Vec::new();
         for at in pack.nearest(&self.descriptors, SHORTLIST) {
             let (picture, (sku, kind)) = (&self.descriptors[at], &self.pictures[at]);
-            let even = match kind {
-                PictureKind::PackShot => settings.even_likeness,
-                PictureKind::Crop => settings.even_likeness + CROP_HANDICAP,
+            let handicap = if *kind == PictureKind::Crop {
+                CROP_HANDICAP
+            } else {
+                0.0
             };
-            let odds = (pack.likeness(picture) - even) / settings.likeness_step - misfit(pack, picture);
+            compared.push((
+                pack.likeness(picture) - handicap,
+                misfit(pack, picture),
+                sku.as_str(),
+            ));
+        }
+        compared.sort_by(|a, b| b.0.total_cmp(&a.0));
+        // A blurred or dark pack is less like every picture, its own too. The pictures behind the best few show by how
+        // much, if there are enough of them.
+        let rivals = compared.iter().skip(RIVALS.start).take(RIVALS.len());
+        let excess = rivals.map(|rival| rival.0 - settings.rival_likeness).sum::<f32>() / RIVALS.len() as f32;
+        let trust = (self.descriptors.len() as f32 / TRUSTED_PICTURES).min(1.0);
+        let even = settings.even_likeness + RIVAL_WEIGHT * trust * excess;
+        // The log odds of each product against "none of these". A product counts with its best picture.
+        let mut products: BTreeMap<&str, f64> = BTreeMap::new();
+        for (likeness, misfit, sku) in compared {
             let best = products.entry(sku).or_insert(f64::MIN);
-            *best = best.max(odds.into());
+            *best = best.max(((likeness - even) / settings.likeness_step - misfit).into());
         }
         let total = 1.0 + products.values().map(|odds| odds.exp()).sum::<f64>();
         let mut products: Vec<(&str, f64)> = products.into_iter().collect();
@@ -84,6 +106,7 @@ fn misfit(pack: &Descriptor, picture: &Descriptor) -> f32 {
     ((pack.aspect / picture.aspect).ln() / ASPECT_SPREAD)
         .powi(2)
         .ln_1p()
+        / 2.0
 }
 
 #[cfg(test)]
@@ -96,6 +119,7 @@ mod tests {
         side: 900,
         min_confidence: [0.5; 3],
         even_likeness: 0.6,
+        rival_likeness: 0.5,
         likeness_step: 0.02,
         same_likeness: 0.8,
         pack_letters: 0,
@@ -134,10 +158,22 @@ mod tests {
     }
 
     #[test]
+    fn a_fair_match_counts_less_among_many_rivals_that_are_nearly_as_good() {
+        // The pack shares five rows of eight with the milk, and four or none with each rival.
+        let sharing = |rows: usize| pack(move |cell| if cell < rows * 8 { cell } else { cell + 32 });
+        let milk = |rows: usize| {
+            let mut pictures = vec![("rival", sharing(rows)); 60];
+            pictures.push(("milk", sharing(5)));
+            scores(&pack(|cell| cell), &pictures)[0].1
+        };
+        assert!(milk(0) > 0.99 && milk(4) < 0.9, "{} {}", milk(0), milk(4));
+    }
+
+    #[test]
     fn the_shape_decides_between_two_sizes_of_one_design() {
         let mut wide = pack(|cell| cell);
         wide.aspect *= 2.0;
         let found = scores(&wide, &[("single", pack(|cell| cell)), ("twin", wide.clone())]);
-        assert!(found[0].0 == "twin" && found[0].1 > 0.75, "{found:?}");
+        assert!(found[0].0 == "twin" && found[0].1 > 0.7, "{found:?}");
     }
 }
