@@ -5,15 +5,24 @@ use super::descriptor::Descriptor;
 /// A pack is compared closely with this many first packs of groups.
 const SHORTLIST: usize = 4;
 
-/// The number of each pack's group; `None` if it looks like no other pack.
+/// The number of each pack's group; `None` if it looks like no other pack. `products` has the product of each pack that
+/// its picture has settled. Two flavours can be very alike, so such packs never join a group of another product.
 ///
 /// A pack joins the group whose first pack it is most alike, with a likeness of `same` at least. It is not compared with
 /// later members: a chain of small steps would join different flavours. So pass the surest packs first.
-pub fn of(packs: &[Descriptor], same: f32) -> Vec<Option<u32>> {
-    let (mut firsts, mut sizes): (Vec<Descriptor>, Vec<u32>) = (Vec::new(), Vec::new());
+pub fn of(packs: &[Descriptor], products: &[Option<&str>], same: f32) -> Vec<Option<u32>> {
+    let mut firsts: Vec<Descriptor> = Vec::new();
+    // For each group, its size and its product.
+    let mut known: Vec<(u32, Option<&str>)> = Vec::new();
     let mut groups = Vec::with_capacity(packs.len());
-    for pack in packs {
-        let near = pack.nearest(&firsts, SHORTLIST).into_iter();
+    for (pack, product) in packs.iter().zip(products) {
+        let fits = |group: &usize| {
+            known[*group]
+                .1
+                .zip(*product)
+                .is_none_or(|(theirs, ours)| theirs == ours)
+        };
+        let near = pack.nearest(&firsts, SHORTLIST).into_iter().filter(fits);
         let alike = near.map(|group| (pack.likeness(&firsts[group]), group));
         let best = alike
             .filter(|(likeness, _)| *likeness >= same)
@@ -21,14 +30,14 @@ pub fn of(packs: &[Descriptor], same: f32) -> Vec<Option<u32>> {
         let group = best.map_or(firsts.len(), |(_, group)| group);
         if group == firsts.len() {
             firsts.push(pack.clone());
-            sizes.push(0);
+            known.push((0, None));
         }
-        sizes[group] += 1;
+        known[group] = (known[group].0 + 1, known[group].1.or(*product));
         groups.push(group);
     }
     groups
         .into_iter()
-        .map(|group| (sizes[group] > 1).then_some(group as u32))
+        .map(|group| (known[group].0 > 1).then_some(group as u32))
         .collect()
 }
 
@@ -41,6 +50,13 @@ mod tests {
     fn small_steps_do_not_chain_into_one_group() {
         // Each pack differs from the one before in one more row of eight.
         let packs = [0, 8, 16].map(|changed| pack(|cell| if cell < changed { 63 } else { cell }));
-        assert_eq!(of(&packs, 0.85), [Some(0), Some(0), None]);
+        assert_eq!(of(&packs, &[None; 3], 0.85), [Some(0), Some(0), None]);
+    }
+
+    #[test]
+    fn packs_that_are_surely_different_products_stay_apart() {
+        let packs = vec![pack(|cell| cell); 4];
+        let products = [None, Some("mild"), Some("hot"), Some("hot")];
+        assert_eq!(of(&packs, &products, 0.85), [Some(0), Some(0), Some(1), Some(1)]);
     }
 }

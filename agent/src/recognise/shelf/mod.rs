@@ -25,7 +25,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Recogniser;
-use super::found::{Object, fit};
+use super::found::{Candidate, Object, fit};
 use super::frame::Failure;
 use super::gallery::{Gallery, PictureKind};
 use super::manifest::{DetectorSettings, Manifest, ReaderSettings};
@@ -37,7 +37,7 @@ use catalogue::Catalogue;
 use describer::Describer;
 use finder::{Class, Finder};
 
-/// The words on a pack are not read if its best candidate has at least this score.
+/// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
 const SETTLED: f64 = 0.9;
 
 /// Room for the gallery's digest in a result, in bytes.
@@ -109,27 +109,36 @@ impl Shelf {
         let descriptors = descriptors.collect::<Result<Vec<_>, _>>()?;
         done(Stage::Describe);
 
-        let mut objects: Vec<Object> = of(Class::Pack).map(|pack| pack.object()).collect();
-        let groups = groups::of(&descriptors, self.settings.same_likeness);
-        for ((object, descriptor), group) in objects.iter_mut().zip(&descriptors).zip(groups) {
-            object.group = group;
-            if let Some((_, catalogue)) = &self.gallery {
-                object.candidates = catalogue.candidates(descriptor, &self.settings);
-            }
-        }
+        let candidates = |pack| match &self.gallery {
+            Some((_, catalogue)) => catalogue.candidates(pack, &self.settings),
+            None => Vec::new(),
+        };
+        let candidates: Vec<Vec<Candidate>> = descriptors.iter().map(candidates).collect();
+        let products: Vec<Option<&str>> = candidates.iter().map(|pack| settled(pack)).collect();
+        let groups = groups::of(&descriptors, &products, self.settings.same_likeness);
         done(Stage::Match);
 
         let mut words = words::on_tags(&mut self.text, photo, &tags)?;
         done(Stage::ReadTags);
 
-        let is_settled = |pack: &Object| pack.candidates.first().is_some_and(|best| best.score >= SETTLED);
-        let settled = packs.iter().zip(&objects).filter(|(_, pack)| is_settled(pack));
-        let skipped: Vec<Area> = settled.map(|(area, _)| *area).chain(tags).collect();
+        let named = packs
+            .iter()
+            .zip(&products)
+            .filter(|(_, product)| product.is_some());
+        let skipped: Vec<Area> = named.map(|(area, _)| *area).chain(tags).collect();
         // Without pictures, words are all that names a pack. Then they are worth any time.
         let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
         words.extend(words::elsewhere(&mut self.text, photo, &skipped, budget)?);
         done(Stage::ReadPacks);
 
+        let described = of(Class::Pack).zip(candidates).zip(groups);
+        let mut objects: Vec<Object> = described
+            .map(|((pack, candidates), group)| Object {
+                candidates,
+                group,
+                ..pack.object()
+            })
+            .collect();
         objects.extend(of(Class::Tag).chain(of(Class::Gap)).map(|each| each.object()));
         let dropped = fit(&mut words, &mut objects, max_bytes.saturating_sub(DIGEST_BYTES));
         let mut result = json!({
@@ -140,6 +149,12 @@ impl Shelf {
         }
         Ok(result)
     }
+}
+
+/// The product of a pack, if its picture leaves little doubt.
+fn settled(candidates: &[Candidate]) -> Option<&str> {
+    let best = candidates.first().filter(|best| best.score >= SETTLED);
+    best.map(|best| best.sku.as_str())
 }
 
 impl Recogniser for Shelf {
