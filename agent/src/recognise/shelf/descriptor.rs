@@ -160,7 +160,7 @@ pub(super) mod tests {
         // Each vector spreads over four numbers, because one alone would not fit into a byte.
         let unit = |len: usize, which: usize| {
             let sign = move |at: usize| {
-                if (at & which % 4).count_ones() % 2 == 0 {
+                if (at & (which % 4)).count_ones().is_multiple_of(2) {
                     0.5
                 } else {
                     -0.5
