@@ -184,7 +184,8 @@ class Compartment:
             self.body(product, box, depth, thickness, light)
             left, top, right, bottom = self.seen(box, depth)
             face, mask = packs.handled(product, dice) if depth < 12 * shop.cm else (product.face, product.mask)
-            face, mask = resized(face, right - left, bottom - top), (resized(mask, right - left, bottom - top) > 127).view(np.uint8)
+            face = resized(face, right - left, bottom - top)
+            mask = (resized(mask, right - left, bottom - top) > 127).view(np.uint8)
             lean = dice.gauss(0, shop.mess * (5 if product.form in packs.SOFT else 0.7))
             if abs(lean) > 1:
                 turn = cv2.getRotationMatrix2D((face.shape[1] / 2, face.shape[0] / 2), lean, 1 - abs(lean) / 200)

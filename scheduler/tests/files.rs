@@ -135,12 +135,16 @@ fn a_file_for_which_only_one_server_has_room_is_not_confirmed() {
             to: 1,
             ..Default::default()
         };
-        cluster
-            .operator(cluster.leader().await)
-            .await
-            .transfer_leader(transfer)
-            .await
-            .unwrap();
+        // A new leader refuses until it has recorded the members and has heard from server 1.
+        within("the transfer", async {
+            loop {
+                let mut leader = cluster.operator(cluster.leader().await).await;
+                if leader.transfer_leader(transfer).await.is_ok() {
+                    break;
+                }
+            }
+        })
+        .await;
         until("server 1 to lead", || cluster.standing(0).status.ready).await;
         let (small, large) = (vec![1; 1_000], vec![2; 2 << 20]);
         put(&cluster, "default", &small).await.unwrap();

@@ -65,7 +65,7 @@ const MAY_NAME: [(&str, &str); 26] = [
     ),
     (
         "rebound",
-        "client console core dev ec2 pictures pricer proto scheduler shelf text",
+        "aws client console core dev ec2 pictures pricer proto scheduler shelf text",
     ),
     ("rebound-tests", "core pricer proto scheduler sim world"),
 ];

@@ -172,7 +172,15 @@ fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
         language: Language::default(),
         revision: 1,
     };
-    Report::of(&visit, basis)
+    let mut report = Report::of(&visit, basis);
+    // Without products no pack is recognised, so the report withholds its gaps. They can still be scored.
+    if index.catalogue().products.is_empty() {
+        let (shelves, _) = rebound_shelf::read::visit(&visit, &[&visit.photos[0]], index);
+        for (photo, shelf) in report.shelves.iter_mut().zip(shelves) {
+            photo.shelf = shelf;
+        }
+    }
+    report
 }
 
 /// Reads a customer's files, as `rebound catalogue import` does.

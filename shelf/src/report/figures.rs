@@ -31,8 +31,9 @@ impl Figures {
         scene: &Scene,
     ) -> Figures {
         let checked = stock.seen + stock.missing;
+        // Nearly all absent products are among the open questions, so a score without them would flatter the store.
+        let is_settled = stock.open.is_empty() && stock.unrecognised() <= checked;
         // The few products that could be checked do not stand for a list of which most could not.
-        let is_settled = stock.unrecognised() + stock.open.len() as u32 <= checked;
         let checked = if stock.unrecognised() <= checked {
             checked
         } else {

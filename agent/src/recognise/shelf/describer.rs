@@ -70,7 +70,7 @@ pub fn without_border(picture: &RgbImage) -> Area {
     }
     // A line with only a speck in it still belongs to the border.
     let span = |counts: &[u32]| {
-        let least = counts.iter().max()? / 50;
+        let least = (counts.iter().max()? / 50).max(1);
         let is_pack = |count: &u32| *count > least;
         Some((
             counts.iter().position(is_pack)? as f32,
@@ -105,8 +105,7 @@ mod tests {
         for background in [[255; 3], [236; 3], [0; 3]] {
             let mut picture = shot(background);
             picture[(0, 0)] = Rgb([0, 0, 255]);
-            assert_eq!(without_border(&picture).0[1..], [10.0, 70.0, 90.0]);
-            assert_eq!(without_border(&shot(background)), Area([30.0, 10.0, 70.0, 90.0]));
+            assert_eq!(without_border(&picture), Area([30.0, 10.0, 70.0, 90.0]));
         }
     }
 

@@ -171,6 +171,22 @@ fn lists_have_the_photos_products_and_three_that_are_surely_absent() {
 }
 
 #[test]
+fn gaps_are_scored_without_a_catalogue() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let gap = json!({"class": "gap", "confidence": 0.9, "box": place(1)});
+    let set = set(
+        folder.path(),
+        json!({"width": 2000, "height": 1000, "objects": [{"class": "gap", "box": place(1)}]}),
+    );
+    let pack = |at| json!({"class": "product", "confidence": 0.9, "box": place(at)});
+    let objects = [pack(0), gap, pack(2), pack(3), pack(4), pack(5), pack(6)];
+    let line = json!({"photo": "a b.png", "result": {"kind": "objects", "objects": objects}});
+    let results = recorded(&set, &line.to_string()).expect("is read");
+    let score = set.score(Catalogue::default(), &results, 1).expect("scores");
+    assert_eq!(score.gaps.and_then(|gaps| gaps.recall), Some(1.0));
+}
+
+#[test]
 fn a_failed_photo_finds_nothing_and_bad_files_are_named() {
     let folder = tempfile::tempdir().expect("a folder");
     let set = set(

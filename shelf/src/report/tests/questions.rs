@@ -99,9 +99,11 @@ fn answers_settle_the_report_and_can_be_changed() {
     let mut visited = Visited::pictured(customer(), &["oat*3=199 ~corn:70~nut:6=249 ?"]);
     let places = visited.report().questions[0].places.clone();
     let name = |report: &Report| report.shelves[0].shelf.as_ref().unwrap().facings[3].sku.clone();
+    assert_eq!(visited.report().figures.perfect_store, None);
 
     answer(&mut visited, Verdict::Yes, Some(1));
     let report = visited.report();
+    assert!(report.figures.perfect_store.is_some());
     assert_eq!(name(&report).as_deref(), Some("nut"));
     assert_eq!(
         (report.figures.availability, texts(&report).len()),
