@@ -88,7 +88,7 @@ build: setup ## All programs: the demo's, and those for planning, benchmarks and
 	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins
 
 .PHONY: demo
-demo: setup ## Photos through three servers and two workers, the leader and a worker killed midway; about 11 minutes once, then one
+demo: setup ## Photos through three servers and two workers, the leader and a worker killed midway; about 11 minutes once, then two
 	@echo "demo: compiles rebound and rebound-agent (about 10 minutes the first time, 11 more where RocksDB must be compiled too),"
 	@echo "      then rebound dev $(DEMO_FLAGS): a burst of shelf photos; the leader and a worker are killed on the way."
 	@$(ENV) cargo build $(CARGO_FLAGS) $(DEMO) --bins
