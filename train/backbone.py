@@ -9,7 +9,7 @@ from torch.nn import functional
 from material import ROOT
 
 WEIGHTS = ROOT / "agent/recognisers/grocery81/grocery81_lite0.onnx"
-# So many blocks at the start never change. They took photos to learn, and drawings would only make them worse.
+# Number of blocks at the start that training leaves unchanged. They learnt from photos, and drawings could spoil them.
 FROZEN = 3
 
 

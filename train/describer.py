@@ -15,7 +15,7 @@ SIDE = views.SIDE
 GRID = 8
 PATCH = 64
 SUMMARY = 192
-# A patch is compared with those of the other picture that are at most so many cells away.
+# Greatest distance, in cells, between a patch and its match in the other picture.
 REACH = 2
 FAMILIES = 12
 FLAVOURS = 3

@@ -23,7 +23,7 @@ CLASSES = 3
 # The side of a training crop in pixels, and the crops of one step.
 CROP = 320
 BATCH = 6
-# A new shelf is drawn every so many steps. Crops come from the newest shelves.
+# Training draws a new shelf every STEPS_FOR_SHELF steps, and takes its crops from the newest SHELVES.
 STEPS_FOR_SHELF = 2
 SHELVES = 96
 

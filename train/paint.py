@@ -90,7 +90,7 @@ def blob(dice: random.Random) -> Pixels:
 
 
 def clouds(dice: random.Random, width: int, height: int, columns: int, rows: int) -> NDArray[np.float32]:
-    """Smooth noise around 0, mostly between -1 and 1, with so many columns and rows of bumps."""
+    """Smooth noise around 0, mostly between -1 and 1, with `columns` by `rows` bumps."""
     coarse = np.random.default_rng(dice.getrandbits(32)).normal(0, 0.5, (rows, columns)).astype(np.float32)
     return np.asarray(cv2.resize(coarse, (width, height), interpolation=cv2.INTER_CUBIC))
 

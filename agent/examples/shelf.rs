@@ -19,7 +19,8 @@ use serde_json::json;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-/// So many copies of pictures are described at most. A larger gallery repeats their descriptors, which costs the same to search.
+/// Maximum number of copies that the benchmark describes. A larger gallery repeats their descriptors, which costs the
+/// same to search.
 const COPIES_MAX: usize = 300;
 
 fn main() -> Outcome<()> {

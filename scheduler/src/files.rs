@@ -259,7 +259,7 @@ impl Files {
         Err(FileError::Missing(name.digest))
     }
 
-    /// Fails if so many holders gave no answer that they could have all copies of a stored file.
+    /// Fails if [`Self::copies_needed`] or more holders gave no answer: they could have all copies of a stored file.
     fn heard_enough(&self, mut errors: Vec<FileError>) -> Result<(), FileError> {
         if errors.len() < self.copies_needed() {
             Ok(())

@@ -139,7 +139,7 @@ pub struct ShelfSettings {
     pub likeness_step: f32,
     /// Two packs on one photo look the same from this likeness on.
     pub same_likeness: f32,
-    /// About so many letters are read outside price tags on one photo, if the environment has pictures.
+    /// Roughly the most letters to read outside price tags on one photo, if the environment has pictures.
     pub pack_letters: u32,
 }
 

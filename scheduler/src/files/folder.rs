@@ -266,7 +266,7 @@ async fn blocking<T: Send + 'static>(
         .map_err(io::Error::other)??)
 }
 
-/// Fails unless the disk with this path has so many bytes free.
+/// Fails unless the disk with this path has at least `bytes` free.
 fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
     if free_bytes(path)? < bytes {
         let mib = bytes >> 20;

@@ -8,13 +8,13 @@ use crate::recognise::frame::Failure;
 use crate::recognise::gallery::{Gallery, PictureKind};
 use crate::recognise::settings::ShelfSettings;
 
-/// A pack is compared closely with so many pictures, which a quick search has chosen.
+/// Number of pictures that the quick search picks for a close comparison with a pack.
 const SHORTLIST: usize = 96;
 /// Maximum number of candidates for a pack.
 const CANDIDATES: usize = 5;
 /// Candidates with a lower score are left out.
 const MIN_SCORE: f64 = 0.002;
-/// A pack that matches nothing keeps so many candidates, however unlikely. It may be a new design of one of them, and a
+/// Number of candidates, however unlikely, that a pack keeps if it matches nothing. It may be a new design, and a
 /// question to the rep needs a place to point to.
 const HINTS: usize = 2;
 /// A crop of a shelf photo shares light and blur with all packs on shelves, so it must be more alike than a pack shot.

@@ -6,7 +6,7 @@ const CELLS: usize = GRID * GRID;
 /// Numbers in a patch and in a summary.
 const PATCH: usize = 64;
 const SUMMARY: usize = 192;
-/// A patch is compared with those of the other picture that are at most so many cells away.
+/// Greatest distance, in cells, between a patch and its match in the other picture.
 const REACH: usize = 2;
 /// The model's vectors have length 1. Their numbers are stored as bytes, times this.
 const SCALE: f32 = 200.0;

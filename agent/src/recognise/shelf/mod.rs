@@ -21,7 +21,6 @@ mod words;
 
 use image::RgbImage;
 use ort::environment::Environment;
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Recogniser;
@@ -54,8 +53,7 @@ pub struct Shelf {
 }
 
 /// The stage that has just ended, as [`Shelf::recognise_by_stage`] reports it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug)]
 pub enum Stage {
     /// Packs, tags and gaps have boxes.
     Find,

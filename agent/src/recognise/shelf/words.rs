@@ -22,7 +22,7 @@ const SPACE: u32 = 8;
 const MARGIN: f32 = 0.08;
 /// Maximum number of tags that are read on one photo. The surest come first.
 const MAX_TAGS: usize = 120;
-/// So many lines of each tag are read, the tallest first. The price is among them.
+/// Maximum number of lines to read on each tag, the tallest first. The price is among them.
 const LINES_OF_TAG: usize = 3;
 /// Nobody can read a line that is lower than this, in pixels of the photo.
 const MIN_LINE_HEIGHT: f32 = 7.0;
