@@ -55,9 +55,11 @@ pub const JOB_MINUTES: u16 = 7;
 /// machine ([`Sighting`](crate::state::Sighting)). Also, if the cluster fails to start a stopped machine for an
 /// environment, that environment stops paying for the machine.
 pub const STARTS: u16 = 7;
+/// From this version on, each visit to a store has a record ([`crate::state::visits`]).
+pub const VISITS: u16 = 8;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
-pub const NEXT: u16 = 8;
+pub const NEXT: u16 = 9;
 
 /// The range of versions that a build knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
