@@ -1238,6 +1238,9 @@ pub struct ListRequest {
     /// Return only jobs in one of these states; empty: any state.
     #[prost(enumeration = "JobState", repeated, tag = "6")]
     pub states: ::prost::alloc::vec::Vec<i32>,
+    /// For admins: list the jobs of all environments, not only those of the caller's. Older servers ignore it.
+    #[prost(bool, tag = "7")]
+    pub all_environments: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListReply {
@@ -7142,6 +7145,33 @@ pub mod fleet_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WhoAmIRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+}
+/// The caller, as the server sees it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WhoAmIReply {
+    /// The name under which the audit log records the caller's changes.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// reader | submitter | operator | admin
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    /// The environment in which the caller's calls act.
+    #[prost(string, tag = "3")]
+    pub environment: ::prost::alloc::string::String,
+    /// How the caller has proved who it is: certificate | token | none. With `none`, the server asks for no proof.
+    #[prost(string, tag = "4")]
+    pub login: ::prost::alloc::string::String,
+    /// When the certificate or the token expires; 0 without one.
+    #[prost(uint64, tag = "5")]
+    pub expires_us: u64,
+    /// The cluster's id.
+    #[prost(string, tag = "6")]
+    pub cluster: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
@@ -7623,6 +7653,25 @@ pub mod access_client {
                 .insert(GrpcMethod::new("rebound.v1.Access", "KeepAudit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says who the caller is. Any server answers, also without a leader.
+        pub async fn who_am_i(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WhoAmIRequest>,
+        ) -> std::result::Result<tonic::Response<super::WhoAmIReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/rebound.v1.Access/WhoAmI");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Access", "WhoAmI"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7675,6 +7724,11 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::KeepAuditRequest>,
         ) -> std::result::Result<tonic::Response<super::KeepAuditReply>, tonic::Status>;
+        /// Says who the caller is. Any server answers, also without a leader.
+        async fn who_am_i(
+            &self,
+            request: tonic::Request<super::WhoAmIRequest>,
+        ) -> std::result::Result<tonic::Response<super::WhoAmIReply>, tonic::Status>;
     }
     /// Who may connect: users, secrets and certificates. Also the audit log.
     #[derive(Debug)]
@@ -8039,6 +8093,49 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = KeepAuditSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/WhoAmI" => {
+                    #[allow(non_camel_case_types)]
+                    struct WhoAmISvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::WhoAmIRequest>
+                    for WhoAmISvc<T> {
+                        type Response = super::WhoAmIReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WhoAmIRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::who_am_i(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WhoAmISvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

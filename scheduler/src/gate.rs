@@ -57,6 +57,7 @@ pub const RULES: &[(&str, Rule)] = &[
     ("/rebound.v1.Operator/Environments", READ),
     ("/rebound.v1.Fleet/Costs", READ),
     ("/rebound.v1.Access/Enrol", Rule::Anyone),
+    ("/rebound.v1.Access/WhoAmI", READ),
     ("/rebound.v1.Access/Holders", Rule::Cluster),
     ("/rebound.v1.Access/SetUser", Rule::Cluster),
     ("/rebound.v1.Access/RevokeUser", Rule::Cluster),

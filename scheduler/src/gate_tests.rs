@@ -87,6 +87,7 @@ fn each_rule_takes_whom_it_names_and_nobody_else() {
 #[test]
 fn each_role_has_its_calls() {
     let readers = [
+        "Access/WhoAmI",
         "Files/Galleries",
         "Files/Get",
         "Files/Missing",

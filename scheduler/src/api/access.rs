@@ -147,6 +147,10 @@ impl Api {
 
 #[tonic::async_trait]
 impl Access for Api {
+    async fn who_am_i(&self, _: Request<v1::WhoAmIRequest>) -> Answers<v1::WhoAmIReply> {
+        Err(Status::unimplemented("this server has no such call"))
+    }
+
     async fn enrol(&self, request: Request<v1::EnrolRequest>) -> Answers<v1::EnrolReply> {
         let from = From::of(&request);
         let enrolled = self.enrolled(&from, request).await;
