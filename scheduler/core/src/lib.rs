@@ -22,6 +22,7 @@ pub mod command;
 pub mod event;
 pub mod leader;
 pub mod limits;
+mod money;
 pub mod plan;
 pub mod policy;
 pub mod records;

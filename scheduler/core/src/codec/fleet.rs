@@ -15,7 +15,7 @@ use crate::state::fleet::control::Brake;
 use crate::state::fleet::launches::{Launch, Outcome};
 use crate::state::fleet::machines::{EndWhy, Machine, Spare};
 use crate::state::fleet::profile::QuarterRecord;
-use crate::types::{InstanceId, LaunchId, Pool, SECOND};
+use crate::types::{InstanceId, LaunchId, MicroUsd, Pool, SECOND};
 
 /// The protobuf message with the load of each quarter hour of the week, in photos per hour: what past weeks needed, and
 /// the forecast from them.
@@ -57,7 +57,7 @@ pub fn ahead_words(ahead: &Ahead) -> String {
             format!("{hot} machines that run and {stopped} that are stopped are kept for a burst")
         }
         Ahead::Cheaper { machine, extra } => {
-            let extra = usd(*extra);
+            let extra = MicroUsd(*extra).text();
             format!("{machine} has cost {extra} USD more than one here would have, and is replaced")
         }
         Ahead::Smaller {
@@ -65,7 +65,7 @@ pub fn ahead_words(ahead: &Ahead) -> String {
             photos,
             extra,
         } => {
-            let extra = usd(*extra);
+            let extra = MicroUsd(*extra).text();
             format!(
                 "{machine} is too large for {photos} photos a minute: it has cost {extra} USD more than this would have, and is replaced"
             )
@@ -157,13 +157,6 @@ pub fn lacking_words(why: Lacking) -> String {
     }
 }
 
-/// Formats millionths of USD as USD.
-pub fn usd(micros: u64) -> String {
-    let text = format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
-    let short = text.trim_end_matches('0');
-    short.trim_end_matches('.').to_owned()
-}
-
 /// Describes in words why a brake has stopped all launches.
 pub fn brake_words(brake: &Brake) -> String {
     match brake {
@@ -173,13 +166,13 @@ pub fn brake_words(brake: &Brake) -> String {
         Brake::Launches { count } => format!("{count} launches within an hour"),
         Brake::PhotoCost { lately, before } => format!(
             "a thousand photos cost {} USD in these two hours, and {} in the week before",
-            usd(*lately),
-            usd(*before)
+            MicroUsd(*lately).text(),
+            MicroUsd(*before).text()
         ),
         Brake::Bill { ledger, billed } => format!(
             "the cloud's bill says {} USD and the cluster's own books {}",
-            usd(*billed),
-            usd(*ledger)
+            MicroUsd(*billed).text(),
+            MicroUsd(*ledger).text()
         ),
     }
 }
@@ -233,7 +226,7 @@ pub fn let_go_words(why: EndWhy, grounds: Grounds) -> String {
         }
         Grounds::Cap(cap) => format!("{words}: {}", cap_words(cap)),
         Grounds::Threshold => "spot is above the threshold there".to_owned(),
-        Grounds::Saves(saved) => format!("{words}: it saves {} USD an hour", usd(saved)),
+        Grounds::Saves(saved) => format!("{words}: it saves {} USD an hour", MicroUsd(saved).text()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use rebound_proto::v1;
 
-use super::fleet::{because, brake_words, cap_words, lacking_words, let_go_words, need_words, usd};
+use super::fleet::{because, brake_words, cap_words, lacking_words, let_go_words, need_words};
 use super::policy::policy_out;
 use super::pool_out;
 use crate::leader::trial::{Difference, Tally, TrialBook};
@@ -13,7 +13,7 @@ use crate::replica::shown::{CostView, DecisionsView, PoliciesView};
 use crate::state::fleet::decisions::{Decision, What};
 use crate::state::fleet::launches::{Lack, Outcome};
 use crate::state::fleet::machines::Gone;
-use crate::types::{Index, Market, Pool, SECOND, Time};
+use crate::types::{Index, Market, MicroUsd, Pool, SECOND, Time};
 
 /// The protobuf message of what machines cost.
 pub fn costs(view: &CostView) -> v1::CostsReply {
@@ -257,10 +257,13 @@ fn words(what: &What, at: Time) -> (&'static str, String) {
                 Gone::Reclaimed => "taken back by the cloud",
                 Gone::ByItself => "ended by itself, or by somebody else",
             };
-            ("ended", format!("{machine} {how}; it cost {} USD", usd(*paid)))
+            (
+                "ended",
+                format!("{machine} {how}; it cost {} USD", MicroUsd(*paid).text()),
+            )
         }
         What::Dear(flip) => {
-            let (pool, price, on_demand) = (pool_words(&flip.pool), usd(flip.price.0), usd(flip.on_demand.0));
+            let (pool, price, on_demand) = (pool_words(&flip.pool), flip.price.text(), flip.on_demand.text());
             match (flip.dear, flip.price.0) {
                 (true, _) => (
                     "dear",
