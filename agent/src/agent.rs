@@ -485,7 +485,7 @@ impl Agent {
             return;
         }
         let (report, stopped) = self.begins(task);
-        let takes = runner::noop_takes(self.noop_us, &mut rand::rng());
+        let takes = rebound_proto::agent::noop_takes(self.noop_us, rand::random);
         tokio::spawn(async move {
             // The wait ends early if the task is stopped; its result is then ignored anyway.
             let _ = tokio::time::timeout(takes, stopped).await;

@@ -59,10 +59,6 @@ pub const MIN_CHILD_MEMORY_MIB: u64 = 512;
 /// Default length of the answers of the built-in recogniser `noop`, in bytes.
 pub const NOOP_BYTES: usize = 64;
 
-/// The built-in recogniser `noop` imitates work for a random time. This is the standard deviation of that time's
-/// logarithm. Nine of ten durations differ from the median by at most a third.
-pub const NOOP_SPREAD: f64 = 0.2;
-
 /// Settings for the recognisers' child processes.
 #[derive(Debug, Clone)]
 pub struct RunnerConfig {
@@ -122,16 +118,6 @@ pub fn noop(uri: &str, bytes: usize) -> Bytes {
         }
         digest = Sha256::digest(digest);
     }
-}
-
-/// How long the built-in recogniser `noop` imitates work on one photo: a random, log-normally distributed time with
-/// this median in µs.
-pub fn noop_takes(median_us: u64, rng: &mut impl rand::Rng) -> Duration {
-    // The Box-Muller transform turns two uniform random numbers into a normally distributed one.
-    let (a, b): (f64, f64) = (1.0 - rng.random::<f64>(), rng.random());
-    let normal = (-2.0 * a.ln()).sqrt() * (std::f64::consts::TAU * b).cos();
-    let us = median_us as f64 * (NOOP_SPREAD * normal).exp();
-    Duration::from_micros(us as u64)
 }
 
 impl Runner {

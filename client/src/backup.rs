@@ -1,7 +1,7 @@
 //! Downloads backups and flights from one server's disk. A flight is a recording of what the leader's policy saw and
 //! decided.
 
-use rebound_core::limits::FRAME_BYTES_MAX;
+use rebound_proto::limits::FRAME_BYTES_MAX;
 use rebound_proto::v1::{BackupRequest, FlightPart, FlightsRequest, SnapshotFrame};
 use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};

@@ -51,7 +51,6 @@ mod uri;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rebound_core::codec::client::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 use rebound_proto::v1::{
     AcceptClockReply, AcceptClockRequest, AppendReply, AppendRequest, CancelRequest, ChangeSettingsRequest,
     CloseRequest, DrainWorkerReply, DrainWorkerRequest, Environment, EnvironmentsRequest, FinalizeReply,
@@ -62,6 +61,7 @@ use rebound_proto::v1::{
     WorkersReply, WorkersRequest, jobs_client::JobsClient, operator_client::OperatorClient,
 };
 use rebound_proto::{ACTOR_KEY, AGE_KEY, ENVIRONMENT_KEY, INDEX_KEY, STALE_KEY};
+use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 use tonic::Request;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rebound_core::limits::RESULTS_PAGE_MAX;
+use rebound_proto::limits::RESULTS_PAGE_MAX;
 use rebound_proto::v1::{Job, JobState, TaskResult};
 
 use crate::{Client, ClientError};

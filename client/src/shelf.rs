@@ -1,8 +1,8 @@
 //! Calls of the `Shelf` service: catalogues, reports of visits, learnt pictures, and webhooks.
 
 use bytes::Bytes;
-use rebound_core::command::Part;
-use rebound_core::limits::LIST_MAX;
+use rebound_proto::document_parts;
+use rebound_proto::limits::LIST_MAX;
 use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
 use tonic::transport::Channel;
@@ -17,7 +17,7 @@ impl Client {
     /// the new revision, and appears in the list of revisions.
     pub async fn write_catalogue(&self, after: u64, content: Bytes, note: &str) -> Result<u64, ClientError> {
         let mut reply = v1::WriteCatalogueReply::default();
-        for (part, content, last) in Part::split(&content) {
+        for (part, content, last) in document_parts(&content) {
             let make = |timeout_us| v1::WriteCatalogueRequest {
                 timeout_us,
                 after,

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use rand::Rng;
-use rebound_core::limits::{APPEND_BYTES_MAX, APPEND_PHOTOS_MAX};
+use rebound_proto::limits::{APPEND_BYTES_MAX, APPEND_PHOTOS_MAX};
 use rebound_proto::v1::{AppendRequest, JobSpec, JobState, OpenRequest, Outlook, Photo};
 
 use crate::{Client, ClientError};
@@ -16,7 +16,7 @@ const PHOTO_OVERHEAD: usize = 8;
 pub struct Order {
     /// The specification of the job, for example its name and recogniser.
     pub spec: JobSpec,
-    /// URIs of the photos, each at most `rebound_core::limits::URI_BYTES_MAX` bytes long.
+    /// URIs of the photos, each at most `rebound_proto::limits::URI_BYTES_MAX` bytes long.
     pub photos: Vec<String>,
     /// Idempotency key that makes every step safe to repeat; see [`random_key`].
     pub key: Bytes,
@@ -144,7 +144,7 @@ fn wire(photos: &[String]) -> Vec<Photo> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rebound_core::limits::URI_BYTES_MAX;
+    use rebound_proto::limits::URI_BYTES_MAX;
 
     fn sizes(photos: usize, uri_bytes: usize) -> Vec<usize> {
         let photos = vec!["x".repeat(uri_bytes); photos];

@@ -2,6 +2,17 @@
 //!
 //! This crate holds no domain types: `rebound_core::codec` converts messages to them and checks the values.
 
+pub mod agent;
+pub mod limits;
+
+use bytes::Bytes;
+
+use limits::DOCUMENT_PART_BYTES_MAX;
+
+/// The version of the clients' protocol that this build speaks, in servers and in the client library.
+pub const CLIENT_PROTOCOL: u32 = 1;
+/// The metadata key that carries the clients' protocol version. A call without the key is accepted.
+pub const PROTOCOL_KEY: &str = "rebound-protocol";
 /// Metadata key: the name that the caller claims. A server that checks credentials replaces it with the name from the
 /// credentials. Otherwise nothing verifies the name, so it grants no rights and is only shown to people.
 pub const ACTOR_KEY: &str = "rebound-actor";
@@ -16,6 +27,17 @@ pub const STALE_KEY: &str = "rebound-stale";
 pub const INDEX_KEY: &str = "rebound-index";
 /// Metadata key of a stale read's answer: how many µs old the answer is at most; missing if unknown.
 pub const AGE_KEY: &str = "rebound-age-us";
+
+/// Splits a document's content into parts; empty content gives one empty part. Yields each part's number, its
+/// bytes, and whether it is the last part.
+pub fn document_parts(content: &Bytes) -> impl Iterator<Item = (u32, Bytes, bool)> + '_ {
+    let last = content.len().saturating_sub(1) / DOCUMENT_PART_BYTES_MAX;
+    (0..=last).map(move |number| {
+        let from = number * DOCUMENT_PART_BYTES_MAX;
+        let to = (from + DOCUMENT_PART_BYTES_MAX).min(content.len());
+        (number as u32, content.slice(from..to), number == last)
+    })
+}
 
 /// Messages of the protocol's version 1.
 #[rustfmt::skip]

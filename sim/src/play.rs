@@ -190,7 +190,7 @@ pub fn measured_photo(
     let speed = speeds.speed(&need, instance_type, &facts);
     let mean = speed.filter(|_| speeds.knows(&need, instance_type))?.us_per_photo * u64::from(slots);
     // Simulated times have a log-normal distribution, whose mean is this many times its median.
-    let mean_to_median = (rebound_agent::runner::NOOP_SPREAD.powi(2) / 2.0).exp();
+    let mean_to_median = (rebound_proto::agent::NOOP_SPREAD.powi(2) / 2.0).exp();
     Some(((mean as f64 / mean_to_median) as u64).max(1))
 }
 

@@ -1,5 +1,7 @@
 //! All limits of the agent's state machine.
 
+pub use rebound_proto::agent::NOTICE_MARGIN_US;
+
 /// Version of the agents' protocol. The agent sends it in its first message, Hello.
 pub const PROTOCOL: u32 = 1;
 
@@ -89,9 +91,6 @@ pub const MIN_SILENCE_US: u64 = 3_000_000;
 
 /// How long running attempts may continue after a request to end the process, in µs.
 pub const LEAVE_WORK_US: u64 = 30_000_000;
-
-/// The agent stops all attempts and returns their tasks this long before the cloud takes the machine back, in µs.
-pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 
 /// How long a leaving agent waits for its last results to be acknowledged after its last attempt has ended, in µs. An
 /// agent that leaves only because the cluster drains it waits without a limit.

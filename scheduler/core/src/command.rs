@@ -4,7 +4,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
-use crate::limits::DOCUMENT_PART_BYTES_MAX;
 use crate::plan::Plan;
 use crate::plan::capacity::Scale;
 use crate::policy::BuyingPolicy;
@@ -229,15 +228,9 @@ pub struct Part {
 }
 
 impl Part {
-    /// Splits a document's content into parts; empty content gives one empty part. Yields each part's number, its
-    /// bytes, and whether it is the last part.
+    /// Splits a document's content into parts; see [`rebound_proto::document_parts`].
     pub fn split(content: &Bytes) -> impl Iterator<Item = (u32, Bytes, bool)> + '_ {
-        let last = content.len().saturating_sub(1) / DOCUMENT_PART_BYTES_MAX;
-        (0..=last).map(move |number| {
-            let from = number * DOCUMENT_PART_BYTES_MAX;
-            let to = (from + DOCUMENT_PART_BYTES_MAX).min(content.len());
-            (number as u32, content.slice(from..to), number == last)
-        })
+        rebound_proto::document_parts(content)
     }
 }
 
@@ -528,7 +521,7 @@ mod tests {
 
     #[test]
     fn the_parts_of_a_document_are_all_of_it() {
-        const MOST: usize = DOCUMENT_PART_BYTES_MAX;
+        const MOST: usize = crate::limits::DOCUMENT_PART_BYTES_MAX;
         for (bytes, parts) in [(0, 1), (1, 1), (MOST, 1), (MOST + 1, 2)] {
             let content = Bytes::from(vec![7; bytes]);
             let split: Vec<_> = Part::split(&content).collect();

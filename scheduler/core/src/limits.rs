@@ -2,6 +2,11 @@
 //! [`crate::state::cluster::settings::Settings`], which an operator can change for the whole cluster, and for
 //! [`Limits`], which simulations vary.
 
+pub use rebound_proto::limits::{
+    APPEND_BYTES_MAX, APPEND_PHOTOS_MAX, DOCUMENT_PART_BYTES_MAX, FRAME_BYTES, FRAME_BYTES_MAX, LIST_MAX,
+    PEER_MESSAGE_BYTES_MAX, RESULTS_PAGE_MAX, URI_BYTES_MAX,
+};
+
 use crate::types::{MILLISECOND, SECOND};
 
 /// Time between two raft ticks, in µs.
@@ -68,14 +73,8 @@ pub const KEYS_PER_ENVIRONMENT_MAX: u64 = 1_000_000;
 
 /// Maximum number of photos in a job.
 pub const TASKS_PER_JOB_MAX: u64 = 100_000;
-/// Maximum number of photos in one append.
-pub const APPEND_PHOTOS_MAX: usize = 2_000;
-/// Maximum number of bytes of URIs in one append.
-pub const APPEND_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of appends to one job: enough for 100 000 photos with URIs of the greatest length.
 pub const APPENDS_PER_JOB_MAX: u32 = 1_024;
-/// Longest URI, in bytes.
-pub const URI_BYTES_MAX: usize = 1_024;
 /// Longest log entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 /// Longest result, in bytes.
@@ -170,9 +169,6 @@ pub const SECRET_LASTS_MAX: u64 = 365 * 24 * 3600 * SECOND;
 pub const DOCUMENT_NAME_BYTES_MAX: usize = 128;
 /// Longest note on a document's revision, in bytes. Lists show this note.
 pub const DOCUMENT_NOTE_BYTES_MAX: usize = 2_048;
-/// Longest part of a document, in bytes. Larger documents are split over several entries, so that no large entry delays
-/// other entries.
-pub const DOCUMENT_PART_BYTES_MAX: usize = 256 * 1024;
 /// Largest document, in bytes.
 pub const DOCUMENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Maximum number of revisions that are kept of a document. The oldest one is deleted first.
@@ -291,13 +287,9 @@ pub const ASKS_MAX: usize = 65_536;
 pub const ASK_TIMEOUT: u64 = 10 * SECOND;
 /// Longest time limit of a request, in µs.
 pub const ASK_TIMEOUT_MAX: u64 = 120 * SECOND;
-/// Maximum number of jobs, documents or visits in one page of a list.
-pub const LIST_MAX: u32 = 1_000;
 /// Maximum number of jobs that one read looks through for those that match its filter. Looking through them takes about
 /// a millisecond.
 pub const LIST_LOOK_MAX: usize = 10_000;
-/// Maximum number of results in one page of a job's results.
-pub const RESULTS_PAGE_MAX: u32 = 256;
 
 /// raft: maximum number of bytes of entries in one append message.
 pub const RAFT_MESSAGE_BYTES: u64 = 1024 * 1024;
@@ -314,13 +306,6 @@ pub const PERSISTS_IN_FLIGHT: usize = 2;
 pub const PERSISTS_IN_FLIGHT_MAX: usize = 64;
 /// How long a store may stall before its server stops sending raft messages, in µs.
 pub const STALL_MAX: u64 = 3 * SECOND;
-/// Longest message between servers, in bytes.
-pub const PEER_MESSAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Messages between servers are sent together in frames. A frame takes further messages while it is shorter than this,
-/// in bytes, so the last message can make it longer.
-pub const FRAME_BYTES: usize = 1024 * 1024;
-/// Longest frame (a group of messages that are sent together) between servers, and of a backup, in bytes.
-pub const FRAME_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX + FRAME_BYTES + 64 * 1024;
 /// Default: when this many applied entries are in the log, the older half of them is deleted.
 pub const LOG_KEEP_ENTRIES: u64 = 100_000;
 /// How long a snapshot in progress keeps the log entries that its receiver will need afterwards, in µs.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use rand::Rng as _;
 use rebound_core::command::Report;
 use rebound_core::leader::Pace;
 use rebound_core::limits::{TURN_ANSWERS, WORKER_HEARTBEAT};
@@ -22,7 +23,7 @@ const ANSWER: u64 = 20 * MILLISECOND;
 const FETCH: u64 = 50 * MILLISECOND;
 /// After an interruption notice, a worker hands back its running photos this many µs before EC2 takes its machine. Real
 /// agents keep the same margin.
-const HANDS_BACK: u64 = rebound_agent::machine::limits::NOTICE_MARGIN_US;
+const HANDS_BACK: u64 = rebound_proto::agent::NOTICE_MARGIN_US;
 
 /// A photo that the worker processes in a slot: end time, job, task, fence, start time.
 type Slot = Reverse<(u64, JobId, u64, Given, u64)>;
@@ -218,7 +219,7 @@ impl Hand {
 
     /// Picks a random duration for one photo, in µs, in the same way as the `noop` recogniser of real agents.
     fn takes(&mut self) -> u64 {
-        let took = rebound_agent::runner::noop_takes(self.photo, self.rng.draws());
+        let took = rebound_proto::agent::noop_takes(self.photo, || self.rng.draws().random());
         u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1)
     }
 

@@ -1,6 +1,7 @@
 //! Messages between clients or operators and the cluster.
 
 use rebound_proto::v1;
+pub use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 
 use super::{cause_out, pool_out, resources_in, resources_out};
 use crate::command::{Deadline, Open, Spec};
@@ -15,11 +16,6 @@ use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
 use crate::state::work::workers::{Standing, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId};
-
-/// The version of the clients' protocol that this build speaks, in servers and in the client library.
-pub const CLIENT_PROTOCOL: u32 = 1;
-/// The metadata key that carries the clients' protocol version. A call without the key is accepted.
-pub const PROTOCOL_KEY: &str = "rebound-protocol";
 
 /// Refuses a client whose protocol version this build does not speak.
 pub fn protocol(said: &str) -> Result<(), Rejected> {

@@ -1,0 +1,20 @@
+//! How every agent behaves. Real agents and simulated ones share these definitions.
+
+use std::time::Duration;
+
+/// The agent stops all attempts and returns their tasks this long before the cloud takes the machine back, in µs.
+pub const NOTICE_MARGIN_US: u64 = 15_000_000;
+
+/// The built-in recogniser `noop` imitates work for a random time. This is the standard deviation of that time's
+/// logarithm. Nine of ten durations differ from the median by at most a third.
+pub const NOOP_SPREAD: f64 = 0.2;
+
+/// How long the built-in recogniser `noop` imitates work on one photo: a log-normally distributed time with this median
+/// in µs. `random` draws numbers uniformly from 0 to 1, without 1.
+pub fn noop_takes(median_us: u64, mut random: impl FnMut() -> f64) -> Duration {
+    // The Box-Muller transform turns two uniform random numbers into a normally distributed one.
+    let (a, b) = (1.0 - random(), random());
+    let normal = (-2.0 * a.ln()).sqrt() * (std::f64::consts::TAU * b).cos();
+    let us = median_us as f64 * (NOOP_SPREAD * normal).exp();
+    Duration::from_micros(us as u64)
+}
