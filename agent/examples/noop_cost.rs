@@ -160,6 +160,7 @@ async fn lead(leader: Arc<Leader>, mut heard: Streaming<v1::AgentMessage>, say: 
         now_us: 0,
         protocol: 1,
         result_bytes_max: 0,
+        servers: Vec::new(),
     }))
     .await;
     let mut books = Books::default();

@@ -4403,6 +4403,17 @@ pub struct Heartbeat {
     /// such machines survive.
     #[prost(bool, tag = "9")]
     pub at_risk: bool,
+    /// Jobs with photos that wait for their source, such as a server that answers 503. At most 64 entries.
+    #[prost(message, repeated, tag = "10")]
+    pub delayed: ::prost::alloc::vec::Vec<Delayed>,
+}
+/// Photos of one job that the agent tries to fetch again. They take no slot, and later photos start before them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Delayed {
+    #[prost(uint64, tag = "1")]
+    pub job: u64,
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
 }
 /// How long photos of one spec occupy a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4522,6 +4533,9 @@ pub struct Welcome {
     /// Largest result that the cluster records, in bytes; 0 means 16384.
     #[prost(uint32, tag = "8")]
     pub result_bytes_max: u32,
+    /// Addresses at which agents reach the cluster's servers. The agent stores them for its next start.
+    #[prost(string, repeated, tag = "9")]
+    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The complete list of what the worker must do; the agent stops everything that is not in it. The agent refuses a set
 /// whose (term, generation) is older than the last one it accepted.

@@ -366,6 +366,7 @@ impl Machine {
             fetch_us,
             paces,
             at_risk: self.at_risk,
+            delayed: Vec::new(),
         })));
     }
 

@@ -108,6 +108,7 @@ fn welcome_with(cluster: &str, worker: u64, term: u64, result_bytes_max: u32) ->
         now_us: 0,
         protocol: 1,
         result_bytes_max,
+        servers: Vec::new(),
     }))
 }
 

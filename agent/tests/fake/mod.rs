@@ -46,6 +46,8 @@ pub struct State {
     pub leavings: Vec<bool>,
     pub last_beat: Option<v1::Heartbeat>,
     pub welcomed_at: Option<Instant>,
+    /// The addresses that a Welcome names.
+    pub members: Vec<String>,
 }
 
 pub const CLUSTER: &str = "test-cluster";
@@ -318,6 +320,7 @@ impl Server {
             now_us: 0,
             protocol: 1,
             result_bytes_max: 0,
+            servers: state.members.clone(),
         }
     }
 

@@ -87,6 +87,7 @@ pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> 
             started,
             at_risk,
             generation: _,
+            delayed: _,
         })) => Some(WorkerReport::Heartbeat {
             running,
             spooled,
@@ -228,6 +229,7 @@ pub fn welcome(cluster: &ClusterId, worker: WorkerId, term: Term, now: Time, orp
         orphan_for_us: orphan_for,
         now_us: now.0,
         result_bytes_max: 0,
+        servers: Vec::new(),
     }
 }
 
