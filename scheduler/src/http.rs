@@ -153,7 +153,7 @@ fn health(standing: &Standing) -> Response<Full<Bytes>> {
         StatusCode::SERVICE_UNAVAILABLE
     };
     let body = serde_json::json!({
-        "role": status.role,
+        "role": status.role.as_str(),
         "ready": status.ready,
         "leader": status.leader.map(|id| id.0),
         "term": status.term,

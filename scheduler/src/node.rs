@@ -13,7 +13,7 @@ use bytes::Bytes;
 use rebound_core::limits::{CLOCK_OFF_MAX, PERSISTS_IN_FLIGHT};
 use rebound_core::plan::{PlacementLimits, plan};
 use rebound_core::replica::Replica;
-use rebound_core::replica::{Answer, Input, Output, Question, WorkerReport};
+use rebound_core::replica::{Answer, Input, Output, Question, RaftRole, WorkerReport};
 use rebound_core::reply::Refused;
 use rebound_core::state::State;
 use rebound_core::types::*;
@@ -398,7 +398,7 @@ impl Node {
     /// Begins to stop this server. If it leads and there are other servers, it first tries to hand leadership over. A
     /// second request to stop skips the handover.
     fn resign(&mut self) {
-        let leads = self.replica.status().role == "leader";
+        let leads = self.replica.status().role == RaftRole::Leader;
         let alone = self.roster.others().is_empty();
         if !leads || alone || self.resigning.is_some() {
             self.stopping = true;
@@ -411,7 +411,7 @@ impl Node {
         let Some(until) = self.resigning else { return };
         let status = self.replica.status();
         // Another server is known to lead: it has won its election and no longer needs this server's vote.
-        let handed_over = status.role != "leader" && status.leader.is_some();
+        let handed_over = status.role != RaftRole::Leader && status.leader.is_some();
         self.stopping |= handed_over || Instant::now() >= until;
     }
 
@@ -453,7 +453,9 @@ impl Node {
             self.watch_clock(standing.status.clock_off);
         }
         let status = &standing.status;
-        let leader = status.leader.filter(|_| status.role != "leader" || status.ready);
+        let leader = status
+            .leader
+            .filter(|_| status.role != RaftRole::Leader || status.ready);
         self.standing.send_replace(standing);
         self.leader
             .send_if_modified(|known| std::mem::replace(known, leader) != leader);

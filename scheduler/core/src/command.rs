@@ -278,6 +278,34 @@ pub struct AuditedCall {
 }
 
 impl Command {
+    /// Estimated size of the command in the log, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        /// Allowance in bytes for all fields that are not counted below.
+        const HEAD: usize = 128;
+        HEAD + match self {
+            Command::Open(open) => open.photos.packed().len() + open.key.len(),
+            Command::Append { photos, .. } => photos.packed().len(),
+            Command::Ended { reports, .. } => reports.iter().map(|report| report.rows.bytes() + 32).sum(),
+            Command::Adopt(plan) => (plan.assign.len() + plan.regive.len()) * 32,
+            Command::Settings(changes) => changes.len() * 12,
+            Command::Expire { keys, jobs } => (keys.len() + jobs.len()) * 10,
+            Command::Overdue { appends } => appends.len() * 20,
+            Command::UserSet {
+                environment, name, ..
+            }
+            | Command::UserRevoke { environment, name } => environment.len() + name.len(),
+            Command::SecretAdd { hash, purpose, .. } => {
+                hash.len() + purpose.subject().map_or(0, Subject::bytes)
+            }
+            Command::Enrol { hash, subject } => {
+                hash.map_or(0, |hash| hash.len()) + subject.as_ref().map_or(0, Subject::bytes)
+            }
+            Command::SecretUsed { hash } => hash.len(),
+            Command::Document(part) => part.content.len() + part.name.len(),
+            _ => 0,
+        }
+    }
+
     /// The cluster version that introduced this command. Do not propose the command while the cluster runs at a lower
     /// version.
     pub fn since(&self) -> u16 {

@@ -29,12 +29,11 @@ use crate::plan::observe::tails::Cursors;
 use crate::plan::observe::{Demand, Known};
 use crate::policy::{Foresight, Mode};
 use crate::replica::cloud::Calls;
-use crate::replica::io::Heard;
 use crate::state::State;
 use crate::state::fleet::machines::EndWhy;
 use crate::state::work::jobs::Job;
 use crate::state::work::workers::Standing;
-use crate::types::{EnvId, JobId, Mono, Now, ReplicaId, Term, Time, WorkerId};
+use crate::types::{EnvId, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
 use crate::version::{Build, IDS};
 
 use admission::Admission;
@@ -119,6 +118,29 @@ impl Clock {
     pub fn follow(&mut self, state_now: Time) {
         self.last = self.last.max(state_now);
     }
+}
+
+/// What a worker last reported to this leader. The fields `ago` and `failing` are filled in only when a read is
+/// answered; the leader's own copy leaves them empty.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Heard {
+    /// When the worker's last message arrived, in µs since the leader's replica started.
+    pub at: u64,
+    /// µs since the worker's last message.
+    pub ago: u64,
+    /// Number of the worker's photos that are in recognisers.
+    pub running: u32,
+    /// Number of results that the worker still has to deliver.
+    pub spooled: u32,
+    /// True if the worker takes no new work, because its spool is full.
+    pub full: bool,
+    /// True if the worker said that it is about to end. Stays false if the worker ends only because it was drained.
+    pub leaving: bool,
+    /// True if there is a raised risk that the cloud takes the worker's machine back.
+    pub at_risk: bool,
+    /// A spec for which the worker was paused, because photos failed on it that succeed on others, and the number of
+    /// failures in a row.
+    pub failing: Option<(SpecId, u32)>,
 }
 
 /// What this leader knows and does. None of it is in the log.

@@ -9,7 +9,9 @@
 //! |---|---|
 //! | [`command`], [`event`], [`reply`] | the log's entries, the facts that follow from them, and their answers |
 //! | [`state`] | the replicated state: work, fleet, cluster |
-//! | [`replica`] | one replica: raft, queries, snapshots, effects |
+//! | [`query`], [`write`](mod@write) | what callers can read and change, each with the type of its answer |
+//! | [`request`] | both on their way to a replica and back |
+//! | [`replica`] | one replica: raft, queues of requests, snapshots, effects |
 //! | [`leader`] | what a leader keeps besides the state |
 //! | [`plan`] | what a leader decides, as one pure function of an observation: placement, buying |
 //! | [`policy`] | the operator's policy for buying machines |
@@ -25,10 +27,13 @@ pub mod limits;
 mod money;
 pub mod plan;
 pub mod policy;
+pub mod query;
 pub mod records;
 pub mod replica;
 pub mod reply;
+pub mod request;
 pub mod state;
 pub mod types;
 pub mod validate;
 pub mod version;
+pub mod write;

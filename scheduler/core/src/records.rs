@@ -1,6 +1,7 @@
 //! The format of records on disk, in the log and in answers: typed tables with a digest, their keys, and long lists
 //! packed into one byte string. Start with [`table::Table`].
 
+pub(crate) mod added;
 pub(crate) mod kept;
 pub(crate) mod key;
 pub(crate) mod once;
@@ -8,6 +9,7 @@ pub(crate) mod photos;
 pub(crate) mod rows;
 pub mod table;
 
+pub use added::Added;
 pub use kept::{AttemptRecord, ResultRecord, ResultsRecord, result_of};
 pub use key::{
     Kept, audit_key, document_key, is_photo_list, kept_job, kept_prefix, kept_task, photos_key, result_key,

@@ -11,74 +11,80 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
-use raft::{Config as RaftConfig, RawNode, StateRole};
+use raft::{Config as RaftConfig, RawNode};
 
-use crate::command::Command;
 use crate::leader::Leader;
 use crate::limits::*;
 use crate::plan::PlacementLimits;
 use crate::plan::market::MarketView;
 use crate::state::State;
-use crate::state::cluster::access::Subject;
 use crate::state::cluster::members::{Founder, Voters};
 use crate::state::cluster::settings::Settings;
 use crate::types::*;
 use crate::version::{Build, OtherVersion};
 
-mod asks;
 mod budget;
+mod checks;
 mod clock;
 pub(crate) mod cloud;
+mod deferred;
 mod documents;
 mod duties;
 pub(crate) mod effects;
 mod election;
-mod held;
 pub(crate) mod io;
 mod log;
-mod look;
 mod measure;
 mod members;
 mod parse;
-mod pending;
-mod pools;
+mod planning;
+mod proposal_queue;
+mod proposals;
 mod reads;
 mod ready;
 pub(crate) mod reconcile;
 mod refusals;
-pub(crate) mod shown;
+mod requests;
 pub mod snapshot;
 mod stale;
+mod status;
 mod submit;
 mod transfer;
+mod unapplied;
 mod upgrade;
-mod views;
-mod waiting;
+mod workers;
 
 pub use crate::leader::Outlook;
-use asks::Asks;
-use clock::Stamps;
-use held::Held;
-use log::LogCache;
+pub use crate::request::{Answer, Mismatch, Question, Request};
+pub use effects::{Desired, DesiredRun};
+pub use io::{Input, Order, Output, Persist, SnapshotOrder, WorkerReport};
 pub use parse::{
     Promise, changes_members, decode_entry, encode_entry, entry_version, is_append, message_words,
     parse_hard_state, parse_log_entry, parse_promise,
 };
-
-pub use effects::{Desired, DesiredRun};
-pub use io::{
-    Answer, Fetch, FleetView, Heard, Input, JobFilter, JobView, MemberView, Order, Output, Persist,
-    PoolsView, Question, Read, Request, SnapshotOrder, Status, TaskView, VisitView, WorkerReport, WorkerView,
-};
-use pending::Pending;
-use ready::InFlight;
 pub use refusals::Refusals;
+pub use status::{RaftRole, Status};
+
+// BEGIN untyped
+mod untyped;
+pub use crate::query::{FleetView, JobFilter, JobView, TaskView, VisitView, WorkerView};
+pub use untyped::{Fetch, Read};
+// END untyped
+
+use clock::Stamps;
+use deferred::Deferred;
+use log::LogCache;
+pub(crate) use proposal_queue::spread;
+use proposal_queue::{ProposalQueue, overload};
+use proposals::{Origin, Proposal};
+use reads::Reads;
+use ready::InFlight;
 pub(crate) use refusals::Shed;
+use requests::Asks;
 use snapshot::Sending;
-use stale::Freshness;
+use stale::AgeBound;
 use transfer::Transfer;
-pub(crate) use waiting::spread;
-use waiting::{Waiting, overload};
+use unapplied::Unapplied;
 
 /// How election timeouts are drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,51 +194,6 @@ pub enum RecoverError {
     Raft(#[from] raft::Error),
 }
 
-/// One command that waits to be proposed for the log.
-struct Proposal {
-    origin: Origin,
-    by: Caller,
-    trace: TraceId,
-    command: Command,
-    bytes: usize,
-}
-
-impl Proposal {
-    fn changes_members(&self) -> bool {
-        use Command::*;
-        matches!(
-            self.command,
-            MemberAdd { .. } | MemberPromote { .. } | MemberRemove { .. } | MembersSettle
-        )
-    }
-}
-
-/// Where a command came from, and so where its reply goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Origin {
-    /// A client's question.
-    Ask(AskId),
-    /// A joining worker's question.
-    Hello(AskId),
-    /// A worker's report.
-    Report,
-    /// A plan that assigns tasks.
-    Plan,
-    /// A plan that buys, starts, stops or ends machines.
-    Scale,
-    /// One of the leader's own duties, such as an expired lease.
-    Duty,
-}
-
-impl Origin {
-    fn ask(self) -> Option<AskId> {
-        match self {
-            Origin::Ask(ask) | Origin::Hello(ask) => Some(ask),
-            Origin::Report | Origin::Plan | Origin::Scale | Origin::Duty => None,
-        }
-    }
-}
-
 /// The replica of one server: raft, the replicated state and, while this server leads, the leader's duties.
 pub struct Replica {
     config: Config,
@@ -246,10 +207,11 @@ pub struct Replica {
     next_tick: Mono,
     leader: Option<Leader>,
     asks: Asks,
-    waiting: Waiting,
-    pending: Pending,
+    reads: Reads,
+    waiting: ProposalQueue,
+    pending: Unapplied,
     /// Questions that reached this new leader before it could answer them.
-    held: Held,
+    held: Deferred,
     in_flight: VecDeque<InFlight>,
     /// When raft was last asked for a `Ready` (a batch of entries and messages), in µs since the replica started.
     spoke_at: u64,
@@ -267,7 +229,7 @@ pub struct Replica {
     /// Set once an entry needs a version that this build does not know: the process must end.
     halted: Option<OtherVersion>,
     transfer: Option<Transfer>,
-    freshness: Freshness,
+    freshness: AgeBound,
     refusals: Refusals,
     /// The newest prices and machine speeds. Followers receive them too, so that a new leader knows them at once.
     told: Arc<MarketView>,
@@ -342,9 +304,10 @@ impl Replica {
             next_tick,
             leader: None,
             asks: Asks::default(),
-            waiting: Waiting::default(),
-            pending: Pending::default(),
-            held: Held::default(),
+            reads: Reads::default(),
+            waiting: ProposalQueue::default(),
+            pending: Unapplied::default(),
+            held: Deferred::default(),
             in_flight: VecDeque::new(),
             spoke_at: 0,
             next_persist: PersistId(1),
@@ -355,7 +318,7 @@ impl Replica {
             builds: BTreeMap::new(),
             halted: None,
             transfer: None,
-            freshness: Freshness::default(),
+            freshness: AgeBound::default(),
             refusals: Refusals::default(),
             told: Arc::default(),
         };
@@ -387,7 +350,7 @@ impl Replica {
         }
         self.notice_lost_lead(&mut out);
         self.take_held(&mut out);
-        self.ask_reads(&mut out);
+        self.ask_reads();
         self.confirm_calls();
         self.propose_waiting(&mut out);
         self.ready(&mut out);
@@ -502,37 +465,6 @@ impl Replica {
             || message.commit <= self.raft.raft.raft_log.last_index()
     }
 
-    /// This replica's status, for people and metrics.
-    pub fn status(&self) -> Status {
-        let raft = &self.raft.raft;
-        let leader = self.leader.as_ref();
-        let sum =
-            |of: fn(&Heard) -> u32| leader.map_or(0, |l| l.heard.values().map(|h| u64::from(of(h))).sum());
-        Status {
-            role: match raft.state {
-                StateRole::Leader => "leader",
-                StateRole::Follower if self.state.was_removed(self.config.id) => "removed",
-                StateRole::Follower if !raft.promotable() => "learner",
-                StateRole::Follower => "follower",
-                StateRole::Candidate | StateRole::PreCandidate => "candidate",
-            },
-            ready: leader.is_some_and(|leader| leader.ready),
-            leader: self.leader_id(),
-            term: raft.term,
-            committed: raft.raft_log.committed,
-            applied: self.state.applied(),
-            last: raft.raft_log.last_index(),
-            first: raft.raft_log.store.first(),
-            digest: self.state.digest(),
-            now: self.state.now(),
-            clock_off: leader.map_or(0, |leader| leader.clock.off(self.now)),
-            running: sum(|heard| heard.running),
-            spooled: sum(|heard| heard.spooled),
-            refusals: self.refusals,
-            sheds: self.refusals.lately(self.now.mono),
-        }
-    }
-
     fn leader_id(&self) -> Option<ReplicaId> {
         Some(ReplicaId(self.raft.raft.leader_id)).filter(|id| id.0 != 0)
     }
@@ -568,31 +500,5 @@ fn raft_config(config: &Config, applied: Index) -> RaftConfig {
         pre_vote: true,
         batch_append: true,
         ..RaftConfig::default()
-    }
-}
-
-/// Estimated size of a command in the log, in bytes.
-fn command_bytes(command: &Command) -> usize {
-    /// Allowance in bytes for all fields that are not counted below.
-    const HEAD: usize = 128;
-    HEAD + match command {
-        Command::Open(open) => open.photos.packed().len() + open.key.len(),
-        Command::Append { photos, .. } => photos.packed().len(),
-        Command::Ended { reports, .. } => reports.iter().map(|report| report.rows.bytes() + 32).sum(),
-        Command::Adopt(plan) => (plan.assign.len() + plan.regive.len()) * 32,
-        Command::Settings(changes) => changes.len() * 12,
-        Command::Expire { keys, jobs } => (keys.len() + jobs.len()) * 10,
-        Command::Overdue { appends } => appends.len() * 20,
-        Command::UserSet {
-            environment, name, ..
-        }
-        | Command::UserRevoke { environment, name } => environment.len() + name.len(),
-        Command::SecretAdd { hash, purpose, .. } => hash.len() + purpose.subject().map_or(0, Subject::bytes),
-        Command::Enrol { hash, subject } => {
-            hash.map_or(0, |hash| hash.len()) + subject.as_ref().map_or(0, Subject::bytes)
-        }
-        Command::SecretUsed { hash } => hash.len(),
-        Command::Document(part) => part.content.len() + part.name.len(),
-        _ => 0,
     }
 }

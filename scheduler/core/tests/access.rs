@@ -2,7 +2,8 @@
 
 use rebound_core::command::Command;
 use rebound_core::limits::TICK;
-use rebound_core::replica::{Answer, Read, Request};
+use rebound_core::query::{AccessView, GetAccess};
+use rebound_core::replica::{Answer, Request};
 use rebound_core::reply::{Refused, Reply};
 use rebound_core::state::access::{Holder, Purpose, Role, Secret, Subject};
 use rebound_core::version::ACCESS;
@@ -13,7 +14,7 @@ use crate::stage::Stage;
 const HASH: [u8; 32] = [7; 32];
 
 fn change(stage: &mut Stage, command: Command) -> Result<Answer, Refused> {
-    ask(stage, Request::Access(Box::new(command)))
+    ask(stage, Request::command(command).expect("a client's command"))
 }
 
 fn why(answer: Result<Answer, Refused>) -> String {
@@ -97,9 +98,8 @@ fn what_users_ask_is_checked_before_it_is_written() {
     assert!(why(change(&mut stage, guess)).starts_with("secret: "));
     assert_eq!(applied(&stage), before);
 
-    let Ok(Answer::Access { holders, secrets }) = ask(&mut stage, Request::Read(Read::Access)) else {
-        panic!("it can be read")
-    };
+    let answer = ask(&mut stage, Request::read(GetAccess)).expect("it can be read");
+    let AccessView { holders, secrets } = answer.into_output::<GetAccess>().unwrap();
     assert!(
         matches!(&holders[..], [(one, Holder { role: Some(Role::Reader), .. })] if *one == ada),
         "{holders:?}"

@@ -6,7 +6,8 @@ use proptest::prelude::*;
 use rebound_core::codec::client;
 use rebound_core::command::{Command, Part};
 use rebound_core::limits::TICK;
-use rebound_core::replica::{Answer, JobFilter, Read, Request, WorkerReport};
+use rebound_core::query::{JobFilter, ListJobs, ListWorkers};
+use rebound_core::replica::{Answer, Request, WorkerReport};
 use rebound_core::reply::Reply;
 use rebound_core::state::access::{Purpose, Role, Subject};
 use rebound_core::types::*;
@@ -77,27 +78,23 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     assert!(stage.speak("w", done));
 
     next(&mut stage);
-    let list = Read::Jobs {
+    let list = ListJobs {
         before: JobId(0),
         limit: 0,
         filter: JobFilter::default(),
     };
-    match ask_as(&mut stage, "north", Request::Read(list)) {
-        Ok(Answer::Jobs { jobs, .. }) => seen.extend(jobs.iter().map(|job| {
-            let job = v1::Job {
-                trace_id: Bytes::new(),
-                ..client::job(job)
-            };
-            format!("{job:?}")
-        })),
-        other => panic!("{other:?}"),
-    }
-    match ask_as(&mut stage, "north", Request::Read(Read::Workers { own: true })) {
-        Ok(Answer::Workers(workers)) => {
-            seen.extend(workers.iter().map(|one| format!("{} {}", one.id, one.given)));
-        }
-        other => panic!("{other:?}"),
-    }
+    let answer = ask_as(&mut stage, "north", Request::read(list)).unwrap();
+    let jobs = answer.into_output::<ListJobs>().unwrap().jobs;
+    seen.extend(jobs.iter().map(|job| {
+        let job = v1::Job {
+            trace_id: Bytes::new(),
+            ..client::job(job)
+        };
+        format!("{job:?}")
+    }));
+    let answer = ask_as(&mut stage, "north", Request::read(ListWorkers { own: true })).unwrap();
+    let workers = answer.into_output::<ListWorkers>().unwrap();
+    seen.extend(workers.iter().map(|one| format!("{} {}", one.id, one.given)));
 
     next(&mut stage);
     let part = Part {
@@ -108,11 +105,17 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
         content: "half".into(),
         finish: None,
     };
-    let write = Request::Document(Box::new(Command::Document(Box::new(part))));
+    let write = Request::command(Command::Document(Box::new(part))).expect("a client's command");
     seen.push(format!("{:?}", taken(ask_as(&mut stage, "north", write))));
 
     let user = Subject::user("north", "ada");
-    let admin = |stage: &mut Stage, command| taken(ask_as(stage, "home", Request::Access(Box::new(command))));
+    let admin = |stage: &mut Stage, command| {
+        taken(ask_as(
+            stage,
+            "home",
+            Request::command(command).expect("a client's command"),
+        ))
+    };
     admin(
         &mut stage,
         Command::UserSet {

@@ -3,9 +3,10 @@
 
 use rebound_core::command::*;
 use rebound_core::limits::*;
+use rebound_core::query::GetJob;
 use rebound_core::records::Photos;
 use rebound_core::records::table::{decode, encode};
-use rebound_core::replica::{Answer, Read, Request, WorkerReport};
+use rebound_core::replica::{Answer, Request, WorkerReport};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::types::*;
 
@@ -480,7 +481,7 @@ fn of_open_questions() {
     let id = opened(&mut stage, job(|open| open.close = false));
     let seen = stage.replica(1).expect("it leads").state().applied();
     let asks = [0; 3].map(|timeout| {
-        let watch = Request::Read(Read::Job { job: id, seen });
+        let watch = Request::read(GetJob { job: id, seen });
         stage.ask(1, "", "default", timeout, watch)
     });
     stage.settle();

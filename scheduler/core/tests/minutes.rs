@@ -1,7 +1,8 @@
 //! Jobs that set their own value of time: what it is worth to have a thousand photos one minute sooner.
 
 use rebound_core::limits::TICK;
-use rebound_core::replica::{Answer, Read, Request};
+use rebound_core::query::GetJob;
+use rebound_core::replica::Request;
 use rebound_core::reply::Reply;
 use rebound_core::types::{JobId, MicroUsd};
 use rebound_core::version::JOB_MINUTES;
@@ -25,11 +26,10 @@ fn valued(minute: u64) -> Request {
 #[test]
 fn a_job_keeps_its_value_of_time_over_a_restart() {
     let mut stage = stage(JOB_MINUTES);
-    let minute =
-        |stage: &mut Stage, id: JobId| match ask(stage, Request::Read(Read::Job { job: id, seen: 0 })) {
-            Ok(Answer::Job(view)) => view.spec.minute,
-            other => panic!("{other:?}"),
-        };
+    let minute = |stage: &mut Stage, job: JobId| {
+        let answer = ask(stage, Request::read(GetJob { job, seen: 0 })).unwrap();
+        answer.into_output::<GetJob>().unwrap().spec.minute
+    };
     let mut jobs = Vec::new();
     for asked in [valued(10_000), valued(0), job(|_| {})] {
         let Reply::Opened { job, .. } = taken(ask(&mut stage, asked)) else {

@@ -10,8 +10,9 @@ use rebound_core::command::{Command, Deadline, Open, Spec};
 use rebound_core::limits::RECLAIM_LATE;
 use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::policy::{BuyingPolicy, Mode};
+use rebound_core::query::{FleetView, GetFleet};
 use rebound_core::records::Photos;
-use rebound_core::replica::{Answer, FleetView, Input, Read, Request};
+use rebound_core::replica::{Answer, Input, Request};
 use rebound_core::state::Lack;
 use rebound_core::state::Started;
 use rebound_core::state::What;
@@ -84,7 +85,7 @@ impl Shop {
     fn steer_by(&mut self, mut scaling: BuyingPolicy) {
         scaling.brakes.join_within = JOIN_WITHIN;
         let scaling = Box::new(scaling);
-        self.ask(Request::Steer(Box::new(Command::Steer { scaling, check: None })));
+        self.ask(Request::command(Command::Steer { scaling, check: None }).expect("a client's command"));
     }
 
     fn submit(&mut self, photos: u64) {
@@ -132,10 +133,9 @@ impl Shop {
     }
 
     fn fleet(&mut self) -> FleetView {
-        match self.ask(Request::Read(Read::Fleet)) {
-            Answer::Fleet(view) => *view,
-            other => panic!("{other:?}"),
-        }
+        self.ask(Request::read(GetFleet))
+            .into_output::<GetFleet>()
+            .unwrap()
     }
 }
 

@@ -8,7 +8,8 @@ use rebound_core::limits::TICK;
 use rebound_core::plan::NotChosen;
 use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::policy::{BuyingPolicy, Mode};
-use rebound_core::replica::{Answer, Input, PoolsView, Read, Request};
+use rebound_core::query::{GetPools, PoolsView};
+use rebound_core::replica::{Answer, Input, Request};
 use rebound_core::types::*;
 
 use crate::stage::{EPOCH, Stage};
@@ -58,14 +59,7 @@ fn ask(stage: &mut Stage, server: u64, request: Request) -> Answer {
 }
 
 fn view(stage: &mut Stage, server: u64, request: Request) -> PoolsView {
-    match ask(stage, server, request) {
-        Answer::Pools(view) => *view,
-        Answer::Stale { answer, .. } => match *answer {
-            Answer::Pools(view) => *view,
-            other => panic!("{other:?}"),
-        },
-        other => panic!("{other:?}"),
-    }
+    ask(stage, server, request).into_output::<GetPools>().unwrap()
 }
 
 fn why(view: &PoolsView, market: Market) -> Option<NotChosen> {
@@ -86,7 +80,7 @@ fn who_begins_to_lead_knows_the_prices_that_it_was_told_before() {
     assert!(stage.elect());
     let second = stage.leader().expect("two are enough");
     assert_ne!(first, second);
-    let seen = view(&mut stage, second, Request::Read(Read::Pools));
+    let seen = view(&mut stage, second, Request::read(GetPools));
     assert_eq!((seen.pools.len(), seen.heard), (2, Time(EPOCH)));
 }
 
@@ -105,10 +99,14 @@ fn a_banned_pool_says_so_until_the_ban_ends_and_so_does_one_that_the_policy_does
         scaling: Box::new(scaling),
         check: None,
     };
-    ask(&mut stage, leader, Request::Steer(Box::new(steer)));
+    ask(
+        &mut stage,
+        leader,
+        Request::command(steer).expect("a client's command"),
+    );
     stage.inbox(leader).push(Input::Market(Arc::new(prices())));
     stage.settle();
-    let before = view(&mut stage, leader, Request::Read(Read::Pools));
+    let before = view(&mut stage, leader, Request::read(GetPools));
     assert_eq!(before.pools.len(), 2);
     assert_eq!(why(&before, Market::Spot), None);
     assert_eq!(why(&before, Market::OnDemand), Some(NotChosen::NotAllowed));
@@ -116,23 +114,23 @@ fn a_banned_pool_says_so_until_the_ban_ends_and_so_does_one_that_the_policy_does
     let until = Time(before.now.0 + 60 * SECOND);
     let ban = |until| {
         let (pool, why) = (pool(Market::Spot), "smells".to_owned());
-        Request::Steer(Box::new(Command::Ban { pool, until, why }))
+        Request::command(Command::Ban { pool, until, why }).expect("a client's command")
     };
     ask(&mut stage, leader, ban(Some(until)));
-    let banned = view(&mut stage, leader, Request::Read(Read::Pools));
+    let banned = view(&mut stage, leader, Request::read(GetPools));
     assert_eq!(why(&banned, Market::Spot), Some(NotChosen::Banned));
     stage.advance(61 * SECOND);
     stage.inbox(leader).push(Input::Market(Arc::new(prices())));
-    let over = view(&mut stage, leader, Request::Read(Read::Pools));
+    let over = view(&mut stage, leader, Request::read(GetPools));
     assert_eq!(why(&over, Market::Spot), None, "it ends by itself");
     ask(&mut stage, leader, ban(Some(Time(u64::MAX))));
     ask(&mut stage, leader, ban(None));
-    let unbanned = view(&mut stage, leader, Request::Read(Read::Pools));
+    let unbanned = view(&mut stage, leader, Request::read(GetPools));
     assert_eq!(why(&unbanned, Market::Spot), None);
 
     // This follower knows the state, but was told no prices.
     let other = (1..=3).find(|id| *id != leader).expect("three servers");
-    let stale = view(&mut stage, other, Request::Stale(Read::Pools));
+    let stale = view(&mut stage, other, Request::stale(GetPools));
     assert_eq!((stale.pools.len(), stale.heard), (1, Time(0)));
     assert!(stale.pools[0].quote.is_none() && stale.pools[0].speeds.is_empty());
 }

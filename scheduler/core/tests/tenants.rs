@@ -4,7 +4,8 @@ use rebound_core::command::Deadline;
 use rebound_core::leader::Pace;
 use rebound_core::limits::TICK;
 use rebound_core::plan::Cursors;
-use rebound_core::replica::{Answer, Read, Request, WorkerReport};
+use rebound_core::query::GetJob;
+use rebound_core::replica::{Request, WorkerReport};
 use rebound_core::reply::{Refused, Reply};
 use rebound_core::types::*;
 
@@ -36,10 +37,11 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
     // refusal's retry delay depends on the request's number.
     let count = if south_is_busy { 100 } else { 0 };
     taken(ask_as(&mut stage, "south", photos(count, Deadline::None)));
-    let get = || Request::Read(Read::Job { job, seen: 0 });
-    let Ok(Answer::Job(view)) = ask_as(&mut stage, "north", get()) else {
-        panic!("the job is known")
+    let get = |stage: &mut Stage| {
+        let answer = ask_as(stage, "north", Request::read(GetJob { job, seen: 0 }));
+        answer.expect("the job is known").into_output::<GetJob>().unwrap()
     };
+    let view = get(&mut stage);
     let heartbeat = WorkerReport::Heartbeat {
         running: 2,
         spooled: 0,
@@ -53,10 +55,8 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
     };
     assert!(stage.speak("w", heartbeat));
     stage.advance(SECOND);
-    let Ok(Answer::Job(view)) = ask_as(&mut stage, "north", get()) else {
-        panic!("the job is known")
-    };
-    let view = if as_tenant { view.for_tenant() } else { *view };
+    let view = get(&mut stage);
+    let view = if as_tenant { view.for_tenant() } else { view };
     let urgent = ask_as(&mut stage, "north", photos(4, Deadline::In(2 * SECOND)));
     (
         view.outlook.and_then(|outlook| outlook.expected_done),

@@ -26,7 +26,7 @@ impl Api {
         v1::StatusReply {
             cluster: self.roster.cluster().to_owned(),
             server: self.config.server,
-            role: status.role.to_owned(),
+            role: status.role.to_string(),
             leader: status.leader.map_or(0, |id| id.0),
             leader_address: status
                 .leader

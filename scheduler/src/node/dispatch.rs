@@ -62,7 +62,7 @@ impl Node {
         }
         self.peers.send(send);
         self.persist(persist, shown).await;
-        let leads = self.standing.borrow().status.role == "leader";
+        let leads = self.standing.borrow().status.role == rebound_core::replica::RaftRole::Leader;
         if events.iter().any(|event| raises_version(&event.fact)) {
             // Agents learn the size limit of results only from the welcome message, when they connect. A newer cluster
             // version may raise that limit, so make all agents reconnect. Their work goes on meanwhile.

@@ -255,7 +255,10 @@ impl<'a> Play<'a> {
             scaling: Box::new(scaling),
             check: None,
         };
-        self.ask(Asker::Steer, Request::Steer(Box::new(command)));
+        self.ask(
+            Asker::Steer,
+            Request::command(command).expect("a client's command"),
+        );
     }
 
     fn is_over(&self) -> bool {

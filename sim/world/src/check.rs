@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rebound_core::event::{Cause, Event, Fact};
 use rebound_core::limits::REGIVES_MAX;
 use rebound_core::records::table::Digest;
-use rebound_core::replica::Status;
 use rebound_core::replica::{Promise, parse_hard_state, parse_promise};
+use rebound_core::replica::{RaftRole, Status};
 use rebound_core::state::Settings;
 use rebound_core::state::State;
 use rebound_core::state::{Allotment, Counts, Environment};
@@ -131,7 +131,7 @@ impl Checks {
     /// Checks a replica's status and events. Call this after each call into the replica. `at` is the simulated time, in
     /// µs.
     pub fn see(&mut self, id: ReplicaId, at: u64, status: &Status, events: &[Event]) {
-        if status.role == "leader" {
+        if status.role == RaftRole::Leader {
             let leader = *self.leaders.entry(status.term).or_insert(id);
             if leader != id {
                 self.violated(format!(

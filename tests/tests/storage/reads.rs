@@ -130,7 +130,7 @@ fn compare_task(reader: &Reader, image: &Image, env: EnvId, job: JobId, task: u6
         env,
         job,
         task,
-        state: "waiting",
+        state: rebound_core::query::TaskState::Waiting,
         held: None,
         attempts: 0,
         losses: 0,

@@ -6,11 +6,11 @@ pub use rebound_proto::{CLIENT_PROTOCOL, PROTOCOL_KEY};
 use super::{cause_out, pool_out, resources_in, resources_out};
 use crate::command::{Deadline, Open, Spec};
 use crate::event::Cause;
+use crate::leader::Outlook;
 use crate::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
+use crate::query::{Heard, JobFilter, JobView, MemberView, TaskView};
 use crate::records::kept::{AttemptRecord, ResultRecord};
 use crate::records::photos::Photos;
-use crate::replica::Outlook;
-use crate::replica::io::{Heard, JobFilter, JobView, MemberView, TaskView};
 use crate::reply::{Refused, Rejected, Reply};
 use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
@@ -252,7 +252,7 @@ pub fn task(
         job: view.job.0,
         task: view.task,
         uri: uri.clone(),
-        state: view.state.to_owned(),
+        state: view.state.to_string(),
         given: view.held.map_or(0, |(given, _)| given.0),
         worker: view.held.map_or(0, |(_, worker)| worker.0),
         attempts: view.attempts + failed,
@@ -457,7 +457,7 @@ mod tests {
             env: crate::types::EnvId(1),
             job: JobId(2),
             task: 3,
-            state: "failed",
+            state: crate::query::TaskState::Failed,
             held: None,
             attempts: 2,
             losses: 5,

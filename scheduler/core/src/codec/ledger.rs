@@ -9,7 +9,7 @@ use crate::leader::trial::{Difference, Tally, TrialBook};
 use crate::leader::would::{Wish, WouldBook};
 use crate::plan::capacity::{Buy, Sizing};
 use crate::policy::bill::HOUR;
-use crate::replica::shown::{CostView, DecisionsView, PoliciesView};
+use crate::query::{CostView, DecisionsView, PoliciesView};
 use crate::state::fleet::decisions::{Decision, What};
 use crate::state::fleet::launches::{Lack, Outcome};
 use crate::state::fleet::machines::Gone;

@@ -6,7 +6,7 @@ use super::fleet::not_chosen_words;
 use super::pool_out;
 use crate::plan::capacity::NotChosen;
 use crate::plan::market::{Basis, Speed};
-use crate::replica::io::{PoolView, PoolsView};
+use crate::query::{PoolView, PoolsView};
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::MicroUsd;
 

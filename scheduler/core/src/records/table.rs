@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::records::added;
 use crate::records::key::Key;
 
 /// Version of the format of log entries, and of records on disk and in snapshots. A replica stops when it meets an
@@ -242,26 +243,23 @@ impl<K: Key, V: Serialize + DeserializeOwned> Settles for Table<K, V> {
     }
 }
 
-/// Encodes a record: a byte for the format, then the value's fields by position. The encoding of a value is unique, so
-/// equal values have equal digests on every replica.
+/// Encodes a record: a byte for the format, the value's fields by position, then its [added fields](super::Added). The
+/// encoding of a value is unique, so equal values have equal digests on every replica.
 pub fn encode<V: Serialize>(value: &V) -> Vec<u8> {
+    encode_versioned(value).0
+}
+
+/// Like [`encode`]. Also returns the oldest cluster version that knows all added fields in the record.
+pub(crate) fn encode_versioned<V: Serialize>(value: &V) -> (Vec<u8>, u16) {
     let mut out = Vec::with_capacity(RECORD_BYTES);
     out.push(RECORD_FORMAT);
-    postcard::to_extend(value, out).expect("a vector takes any record")
+    added::write(value, out)
 }
 
 /// Decodes a record made by [`encode`].
 pub fn decode<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, &'static str> {
-    match decode_first(bytes)? {
-        (value, []) => Ok(value),
-        _ => Err("bytes behind the record"),
-    }
-}
-
-/// Decodes the record at the start of `bytes`. Also returns the bytes after it.
-pub(crate) fn decode_first<V: DeserializeOwned>(bytes: &[u8]) -> Result<(V, &[u8]), &'static str> {
     match bytes.split_first() {
-        Some((&RECORD_FORMAT, rest)) => postcard::take_from_bytes(rest).map_err(|_| "unreadable record"),
+        Some((&RECORD_FORMAT, rest)) => added::read(rest),
         Some(_) => Err("unknown format"),
         None => Err("empty record"),
     }

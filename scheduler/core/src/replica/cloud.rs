@@ -184,7 +184,7 @@ impl Calls {
 
     /// Launches whose calls to the cloud have failed so far, each with the number of failures and the cause of the
     /// last.
-    pub(super) fn hindered(&self) -> impl Iterator<Item = (LaunchId, (u32, Met))> {
+    pub(crate) fn hindered(&self) -> impl Iterator<Item = (LaunchId, (u32, Met))> {
         let tried = self.launches.iter();
         tried.filter_map(|(id, one)| Some((*id, (one.failed, one.met?))))
     }
@@ -227,7 +227,7 @@ impl Replica {
         if calls.confirming.is_some() || calls.confirmed.is_some() || !any_due(&self.state, calls, elapsed) {
             return;
         }
-        let context = self.asks.new_context();
+        let context = self.reads.new_context();
         calls.confirming = Some((context, applied));
         self.raft.read_index(context.to_be_bytes().to_vec());
     }

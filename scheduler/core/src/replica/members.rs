@@ -9,11 +9,12 @@ use raft::eraftpb::{
 };
 use raft::{Error as RaftError, StateRole};
 
-use super::{Origin, Replica};
+use super::Replica;
 use crate::command::Command;
 use crate::limits::*;
-use crate::replica::io::{Answer, MemberView, Output, Request};
-use crate::reply::{Refused, Rejected, Reply};
+use crate::query::{MemberView, MembersView, Replication};
+use crate::reply::{Refused, Rejected};
+use crate::request::Request;
 use crate::state::State;
 use crate::state::cluster::members::{Founder, Member, Role, Voters};
 use crate::types::*;
@@ -458,8 +459,24 @@ impl Replica {
         }))
     }
 
-    /// All members, with what this leader knows of each.
-    pub(super) fn member_views(&self) -> Answer {
+    /// Ends the leadership of a server that was removed. Before that, it leads for another [`REMOVED_LEADS`] µs, so
+    /// that the other servers learn of the removal.
+    pub(super) fn leave_when_removed(&mut self) {
+        let (own, elapsed) = (self.config.id, self.elapsed);
+        let removed = self.state.was_removed(own);
+        let Some(leader) = self.leader.as_mut().filter(|_| removed) else {
+            return;
+        };
+        let since = *leader.removed_at.get_or_insert(elapsed);
+        if elapsed.saturating_sub(since) > REMOVED_LEADS && self.raft.raft.state == StateRole::Leader {
+            let term = self.raft.raft.term;
+            self.raft.raft.become_follower(term, raft::INVALID_ID);
+        }
+    }
+}
+
+impl Replication for Replica {
+    fn members(&self) -> MembersView {
         let leader = self.leader.as_ref();
         let view = |(id, member): (ReplicaId, &Member)| {
             let heard = leader.and_then(|leader| leader.peers.get(&id));
@@ -475,52 +492,10 @@ impl Replica {
                 build: self.build_view(id),
             }
         };
-        Answer::Members {
+        MembersView {
             members: self.state.members.iter().map(view).collect(),
             last: self.raft.raft.raft_log.last_index(),
             version: self.state.version(),
-        }
-    }
-
-    /// Ends the leadership of a server that was removed. Before that, it leads for another [`REMOVED_LEADS`] µs, so
-    /// that the other servers learn of the removal.
-    pub(super) fn leave_when_removed(&mut self) {
-        let (own, elapsed) = (self.config.id, self.elapsed);
-        let removed = self.state.was_removed(own);
-        let Some(leader) = self.leader.as_mut().filter(|_| removed) else {
-            return;
-        };
-        let since = *leader.removed_at.get_or_insert(elapsed);
-        if elapsed.saturating_sub(since) > REMOVED_LEADS && self.raft.raft.state == StateRole::Leader {
-            let term = self.raft.raft.term;
-            self.raft.raft.become_follower(term, raft::INVALID_ID);
-        }
-    }
-
-    /// Proposes the requested command, or answers at once if nothing needs to change.
-    pub(super) fn propose_or_done(
-        &mut self,
-        ask: AskId,
-        by: Caller,
-        trace: TraceId,
-        asked: Result<Option<Command>, Refused>,
-        out: &mut Output,
-    ) {
-        match asked {
-            Ok(Some(command)) => self.propose_for(Origin::Ask(ask), by, trace, command, out),
-            Ok(None) => {
-                let reply = Reply::Done;
-                self.answer(
-                    ask,
-                    Ok(Answer::Applied {
-                        reply,
-                        placeable: true,
-                        outlook: None,
-                    }),
-                    out,
-                );
-            }
-            Err(refused) => self.answer(ask, Err(refused), out),
         }
     }
 }

@@ -6,7 +6,7 @@ use raft::eraftpb::{Entry as RaftEntry, EntryType, HardState, Message, MessageTy
 
 use super::{RecoverError, members};
 use crate::command::Entry;
-use crate::records::table::{RECORD_FORMAT, decode, decode_first, encode};
+use crate::records::table::{RECORD_FORMAT, decode, encode_versioned};
 use crate::types::{Index, ReplicaId, Term};
 use crate::version::{AUDIT, FIRST, NEXT};
 
@@ -19,12 +19,19 @@ pub fn parse_log_entry(bytes: &Bytes) -> Result<(Index, Term, Bytes), RecoverErr
 }
 
 /// Encodes an entry for raft's log. From version [`AUDIT`] on, `by.from` (the caller's IP address) follows the entry.
+/// That is a frozen format: new fields use [`Added`](crate::records::Added).
 pub fn encode_entry(entry: &Entry) -> Vec<u8> {
-    let bytes = encode(entry);
-    match entry.version < AUDIT {
-        true => bytes,
-        false => postcard::to_extend(&entry.by.from, bytes).expect("a vector takes any text"),
-    }
+    let (bytes, since) = if entry.version < AUDIT {
+        encode_versioned(entry)
+    } else {
+        encode_versioned(&(entry, &entry.by.from))
+    };
+    assert!(
+        since <= entry.version,
+        "a field of version {since} in an entry of version {}",
+        entry.version
+    );
+    bytes
 }
 
 /// Decodes an entry from raft's log; `None` for raft's own empty entries.
@@ -37,11 +44,8 @@ pub fn decode_entry(data: &[u8]) -> Result<Option<Entry>, &'static str> {
             Err("an entry of a version this build does not know")
         }
         Some(version) if version >= AUDIT => {
-            let (mut entry, rest) = decode_first::<Entry>(data)?;
-            match postcard::take_from_bytes(rest) {
-                Ok((from, [])) => entry.by.from = from,
-                _ => return Err("unreadable address behind the entry"),
-            }
+            let (mut entry, from) = decode::<(Entry, String)>(data)?;
+            entry.by.from = from;
             Ok(Some(entry))
         }
         _ => decode(data).map(Some),

@@ -1,106 +1,230 @@
-//! What can be read from a replica. Start with [`Read`].
+//! Runs queries at the right moment. A linearizable read waits until raft has confirmed that this server still leads,
+//! and until the state has caught up. A read that watches a job then waits until that job changes.
 
-use crate::state::work::jobs::{Job, Phase};
-use crate::types::{EntryId, Index, JobId, Time};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-/// Which jobs to list: those that match every field.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JobFilter {
-    /// The job's name; empty: any name.
-    pub name: String,
-    /// The job has all of these labels, and maybe others. Empty: any labels.
-    pub labels: Vec<(String, String)>,
-    /// The job is in one of these phases; `None`: in any.
-    pub phases: Option<Vec<Phase>>,
+use super::{Answer, Output, Replica};
+use crate::event::Event;
+use crate::plan::Lifted;
+use crate::query::{AnyQuery, Context, Freshness, GetJob, lifted_caps};
+use crate::reply::Refused;
+use crate::types::{AskId, Index, JobId, Time};
+
+/// A read that has not been answered yet.
+struct Reading {
+    ask: AskId,
+    environment: String,
+    query: AnyQuery,
+    /// The number of the read-index request that checks this server's leadership for this read; 0 if none was made yet.
+    /// raft's answer to that request or to a later one confirms the read.
+    context: u64,
+    /// The index that the state must have reached before the read is answered; `None` until the read is confirmed.
+    at: Option<Index>,
 }
 
-impl JobFilter {
-    /// True if a job matches the filter.
-    pub fn takes(&self, job: &Job) -> bool {
-        (self.name.is_empty() || job.name == self.name)
-            && self
-                .phases
-                .as_ref()
-                .is_none_or(|phases| phases.contains(&job.phase))
-            && self.labels.iter().all(|label| job.labels.contains(label))
+/// All linearizable reads that have not been answered yet.
+#[derive(Default)]
+pub(super) struct Reads {
+    waiting: Vec<Reading>,
+    next_context: u64,
+    asked_again: bool,
+    /// For each watched job: the questions that wait for it, with their callers' environments.
+    watches: BTreeMap<JobId, BTreeMap<AskId, String>>,
+}
+
+impl Reads {
+    /// Adds a read.
+    pub(super) fn push(&mut self, ask: AskId, environment: String, query: AnyQuery) {
+        self.waiting.push(Reading {
+            ask,
+            environment,
+            query,
+            context: 0,
+            at: None,
+        });
+    }
+
+    /// Records raft's answer to the read-index request with the number `context`: at the time of that request, this
+    /// replica was the leader and `index` was committed.
+    pub(super) fn confirmed(&mut self, context: u64, index: Index) {
+        for read in self
+            .waiting
+            .iter_mut()
+            .filter(|read| read.context != 0 && read.context <= context)
+        {
+            read.at = Some(read.at.map_or(index, |at| at.min(index)));
+        }
+    }
+
+    /// Removes all reads, also those that wait for a job to change, and returns their questions. Called when a leader
+    /// steps down.
+    pub(super) fn stop(&mut self) -> Vec<AskId> {
+        let mut asks: Vec<AskId> = std::mem::take(&mut self.waiting)
+            .into_iter()
+            .map(|read| read.ask)
+            .collect();
+        asks.extend(
+            std::mem::take(&mut self.watches)
+                .into_values()
+                .flat_map(BTreeMap::into_keys),
+        );
+        asks
+    }
+
+    /// Removes the reads among these questions. For each that waited for a job to change, returns that job and the
+    /// asker's environment.
+    pub(super) fn forget(&mut self, due: &BTreeSet<AskId>) -> BTreeMap<AskId, (JobId, String)> {
+        self.waiting.retain(|read| !due.contains(&read.ask));
+        let mut watched = BTreeMap::new();
+        self.watches.retain(|job, asks| {
+            let over: Vec<AskId> = asks.keys().filter(|ask| due.contains(ask)).copied().collect();
+            let taken = over
+                .into_iter()
+                .filter_map(|ask| Some((ask, (*job, asks.remove(&ask)?))));
+            watched.extend(taken);
+            !asks.is_empty()
+        });
+        watched
+    }
+
+    /// A new number for a read-index request, which checks that this server still leads. raft calls it the context.
+    pub(super) fn new_context(&mut self) -> u64 {
+        self.next_context += 1;
+        self.next_context
+    }
+
+    /// Lets [`Replica::ask_reads`] ask raft again whether this server still leads, in case the last question was lost.
+    pub(super) fn tick(&mut self) {
+        self.asked_again = true;
     }
 }
 
-/// What can be read from a replica. Jobs, documents and visits are those of the caller's environment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Read {
-    /// One job. If it has not changed since the entry `seen`, the answer waits until it changes or ends, or until the
-    /// time limit. With `seen` 0, the answer comes at once.
-    Job { job: JobId, seen: EntryId },
-    /// Jobs older than `before` (0: all jobs) that match the filter, newest first. `limit` is at most
-    /// [`LIST_MAX`](crate::limits::LIST_MAX); 0 means 100.
-    Jobs {
-        before: JobId,
-        limit: u32,
-        filter: JobFilter,
-    },
-    /// Results of a job, from task `first` onwards. `limit` is at most
-    /// [`RESULTS_PAGE_MAX`](crate::limits::RESULTS_PAGE_MAX); 0 means that maximum.
-    Results { job: JobId, first: u64, limit: u32 },
-    /// The photos that were appended to a job together with this task.
-    Photos { job: JobId, task: u64 },
-    /// One task of a job.
-    Task { job: JobId, task: u64 },
-    /// The environment of a run that the worker with this name holds, whatever the caller's environment.
-    Held {
-        worker: String,
-        job: JobId,
-        given: Index,
-    },
-    /// All workers, also ended ones that are remembered. With `own`, only workers that have photos of the caller's
-    /// environment or run on a machine that was bought for it, and nothing about other environments' photos.
-    Workers { own: bool },
-    /// The replicated settings.
-    Settings,
-    /// All environments with their allotments.
-    Environments,
-    /// All servers of the cluster.
-    Members,
-    /// The buying policy and any freeze or brake, the bought machines that have not ended, and the last launches.
-    Fleet,
-    /// The recorded load of past weeks, and the forecasts made from it.
-    Forecast,
-    /// All capacity pools.
-    Pools,
-    /// What machines cost, and the environment's most expensive jobs. `jobs` says how many to list, at most
-    /// [`DEAR_JOBS_MAX`](crate::limits::DEAR_JOBS_MAX).
-    Costs { jobs: u32 },
-    /// The newest decisions about machines up to `until`; `None`: up to now.
-    Decisions { until: Option<Time> },
-    /// The last buying policies, and the one on trial, which buys nothing.
-    Policies,
-    /// Users, workers and secrets.
-    Access,
-    /// The content of a document's revision (0: the newest one). If `part` is set, only that part of the content.
-    Document {
-        name: String,
-        revision: u64,
-        part: Option<u32>,
-    },
-    /// Which parts of an incomplete upload of a document's revision have arrived.
-    Upload { name: String, upload: EntryId },
-    /// Documents whose names begin with `prefix`, are longer than it and sort after `after`, each with its newest
-    /// revision. `limit` is at most [`LIST_MAX`](crate::limits::LIST_MAX); 0 means that maximum. With `unsent`, lists
-    /// only documents whose newest revision has a receiver but has not reached it. This includes revisions that the
-    /// cluster no longer tries to send.
-    Documents {
-        prefix: String,
-        after: String,
-        limit: u32,
-        unsent: bool,
-    },
-    /// The revisions of a document that the cluster still stores, the oldest first.
-    Revisions { name: String },
-    /// All jobs of a visit, its newest report, and the number of the catalogue's newest revision.
-    Visit { visit: String },
-    /// Visits that still have jobs in the cluster, and whose names come after `after`. `limit` is as for documents.
-    Visits { after: String, limit: u32 },
-    /// Audit records from the number `first` on. `limit` is at most [`AUDIT_PAGE_MAX`](crate::limits::AUDIT_PAGE_MAX);
-    /// 0 means that maximum.
-    Audit { first: u64, limit: u32 },
+impl Replica {
+    /// Asks raft once for all waiting reads whether this server still leads. Asks again at each tick, since the
+    /// question may be lost.
+    pub(super) fn ask_reads(&mut self) {
+        let again = std::mem::take(&mut self.reads.asked_again);
+        let ready = self.leader.as_ref().is_some_and(|leader| leader.ready);
+        let wanted = self
+            .reads
+            .waiting
+            .iter()
+            .any(|read| read.at.is_none() && (again || read.context == 0));
+        if !ready || !wanted {
+            return;
+        }
+        let context = self.reads.new_context();
+        for read in self.reads.waiting.iter_mut().filter(|read| read.context == 0) {
+            read.context = context;
+        }
+        self.raft.read_index(context.to_be_bytes().to_vec());
+    }
+
+    /// Answers reads that are confirmed and that the state has caught up with.
+    pub(super) fn answer_reads(&mut self, out: &mut Output) {
+        let applied = self.state.applied();
+        let (due, rest) = std::mem::take(&mut self.reads.waiting)
+            .into_iter()
+            .partition(|read| read.at.is_some_and(|index| index <= applied));
+        self.reads.waiting = rest;
+        for reading in due {
+            self.answer_read(reading, out);
+        }
+    }
+
+    fn answer_read(&mut self, reading: Reading, out: &mut Output) {
+        let Reading {
+            ask,
+            environment,
+            query,
+            ..
+        } = reading;
+        if let Some(&GetJob { job: id, seen }) = query.get()
+            && let Some(env) = self.state.environments.find(&environment)
+            && let Some(job) = self.state.jobs.get_in(env, id)
+        {
+            if job.changed <= seen && job.phase.is_live() {
+                self.reads.watches.entry(id).or_default().insert(ask, environment);
+                return;
+            }
+            if seen == 0 {
+                self.look_ahead(env, job.spec);
+            }
+        }
+        let answer = self.run(&environment, &query, None);
+        self.answer(ask, answer, out);
+    }
+
+    /// Answers the questions that wait for a job to change, if one of these events changed the job.
+    pub(super) fn watchers_of(&mut self, events: &[Event], out: &mut Output) {
+        if self.reads.watches.is_empty() {
+            return;
+        }
+        let jobs: BTreeSet<JobId> = events.iter().filter_map(|event| event.job).collect();
+        for job in jobs {
+            for (ask, environment) in self.reads.watches.remove(&job).into_iter().flatten() {
+                let answer = self.watched(&environment, job);
+                self.answer(ask, answer, out);
+            }
+        }
+    }
+
+    /// The answer that ends a watch: the job as it is now.
+    pub(super) fn watched(&self, environment: &str, job: JobId) -> Result<Answer, Refused> {
+        self.run(environment, &AnyQuery::new(GetJob { job, seen: 1 }), None)
+    }
+
+    /// Answers a read from the applied state at once, also one that would watch a job.
+    pub(super) fn answer_stale(&mut self, ask: AskId, environment: &str, query: AnyQuery, out: &mut Output) {
+        let at_once = query
+            .get()
+            .map(|&GetJob { job, .. }| AnyQuery::new(GetJob { job, seen: 0 }));
+        let freshness = Freshness {
+            index: self.state.applied(),
+            age: self.age().map(Duration::from_micros),
+        };
+        let answer = self.run(environment, &at_once.unwrap_or(query), Some(freshness));
+        self.answer(ask, answer, out);
+    }
+
+    fn run(
+        &self,
+        environment: &str,
+        query: &AnyQuery,
+        freshness: Option<Freshness>,
+    ) -> Result<Answer, Refused> {
+        let mut cx = self.context(environment);
+        if freshness.is_some() {
+            cx.replication = None;
+        }
+        let output = query.run(&cx)?;
+        Ok(Answer::Output { output, freshness })
+    }
+
+    fn context<'a>(&'a self, environment: &'a str) -> Context<'a> {
+        Context {
+            environment,
+            state: &self.state,
+            leader: self.leader.as_ref(),
+            replication: Some(self),
+            now: self.clock_now(),
+            elapsed: self.elapsed,
+            clock_rate: self.config.clock_rate,
+        }
+    }
+
+    /// The cluster's time, as far as this server knows it.
+    pub(super) fn clock_now(&self) -> Time {
+        match &self.leader {
+            Some(leader) => leader.clock.peek(self.now),
+            None => self.state.now(),
+        }
+    }
+
+    /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
+    /// photos late, or if this server does not lead.
+    pub fn lifted(&self) -> Option<Lifted> {
+        lifted_caps(&self.context(""))
+    }
 }

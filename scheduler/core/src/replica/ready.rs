@@ -228,7 +228,7 @@ impl Replica {
         while let Some((_, proposal)) = self.waiting.pop(0, 0) {
             self.answer_origin(proposal.origin, Err(Refused::NotLeader { leader }), out);
         }
-        for ask in self.asks.stop_reads() {
+        for ask in self.reads.stop() {
             self.answer(ask, Err(Refused::NotLeader { leader }), out);
         }
     }
@@ -445,7 +445,7 @@ impl Replica {
         else {
             return;
         };
-        self.asks.confirmed(context, read.index);
+        self.reads.confirmed(context, read.index);
         if let Some(leader) = &mut self.leader {
             leader.calls.answered(context);
         }

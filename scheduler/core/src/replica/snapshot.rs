@@ -211,7 +211,7 @@ impl Replica {
         self.raft.mut_store().reset(meta.index, meta.term);
         self.raft.mut_store().conf_state = conf_state(&self.state.members.voters());
         persist.install = Some((meta.index, meta.term));
-        self.pending = super::Pending::default();
+        self.pending = super::Unapplied::default();
     }
 }
 

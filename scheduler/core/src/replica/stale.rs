@@ -1,4 +1,4 @@
-//! Reads that any server answers from what it has applied, with the age of that state.
+//! Bounds the age of a server's state, for reads that any server answers from what it has applied.
 //!
 //! The time at which a message arrives says little about when it was sent: it may have been delayed, above all if the
 //! receiver was paused. So heartbeats and their answers carry a reading of the sender's clock, and return the last
@@ -12,13 +12,11 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
 use crate::limits::STAMPS_MAX;
-use crate::replica::io::{Answer, Output, Read};
-use crate::reply::{Refused, Rejected};
-use crate::types::{AskId, Caller, Index, Mono, ReplicaId, Term};
+use crate::types::{Index, Mono, ReplicaId, Term};
 
 /// Tracks how stale this replica's state may be: when it had last applied all that a leader reported as committed.
 #[derive(Default)]
-pub(super) struct Freshness {
+pub(super) struct AgeBound {
     /// A commit index that a leader reported and that is not applied here yet, and a lower bound for the time of that
     /// report.
     heard: Option<(Index, Mono)>,
@@ -36,7 +34,7 @@ pub(super) struct Freshness {
     told: VecDeque<u64>,
 }
 
-impl Freshness {
+impl AgeBound {
     fn hear(&mut self, commit: Index, now: Mono) {
         // Keep the oldest commit index that is not applied yet. Under load, the newest one is always ahead of the
         // applied index, so waiting for it would never end.
@@ -186,25 +184,6 @@ impl Replica {
             false => self.freshness.at?,
         };
         Some(self.now.mono.0.saturating_sub(at.0))
-    }
-
-    /// Answers a read from the applied state. Refuses a read of the members: only the leader knows which are alive.
-    pub(super) fn answer_stale(&mut self, ask: AskId, by: &Caller, read: &Read, out: &mut Output) {
-        let looked = match read {
-            Read::Members => Err(Rejected::Invalid {
-                field: "stale",
-                why: "only the leader knows how the servers are; ask without it".to_owned(),
-            }),
-            Read::Job { job, .. } => self.look(&by.environment, &Read::Job { job: *job, seen: 0 }),
-            read => self.look(&by.environment, read),
-        };
-        let (index, age) = (self.state.applied(), self.age());
-        let answer = looked.map_err(Refused::Rejected).map(|answer| Answer::Stale {
-            answer: Box::new(answer),
-            index,
-            age,
-        });
-        self.answer(ask, answer, out);
     }
 }
 

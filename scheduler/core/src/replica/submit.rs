@@ -11,7 +11,6 @@ use crate::replica::io::Output;
 use crate::reply::{Refused, Rejected, Reply};
 use crate::types::{AskId, Caller, EnvId, JobId, SpecId, TraceId};
 use crate::validate;
-use crate::version::JOB_MINUTES;
 
 impl Replica {
     /// Proposes a new job, or refuses it.
@@ -33,17 +32,13 @@ impl Replica {
         let mut let_in = None;
         // Use the leader's clock. The state's clock shows the time stamp of the last entry, which may be minutes old on
         // an idle cluster.
-        let now = self
-            .leader
-            .as_ref()
-            .map_or(self.state.now(), |leader| leader.clock.peek(self.now));
+        let now = self.clock_now();
         // Validate a repeated submit as well: if its idempotency key expires before the entry is applied, the submit
         // opens a new job.
-        let may_value = match open.spec.minute {
-            None => Ok(()),
-            Some(_) => self.must_run_at(JOB_MINUTES, "a job can say what time is worth"),
-        };
-        if let Err(rejected) = may_value.and_then(|()| validate::open(&open, now, known)) {
+        if let Err(rejected) = self
+            .check_version_of(&open)
+            .and_then(|()| validate::open(&open, now, known))
+        {
             return self.answer(ask, Err(rejected.into()), out);
         }
         if known {

@@ -5,7 +5,7 @@ use raft::StateRole;
 
 use super::Replica;
 use crate::limits::TRANSFER_TIMEOUT;
-use crate::replica::io::{Answer, Output};
+use crate::replica::{Answer, Output};
 use crate::reply::{Refused, Rejected};
 use crate::state::cluster::members::Role;
 use crate::types::{AskId, ReplicaId};

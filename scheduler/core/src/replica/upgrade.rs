@@ -4,7 +4,7 @@
 use super::{Replica, parse};
 use crate::command::{Command, Entry};
 use crate::limits::MEMBERS_MAX;
-use crate::replica::io::MemberBuild;
+use crate::query::MemberBuild;
 use crate::reply::Rejected;
 use crate::types::*;
 use crate::version::{BUILDS, Build, OtherVersion, Versions};

@@ -6,8 +6,11 @@ use goldenscript::Context;
 use rebound_core::command::{Allot, Deadline, Join, Open, Report, Spec};
 use rebound_core::event::Cause;
 use rebound_core::limits::TICK;
+use rebound_core::query::{
+    GetAccess, GetJob, GetSettings, GetTask, JobFilter, ListEnvironments, ListJobs, ListMembers, ListWorkers,
+};
 use rebound_core::records::Photos;
-use rebound_core::replica::{JobFilter, Read, Request, WorkerReport};
+use rebound_core::replica::{Request, WorkerReport};
 use rebound_core::state::Founder;
 use rebound_core::state::Setting;
 use rebound_core::types::*;
@@ -327,7 +330,13 @@ fn client(stage: &mut Stage, command: &Command) -> Played {
         }
         Command::User(..) | Command::Revoke(_) | Command::Secret { .. } | Command::Enrol { .. } => {
             let (label, command) = super::access::asked(command)?;
-            (label, None, None, 0, Request::Access(Box::new(command)))
+            (
+                label,
+                None,
+                None,
+                0,
+                Request::command(command).expect("a client's command"),
+            )
         }
         _ => read(stage, command)?,
     };
@@ -340,17 +349,17 @@ type Asked = (String, Option<String>, Option<Who>, u64, Request);
 
 fn read(stage: &Stage, command: &Command) -> Played<Asked> {
     let job = |name: &str| stage.names.find_job(name).ok_or("no such job");
-    let asked = match command {
+    Ok(match command {
         Command::Get {
             job: name,
             at,
             env,
             timeout,
         } => {
-            let read = Read::Job {
+            let read = Request::read(GetJob {
                 job: job(name)?,
                 seen: 0,
-            };
+            });
             let timeout = timeout.unwrap_or_default().0;
             (format!("get {name}"), env.clone(), *at, timeout, read)
         }
@@ -362,7 +371,7 @@ fn read(stage: &Stage, command: &Command) -> Played<Asked> {
                 .jobs
                 .get(id)
                 .map_or(0, |(_, record)| record.changed);
-            let read = Read::Job { job: id, seen };
+            let read = Request::read(GetJob { job: id, seen });
             (
                 format!("watch {name}"),
                 None,
@@ -373,29 +382,39 @@ fn read(stage: &Stage, command: &Command) -> Played<Asked> {
         }
         Command::Task(task) => {
             let label = format!("task {}/{}", task.job, task.first);
-            let read = Read::Task {
+            let read = Request::read(GetTask {
                 job: job(&task.job)?,
                 task: task.first,
-            };
+            });
             (label, None, None, 0, read)
         }
         Command::Jobs => {
-            let read = Read::Jobs {
+            let read = Request::read(ListJobs {
                 before: JobId(0),
                 limit: 0,
                 filter: JobFilter::default(),
-            };
+            });
             ("jobs".into(), None, None, 0, read)
         }
-        Command::Workers => ("workers".into(), None, None, 0, Read::Workers { own: false }),
-        Command::Settings => ("settings".into(), None, None, 0, Read::Settings),
-        Command::Environments => ("environments".into(), None, None, 0, Read::Environments),
-        Command::Members => ("members".into(), None, None, 0, Read::Members),
-        Command::Access => ("access".into(), None, None, 0, Read::Access),
+        Command::Workers => (
+            "workers".into(),
+            None,
+            None,
+            0,
+            Request::read(ListWorkers { own: false }),
+        ),
+        Command::Settings => ("settings".into(), None, None, 0, Request::read(GetSettings)),
+        Command::Environments => (
+            "environments".into(),
+            None,
+            None,
+            0,
+            Request::read(ListEnvironments),
+        ),
+        Command::Members => ("members".into(), None, None, 0, Request::read(ListMembers)),
+        Command::Access => ("access".into(), None, None, 0, Request::read(GetAccess)),
         _ => return Err("not a question".into()),
-    };
-    let (label, env, at, timeout, read) = asked;
-    Ok((label, env, at, timeout, Request::Read(read)))
+    })
 }
 
 fn open(command: &Command) -> Open {

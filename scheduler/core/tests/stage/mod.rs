@@ -13,9 +13,9 @@ use rebound_core::event::Event;
 use rebound_core::limits::TICK;
 use rebound_core::plan::plan;
 use rebound_core::records::table::Digest;
-use rebound_core::replica::Desired;
 use rebound_core::replica::*;
 use rebound_core::replica::{Config, Election, Replica};
+use rebound_core::replica::{Desired, RaftRole};
 use rebound_core::reply::Refused;
 use rebound_core::state::Founder;
 use rebound_core::types::*;
@@ -184,7 +184,7 @@ impl Stage {
     pub fn leader(&self) -> Option<u64> {
         let ready = self.servers.iter().filter_map(|(id, server)| {
             let status = server.replica.as_ref()?.status();
-            (status.role == "leader" && status.ready).then_some((status.term, *id))
+            (status.role == RaftRole::Leader && status.ready).then_some((status.term, *id))
         });
         ready.max().map(|(_, id)| id)
     }
@@ -448,7 +448,7 @@ impl Stage {
 
     fn tell_role(&mut self, id: u64) {
         let status = self.replica(id).expect("it has answered").status();
-        let leads = status.role == "leader" && status.ready;
+        let leads = status.role == RaftRole::Leader && status.ready;
         let server = self.servers.get_mut(&id).expect("it has answered");
         if std::mem::replace(&mut server.leads, leads) != leads {
             let what = if leads { "leads" } else { "leads no more" };

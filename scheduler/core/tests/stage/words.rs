@@ -1,9 +1,10 @@
 //! Describes what happens in the simulated cluster, in one short line for each event.
 
 use rebound_core::event::{Event, Fact};
+use rebound_core::query::{AccessView, JobPage, JobView, MemberView, MembersView, TaskView, WorkerView};
+use rebound_core::replica::Answer;
 use rebound_core::replica::Desired;
 use rebound_core::replica::Outlook;
-use rebound_core::replica::{Answer, Fetch, JobView, MemberView, WorkerView};
 use rebound_core::reply::{Judged, Refused, Rejected, Reply};
 use rebound_core::state::access::{Holder, Purpose, Subject};
 use rebound_core::state::{Allotment, Environment};
@@ -163,22 +164,6 @@ pub fn answer(names: &Names, answer: &Result<Answer, Refused>) -> String {
 
 fn answered(names: &Names, answer: &Answer) -> String {
     match answer {
-        Answer::Pools(view) => format!("pools {}", view.pools.len()),
-        Answer::Forecast(view) => format!("quarters {}", view.quarters.len()),
-        Answer::Fleet(_) => "the fleet".to_owned(),
-        Answer::Costs(view) => format!("costs of {} hours", view.books.hours.len()),
-        Answer::Decisions(view) => format!("decisions {}", view.decisions.len()),
-        Answer::Policies(view) => format!("policies {}", view.policies.len()),
-        Answer::Access { holders, secrets } => {
-            let one = |(subject, holder): &(Subject, Holder)| match (holder.revoked, holder.role) {
-                (true, _) => format!("{subject}: revoked"),
-                (false, Some(role)) => format!("{subject}: {role:?}"),
-                (false, None) => subject.to_string(),
-            };
-            let holders: Vec<String> = holders.iter().map(one).collect();
-            format!("{}; {} secrets", holders.join(", "), secrets.len())
-        }
-        Answer::Stale { answer, index, .. } => format!("as of entry {index}: {}", answered(names, answer)),
         Answer::Applied {
             reply,
             placeable,
@@ -191,84 +176,6 @@ fn answered(names: &Names, answer: &Answer) -> String {
             };
             format!("{}{here}{}", applied(names, reply), outlook_of(outlook))
         }
-        Answer::Job(view) => job(view),
-        Answer::Jobs { jobs, next } => {
-            let list: Vec<String> = jobs.iter().map(|view| names.job(view.id)).collect();
-            let more = next.map_or(String::new(), |next| {
-                format!(", older ones before {}", names.job(next))
-            });
-            format!("[{}]{more}", list.join(" "))
-        }
-        Answer::Fetch(Fetch::Task(task)) => {
-            let held = task.held.map_or(String::new(), |(given, worker)| {
-                format!(" to {} as {}", names.worker(worker), names.fence(given))
-            });
-            let suspect = match task.deaths {
-                0 => String::new(),
-                deaths => format!(", {deaths} recognisers dead"),
-            };
-            format!(
-                "{}{held}; {} failed, {} lost{suspect}",
-                task.state, task.attempts, task.losses
-            )
-        }
-        Answer::Fetch(Fetch::Results {
-            first, limit, tasks, ..
-        }) => {
-            format!("from {first}, at most {limit} of {tasks}")
-        }
-        Answer::Fetch(Fetch::Audit { first, limit, .. }) => {
-            format!("audit records from {first}, at most {limit}")
-        }
-        Answer::Fetch(Fetch::Photos { task, tasks, .. }) => format!("those with {task}, of {tasks}"),
-        Answer::Workers(list) => {
-            let one = |WorkerView {
-                           id, worker, heard, ..
-                       }: &WorkerView| {
-                let heard = if heard.is_some() { "" } else { ", not yet heard" };
-                format!(
-                    "{} {:?}{heard}, {} succeeded, {} failed",
-                    names.worker(*id),
-                    worker.standing,
-                    worker.succeeded,
-                    worker.failed
-                )
-            };
-            let list: Vec<String> = list.iter().map(one).collect();
-            list.join("; ")
-        }
-        Answer::Environments(all) => {
-            let one = |(one, may, keys): &(Environment, Allotment, u64)| {
-                let counts = one.counts;
-                format!(
-                    "{}: weight {}, {} waiting, {} given, {} jobs, {keys} keys, at most {} {} {}",
-                    one.name,
-                    may.weight,
-                    counts.waiting,
-                    counts.given,
-                    one.jobs,
-                    may.waiting,
-                    may.given,
-                    may.jobs
-                )
-            };
-            all.iter().map(one).collect::<Vec<_>>().join("; ")
-        }
-        Answer::Settings(settings) => {
-            let changed = Setting::ALL
-                .iter()
-                .filter(|one| settings.get(**one) != one.about().default);
-            let changed: Vec<String> = changed
-                .map(|one| {
-                    format!(
-                        "{}={}",
-                        one.about().name,
-                        one.about().unit.say(settings.get(*one))
-                    )
-                })
-                .collect();
-            format!("[{}]", changed.join(" "))
-        }
         Answer::Welcome {
             worker, orphan_for, ..
         } if *orphan_for != Settings::default().orphan_for() => {
@@ -278,25 +185,100 @@ fn answered(names: &Names, answer: &Answer) -> String {
                 span(*orphan_for)
             )
         }
-        Answer::Members { members, .. } => {
-            let one = |of: &MemberView| {
-                let alive = if of.alive { "" } else { ", silent" };
-                let lost = if of.stranger.is_some() {
-                    ", another disk came"
-                } else {
-                    ""
-                };
-                format!("{} {:?}{alive}{lost}", of.id, of.member.role)
-            };
-            members.iter().map(one).collect::<Vec<_>>().join("; ")
-        }
-        Answer::Leads(id) => format!("server {id} leads"),
         Answer::Welcome { worker, .. } => format!("welcome, {}", names.worker(*worker)),
-        Answer::Fetch(Fetch::Document { .. })
-        | Answer::Documents(_)
-        | Answer::Held { .. }
-        | Answer::Visit(_)
-        | Answer::Visits(_) => format!("{answer:?}"),
+        Answer::Leads(id) => format!("server {id} leads"),
+        _ => output(names, answer),
+    }
+}
+
+/// Describes the output of a query. Outputs that no script reads appear in their debug form.
+fn output(names: &Names, answer: &Answer) -> String {
+    if let Some(view) = answer.output::<JobView>() {
+        job(view)
+    } else if let Some(JobPage { jobs, next }) = answer.output() {
+        let list: Vec<String> = jobs.iter().map(|view| names.job(view.id)).collect();
+        let more = next.map_or(String::new(), |next| {
+            format!(", older ones before {}", names.job(next))
+        });
+        format!("[{}]{more}", list.join(" "))
+    } else if let Some(task) = answer.output::<TaskView>() {
+        let held = task.held.map_or(String::new(), |(given, worker)| {
+            format!(" to {} as {}", names.worker(worker), names.fence(given))
+        });
+        let suspect = match task.deaths {
+            0 => String::new(),
+            deaths => format!(", {deaths} recognisers dead"),
+        };
+        format!(
+            "{}{held}; {} failed, {} lost{suspect}",
+            task.state, task.attempts, task.losses
+        )
+    } else if let Some(list) = answer.output::<Vec<WorkerView>>() {
+        let one = |WorkerView {
+                       id, worker, heard, ..
+                   }: &WorkerView| {
+            let heard = if heard.is_some() { "" } else { ", not yet heard" };
+            format!(
+                "{} {:?}{heard}, {} succeeded, {} failed",
+                names.worker(*id),
+                worker.standing,
+                worker.succeeded,
+                worker.failed
+            )
+        };
+        let list: Vec<String> = list.iter().map(one).collect();
+        list.join("; ")
+    } else if let Some(all) = answer.output::<Vec<(Environment, Allotment, u64)>>() {
+        let one = |(one, may, keys): &(Environment, Allotment, u64)| {
+            let counts = one.counts;
+            format!(
+                "{}: weight {}, {} waiting, {} given, {} jobs, {keys} keys, at most {} {} {}",
+                one.name,
+                may.weight,
+                counts.waiting,
+                counts.given,
+                one.jobs,
+                may.waiting,
+                may.given,
+                may.jobs
+            )
+        };
+        all.iter().map(one).collect::<Vec<_>>().join("; ")
+    } else if let Some(settings) = answer.output::<Settings>() {
+        let changed = Setting::ALL
+            .iter()
+            .filter(|one| settings.get(**one) != one.about().default);
+        let changed: Vec<String> = changed
+            .map(|one| {
+                format!(
+                    "{}={}",
+                    one.about().name,
+                    one.about().unit.say(settings.get(*one))
+                )
+            })
+            .collect();
+        format!("[{}]", changed.join(" "))
+    } else if let Some(MembersView { members, .. }) = answer.output() {
+        let one = |of: &MemberView| {
+            let alive = if of.alive { "" } else { ", silent" };
+            let lost = if of.stranger.is_some() {
+                ", another disk came"
+            } else {
+                ""
+            };
+            format!("{} {:?}{alive}{lost}", of.id, of.member.role)
+        };
+        members.iter().map(one).collect::<Vec<_>>().join("; ")
+    } else if let Some(AccessView { holders, secrets }) = answer.output() {
+        let one = |(subject, holder): &(Subject, Holder)| match (holder.revoked, holder.role) {
+            (true, _) => format!("{subject}: revoked"),
+            (false, Some(role)) => format!("{subject}: {role:?}"),
+            (false, None) => subject.to_string(),
+        };
+        let holders: Vec<String> = holders.iter().map(one).collect();
+        format!("{}; {} secrets", holders.join(", "), secrets.len())
+    } else {
+        format!("{answer:?}")
     }
 }
 

@@ -66,6 +66,6 @@ impl World {
             },
             _ => Command::SecretUsed { hash },
         };
-        self.operator_asks(Request::Access(Box::new(command)));
+        self.operator_asks(Request::command(command).expect("a client's command"));
     }
 }

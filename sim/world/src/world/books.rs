@@ -60,7 +60,7 @@ impl World {
                     ..BuyingPolicy::default()
                 })
             });
-            self.operator_asks(Request::Steer(Box::new(Command::Shadow { scaling })));
+            self.operator_asks(Request::command(Command::Shadow { scaling }).expect("a client's command"));
         }
         self.buys_again(BILLS_EVERY, Step::Bill);
     }
@@ -81,7 +81,7 @@ impl World {
         if why.is_some() {
             self.count("launches frozen");
         }
-        self.operator_asks(Request::Steer(Box::new(Command::Freeze { why })));
+        self.operator_asks(Request::command(Command::Freeze { why }).expect("a client's command"));
     }
 
     /// Adds the numbers of measured speeds and of billed hours in the final state to the run's counters.

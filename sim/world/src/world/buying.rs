@@ -313,14 +313,14 @@ impl World {
                 scaling: Box::new(wanted),
                 check: None,
             };
-            self.operator_asks(Request::Steer(Box::new(command)));
+            self.operator_asks(Request::command(command).expect("a client's command"));
         }
         let braked = self
             .newest_state()
             .is_some_and(|state| state.control.get().brake.is_some());
         if braked {
             self.count("brakes thawed");
-            self.operator_asks(Request::Steer(Box::new(Command::Thaw)));
+            self.operator_asks(Request::command(Command::Thaw).expect("a client's command"));
         }
         self.freezes();
     }

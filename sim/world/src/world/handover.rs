@@ -1,7 +1,7 @@
 //! Leadership transfers: an operator asks for one, or a server that is about to stop resigns first. Meanwhile the old
 //! or the new leader may crash or be cut off.
 
-use rebound_core::replica::{Answer, Input, Request};
+use rebound_core::replica::{Answer, Input, RaftRole, Request};
 use rebound_core::reply::{Refused, Rejected};
 use rebound_core::types::*;
 
@@ -133,7 +133,7 @@ impl World {
             return;
         };
         let status = replica.status();
-        let handed_over = status.role != "leader" && status.leader.is_some();
+        let handed_over = status.role != RaftRole::Leader && status.leader.is_some();
         if !handed_over && self.now < until {
             let step = Step::Stop {
                 server,

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use rebound_core::query::{FetchResults, Freshness, GetJob, GetResults, JobView};
 use rebound_core::records::result_key;
 use rebound_core::records::{ResultRecord, result_of};
-use rebound_core::replica::{Answer, Fetch, Read, Request};
+use rebound_core::replica::{Answer, Request};
 use rebound_core::reply::{Refused, Rejected};
 use rebound_core::types::*;
 use rebound_sim::model::Seen;
@@ -47,7 +48,7 @@ impl World {
         }
         let remembers = self.faults.settings().key_for >= REMEMBERED;
         let (look, request) = match self.people_rng.within(0, 4) {
-            0 | 1 => (Look::Stale { job }, Request::Stale(Read::Job { job, seen: 0 })),
+            0 | 1 => (Look::Stale { job }, Request::stale(GetJob { job, seen: 0 })),
             2 | 3 => {
                 let asked = self.moment();
                 (Look::Results { job, asked }, self.page(client, job))
@@ -68,7 +69,7 @@ impl World {
         let photos = self.clients[client].photos;
         let first = self.people_rng.within(0, photos - 1);
         let limit = self.people_rng.within(1, PAGE_MAX) as u32;
-        Request::Read(Read::Results { job, first, limit })
+        Request::read(GetResults { job, first, limit })
     }
 
     /// The client's first request again, but with another name, priority or spec.
@@ -100,18 +101,19 @@ impl World {
                     format!("J1: client {client}'s key with other content was answered with {answer:?}");
                 self.checks.violated(violation);
             }
-            (Look::Stale { job }, Ok(Answer::Stale { answer, index, age })) => {
-                if let Answer::Job(view) = &**answer {
-                    let seen = Seen {
-                        tasks: view.job.tasks,
-                        ended: view.job.succeeded + view.job.failed,
-                        phase: view.job.phase,
-                    };
-                    self.checks.fresh.told(*index, job, seen);
-                }
-                self.check_age(server, *index, *age);
+            (Look::Stale { job }, Ok(answer)) => {
+                let view: &JobView = answer.output().expect("a job was read");
+                let Freshness { index, age } = answer.freshness().expect("the read was stale");
+                let seen = Seen {
+                    tasks: view.job.tasks,
+                    ended: view.job.succeeded + view.job.failed,
+                    phase: view.job.phase,
+                };
+                self.checks.fresh.told(index, job, seen);
+                self.check_age(server, index, age.map(|age| age.as_micros() as u64));
             }
-            (Look::Results { job, asked }, Ok(Answer::Fetch(fetch))) => {
+            (Look::Results { job, asked }, Ok(answer)) => {
+                let fetch = answer.output().expect("results were read");
                 self.reads_page(server, client, (job, asked), fetch);
             }
             _ => {}
@@ -157,17 +159,14 @@ impl World {
 
     /// Checks invariants C5 and J2: a result that was read once is found by every later read, and equals the recorded
     /// one.
-    fn reads_page(&mut self, server: u64, client: usize, (job, asked): (JobId, u64), fetch: &Fetch) {
-        let Fetch::Results {
+    fn reads_page(&mut self, server: u64, client: usize, (job, asked): (JobId, u64), fetch: &FetchResults) {
+        let FetchResults {
             env,
             first,
             limit,
             tasks,
             ..
-        } = *fetch
-        else {
-            return;
-        };
+        } = *fetch;
         if self.host(server).disk.image().is_damaged() {
             // A server that reads a damaged record stops, so there is no answer to check.
             return;

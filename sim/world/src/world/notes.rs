@@ -2,6 +2,7 @@
 
 use rebound_core::event::{Event, Fact, Verdict};
 use rebound_core::plan::Ahead;
+use rebound_core::query::JobView;
 use rebound_core::replica::{Answer, Output};
 use rebound_core::reply::{Refused, Rejected};
 use rebound_core::state::EndWhy;
@@ -45,7 +46,9 @@ impl World {
             Err(Refused::Overloaded { .. }) => self.count("Overloaded answers"),
             Err(Refused::Rejected(Rejected::Full { .. })) => self.count("submits refused by a full cluster"),
             Err(Refused::Rejected(_)) => self.count("Rejected answers"),
-            Ok(Answer::Job(_)) => self.count("jobs read"),
+            Ok(answer) if answer.freshness().is_none() && answer.output::<JobView>().is_some() => {
+                self.count("jobs read")
+            }
             Ok(_) => {}
         }
     }

@@ -90,7 +90,7 @@ impl World {
             return false;
         }
         self.asks.insert((server, ask), asker);
-        if matches!(request, Request::Read(_)) {
+        if matches!(request, Request::Query { stale: false, .. }) {
             self.reads.insert((server, ask), self.checks.committed);
         }
         let by = Caller {

@@ -1,7 +1,8 @@
 //! Records the history of calls about each job, for the linearizability check. The calls come from the job's client,
 //! and from other callers who read the job, cancel it, or repeat the client's request.
 
-use rebound_core::replica::{Answer, Read, Request};
+use rebound_core::query::{GetJob, JobView};
+use rebound_core::replica::{Answer, Request};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::types::*;
 
@@ -107,7 +108,7 @@ impl World {
             self.looks(client, job);
             let watch = self.people_rng.chance(200_000);
             let seen = if watch { Index::MAX } else { 0 };
-            let request = Request::Read(Read::Job { job, seen });
+            let request = Request::read(GetJob { job, seen });
             let timeout = self.people_rng.within(200, 3_000) * MILLISECOND;
             self.call(client, Ask::Get, request, timeout);
         }
@@ -136,12 +137,15 @@ impl World {
         let until = self.moment();
         let answer = match answer {
             Ok(Answer::Applied { reply, .. }) => of_reply(&reply),
-            Ok(Answer::Job(view)) => Some(job::Answer::View {
-                tasks: view.job.tasks,
-                ended: view.job.succeeded + view.job.failed,
-                phase: view.job.phase,
-                changed: view.job.changed,
-            }),
+            Ok(answer) => {
+                let view: &JobView = answer.output().expect("a job was read");
+                Some(job::Answer::View {
+                    tasks: view.job.tasks,
+                    ended: view.job.succeeded + view.job.failed,
+                    phase: view.job.phase,
+                    changed: view.job.changed,
+                })
+            }
             Err(Refused::Rejected(why)) => of_rejection(&why),
             // The call may still take effect at any later time.
             Err(Refused::Unknown) => None,

@@ -80,7 +80,7 @@ impl World {
     }
 
     fn writes_part(&mut self, part: Part) {
-        self.operator_asks(Request::Document(Box::new(Command::Document(Box::new(part)))));
+        self.operator_asks(Request::command(Command::Document(Box::new(part))).expect("a client's command"));
     }
 
     /// Handles the answer that a part of a catalogue was written. If it was a first part, the operator will send the
@@ -169,7 +169,7 @@ impl World {
                     continue;
                 }
             };
-            let request = Request::Document(Box::new(command));
+            let request = Request::command(command).expect("a client's command");
             self.question(server, Asker::Reporter, 0, SECOND, request);
         }
     }
@@ -189,7 +189,7 @@ impl World {
             Asker::Reporter,
             0,
             SECOND,
-            Request::Document(Box::new(command)),
+            Request::command(command).expect("a client's command"),
         );
         let again = Resend {
             server,

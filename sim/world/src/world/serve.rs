@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use rebound_core::codec::agent as codec;
 use rebound_core::plan::plan;
-use rebound_core::replica::{Answer, Input, Output};
+use rebound_core::replica::{Answer, Input, Output, RaftRole};
 use rebound_core::reply::Refused;
 use rebound_core::state::Voters;
 use rebound_core::types::*;
@@ -251,7 +251,7 @@ impl World {
         }
         self.checks.see(ReplicaId(id), self.now, &status, &out.events);
         self.checks.log(disk, &status);
-        let leads = status.role == "leader";
+        let leads = status.role == RaftRole::Leader;
         self.checks.fresh.stands(id, self.now, status.committed, leads);
         if !out.events.is_empty() {
             self.unchecked += 1;
@@ -276,7 +276,7 @@ impl World {
             digest as u64,
             (digest >> 64) as u64,
         ]);
-        if status.role == "leader" {
+        if status.role == RaftRole::Leader {
             self.note_leader(status.term, out);
         }
         self.judges_facts(&out.events);

@@ -3,7 +3,8 @@
 //! own environment.
 
 use rebound_core::plan::Observation;
-use rebound_core::replica::{Answer, Read, Request};
+use rebound_core::query::{GetJob, GetResults, JobView};
+use rebound_core::replica::{Answer, Request};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::state::Environment;
 use rebound_core::types::*;
@@ -77,13 +78,13 @@ impl World {
         let request = match self.people_rng.within(0, 4) {
             0 => Request::Cancel { job },
             1 => Request::Close { job, total: 1 },
-            2 => Request::Read(Read::Results {
+            2 => Request::read(GetResults {
                 job,
                 first: 0,
                 limit: 0,
             }),
-            3 => Request::Stale(Read::Job { job, seen: 0 }),
-            _ => Request::Read(Read::Job { job, seen: 0 }),
+            3 => Request::stale(GetJob { job, seen: 0 }),
+            _ => Request::read(GetJob { job, seen: 0 }),
         };
         let present = self.present();
         let server = self.people_rng.pick(&present).copied().unwrap_or(1);
@@ -107,12 +108,15 @@ impl World {
     /// job's own environment. So that number never exceeds the total that this environment has submitted.
     pub(super) fn check_outlook(&mut self, server: u64, answer: &Result<Answer, Refused>) {
         let (job, outlook) = match answer {
-            Ok(Answer::Job(view)) => (view.id, view.outlook),
             Ok(Answer::Applied {
                 reply: Reply::Opened { job, .. },
                 outlook,
                 ..
             }) => (*job, *outlook),
+            Ok(answer) if answer.freshness().is_none() => match answer.output::<JobView>() {
+                Some(view) => (view.id, view.outlook),
+                None => return,
+            },
             _ => return,
         };
         let (Some(outlook), Some(replica)) = (outlook, &self.host(server).replica) else {

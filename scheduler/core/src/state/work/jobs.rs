@@ -282,6 +282,12 @@ impl Jobs {
             .map(|((_, id), job)| (*id, job))
     }
 
+    /// The jobs of all environments that are older than `before`, newest first.
+    pub fn all_before(&self, before: JobId) -> impl Iterator<Item = (EnvId, JobId, &Job)> {
+        let ids = self.homes.range(..before).rev();
+        ids.filter_map(|(id, env)| Some((*env, *id, self.get_in(*env, *id)?)))
+    }
+
     /// How many jobs there are.
     pub fn len(&self) -> usize {
         self.table.len()

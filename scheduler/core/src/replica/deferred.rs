@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::replica::io::Question;
+use crate::request::Question;
 use crate::types::AskId;
 
 /// Questions that reached a new leader before it could answer them. It answers them as soon as it can.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct Deferred {
     questions: VecDeque<Box<Question>>,
     bytes: usize,
 }
 
-impl Held {
+impl Deferred {
     /// Estimated size of all held questions, in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -44,12 +44,12 @@ impl Held {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::io::Request;
+    use crate::request::Request;
     use crate::types::{Caller, TraceId};
 
     #[test]
     fn those_whose_time_is_over_go_and_the_others_stay_in_their_order() {
-        let mut held = Held::default();
+        let mut held = Deferred::default();
         for ask in 1..=4 {
             held.push(Box::new(Question {
                 is_tenant: false,

@@ -21,7 +21,7 @@ struct Entry {
 
 /// Proposed log entries that are not applied yet, and how fast entries are applied.
 #[derive(Default)]
-pub(super) struct Pending {
+pub(super) struct Unapplied {
     entries: BTreeMap<Index, Entry>,
     /// Time between the application of one entry and that of the next, in µs, as last measured; 0 if never measured.
     each: u64,
@@ -30,7 +30,7 @@ pub(super) struct Pending {
     measured_from: u64,
 }
 
-impl Pending {
+impl Unapplied {
     /// Adds an entry that was proposed at `now`, in µs since the replica started.
     pub fn insert(&mut self, index: Index, term: Term, origin: Origin, now: u64) {
         if self.entries.is_empty() {
@@ -95,8 +95,8 @@ mod tests {
 
     /// Proposes `n` entries at time 0, then applies one every `each` µs for one measuring interval
     /// (`PENDING_MEASURED`). The remaining entries are still pending.
-    fn old(n: u64, each: u64) -> Pending {
-        let mut pending = Pending::default();
+    fn old(n: u64, each: u64) -> Unapplied {
+        let mut pending = Unapplied::default();
         (1..=n).for_each(|index| pending.insert(index, 1, Origin::Ask(AskId(index)), 0));
         for index in 1..=PENDING_MEASURED / each {
             let removed = pending.remove(index, index * each);
@@ -108,14 +108,14 @@ mod tests {
 
     #[test]
     fn before_anything_is_measured_all_are_taken() {
-        let mut pending = Pending::default();
+        let mut pending = Unapplied::default();
         (1..1_000).for_each(|index| pending.insert(index, 1, Origin::Report, 0));
         assert!(pending.in_time(0));
     }
 
     #[test]
     fn an_idle_log_is_not_a_slow_one() {
-        let mut pending = Pending::default();
+        let mut pending = Unapplied::default();
         pending.insert(1, 1, Origin::Report, 0);
         pending.remove(1, 10);
         pending.tick(PENDING_MEASURED);
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_slow_store_that_takes_much_at_once_is_fast() {
-        let mut pending = Pending::default();
+        let mut pending = Unapplied::default();
         (1..=5_000).for_each(|index| pending.insert(index, 1, Origin::Report, 0));
         pending.tick(SECOND);
         for index in 1..=5_000 {

@@ -26,12 +26,12 @@ impl Class {
 
 /// All commands that wait to be proposed.
 #[derive(Default)]
-pub(super) struct Waiting {
+pub(super) struct ProposalQueue {
     own: Class,
     asked: Class,
 }
 
-impl Waiting {
+impl ProposalQueue {
     fn class(&mut self, proposal: &Proposal) -> &mut Class {
         match proposal.origin {
             Origin::Ask(_) => &mut self.asked,
@@ -130,7 +130,7 @@ mod tests {
         }
     }
 
-    fn order(waiting: &mut Waiting, most: usize) -> Vec<usize> {
+    fn order(waiting: &mut ProposalQueue, most: usize) -> Vec<usize> {
         let (mut spent, mut order) = (0, Vec::new());
         while let Some((_, proposal)) = waiting.pop(spent, most) {
             spent += proposal.bytes;
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn results_go_before_submits_and_leave_them_a_part() {
-        let mut waiting = Waiting::default();
+        let mut waiting = ProposalQueue::default();
         for n in 0..4 {
             waiting.push(0, of(Origin::Ask(AskId(n)), 10));
             waiting.push(0, of(Origin::Report, 31));
@@ -157,7 +157,7 @@ mod tests {
     fn too_much_or_too_old_is_overload() {
         const AGE: u64 = 7;
         let (client, worker) = (Origin::Ask(AskId(1)), Origin::Hello(AskId(1)));
-        let mut waiting = Waiting::default();
+        let mut waiting = ProposalQueue::default();
         assert_eq!(waiting.is_overloaded(client, u64::MAX, 0, AGE), None);
         waiting.push(5, of(client, 10));
         assert_eq!(waiting.is_overloaded(client, 5 + AGE, 10, AGE), None);
@@ -167,7 +167,7 @@ mod tests {
         assert_eq!(waiting.is_overloaded(worker, 6 + AGE, 9, AGE), None);
         // Workers' results that wait to be proposed cause overload only by their size, however old they are. That
         // overload refuses both clients and joining workers.
-        let mut waiting = Waiting::default();
+        let mut waiting = ProposalQueue::default();
         waiting.push(0, of(Origin::Report, 10));
         for who in [client, worker] {
             assert_eq!(waiting.is_overloaded(who, u64::MAX, 10, AGE), None);
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn half_of_what_may_wait_is_busy_and_so_is_what_waits_for_long() {
-        let mut waiting = Waiting::default();
+        let mut waiting = ProposalQueue::default();
         waiting.push(5, of(Origin::Ask(AskId(1)), 30));
         waiting.push(5, of(Origin::Report, 20));
         assert!(!waiting.is_busy(5, 100) && waiting.is_busy(5, 99));

@@ -1,0 +1,137 @@
+//! What can be read from a replica. Each read is a type that implements [`Query`], and that type fixes the type of the
+//! answer. To add a read, add such a type to the file of its topic: nothing else lists them.
+//!
+//! Jobs, documents and visits are those of the caller's environment. Some records are only on disk. A query for them
+//! answers with a `Fetch…`, which tells the replica's caller what to read there once it has written the same output's
+//! `persist`.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::time::Duration;
+
+use crate::leader::Leader;
+use crate::reply::Rejected;
+use crate::state::State;
+use crate::types::{EnvId, Index, Time};
+
+mod access;
+mod cluster;
+mod costs;
+mod documents;
+mod fleet;
+mod jobs;
+mod pools;
+mod tasks;
+mod visits;
+mod workers;
+
+pub use crate::leader::Heard;
+pub use access::*;
+pub use cluster::*;
+pub use costs::*;
+pub use documents::*;
+pub use fleet::*;
+pub use jobs::*;
+pub use pools::*;
+pub use tasks::*;
+pub use visits::*;
+pub use workers::*;
+
+/// A read. It changes nothing, and its work must be bounded: the replica does nothing else meanwhile.
+pub trait Query: Debug + Send + Sync + 'static {
+    /// The answer.
+    type Output: Debug + Send + 'static;
+
+    /// Computes the answer.
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected>;
+}
+
+/// All that a query can see.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The name of the caller's environment.
+    pub(crate) environment: &'a str,
+    /// The replicated state, as far as this server has applied the log.
+    pub(crate) state: &'a State,
+    /// What only a leader knows; `None` on other servers.
+    pub(crate) leader: Option<&'a Leader>,
+    /// What raft knows of the servers; `None` in a stale read.
+    pub(crate) replication: Option<&'a dyn Replication>,
+    /// The cluster's time, as far as this server knows it.
+    pub(crate) now: Time,
+    /// µs since the replica started.
+    pub(crate) elapsed: u64,
+    /// Speed of the cluster's clock, as a multiple of the monotonic clock's.
+    pub(crate) clock_rate: u64,
+}
+
+impl Context<'_> {
+    /// The id of the caller's environment; `None` if nothing was ever written in it.
+    pub(crate) fn env(&self) -> Option<EnvId> {
+        self.state.environments.find(self.environment)
+    }
+}
+
+/// How fresh the answer to a stale read is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Freshness {
+    /// The answer includes the entries up to this index.
+    pub index: Index,
+    /// The answer may lack the changes of this much time; `None` if the server does not know how far it is behind.
+    pub age: Option<Duration>,
+}
+
+/// A [`Query`] of any type, on its way to the replica.
+#[derive(Debug)]
+pub struct AnyQuery(Box<dyn ErasedQuery>);
+
+impl AnyQuery {
+    /// Hides the query's type.
+    pub fn new(query: impl Query) -> AnyQuery {
+        AnyQuery(Box::new(query))
+    }
+
+    /// The query, if it is a `Q`.
+    pub fn get<Q: Query>(&self) -> Option<&Q> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+
+    pub(crate) fn run(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected> {
+        self.0.run_erased(cx)
+    }
+}
+
+/// The output of an [`AnyQuery`], on its way back.
+#[derive(Debug)]
+pub struct AnyOutput(Box<dyn ErasedOutput>);
+
+impl AnyOutput {
+    /// The output, if it is a `T`.
+    pub fn get<T: 'static>(&self) -> Option<&T> {
+        (&*self.0 as &dyn Any).downcast_ref()
+    }
+
+    /// Takes the output, if it is a `T`.
+    pub fn take<T: 'static>(self) -> Option<T> {
+        (self.0 as Box<dyn Any>).downcast().ok().map(|output| *output)
+    }
+}
+
+trait ErasedQuery: Any + Debug + Send + Sync {
+    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected>;
+}
+
+impl<Q: Query> ErasedQuery for Q {
+    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected> {
+        Ok(AnyOutput(Box::new(self.run(cx)?)))
+    }
+}
+
+trait ErasedOutput: Any + Debug + Send {}
+
+impl<T: Any + Debug + Send> ErasedOutput for T {}
+
+/// The size of a page: what the caller asked for, but at most `most`. 0 means `most`.
+fn page_size(asked: u32, most: u32) -> u32 {
+    if asked == 0 { most } else { asked.min(most) }
+}

@@ -1,0 +1,69 @@
+//! Reads of users, secrets and the audit log.
+
+use super::{Context, Query, page_size};
+use crate::limits::AUDIT_PAGE_MAX;
+use crate::reply::Rejected;
+use crate::state::cluster::access::{Holder, Secret, Subject};
+use crate::state::cluster::audit::Span;
+
+/// Users, workers and secrets.
+#[derive(Clone, Debug)]
+pub struct GetAccess;
+
+impl Query for GetAccess {
+    type Output = AccessView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let access = cx.state.access();
+        let holders = access
+            .holders()
+            .map(|(one, holder)| (one.clone(), holder.clone()));
+        let secrets = access.secrets().map(|(hash, secret)| (*hash, secret.clone()));
+        Ok(AccessView {
+            holders: holders.collect(),
+            secrets: secrets.collect(),
+        })
+    }
+}
+
+/// Who may use the cluster.
+#[derive(Clone, Debug)]
+pub struct AccessView {
+    /// All users and workers.
+    pub holders: Vec<(Subject, Holder)>,
+    /// All secrets, each identified by its SHA-256 hash.
+    pub secrets: Vec<([u8; 32], Secret)>,
+}
+
+/// A page of the audit log.
+#[derive(Clone, Debug)]
+pub struct GetAudit {
+    /// The number of the first record.
+    pub first: u64,
+    /// At most [`AUDIT_PAGE_MAX`]; 0 means that maximum.
+    pub limit: u32,
+}
+
+impl Query for GetAudit {
+    type Output = FetchAudit;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let span = cx.state.audit().span();
+        Ok(FetchAudit {
+            first: self.first.max(span.first),
+            limit: page_size(self.limit, AUDIT_PAGE_MAX),
+            span,
+        })
+    }
+}
+
+/// Which audit records to read from the disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchAudit {
+    /// Where the audit log begins and ends.
+    pub span: Span,
+    /// The number of the first record.
+    pub first: u64,
+    /// The size of the page.
+    pub limit: u32,
+}

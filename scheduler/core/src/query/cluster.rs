@@ -1,0 +1,100 @@
+//! Reads of the cluster itself: its settings, environments and servers.
+
+use super::{Context, Query};
+use crate::reply::Rejected;
+use crate::state::cluster::environments::{Allotment, Environment};
+use crate::state::cluster::members::Member;
+use crate::state::cluster::settings::Settings;
+use crate::types::{EnvId, Index, ReplicaId};
+use crate::version::Build;
+
+/// The replicated settings.
+#[derive(Clone, Debug)]
+pub struct GetSettings;
+
+impl Query for GetSettings {
+    type Output = Settings;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        Ok(cx.state.meta().settings.clone())
+    }
+}
+
+/// All environments: each with its allotment and the number of idempotency keys it remembers.
+#[derive(Clone, Debug)]
+pub struct ListEnvironments;
+
+impl Query for ListEnvironments {
+    type Output = Vec<(Environment, Allotment, u64)>;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let state = cx.state;
+        let view =
+            |(id, one): (EnvId, &Environment)| (one.clone(), state.allotment(id), state.keys.count(id));
+        Ok(state.environments.iter().map(view).collect())
+    }
+}
+
+/// All servers of the cluster. It cannot be a stale read.
+#[derive(Clone, Debug)]
+pub struct ListMembers;
+
+impl Query for ListMembers {
+    type Output = MembersView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let replication = cx.replication.ok_or_else(|| Rejected::Invalid {
+            field: "stale",
+            why: "only the leader knows how the servers are; ask without it".to_owned(),
+        })?;
+        Ok(replication.members())
+    }
+}
+
+/// The part of a replica that knows how far each server is.
+pub(crate) trait Replication {
+    /// All members, with what this leader knows of each.
+    fn members(&self) -> MembersView;
+}
+
+/// The servers as the leader sees them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MembersView {
+    /// All servers.
+    pub members: Vec<MemberView>,
+    /// The last index of the leader's log.
+    pub last: Index,
+    /// The version that the cluster runs at.
+    pub version: u16,
+}
+
+/// A server as the leader sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberView {
+    /// The server's id.
+    pub id: ReplicaId,
+    /// The server's record in the state.
+    pub member: Member,
+    /// True if the server is the leader that gives this answer.
+    pub leads: bool,
+    /// True if the server is this leader, or spoke to it within the last [`crate::limits::MEMBER_SILENT`] µs.
+    pub alive: bool,
+    /// µs since the server's last message to this leader; `None` if it sent none.
+    pub heard_ago: Option<u64>,
+    /// Last log index that the server is known to have.
+    pub matched: Index,
+    /// Another data directory that appeared under this server's id: its incarnation, and how many µs ago it appeared.
+    pub stranger: Option<(u64, u64)>,
+    /// The build that the server runs; `None` if it has not reported one.
+    pub build: Option<MemberBuild>,
+}
+
+/// Which build a server runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberBuild {
+    /// The server's build.
+    pub build: Build,
+    /// True if the server is silent, so `build` is the last one recorded. False if the server reported it to this
+    /// leader.
+    pub is_recorded: bool,
+}

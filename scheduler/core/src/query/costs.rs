@@ -1,0 +1,65 @@
+//! Reads of what machines and jobs cost.
+
+use super::{Context, Query};
+use crate::limits::DEAR_JOBS_MAX;
+use crate::reply::Rejected;
+use crate::state::fleet::ledger::Books;
+use crate::state::work::jobs::Job;
+use crate::types::{ClusterId, JobId, Time};
+
+/// What machines cost, and the most expensive jobs of the caller's environment.
+#[derive(Clone, Debug)]
+pub struct GetCosts {
+    /// How many jobs to list, at most [`DEAR_JOBS_MAX`].
+    pub jobs: u32,
+}
+
+impl Query for GetCosts {
+    type Output = CostView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let (state, now) = (cx.state, cx.now);
+        let dearest = cx.env().into_iter().flat_map(|env| state.jobs.dearest(env));
+        let cost = |(id, job): (JobId, &Job)| JobCost {
+            job: id,
+            name: job.name.clone(),
+            photos: job.succeeded,
+            cost: job.cost,
+        };
+        Ok(CostView {
+            cluster: state.meta().cluster.clone(),
+            books: state.books(now),
+            jobs: dearest
+                .take(self.jobs.min(DEAR_JOBS_MAX) as usize)
+                .map(cost)
+                .collect(),
+            now,
+        })
+    }
+}
+
+/// What machines cost, and what was done for the money.
+#[derive(Clone, Debug)]
+pub struct CostView {
+    /// The cluster's id, with which its machines are tagged.
+    pub cluster: ClusterId,
+    /// The cluster's accounts. Running machines are included.
+    pub books: Books,
+    /// The most expensive jobs of the caller's environment, the dearest first.
+    pub jobs: Vec<JobCost>,
+    /// The time by the cluster's clock.
+    pub now: Time,
+}
+
+/// What one job cost.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobCost {
+    /// The job's id.
+    pub job: JobId,
+    /// The name that the client gave the job.
+    pub name: String,
+    /// Number of the job's photos that succeeded.
+    pub photos: u64,
+    /// What the job cost, in millionths of USD.
+    pub cost: u64,
+}

@@ -1,0 +1,238 @@
+//! Reads of the machines that the cluster buys, and of the policies and decisions behind them.
+
+use std::collections::BTreeMap;
+
+use super::{Context, Query};
+use crate::cloud::Met;
+use crate::leader::trial::TrialBook;
+use crate::leader::would::{WouldBook, as_if_proven};
+use crate::limits::{DECISIONS_SHOWN, LAUNCHES_SHOWN};
+use crate::plan::capacity::{Lacking, Lifted, Mix, lifted, mix};
+use crate::plan::observe::fleet::{Fleet, fleet};
+use crate::policy::Foresight;
+use crate::reply::Rejected;
+use crate::state::fleet::buying::Committed;
+use crate::state::fleet::control::{Control, Trial};
+use crate::state::fleet::decisions::{Decision, What};
+use crate::state::fleet::launches::{Lack, Launch};
+use crate::state::fleet::machines::Machine;
+use crate::state::fleet::policies::PolicyRecord;
+use crate::state::fleet::profile::QuarterRecord;
+use crate::types::{Index, InstanceId, LaunchId, Pool, Time};
+
+/// The buying policy and any freeze or brake, the bought machines that have not ended, and the last launches.
+#[derive(Clone, Debug)]
+pub struct GetFleet;
+
+impl Query for GetFleet {
+    type Output = FleetView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let (state, now) = (cx.state, cx.now);
+        let terms = state.terms();
+        // Show the machine's whole cost so far, including the part that is not booked yet.
+        let shown = |(id, one): (&InstanceId, &Machine)| {
+            let paid = one.paid.saturating_add(one.due(&terms, Time(0), now).money);
+            (id.clone(), Machine { paid, ..one.clone() })
+        };
+        let launches = state.launches.iter().rev().take(LAUNCHES_SHOWN);
+        Ok(FleetView {
+            control: state.control.get(),
+            committed: state.committed(),
+            spent: state.spent(now),
+            machines: state.machines.live().map(shown).collect(),
+            launches: launches.map(|(id, one)| (id, one.clone())).collect(),
+            hindrances: hindrances(cx),
+            now,
+            spares: spares(cx),
+            would: would(cx),
+            lifted: lifted_caps(cx),
+        })
+    }
+}
+
+/// The machines that the cluster has bought, and the limits on buying more.
+#[derive(Clone, Debug)]
+pub struct FleetView {
+    /// The buying policy in force, and what stops launches: an operator's freeze or a brake.
+    pub control: Control,
+    /// Machines and money that count against the caps.
+    pub committed: Committed,
+    /// Millionths of USD spent in the current hour and the current day.
+    pub spent: (u64, u64),
+    /// The bought machines that have not ended.
+    pub machines: Vec<(InstanceId, Machine)>,
+    /// Launches of machines, newest first, at most [`LAUNCHES_SHOWN`].
+    pub launches: Vec<(LaunchId, Launch)>,
+    /// What hindered each launch; launches that nothing hindered are not in it.
+    pub hindrances: BTreeMap<LaunchId, Hindrance>,
+    /// The time by the cluster's clock.
+    pub now: Time,
+    /// Machines that the policy wants to keep for a burst; `None` if it wants none or if this server does not lead.
+    pub spares: Option<Mix>,
+    /// What the buying policy would have done; `None` unless it is in `observe` mode and this server leads.
+    pub would: Option<WouldBook>,
+    /// What the policy would buy without caps; `None` if no cap makes photos late, or if this server does not lead.
+    pub lifted: Option<Lifted>,
+}
+
+/// What hindered a launch.
+#[derive(Clone, Debug, Default)]
+pub struct Hindrance {
+    /// Pools that were closed because of the cloud's answer to the launch, each with the reason.
+    pub lacked: Vec<(Pool, Lack)>,
+    /// Number of failed calls so far, and what hindered the last one. Only the leader knows this, and only until the
+    /// result of the launch is recorded.
+    pub tried: Option<(u32, Met)>,
+}
+
+/// The problems of each launch: the pools that were closed because they gave it no machines, and its failed calls
+/// to the cloud.
+fn hindrances(cx: &Context<'_>) -> BTreeMap<LaunchId, Hindrance> {
+    let mut all: BTreeMap<LaunchId, Hindrance> = BTreeMap::new();
+    let (mut entry, mut lacked) = (0, Vec::new());
+    for ((index, _), decision) in cx.state.decisions.iter() {
+        if std::mem::replace(&mut entry, *index) != *index {
+            lacked.clear();
+        }
+        // The cloud's answer for one launch is recorded as several decisions with the same index: first the pools
+        // that lacked machines, then the result of the launch.
+        match &decision.what {
+            What::Closed {
+                lack: Lack::TakenBack,
+                ..
+            } => {}
+            What::Closed { pool, lack, .. } => lacked.push((pool.clone(), *lack)),
+            What::Settled { launch, .. } if !lacked.is_empty() => {
+                all.entry(*launch).or_default().lacked = std::mem::take(&mut lacked);
+            }
+            _ => {}
+        }
+    }
+    let calls = cx.leader.iter().flat_map(|leader| leader.calls.hindered());
+    for (launch, tried) in calls {
+        all.entry(launch).or_default().tried = Some(tried);
+    }
+    all
+}
+
+/// The machines that the policy wants to keep ready for a burst of photos. `None` on a follower: only the leader
+/// has the market data.
+fn spares(cx: &Context<'_>) -> Option<Mix> {
+    cx.state.control.known()?.scaling.spares.as_ref()?;
+    mix(cx.now, &observed_fleet(cx)?)
+}
+
+/// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
+/// photos late, or if this server does not lead.
+pub(crate) fn lifted_caps(cx: &Context<'_>) -> Option<Lifted> {
+    // Most of the time no cap limits buying. In that case, skip the scan of all machines and photos.
+    let (short, _) = cx.state.control.known()?.short.unzip();
+    let lacks = short.is_some_and(|short| matches!(short.why, Lacking::Capped(_)));
+    let newest = cx.state.launches.iter().next_back();
+    if !lacks && newest.is_none_or(|(_, launch)| launch.because.capped.is_none()) {
+        return None;
+    }
+    lifted(cx.now, &as_if_proven(observed_fleet(cx)?))
+}
+
+/// The buying policy's current input, without the data on recently finished photos. `None` on a follower: only the
+/// leader has the market data.
+pub(super) fn observed_fleet(cx: &Context<'_>) -> Option<Fleet> {
+    let leader = cx.leader?;
+    let pace = |worker| leader.paces.get(&worker);
+    fleet(cx.state, cx.now, &leader.market, cx.clock_rate, Vec::new(), pace)
+}
+
+/// What a policy in `observe` mode, which buys nothing, would have done, as this leader saw it.
+fn would(cx: &Context<'_>) -> Option<WouldBook> {
+    cx.leader?.would.shown(cx.state.control.known()?)
+}
+
+/// The recorded load of past weeks, by quarter hour of the week, and the forecasts made from it.
+#[derive(Clone, Debug)]
+pub struct GetForecast;
+
+impl Query for GetForecast {
+    type Output = ForecastView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let control = cx.state.control.get();
+        let quarters = cx.state.profile.iter();
+        let quarters = quarters.map(|((quarter, name), record)| (*quarter, name.clone(), record.clone()));
+        Ok(ForecastView {
+            quarters: quarters.collect(),
+            foresight: control.scaling.foresight,
+            week_zone: control.scaling.week_zone,
+        })
+    }
+}
+
+/// The recorded load of past weeks, from which forecasts are made.
+#[derive(Clone, Debug)]
+pub struct ForecastView {
+    /// One record for each quarter hour of the week and recogniser: the quarter hour, the recogniser, and its load.
+    pub quarters: Vec<(u16, String, QuarterRecord)>,
+    /// What the policy does with the forecast.
+    pub foresight: Foresight,
+    /// The time zone that defines the week.
+    pub week_zone: String,
+}
+
+/// The newest decisions about machines.
+#[derive(Clone, Debug)]
+pub struct GetDecisions {
+    /// Only decisions up to this time; `None`: up to now.
+    pub until: Option<Time>,
+}
+
+impl Query for GetDecisions {
+    type Output = DecisionsView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let all = cx.state.decisions.iter().rev();
+        let asked = all.filter(|(_, one)| self.until.is_none_or(|until| one.at <= until));
+        let decisions = asked.take(DECISIONS_SHOWN);
+        Ok(DecisionsView {
+            decisions: decisions.map(|((index, _), one)| (*index, one.clone())).collect(),
+            now: cx.now,
+        })
+    }
+}
+
+/// What was decided about machines.
+#[derive(Clone, Debug)]
+pub struct DecisionsView {
+    /// Decisions about machines, newest first, at most [`DECISIONS_SHOWN`].
+    pub decisions: Vec<(Index, Decision)>,
+    /// The time by the cluster's clock.
+    pub now: Time,
+}
+
+/// The last buying policies, and the one on trial, which buys nothing.
+#[derive(Clone, Debug)]
+pub struct GetPolicies;
+
+impl Query for GetPolicies {
+    type Output = PoliciesView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let policies = cx.state.policies.iter().rev();
+        Ok(PoliciesView {
+            policies: policies.map(|(index, record)| (index, record.clone())).collect(),
+            trial: cx.state.control.get().shadow,
+            book: cx.leader.map(|leader| leader.trial.clone()).unwrap_or_default(),
+        })
+    }
+}
+
+/// Buying policies that were in force, and the one on trial.
+#[derive(Clone, Debug)]
+pub struct PoliciesView {
+    /// Buying policies, newest first: the first one is in force.
+    pub policies: Vec<(Index, PolicyRecord)>,
+    /// The policy on trial; `None` if there is none.
+    pub trial: Option<Trial>,
+    /// What the policy on trial would have done, as this leader counted.
+    pub book: TrialBook,
+}

@@ -1,0 +1,208 @@
+//! Reads of jobs. Jobs of other environments are reported as not found.
+
+use super::{Context, Query};
+use crate::leader::Outlook;
+use crate::limits::{LIST_LOOK_MAX, LIST_MAX};
+use crate::reply::Rejected;
+use crate::state::work::jobs::{Job, Phase};
+use crate::types::{EntryId, EnvId, JobId};
+
+/// Number of jobs on a page if the caller names no limit.
+const PAGE_DEFAULT: u32 = 100;
+
+/// One job, at once or when it has changed.
+#[derive(Clone, Debug)]
+pub struct GetJob {
+    /// The job's id.
+    pub job: JobId,
+    /// If the job has not changed since this entry, the answer waits until it changes or ends, or until the time
+    /// limit. With 0, the answer comes at once.
+    pub seen: EntryId,
+}
+
+impl Query for GetJob {
+    type Output = JobView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let (env, job) = own_job(cx, self.job)?;
+        let mut view = JobView::new(cx, env, self.job, job);
+        // Leave out the estimate if the client watches the job: such a read is answered at every change, and an
+        // estimate each time would cost too much.
+        if let (0, Some(leader)) = (self.seen, cx.leader) {
+            view.outlook = leader.admission.outlook(cx.state, cx.now, env, self.job);
+        }
+        Ok(view)
+    }
+}
+
+/// Jobs that match a filter, newest first.
+#[derive(Clone, Debug)]
+pub struct ListJobs {
+    /// Only jobs older than this one; 0: all jobs.
+    pub before: JobId,
+    /// At most [`LIST_MAX`]; 0 means 100.
+    pub limit: u32,
+    /// Which jobs to list.
+    pub filter: JobFilter,
+}
+
+impl Query for ListJobs {
+    type Output = JobPage;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let jobs = |env| {
+            cx.state
+                .jobs
+                .before(env, self.end())
+                .map(move |(id, job)| (env, id, job))
+        };
+        Ok(self.page(cx, cx.env().into_iter().flat_map(jobs)))
+    }
+}
+
+impl ListJobs {
+    fn end(&self) -> JobId {
+        if self.before.0 == 0 {
+            JobId(u64::MAX)
+        } else {
+            self.before
+        }
+    }
+
+    /// The first matches among `candidates`, of which it looks at [`LIST_LOOK_MAX`] at most.
+    fn page<'a>(
+        &self,
+        cx: &Context<'_>,
+        candidates: impl Iterator<Item = (EnvId, JobId, &'a Job)>,
+    ) -> JobPage {
+        let limit = if self.limit == 0 {
+            PAGE_DEFAULT
+        } else {
+            self.limit.min(LIST_MAX)
+        } as usize;
+        let (mut jobs, mut last) = (Vec::new(), None);
+        for (looked, (env, id, job)) in candidates.enumerate() {
+            if jobs.len() == limit || looked == LIST_LOOK_MAX {
+                return JobPage { jobs, next: last };
+            }
+            if self.filter.takes(job) {
+                jobs.push(JobView::new(cx, env, id, job));
+            }
+            last = Some(id);
+        }
+        JobPage { jobs, next: None }
+    }
+}
+
+/// Like [`ListJobs`], but for the jobs of all environments. Tenants must not get to ask this.
+#[derive(Clone, Debug)]
+pub struct ListAllJobs(pub ListJobs);
+
+impl Query for ListAllJobs {
+    type Output = JobPage;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        Ok(self.0.page(cx, cx.state.jobs.all_before(self.0.end())))
+    }
+}
+
+/// A page of jobs. With a filter, a page can be short or empty although more jobs follow.
+#[derive(Clone, Debug)]
+pub struct JobPage {
+    /// The jobs, newest first.
+    pub jobs: Vec<JobView>,
+    /// The `before` of the next page; `None` on the last page.
+    pub next: Option<JobId>,
+}
+
+/// Which jobs to list: those that match every field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobFilter {
+    /// The job's name; empty: any name.
+    pub name: String,
+    /// The job has all of these labels, and maybe others. Empty: any labels.
+    pub labels: Vec<(String, String)>,
+    /// The job is in one of these phases; `None`: in any.
+    pub phases: Option<Vec<Phase>>,
+}
+
+impl JobFilter {
+    /// True if a job matches the filter.
+    pub fn takes(&self, job: &Job) -> bool {
+        (self.name.is_empty() || job.name == self.name)
+            && self
+                .phases
+                .as_ref()
+                .is_none_or(|phases| phases.contains(&job.phase))
+            && self.labels.iter().all(|label| job.labels.contains(label))
+    }
+}
+
+/// A job as clients see it: its record, and what is computed when the job is read.
+#[derive(Clone, Debug)]
+pub struct JobView {
+    /// The job's id.
+    pub id: JobId,
+    /// The name of the job's environment.
+    pub environment: String,
+    /// The job's record in the state.
+    pub job: Job,
+    /// The spec that runs the job's photos.
+    pub spec: crate::command::Spec,
+    /// Why no worker has a task of the job; empty if one has, or if no task waits.
+    pub waiting_for: &'static str,
+    /// Like `waiting_for`, but ignores machines that were bought for other environments. Tenants see this text instead.
+    pub tenant_waits_for: &'static str,
+    /// Number of the job's photos that went back to the queue after a recogniser process had crashed or timed out on
+    /// them.
+    pub suspects: u64,
+    /// When the job will be done, as the leader estimates. `None` without an estimate: on other servers, in lists, in
+    /// answers to clients that watch the job, for ended jobs, and while the speed is unknown.
+    pub outlook: Option<Outlook>,
+}
+
+impl JobView {
+    /// The view of a job, without an estimate of its end.
+    pub(super) fn new(cx: &Context<'_>, env: EnvId, id: JobId, job: &Job) -> JobView {
+        let state = cx.state;
+        JobView {
+            id,
+            environment: state
+                .environments
+                .get(env)
+                .expect("a job's environment")
+                .name
+                .clone(),
+            job: job.clone(),
+            spec: state.specs.get(job.spec).expect("a job's spec").clone(),
+            waiting_for: state.waiting_for(job, false),
+            tenant_waits_for: state.waiting_for(job, true),
+            suspects: state.retries.suspects(id, 0..=u64::MAX).count() as u64,
+            outlook: None,
+        }
+    }
+
+    /// Removes what would tell a caller about other environments.
+    pub fn for_tenant(self) -> JobView {
+        JobView {
+            waiting_for: self.tenant_waits_for,
+            outlook: self.outlook.and_then(Outlook::for_tenant),
+            ..self
+        }
+    }
+}
+
+/// A job of the caller's environment.
+pub(super) fn own_job<'a>(cx: &Context<'a>, id: JobId) -> Result<(EnvId, &'a Job), Rejected> {
+    let found = cx
+        .env()
+        .and_then(|env| Some((env, cx.state.jobs.get_in(env, id)?)));
+    found.ok_or(unknown(id))
+}
+
+pub(super) fn unknown(job: JobId) -> Rejected {
+    Rejected::NotFound {
+        what: "job",
+        id: job.0,
+    }
+}

@@ -1,0 +1,116 @@
+//! Reads of workers and of what they hold.
+
+use super::jobs::unknown;
+use super::{Context, Query};
+use crate::leader::Heard;
+use crate::leader::brake::Trouble;
+use crate::reply::Rejected;
+use crate::state::work::workers::Worker;
+use crate::types::{EnvId, Index, InstanceId, JobId, WorkerId};
+
+/// All workers, also ended ones that are remembered.
+#[derive(Clone, Debug)]
+pub struct ListWorkers {
+    /// Only workers that have photos of the caller's environment or run on a machine that was bought for it, and
+    /// nothing about other environments' photos.
+    pub own: bool,
+}
+
+impl Query for ListWorkers {
+    type Output = Vec<WorkerView>;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let state = cx.state;
+        let own = cx.env();
+        let is_shown = |env: EnvId| !self.own || own == Some(env);
+        let view = |(id, worker): (WorkerId, &Worker)| {
+            let runs = state.runs.of_worker(id);
+            let runs = runs.iter().filter(|(key, _)| is_shown(key.env));
+            let given = runs.map(|(key, run)| key.last - run.first + 1).sum();
+            let view = WorkerView::new(cx, id, worker, given);
+            if !self.own {
+                return Some(view);
+            }
+            let machine = state.machines.get(&InstanceId(worker.join.name.clone()));
+            let is_bought = machine.is_some_and(|machine| is_shown(machine.env));
+            (given > 0 || is_bought).then(|| view.for_tenant())
+        };
+        Ok(state.workers.iter().filter_map(view).collect())
+    }
+}
+
+/// A worker, with what the caller may see of it.
+#[derive(Clone, Debug)]
+pub struct WorkerView {
+    /// The worker's id.
+    pub id: WorkerId,
+    /// The worker's record in the state.
+    pub worker: Worker,
+    /// What the worker last said to this leader; `None` if it has said nothing, if its session has ended, or if this
+    /// server does not lead.
+    pub heard: Option<Heard>,
+    /// How many photos the worker has. If the caller sees only its own environment, only photos of that environment
+    /// count.
+    pub given: u64,
+    /// A recogniser for which the worker was paused, because photos failed on it that succeed on others, and the number
+    /// of failures in a row.
+    pub failing: Option<(String, u32)>,
+}
+
+impl WorkerView {
+    fn new(cx: &Context<'_>, id: WorkerId, worker: &Worker, given: u64) -> WorkerView {
+        let heard = cx.leader.and_then(|leader| {
+            let heard = *leader.heard.get(&id)?;
+            Some(Heard {
+                ago: cx.elapsed.saturating_sub(heard.at),
+                failing: leader.brakes.of(id).and_then(Trouble::worst),
+                ..heard
+            })
+        });
+        let named = |(spec, count)| Some((cx.state.specs.get(spec)?.name().to_owned(), count));
+        let failing = heard.and_then(|heard| heard.failing).and_then(named);
+        WorkerView {
+            id,
+            worker: worker.clone(),
+            heard,
+            given,
+            failing,
+        }
+    }
+
+    /// Clears the counts that could reveal other environments' work.
+    fn for_tenant(mut self) -> WorkerView {
+        (self.worker.succeeded, self.worker.failed, self.failing) = (0, 0, None);
+        if let Some(heard) = &mut self.heard {
+            (heard.running, heard.spooled, heard.failing) = (0, 0, None);
+        }
+        self
+    }
+}
+
+/// The name of the environment whose run a worker holds, whatever the caller's environment.
+#[derive(Clone, Debug)]
+pub struct GetRunOwner {
+    /// The worker's name.
+    pub worker: String,
+    /// The run's job.
+    pub job: JobId,
+    /// The run's fence.
+    pub given: Index,
+}
+
+impl Query for GetRunOwner {
+    type Output = String;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+        let state = cx.state;
+        let owner = state.workers.named(&self.worker).and_then(|worker| {
+            let runs = state.runs.of_worker(worker);
+            let (key, _) = runs
+                .iter()
+                .find(|(key, run)| key.job == self.job && run.given.0 == self.given)?;
+            state.environments.get(key.env)
+        });
+        Ok(owner.ok_or(unknown(self.job))?.name.clone())
+    }
+}

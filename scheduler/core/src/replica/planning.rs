@@ -1,0 +1,180 @@
+//! Asks for plans, and proposes them. The replica's caller computes a plan ([`crate::plan::plan`]) from an observation.
+//! Start with [`Replica::want_plan`].
+
+use super::{Origin, Output, Replica};
+use crate::command::{Command, Entry};
+use crate::leader::would::as_if_proven;
+use crate::plan::Plan;
+use crate::plan::capacity::Scale;
+use crate::plan::observe::{Demand, Look, Observation, observe};
+use crate::policy::Mode;
+use crate::types::*;
+
+impl Replica {
+    /// Asks the policy for a plan if something has changed, and about once a second for a plan about machines. Does
+    /// nothing while the last plan is still being made or not applied yet.
+    pub(super) fn want_plan(&mut self, out: &mut Output) {
+        let (elapsed, state, policy) = (self.elapsed, &self.state, &self.config.policy);
+        let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
+            return;
+        };
+        if leader.planning {
+            return;
+        }
+        let rate = self.config.clock_rate;
+        let fleet = leader
+            .look_at_fleet(state, self.now, elapsed, rate)
+            .map(|fleet| Box::new(as_if_proven(fleet)));
+        let trial = fleet
+            .as_ref()
+            .and_then(|fleet| leader.trial.fleet(fleet))
+            .map(Box::new);
+        let mut coming = std::mem::take(&mut leader.coming);
+        coming.retain(|one| one.job.0 > state.last_id() && state.jobs.nothing_queued());
+        let places = std::mem::take(&mut leader.plan_wanted)
+            && !(coming.is_empty() && state.jobs.nothing_queued() && !leader.look_back);
+        if !places && fleet.is_none() {
+            return;
+        }
+        let mut seen = match places {
+            false => Observation {
+                at: state.applied(),
+                now: state.now(),
+                ..Observation::default()
+            },
+            true => {
+                let known = |worker| leader.known(worker, elapsed);
+                let look = if leader.look_back { Look::Back } else { Look::Ahead };
+                observe(state, state.now(), policy, look, &coming, &leader.failed, known)
+            }
+        };
+        leader.look_back &= !places;
+        let nothing = seen.demand.is_empty() && seen.tails.is_empty();
+        if fleet.is_some() {
+            seen.now = seen.now.max(leader.clock.peek(self.now));
+        }
+        if fleet.is_some() || !nothing && !seen.workers.is_empty() {
+            (seen.fleet, seen.trial) = (fleet, trial);
+            leader.planning = true;
+            out.plan = Some(seen);
+        }
+    }
+
+    /// Proposes the plan that the policy made. In `observe` mode launches, starts, stops and releases of machines are
+    /// only recorded for people.
+    pub(super) fn planned(&mut self, plan: Plan) {
+        let mut plan = plan;
+        let scale = std::mem::take(&mut plan.scale);
+        let control = self.state.control.known();
+        let of = control
+            .and_then(|one| one.shadow.as_ref())
+            .map(|trial| trial.since);
+        let Some(leader) = &mut self.leader else { return };
+        if let (Some(of), Some(trial)) = (of, plan.trial.take()) {
+            leader.trial.note(of, leader.clock.peek(self.now), &scale, &trial);
+        }
+        let scale = match control {
+            // If the plan did not observe machines, its empty `scale` is not a decision, so ignore it.
+            Some(control) if scale.is_of_a_look() => match control.scaling.mode {
+                Mode::Act => scale,
+                Mode::Observe => leader.would.keep(control, leader.clock.peek(self.now), scale),
+                Mode::Off => Scale::default(),
+            },
+            _ => Scale::default(),
+        };
+        leader.planning = !plan.is_empty();
+        leader.scaling |= !scale.is_empty();
+        if !plan.is_empty() {
+            self.propose_own(Origin::Plan, Command::Adopt(plan));
+        }
+        if !scale.is_empty() {
+            self.propose_own(Origin::Scale, Command::Scale(Box::new(scale)));
+        }
+    }
+
+    /// Notes a proposed job, so that the next entry can already assign its first photos. Both entries can then be
+    /// written and replicated together, which saves one commit on an idle cluster. The job's id is that of its entry.
+    /// `apply` drops the assignment if the job does not appear as expected.
+    pub(super) fn note_coming(&mut self, index: Index, entry: &Entry) {
+        let (state, Command::Open(open)) = (&self.state, &entry.command) else {
+            return;
+        };
+        let most = self.config.limits.coming;
+        let Some(leader) = self.leader.as_mut().filter(|leader| leader.coming.len() < most) else {
+            return;
+        };
+        let Some(env) = state.environments.find(&entry.by.environment) else {
+            return;
+        };
+        let repeated = !open.key.is_empty() && state.keys.get(env, &open.key).is_some();
+        if let Some(spec) = state
+            .specs
+            .find(env, &open.spec)
+            .filter(|_| !repeated && !open.photos.is_empty())
+        {
+            let (job, count) = (JobId(state.id_of(index, entry.at)), open.photos.len());
+            leader.coming.push(Demand {
+                env,
+                job,
+                spec,
+                first: 0,
+                count,
+                not_on: Vec::new(),
+            });
+            leader.plan_wanted = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_counts_all_its_pieces() {
+        let because = crate::plan::Because::Ahead {
+            rank: 0,
+            candidates: 0,
+        };
+        let (from, to, job) = (WorkerId(1), WorkerId(2), JobId(3));
+        let (first, count, given) = (0, 1, Given(4));
+        let plan = |assigned: usize, regiven: usize| {
+            Command::Adopt(Plan {
+                assign: vec![
+                    crate::plan::Assign {
+                        worker: to,
+                        job,
+                        first,
+                        count,
+                        because
+                    };
+                    assigned
+                ],
+                regive: vec![
+                    crate::plan::Regive {
+                        from,
+                        to,
+                        job,
+                        first,
+                        count,
+                        given,
+                        because
+                    };
+                    regiven
+                ],
+                ..Plan::default()
+            })
+        };
+        let bytes = |assigned, regiven| plan(assigned, regiven).bytes();
+        assert_eq!(bytes(3, 2) - bytes(0, 0), bytes(5, 0) - bytes(0, 0));
+        assert!(bytes(3, 2) > bytes(3, 0));
+        let expire = |keys: usize, jobs: usize| {
+            Command::Expire {
+                keys: vec![job; keys],
+                jobs: vec![job; jobs],
+            }
+            .bytes()
+        };
+        assert_eq!(expire(3, 2), expire(0, 5));
+    }
+}

@@ -1,0 +1,280 @@
+//! Handles workers: their first message on a stream, their heartbeats and their results.
+
+use super::{Answer, Origin, Output, Replica, WorkerReport};
+use crate::command::{Command, Join, Report};
+use crate::event::Cause;
+use crate::limits::*;
+use crate::records::rows::{Row, Rows};
+use crate::reply::Rejected;
+use crate::state::work::workers::Standing;
+use crate::types::*;
+use crate::validate;
+
+/// Maximum number of bytes of results in one entry: half of an entry's limit.
+const REPORT_BYTES: usize = ENTRY_BYTES_MAX / 2;
+
+/// Estimated size of a worker's [`Report`] without its rows, in bytes.
+const REPORT_HEAD: usize = 32;
+
+impl Replica {
+    /// Handles an agent's first message on a stream. If the agent's session is still live, it continues. Otherwise the
+    /// agent joins through a log entry, or is refused.
+    pub(super) fn hello(
+        &mut self,
+        ask: AskId,
+        by: Caller,
+        join: Box<Join>,
+        session: Option<(ClusterId, WorkerId)>,
+        out: &mut Output,
+    ) {
+        if let Err(rejected) = validate::join(&join) {
+            return self.answer(ask, Err(rejected.into()), out);
+        }
+        if self.config.own_machines && !self.is_own(&join) {
+            let why = "no launch of this cluster started such a machine".to_owned();
+            let field = "name";
+            return self.answer(ask, Err(Rejected::Invalid { field, why }.into()), out);
+        }
+        let alive = session
+            .filter(|(cluster, _)| *cluster == self.config.cluster)
+            .and_then(|(_, worker)| {
+                let live = self.state.workers.live(worker)?;
+                (live.join.name == join.name && live.join.nonce == join.nonce).then_some(worker)
+            });
+        match alive {
+            Some(worker) => self.welcome(ask, worker, out),
+            None if self.is_twin(&join) => {
+                self.answer(ask, Err(Rejected::NameTaken.into()), out);
+            }
+            None => {
+                let command = Command::WorkerJoined(join);
+                self.propose_for(Origin::Hello(ask), by, TraceId::default(), command, out);
+            }
+        }
+    }
+
+    /// True if the worker's machine exists and comes from a launch of this cluster, in the pool that the worker names.
+    fn is_own(&self, join: &Join) -> bool {
+        let machine = self.state.machines.get(&InstanceId(join.name.clone()));
+        machine.is_some_and(|one| one.is_live() && !one.is_orphan() && one.pool == join.pool)
+    }
+
+    /// True if another process with the worker's name spoke at most three heartbeats ago. Two workers with one name
+    /// would end each other's sessions in turn. A restarted agent gets in once its predecessor has been silent for
+    /// longer.
+    fn is_twin(&self, join: &Join) -> bool {
+        let Some(named) = self.state.workers.named(&join.name) else {
+            return false;
+        };
+        let other = self
+            .state
+            .workers
+            .get(named)
+            .is_some_and(|worker| worker.join.nonce != join.nonce);
+        other
+            && self
+                .leader
+                .as_ref()
+                .is_some_and(|leader| leader.spoke_lately(named, self.elapsed))
+    }
+
+    pub(super) fn welcome(&mut self, ask: AskId, worker: WorkerId, out: &mut Output) {
+        let (elapsed, now) = (self.elapsed, self.state.now());
+        let Some(leader) = &mut self.leader else { return };
+        leader.hear(worker, elapsed, None);
+        // Forget the worker's progress: it reports its progress again on the new stream.
+        leader.cursors.remove(&worker);
+        let heard = leader.heard.get_mut(&worker).expect("just heard");
+        // Until the worker reports its spool, assume that it holds a result.
+        (heard.full, heard.leaving, heard.spooled) = (false, false, heard.spooled.max(1));
+        leader.plan_wanted = true;
+        let (cluster, term) = (self.config.cluster.clone(), leader.term);
+        let orphan_for = self.state.meta().settings.orphan_for();
+        self.asks.welcomed.insert(worker);
+        self.answer(
+            ask,
+            Ok(Answer::Welcome {
+                worker,
+                cluster,
+                term,
+                now,
+                orphan_for,
+            }),
+            out,
+        );
+    }
+
+    /// Handles a worker's message.
+    pub(super) fn worker(&mut self, worker: WorkerId, report: WorkerReport, out: &mut Output) {
+        let elapsed = self.elapsed;
+        let live = self.state.workers.live(worker).map(|worker| worker.standing);
+        let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
+            return;
+        };
+        let Some(standing) = live else {
+            out.hang_up.push(worker);
+            return;
+        };
+        match report {
+            WorkerReport::Heartbeat {
+                running,
+                spooled,
+                spool_full,
+                pace,
+                cursors,
+                at_risk,
+            } => {
+                leader.plan_wanted |= !leader.may_take(worker, elapsed);
+                leader.paces.insert(worker, pace);
+                leader.cursors.insert(worker, cursors);
+                leader.hear(worker, elapsed, Some((running, spooled)));
+                let heard = leader.heard.get_mut(&worker).expect("just heard");
+                heard.full = spool_full;
+                // Never clear `at_risk` here: the cloud may have reported the risk to the leader before the machine
+                // knew of it.
+                heard.at_risk |= at_risk;
+            }
+            WorkerReport::Results {
+                reports,
+                running,
+                spooled,
+            } => {
+                leader.hear(worker, elapsed, Some((running, spooled)));
+                self.propose_results(worker, reports, out);
+            }
+            WorkerReport::Noticed { within } => {
+                leader.hear(worker, elapsed, None);
+                let at = Time(
+                    leader
+                        .clock
+                        .peek(self.now)
+                        .0
+                        .saturating_add(within.saturating_mul(self.config.clock_rate)),
+                );
+                let machine = self
+                    .state
+                    .machines
+                    .of_worker(worker)
+                    .map(|(machine, _)| machine.clone());
+                match machine {
+                    Some(machine) => self.noticed(machine, at),
+                    None if standing == Standing::Active => self.duty(Command::WorkerDrain { worker }),
+                    None => {}
+                }
+            }
+            WorkerReport::Leaving { empty, drained } => {
+                leader.hear(worker, elapsed, None);
+                // If the worker leaves only because it was drained (`drained`), do not mark it as leaving: a drained
+                // worker gets no new work anyway. If the drain was taken back meanwhile, the mark would wrongly keep
+                // new work away.
+                leader.heard.get_mut(&worker).expect("just heard").leaving |= !drained;
+                if standing == Standing::Active && !drained {
+                    self.duty(Command::WorkerDrain { worker });
+                }
+                if empty {
+                    self.duty(Command::WorkerLeft { worker });
+                }
+            }
+        }
+    }
+
+    /// Proposes results in entries of bounded size. A result that is too large becomes a failure.
+    fn propose_results(&mut self, worker: WorkerId, reports: Vec<Report>, out: &mut Output) {
+        if self.waiting.own_bytes() > 2 * self.config.limits.propose_bytes_waiting {
+            // The worker keeps its results and reports them again on its next stream.
+            out.hang_up.push(worker);
+            return;
+        }
+        let mut batch = Vec::new();
+        let (mut rows, mut bytes) = (0, 0);
+        for report in reports.into_iter().flat_map(sized) {
+            if batch.is_empty()
+                || (bytes + report.rows.bytes() <= REPORT_BYTES && rows < self.config.limits.entry_results)
+            {
+                rows += report.rows.len() as usize;
+                bytes += report.rows.bytes() + REPORT_HEAD;
+                batch.push(report);
+                continue;
+            }
+            (rows, bytes) = (report.rows.len() as usize, report.rows.bytes() + REPORT_HEAD);
+            let full = std::mem::replace(&mut batch, vec![report]);
+            self.propose_batch(worker, full);
+        }
+        if !batch.is_empty() {
+            self.propose_batch(worker, batch);
+        }
+    }
+
+    fn propose_batch(&mut self, worker: WorkerId, reports: Vec<Report>) {
+        let actor = self
+            .state
+            .workers
+            .get(worker)
+            .map(|worker| worker.join.name.clone())
+            .unwrap_or_default();
+        self.propose_as(Origin::Report, actor, Command::Ended { worker, reports });
+    }
+}
+
+/// Splits a report into pieces that fit into an entry, with each result within its limits.
+fn sized(report: Report) -> Vec<Report> {
+    match validate::report(&report) {
+        Ok(()) if report.rows.bytes() <= REPORT_BYTES => vec![report],
+        _ => (report.first..)
+            .zip(report.rows.iter())
+            .map(|(task, row)| single(&report, task, row))
+            .collect(),
+    }
+}
+
+/// The part of a report for one task; a failure if its result is too large.
+fn single(report: &Report, task: u64, row: Row) -> Report {
+    let one = |cause, row| Report {
+        job: report.job,
+        first: task,
+        given: report.given,
+        cause,
+        rows: Rows::one(row),
+    };
+    let whole = one(report.cause, row);
+    match validate::report(&whole) {
+        Ok(()) => whole,
+        Err(rejected) => {
+            let why = rejected.to_string();
+            let output = why.as_bytes();
+            one(Some(Cause::ResultTooLarge), Row { output, ..row })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::rows::Packing;
+
+    #[test]
+    fn a_report_that_no_entry_could_hold_goes_one_by_one() {
+        let output = vec![7; RESULT_BYTES_MAX];
+        let report = |count: usize| {
+            let mut packing = Packing::default();
+            for _ in 0..count {
+                packing.push(Row {
+                    started: Time(1),
+                    ended: Time(2),
+                    output: &output,
+                });
+            }
+            Report {
+                job: JobId(1),
+                first: 5,
+                given: Given(2),
+                cause: None,
+                rows: packing.done(),
+            }
+        };
+        let fits = REPORT_BYTES / (RESULT_BYTES_MAX + 32);
+        assert_eq!(sized(report(fits)).len(), 1);
+        let firsts: Vec<u64> = sized(report(fits + 1)).iter().map(|one| one.first).collect();
+        assert_eq!(firsts, (5..=5 + fits as u64).collect::<Vec<_>>());
+    }
+}
