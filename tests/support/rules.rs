@@ -26,14 +26,15 @@ const LINT_OFF: [&str; 2] = [
 
 /// For each package, which of the project's packages its Cargo.toml may list as dependencies. Names are written without
 /// the prefix `rebound-`. Every package must have a row here.
-const MAY_NAME: [(&str, &str); 26] = [
+const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-proto", ""),
     ("rebound-text", ""),
     ("rebound-shelf", "text"),
     ("rebound-photos", "shelf"),
     ("rebound-tls", "proto"),
     ("rebound-core", "proto"),
-    ("rebound-client", "core proto tls"),
+    ("rebound-api", "core pricer proto"),
+    ("rebound-client", "proto tls"),
     ("rebound-pictures", "client shelf text"),
     ("rebound-aws", ""),
     ("rebound-cloudwatch", "aws"),
@@ -46,18 +47,18 @@ const MAY_NAME: [(&str, &str); 26] = [
     ("rebound-agent", "aws proto text tls"),
     (
         "rebound-scheduler",
-        "aws cloudwatch core ec2 intake pricer proto shelf sqs text tls",
+        "api aws cloudwatch core ec2 intake pricer proto shelf sqs text tls",
     ),
-    ("rebound-sim", "agent core pricer proto text"),
+    ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),
-    ("rebound-console", "client core pricer proto text"),
+    ("rebound-console", "api client core pricer proto text"),
     (
         "rebound-dev",
-        "agent client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
+        "agent api client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
     ),
     (
         "rebound-sim-program",
-        "client console core dev pricer proto scheduler sim world",
+        "api client console core dev pricer proto scheduler sim world",
     ),
     (
         "rebound-trials",
@@ -65,7 +66,7 @@ const MAY_NAME: [(&str, &str); 26] = [
     ),
     (
         "rebound",
-        "aws client console core dev ec2 pictures pricer proto scheduler shelf text",
+        "api aws client console core dev ec2 pictures pricer proto scheduler shelf text",
     ),
     ("rebound-tests", "core pricer proto scheduler sim world"),
 ];

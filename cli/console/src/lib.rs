@@ -18,5 +18,4 @@ pub mod settings;
 pub mod shown;
 pub mod tree;
 pub mod version;
-pub mod view;
 pub mod wait;

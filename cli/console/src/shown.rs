@@ -1,73 +1,16 @@
-//! Text and JSON that several commands share: a capacity pool, the reason for a launch, what a policy would have done,
-//! and what a recogniser found.
+//! Sentences and tables that several commands share: the reason for a launch, what a policy would have done, and what a
+//! recogniser found.
 
 use std::borrow::Cow;
 use std::io;
 
 use percent_encoding::percent_decode_str;
-use rebound_core::leader;
-use rebound_core::policy::Mode;
-use rebound_proto::v1::{LaunchReason, Market, Pool, ScaleStatusReply, ScalingMode, TrialTally, WouldHave};
-use serde::Serialize;
+use rebound_api::decisions::ReasonView;
+use rebound_api::jobs::JobView;
+use rebound_api::policy::{TallyView, WouldView};
 use serde_json::Value;
 
-use crate::output::{Align, Out, Table, clean, counted, duration, time, time_opt, to_the_second};
-
-/// A capacity pool as text, such as `m4.10xlarge@use1-az4/spot`, cleaned of control characters.
-pub fn pool_text(pool: &Pool) -> String {
-    let market = match pool.market() {
-        Market::Spot => "spot",
-        Market::OnDemand => "on-demand",
-        Market::Unspecified => "none",
-    };
-    clean(&format!("{}@{}/{market}", pool.instance_type, pool.zone_id)).to_string()
-}
-
-/// The numbers that explain a launch of machines, for display.
-#[derive(Serialize)]
-pub struct ReasonView {
-    photos: u64,
-    missing: u64,
-    due: String,
-    ready_in_us: u64,
-    wanted: u32,
-    have: u32,
-    capped: String,
-    /// How many more machines of the launched kind were needed, but not bought because of the cap named in `capped`.
-    left_out: u32,
-    left_out_usd_per_hour: f64,
-    ahead: String,
-    usd_per_thousand: f64,
-    instead_of: Option<String>,
-    instead_of_usd_per_thousand: Option<f64>,
-    not_chosen: String,
-    escape: String,
-    committed: bool,
-}
-
-/// Converts a launch's reason for display.
-pub fn reason(because: &LaunchReason) -> ReasonView {
-    let usd = |micro: u64| micro as f64 / 1e6;
-    let instead = because.instead_of.as_ref();
-    ReasonView {
-        photos: because.photos,
-        missing: because.missing,
-        due: time(because.due_us),
-        ready_in_us: because.ready_in_us,
-        wanted: because.machines,
-        have: because.have,
-        capped: clean(&because.capped).to_string(),
-        left_out: because.left_out,
-        left_out_usd_per_hour: usd(because.left_out_micro_usd),
-        ahead: clean(&because.ahead).to_string(),
-        usd_per_thousand: usd(because.chosen_micro_usd),
-        instead_of: instead.map(pool_text),
-        instead_of_usd_per_thousand: instead.map(|_| usd(because.instead_of_micro_usd)),
-        not_chosen: clean(&because.not_chosen).to_string(),
-        escape: clean(&because.escape).to_string(),
-        committed: because.committed,
-    }
-}
+use crate::output::{Align, Out, Table, counted, duration, to_the_second};
 
 /// A clause that says why a launch chose its pool; empty if cost alone decided. If the best pool was not available,
 /// `escape` names what differs in the chosen pool, such as `zone`. `committed` is true if the chosen pool's machines
@@ -124,78 +67,36 @@ pub fn reason_lines(one: &ReasonView) -> Vec<String> {
     ]
 }
 
-/// Totals of what a policy in mode `observe`, which buys nothing, would have done in mode `act`.
-#[derive(Debug, Serialize)]
-pub struct WouldView {
-    /// When the leader began to count what the observing policy would have done; none if it has not begun.
-    since: Option<String>,
-    looks: u64,
-    machines: u64,
-    on_demand: u64,
-    usd_per_hour: f64,
-    let_go: u64,
-}
-
-impl WouldView {
-    /// Converts the server's totals for display.
-    pub fn of(wire: &WouldHave) -> WouldView {
-        let asked = wire.asked.unwrap_or_default();
-        WouldView {
-            since: time_opt(wire.counted_from_us),
-            looks: wire.looks,
-            machines: asked.machines,
-            on_demand: asked.on_demand,
-            usd_per_hour: asked.an_hour_micro_usd as f64 / 1e6,
-            let_go: asked.let_go,
-        }
-    }
-
-    /// The totals as one line for people.
-    pub fn words(&self) -> String {
-        let Some(since) = &self.since else {
-            return "nothing yet: the policy observes, and has not looked at machines".to_owned();
-        };
-        format!(
-            "launched {} since {}, {} of them on demand, for ${:.4} an hour in total, and released {}",
-            counted(self.machines, "machine"),
-            to_the_second(since),
-            self.on_demand,
-            self.usd_per_hour,
-            self.let_go
-        )
-    }
-}
-
-/// Totals of a policy, for display: how many machines it asked for, what these cost an hour, and how many it released.
-#[derive(Serialize)]
-pub struct Tally {
-    machines: u64,
-    on_demand: u64,
-    usd_per_hour: f64,
-    let_go: u64,
-}
-
-impl From<&leader::Tally> for Tally {
-    fn from(own: &leader::Tally) -> Tally {
-        Tally {
-            machines: own.machines,
-            on_demand: own.on_demand,
-            usd_per_hour: own.an_hour as f64 / 1e6,
-            let_go: own.let_go,
-        }
-    }
+/// What an observing policy would have done, as one line for people.
+pub fn would_words(would: &WouldView) -> String {
+    let Some(since) = &would.since else {
+        return "nothing yet: the policy observes, and has not looked at machines".to_owned();
+    };
+    format!(
+        "launched {} since {}, {} of them on demand, for ${:.4} an hour in total, and released {}",
+        counted(would.machines, "machine"),
+        to_the_second(since),
+        would.on_demand,
+        would.usd_per_hour,
+        would.let_go
+    )
 }
 
 /// Prints the totals of the policy in force (`live`) beside those of another policy (`trial`). `name` is the heading of
 /// the other policy's column.
-pub fn side_by_side(out: &mut Out, name: &'static str, live: &Tally, trial: &Tally) -> io::Result<()> {
+pub fn side_by_side(
+    out: &mut Out,
+    name: &'static str,
+    live: &TallyView,
+    trial: &TallyView,
+) -> io::Result<()> {
     let columns = [
         ("", Align::Left),
         ("IN FORCE", Align::Right),
         (name, Align::Right),
     ];
     let mut table = Table::new(&columns);
-    let mut row = |name: &str, of: fn(&Tally) -> String| {
+    let mut row = |name: &str, of: fn(&TallyView) -> String| {
         table.row([name.to_owned(), of(live), of(trial)]);
     };
     row("machines asked for", |one| one.machines.to_string());
@@ -205,34 +106,11 @@ pub fn side_by_side(out: &mut Out, name: &'static str, live: &Tally, trial: &Tal
     out.table(&mut table)
 }
 
-impl Tally {
-    /// Converts the server's totals for display. All are 0 if the server sent none.
-    pub fn of(wire: Option<&TrialTally>) -> Tally {
-        let wire = wire.copied().unwrap_or_default();
-        Tally {
-            machines: wire.machines,
-            on_demand: wire.on_demand,
-            usd_per_hour: wire.an_hour_micro_usd as f64 / 1e6,
-            let_go: wire.let_go,
-        }
-    }
-}
-
-/// The mode of the policy in force.
-pub fn mode(now: &ScaleStatusReply) -> Mode {
-    match now.policy.as_ref().map(|policy| policy.mode()) {
-        Some(ScalingMode::Act) => Mode::Act,
-        Some(ScalingMode::Observe) => Mode::Observe,
-        _ => Mode::Off,
-    }
-}
-
-/// The name of the mode of the policy in force.
-pub fn mode_name(reply: &ScaleStatusReply) -> &'static str {
-    match mode(reply) {
-        Mode::Act => "act",
-        Mode::Observe => "observe",
-        Mode::Off => "off",
+/// Text that follows a count of photos, such as `, 3 cancelled`; empty if none was cancelled.
+pub fn and_cancelled(job: &JobView) -> String {
+    match job.cancelled {
+        0 => String::new(),
+        cancelled => format!(", {cancelled} cancelled"),
     }
 }
 
@@ -284,6 +162,8 @@ pub fn words(output: &Value) -> Option<impl Iterator<Item = (&str, f64)>> {
 
 #[cfg(test)]
 mod tests {
+    use rebound_proto::v1::LaunchReason;
+
     use super::*;
 
     #[test]
@@ -294,7 +174,7 @@ mod tests {
                 missing,
                 ..LaunchReason::default()
             };
-            reason_lines(&reason(&because)).remove(0)
+            reason_lines(&ReasonView::from(&because)).remove(0)
         };
         assert!(line(300).contains("300 of 500 photos would miss the deadline"));
         assert!(line(0).contains("500 photos would be done in time"));

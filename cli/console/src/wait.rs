@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::exit::{Exit, Failure};
 use crate::limits::{JOBS_AT_ONCE, PROGRESS_LINE_PAUSE, WATCH_PAUSE, WATCH_POLL};
 use crate::output::{Format, Out, duration};
-use crate::view::is_ended;
+use rebound_api::jobs::is_ended;
 
 /// How the progress of jobs is shown on stderr.
 enum Show {

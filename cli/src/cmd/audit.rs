@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use rebound_api::audit::RecordView;
 use rebound_client::{Client, ClientError};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, clean, counted, parse_duration, time, to_the_second};
+use rebound_console::output::{Align, Table, clean, counted, parse_duration, to_the_second};
 use rebound_core::codec::audit::{link, read};
 use rebound_core::state::audit::{AuditRecord, Link};
-use rebound_core::types::Time;
 use rebound_proto::v1;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// Maximum number of records that one call asks for.
 const PAGE: u32 = 1_000;
@@ -62,58 +62,6 @@ pub struct ListArgs {
     /// Maximum number of records to list
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
-}
-
-/// The JSON form of an audit record. Exported files use it too.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct RecordView {
-    number: u64,
-    index: u64,
-    at: String,
-    at_us: u64,
-    environment: String,
-    actor: String,
-    from: String,
-    action: String,
-    what: String,
-    refused: String,
-    hash: String,
-}
-
-impl From<AuditRecord> for RecordView {
-    fn from(one: AuditRecord) -> RecordView {
-        RecordView {
-            number: one.number,
-            index: one.index,
-            at: time(one.at.0),
-            at_us: one.at.0,
-            hash: hex::encode(one.hash),
-            environment: one.environment,
-            actor: one.actor,
-            from: one.from,
-            action: one.action,
-            what: one.what,
-            refused: one.refused,
-        }
-    }
-}
-
-impl RecordView {
-    fn record(self) -> AuditRecord {
-        let hash = hex::decode(&self.hash).unwrap_or_default();
-        AuditRecord {
-            number: self.number,
-            index: self.index,
-            at: Time(self.at_us),
-            environment: self.environment,
-            actor: self.actor,
-            from: self.from,
-            action: self.action,
-            what: self.what,
-            refused: self.refused,
-            hash: hash.try_into().unwrap_or_default(),
-        }
-    }
 }
 
 /// Runs a `rebound audit` command.

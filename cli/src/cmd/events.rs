@@ -1,29 +1,15 @@
 //! `rebound scale events` and `rebound scale explain --at`: decisions about machines, and their outcomes.
 
+use rebound_api::decisions::EventView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, clean, time, to_the_second};
-use rebound_console::shown::pool_text;
-use rebound_console::shown::{ReasonView, reason, reason_lines};
+use rebound_console::output::{Align, Table, to_the_second};
+use rebound_console::shown::reason_lines;
 use rebound_proto::v1::Decision;
-use serde::Serialize;
 
 /// How far `explain --at` looks back from the time that the user names, in µs. If this window contains no launch, the
 /// command extends it back to the most recent launch.
 const AROUND_US: u64 = 15 * 60 * 1_000_000;
-
-#[derive(Serialize)]
-struct EventView {
-    index: u64,
-    at: String,
-    by: String,
-    what: String,
-    words: String,
-    pools: Vec<String>,
-    machine: Option<String>,
-    launch: Option<u64>,
-    reason: Option<ReasonView>,
-}
 
 /// Parses an RFC 3339 time into µs since 1970.
 ///
@@ -43,7 +29,7 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
     let until = until.map(|text| instant(text, "--until")).transpose()?;
     let client = ctx.reader(stale);
     let reply = client.decisions(until.unwrap_or(0)).await?;
-    let views: Vec<EventView> = reply.decisions.iter().map(view).collect();
+    let views: Vec<EventView> = reply.decisions.iter().map(EventView::from).collect();
     ctx.out.many(&views, |out, views| {
         let columns = [
             ("AT", Align::Left),
@@ -80,7 +66,7 @@ pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failu
         .iter()
         .enumerate()
         .filter(near)
-        .map(|(_, one)| view(one))
+        .map(|(_, one)| EventView::from(one))
         .collect();
     ctx.out.many(&shown, |out, shown| {
         for one in shown {
@@ -99,19 +85,4 @@ pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failu
             .note("No decisions from that time: they are kept for a week.");
     }
     Ok(Exit::Ok)
-}
-
-fn view(one: &Decision) -> EventView {
-    let text = |text: &str| clean(text).to_string();
-    EventView {
-        index: one.index,
-        at: time(one.at_us),
-        by: text(&one.by),
-        what: text(&one.what),
-        words: text(&one.words),
-        pools: one.pools.iter().map(pool_text).collect(),
-        machine: (!one.machine.is_empty()).then(|| text(&one.machine)),
-        launch: (one.launch > 0).then_some(one.launch),
-        reason: one.because.as_ref().map(reason),
-    }
 }

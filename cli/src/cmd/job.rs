@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use rebound_api::jobs::JobView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, clean, counted, parse_duration, time, to_the_second};
-use rebound_console::view::JobView;
+use rebound_console::shown::and_cancelled;
 use rebound_console::wait;
 
 use super::select::{Found, Selection};
@@ -241,7 +242,7 @@ fn progress_line(view: &JobView) -> String {
         view.failed,
         view.given,
         view.waiting,
-        view.and_cancelled()
+        and_cancelled(view)
     );
     let why = view
         .waiting_for

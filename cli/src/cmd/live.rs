@@ -1,9 +1,9 @@
 //! A warning for operators who turn buying off: machines that are running then stay on and keep costing money, since
 //! only a policy in mode `act` releases them.
 
+use rebound_api::policy::mode;
 use rebound_console::context::Context;
 use rebound_console::output::counted;
-use rebound_console::shown::mode;
 use rebound_core::policy::Mode;
 use rebound_proto::v1::ScaleStatusReply;
 

@@ -2,17 +2,15 @@
 //! capacity or EC2 reclaimed a machine in it.
 
 use clap::Subcommand;
+use rebound_api::pools::{PHOTO_MB, Photos, PoolStandingView, RankView, ranks};
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, time};
 use rebound_proto::v1::PoolsReply;
-use serde::Serialize;
 
-use super::pool::{Ranked, Shown, ranked, shown};
+use super::pool::doubt;
 use crate::spec::region;
 
-/// Size of a photo in MB, unless `--mb` says otherwise.
-const PHOTO_MB: f64 = 3.0;
 /// Largest size of a photo, in MB.
 const PHOTO_MB_MAX: f64 = 1_000.0;
 
@@ -70,22 +68,6 @@ pub async fn run(ctx: &mut Context, command: MarketCommand) -> Result<Exit, Fail
     Ok(Exit::Ok)
 }
 
-/// The region that stores the photos, and the size of one photo in MB.
-struct Photos {
-    region: String,
-    mb: f64,
-}
-
-/// Cost in USD of moving a thousand photos of `mb` MB each from one region to another; none if it is not known. Within
-/// a region it is zero, unless a NAT gateway there charges for the traffic.
-fn way(reply: &PoolsReply, from: &str, to: &str, mb: f64) -> Option<f64> {
-    let way = reply.ways.iter().find(|way| way.from == from && way.to == to);
-    match way {
-        None if from == to => Some(0.0),
-        way => Some(way?.micro_usd_per_gb as f64 / 1e6 * mb),
-    }
-}
-
 fn photos(region_of: Option<&str>, mb: Option<f64>) -> Result<Option<Photos>, Failure> {
     let mb = mb.unwrap_or(PHOTO_MB);
     if !(mb > 0.0 && mb <= PHOTO_MB_MAX) {
@@ -98,11 +80,11 @@ fn photos(region_of: Option<&str>, mb: Option<f64>) -> Result<Option<Photos>, Fa
 }
 
 fn prices(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
-    let all: Vec<Shown> = reply
+    let all: Vec<PoolStandingView> = reply
         .pools
         .iter()
         .filter(|one| one.price_micro_usd > 0)
-        .map(|one| shown(reply, one))
+        .map(|one| PoolStandingView::new(reply, one))
         .collect();
     ctx.out.many(&all, |out, all| {
         let columns = [
@@ -121,74 +103,12 @@ fn prices(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
                 price.map_or("-".to_owned(), |usd| format!("{usd:.4}")),
                 full.map_or("-".to_owned(), |usd| format!("{usd:.4}")),
                 share.map_or("-".to_owned(), |share| format!("{share:.0}")),
-                one.doubt().to_owned(),
+                doubt(one).to_owned(),
             ]);
         }
         out.table(&mut table)
     })?;
     Ok(())
-}
-
-/// A pool's rank for one recogniser, with its break-even price.
-#[derive(Serialize)]
-struct RankView {
-    #[serde(flatten)]
-    rank: Ranked,
-    /// The break-even price in USD an hour. At this price, photos would cost as much in this pool as in the cheapest
-    /// other pool of the region that stores them.
-    break_even_usd_per_hour: Option<f64>,
-}
-
-/// Ranks the pools for each recogniser. The result is sorted by recogniser, then by cost, cheapest first. Leaves out
-/// pools for which the cost of transferring the photos is unknown.
-fn ranks(reply: &PoolsReply, recogniser: Option<&str>, photos: Option<&Photos>) -> Vec<RankView> {
-    let mut all: Vec<(Ranked, bool, f64)> = Vec::new();
-    for one in &reply.pools {
-        let pool = one.pool.clone().unwrap_or_default();
-        for rank in &one.ranks {
-            let mut rank = ranked(&pool, rank);
-            if recogniser.is_some_and(|name| name != rank.recogniser) {
-                continue;
-            }
-            // Without `--photos-in`, assume that the photos are in the pool's own region.
-            let (from, mb) = photos.map_or((&pool.region, PHOTO_MB), |photos| (&photos.region, photos.mb));
-            let Some(way) = way(reply, from, &pool.region, mb) else {
-                continue;
-            };
-            rank.transfer_usd += way;
-            rank.total_usd += way;
-            let home = photos.is_some_and(|photos| photos.region == pool.region);
-            all.push((rank, home, one.price_micro_usd as f64 / 1e6));
-        }
-    }
-    let even = |at: usize| {
-        let (own, _, price) = &all[at];
-        let others = all.iter().enumerate().filter(|(other, (one, home, _))| {
-            *other != at && *home && one.recogniser == own.recogniser && one.not_bought.is_empty()
-        });
-        let best = others
-            .map(|(_, (one, ..))| one.total_usd)
-            .min_by(f64::total_cmp)?;
-        // Machine cost and risk are proportional to the machine's price; the transfer cost is not.
-        let moves = own.machine_usd + own.risk_usd;
-        (moves > 0.0 && *price > 0.0).then(|| ((best - own.transfer_usd) / moves * price).max(0.0))
-    };
-    let even: Vec<Option<f64>> = (0..all.len()).map(even).collect();
-    let mut views: Vec<RankView> = all
-        .into_iter()
-        .zip(even)
-        .map(|((rank, ..), break_even_usd_per_hour)| RankView {
-            rank,
-            break_even_usd_per_hour,
-        })
-        .collect();
-    views.sort_by(|a, b| {
-        let by_name = a.rank.recogniser.cmp(&b.rank.recogniser);
-        by_name
-            .then(a.rank.total_usd.total_cmp(&b.rank.total_usd))
-            .then(a.rank.pool.cmp(&b.rank.pool))
-    });
-    views
 }
 
 fn rank(
@@ -239,7 +159,11 @@ fn rank(
 }
 
 fn risk(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
-    let all: Vec<Shown> = reply.pools.iter().map(|one| shown(reply, one)).collect();
+    let all: Vec<PoolStandingView> = reply
+        .pools
+        .iter()
+        .map(|one| PoolStandingView::new(reply, one))
+        .collect();
     ctx.out.many(&all, |out, all| {
         let columns = [
             ("POOL", Align::Left),
@@ -277,6 +201,7 @@ fn risk(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use rebound_core::types::MicroUsd;
     use rebound_proto::v1::{Market, PhotosWay, Pool, PoolRank, PoolStanding, PriceBasis};
 
     use super::*;
@@ -318,7 +243,7 @@ mod tests {
             ..PoolsReply::default()
         };
         let shown = |photos: Option<&Photos>| -> Vec<(String, u64, Option<u64>)> {
-            let micro = |usd: f64| (usd * 1e6).round() as u64;
+            let micro = |usd: f64| MicroUsd::from_dollars(usd).0;
             let all = ranks(&reply, Some("shelf"), photos).into_iter();
             all.map(|one| {
                 let even = one.break_even_usd_per_hour.map(micro);
@@ -364,8 +289,8 @@ mod tests {
         let doubt = |basis: PriceBasis| {
             let mut one = pool("home", 1);
             one.price_basis = basis.into();
-            let one = shown(&PoolsReply::default(), &one);
-            (one.price_basis, one.doubt())
+            let one = PoolStandingView::new(&PoolsReply::default(), &one);
+            (one.price_basis, super::doubt(&one))
         };
         assert_eq!(doubt(PriceBasis::Live), (Some("live"), ""));
         assert_eq!(

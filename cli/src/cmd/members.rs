@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
+use rebound_api::cluster::MemberView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, duration};
 use rebound_proto::v1;
-use serde::Serialize;
 use tokio::time::Instant;
 
 /// Pause between two polls of the list of members, while a server is added or removed.
@@ -58,53 +58,8 @@ pub struct RemoveArgs {
     pub no_wait: bool,
 }
 
-/// A server of the cluster, as the leader sees it.
-#[derive(Clone, Debug, Serialize)]
-struct MemberView {
-    server: u64,
-    role: String,
-    leader: bool,
-    alive: bool,
-    heard_ms_ago: Option<u64>,
-    /// How many entries of the leader's log this server has not confirmed yet.
-    behind: u64,
-    peer_address: String,
-    client_address: String,
-    incarnation: Option<String>,
-    replaces: Option<u64>,
-    /// The id of a second data directory that tried to join under this server's id, if any. This means that the server
-    /// lost its disk, or that two processes use its id.
-    other_disk: Option<String>,
-    other_disk_ms_ago: Option<u64>,
-}
-
-fn view(member: v1::MemberState, last: u64) -> MemberView {
-    let disk = |id: u64| (id != 0).then(|| format!("{id:016x}"));
-    MemberView {
-        server: member.server,
-        role: member.role,
-        leader: member.leader,
-        alive: member.alive,
-        heard_ms_ago: (member.heard_us_ago != 0 || member.alive && !member.leader)
-            .then_some(member.heard_us_ago / 1_000),
-        behind: last.saturating_sub(member.matched),
-        peer_address: member.peer_address,
-        client_address: member.client_address,
-        incarnation: disk(member.incarnation),
-        replaces: (member.replaces != 0).then_some(member.replaces),
-        other_disk: disk(member.stranger),
-        other_disk_ms_ago: (member.stranger != 0).then_some(member.stranger_us_ago / 1_000),
-    }
-}
-
 async fn ask(ctx: &Context) -> Result<Vec<MemberView>, Failure> {
-    let v1::MembersReply {
-        members, last_index, ..
-    } = ctx.client().members().await?;
-    Ok(members
-        .into_iter()
-        .map(|member| view(member, last_index))
-        .collect())
+    Ok(MemberView::all(ctx.client().members().await?))
 }
 
 /// Runs `rebound operator members`.
@@ -193,7 +148,7 @@ pub async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         .add_token(token)
         .await
         .ok()
-        .map(super::user::InvitationView::from);
+        .map(|wire| super::user::line(&wire));
     let next = match &invitation {
         Some(_) => "Next: put this line into a file on the new server's machine. Start the server within an hour with \
                     `rebound server --config FILE --join SERVER --invitation THAT-FILE`, where SERVER is one from the \
@@ -201,7 +156,7 @@ pub async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
             .to_owned(),
         None => format!("Next: start it with `rebound server --config FILE --join {address}`"),
     };
-    let invitation = invitation.as_ref().map(super::user::InvitationView::text);
+    let invitation = invitation.as_deref();
     if no_wait {
         let answer = serde_json::json!({ "server": server, "role": "learner", "invitation": invitation });
         let added = format!("Server {server} is added as learner.");

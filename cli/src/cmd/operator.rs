@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 
 use clap::Subcommand;
 use futures_util::future::join_all;
+use rebound_api::cluster::{ClusterView, ServerView, StatusView};
 use rebound_client::Client;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted, duration, time, to_the_second};
-use rebound_console::view::{ServerView, StatusView};
-use serde::Serialize;
 use tokio::time::Instant;
 
 use super::members::{self, AddArgs, MoveArgs, RemoveArgs};
@@ -81,12 +80,6 @@ pub async fn run(ctx: &mut Context, command: OperatorCommand) -> Result<Exit, Fa
 /// `rebound operator status` warns if the leader's wall clock and the cluster's clock differ by at least this much, in
 /// ms. The cluster corrects a difference of up to ten minutes by itself, but slowly.
 const CLOCK_OFF_MS: u64 = 60_000;
-
-#[derive(Serialize)]
-struct ClusterView {
-    leader: Option<u64>,
-    servers: Vec<ServerView>,
-}
 
 async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
     let servers = ask_all(&ctx.client()).await;

@@ -2,15 +2,15 @@
 //! force.
 
 use clap::Subcommand;
+use rebound_api::policy::{PastPolicyView, TrialView};
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, clean, time, time_opt, to_the_second};
+use rebound_console::output::{Align, Table, to_the_second};
 use rebound_console::policy::load;
-use rebound_console::shown::{Tally, side_by_side};
+use rebound_console::shown::side_by_side;
 use rebound_core::codec::policy::{policy_in, policy_out};
 use rebound_core::policy::Mode;
-use rebound_proto::v1::{PoliciesReply, PolicyTrial};
-use serde::Serialize;
+use rebound_proto::v1::PolicyTrial;
 
 use super::live;
 
@@ -31,40 +31,11 @@ pub enum ShadowCommand {
     Stop,
 }
 
-#[derive(Serialize)]
-struct Past {
-    index: u64,
-    at: String,
-    by: String,
-    in_force: bool,
-    mode: String,
-}
-
-#[derive(Serialize)]
-struct Trial {
-    index: u64,
-    at: String,
-    by: String,
-    counted_from: Option<String>,
-    looks: u64,
-    differed: u64,
-    live: Tally,
-    trial: Tally,
-    last: Vec<Difference>,
-}
-
-#[derive(Serialize)]
-struct Difference {
-    at: String,
-    live: String,
-    trial: String,
-}
-
 /// Runs `rebound policy history`: lists the policy in force and earlier ones, newest first.
 pub async fn history(ctx: &mut Context, stale: Stale) -> Result<Exit, Failure> {
     let client = ctx.reader(stale);
     let reply = client.policies().await?;
-    let views: Vec<Past> = past(&reply);
+    let views = PastPolicyView::all(&reply);
     ctx.out.many(&views, |out, views| {
         let columns = [
             ("INDEX", Align::Right),
@@ -145,41 +116,8 @@ pub async fn shadow(ctx: &mut Context, command: ShadowCommand) -> Result<Exit, F
     Ok(Exit::Ok)
 }
 
-fn past(reply: &PoliciesReply) -> Vec<Past> {
-    let all = reply.policies.iter().enumerate();
-    all.map(|(place, one)| Past {
-        index: one.index,
-        at: time(one.at_us),
-        by: clean(&one.by),
-        in_force: place == 0,
-        mode: one.policy.as_ref().map_or_else(String::new, |policy| {
-            let name = policy.mode().as_str_name();
-            name.trim_start_matches("SCALING_MODE_").to_lowercase()
-        }),
-    })
-    .collect()
-}
-
 fn report(ctx: &mut Context, wire: &PolicyTrial) -> Result<(), Failure> {
-    let shown = Trial {
-        index: wire.index,
-        at: time(wire.at_us),
-        by: clean(&wire.by),
-        counted_from: time_opt(wire.counted_from_us),
-        looks: wire.looks,
-        differed: wire.differed,
-        live: Tally::of(wire.live.as_ref()),
-        trial: Tally::of(wire.trial.as_ref()),
-        last: wire
-            .last
-            .iter()
-            .map(|one| Difference {
-                at: time(one.at_us),
-                live: clean(&one.live),
-                trial: clean(&one.trial),
-            })
-            .collect(),
-    };
+    let shown = TrialView::from(wire);
     ctx.out.one(&shown, |out, shown| {
         let mut facts = Table::facts();
         facts.row([

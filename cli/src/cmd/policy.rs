@@ -2,11 +2,11 @@
 //! keeps it in its log.
 
 use clap::{Args, Subcommand};
+use rebound_api::policy::mode;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, counted, exact_duration};
 use rebound_console::policy::{self, Loaded, load};
-use rebound_console::shown::mode;
 use rebound_core::codec::policy::{policy_in, policy_out};
 use rebound_core::plan::PRICES_KNOWN;
 use rebound_core::policy::{BuyingPolicy, Mode};

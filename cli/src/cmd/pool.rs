@@ -1,14 +1,11 @@
 //! `rebound pool`: EC2's capacity pools, what the cluster remembers about each, and operators' bans.
 
 use clap::Subcommand;
+use rebound_api::pools::{LAST_GOOD, ON_DEMAND, PoolStandingView, StartTimesView, pool_text};
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{
-    Align, Table, clean, counted, duration, parse_duration, time_opt, to_the_second,
-};
-use rebound_console::shown::pool_text;
-use rebound_proto::v1::{Pool, PoolRank, PoolStanding, PoolsReply, PriceBasis};
-use serde::Serialize;
+use rebound_console::output::{Align, Table, counted, duration, parse_duration, to_the_second};
+use rebound_proto::v1::{PoolStanding, PoolsReply};
 
 /// The subcommands of `rebound pool`. A pool is an instance type in a zone, spot or on-demand.
 #[derive(Debug, Subcommand)]
@@ -41,86 +38,6 @@ pub enum PoolCommand {
         /// The pool, for example m4.10xlarge@use1-az4/spot, or a pattern
         pool: String,
     },
-}
-
-/// Where a pool's price comes from, as JSON output names it: the current price, the last plausible one, or the
-/// on-demand price.
-const LIVE: &str = "live";
-const LAST_GOOD: &str = "last_good";
-const ON_DEMAND: &str = "on_demand";
-
-#[derive(Serialize)]
-pub(super) struct Shown {
-    pub pool: String,
-    pub machines: u32,
-    pub usd_per_hour: Option<f64>,
-    pub price_basis: Option<&'static str>,
-    pub on_demand_usd_per_hour: Option<f64>,
-    pub started: u64,
-    pub taken_back: u64,
-    pub lacked: u64,
-    pub machine_hours: f64,
-    pub interruptions_per_1000_hours: f64,
-    pub ready_us: Option<u64>,
-    pub ready_parts: Option<Parts>,
-    pub refusals: u32,
-    pub closed_until: Option<String>,
-    pub banned_until: Option<String>,
-    pub banned_why: String,
-    pub too_dear_since: Option<String>,
-    pub ranks: Vec<Ranked>,
-}
-
-impl Shown {
-    /// A remark on which fallback price is used for the pool; empty if the current price is used.
-    pub fn doubt(&self) -> &'static str {
-        match self.price_basis {
-            Some(LAST_GOOD) => "the last good one",
-            Some(ON_DEMAND) => "on demand stands in",
-            _ => "",
-        }
-    }
-}
-
-/// How long machines of a pool take to start, in µs. There is one value for each step from the launch to the first
-/// results, and one for restarting a stopped machine. Each is the 90th percentile of its own step; 0 means unknown.
-#[derive(Serialize)]
-pub(super) struct Parts {
-    pub call_us: u64,
-    pub pending_us: u64,
-    pub boot_us: u64,
-    pub agent_us: u64,
-    pub load_us: u64,
-    pub first_us: u64,
-    pub restart_us: Option<u64>,
-}
-
-impl Parts {
-    fn words(&self) -> String {
-        let known = |us: u64| if us > 0 { duration(us) } else { "-".to_owned() };
-        format!(
-            "call {}, pending {}, boot {}, agent {}, model {}; first result {}; started again {}",
-            known(self.call_us),
-            known(self.pending_us),
-            known(self.boot_us),
-            known(self.agent_us),
-            known(self.load_us),
-            known(self.first_us),
-            known(self.restart_us.unwrap_or(0)),
-        )
-    }
-}
-
-#[derive(Clone, Serialize)]
-pub(super) struct Ranked {
-    pub recogniser: String,
-    pub pool: String,
-    pub machine_usd: f64,
-    pub transfer_usd: f64,
-    pub risk_usd: f64,
-    pub total_usd: f64,
-    pub photos_per_hour: u64,
-    pub not_bought: String,
 }
 
 /// Runs a `rebound pool` command.
@@ -185,71 +102,31 @@ fn named<'a>(reply: &'a PoolsReply, pattern: &str) -> Result<Vec<&'a PoolStandin
     }
 }
 
-pub(super) fn usd(micro: u64) -> f64 {
-    micro as f64 / 1e6
-}
-
-pub(super) fn known(micro: u64) -> Option<f64> {
-    (micro > 0).then(|| usd(micro))
-}
-
-pub(super) fn ranked(pool: &Pool, rank: &PoolRank) -> Ranked {
-    let total = rank
-        .machine_micro_usd
-        .saturating_add(rank.way_micro_usd)
-        .saturating_add(rank.risk_micro_usd);
-    Ranked {
-        recogniser: clean(&rank.recogniser).to_string(),
-        pool: pool_text(pool),
-        machine_usd: usd(rank.machine_micro_usd),
-        transfer_usd: usd(rank.way_micro_usd),
-        risk_usd: usd(rank.risk_micro_usd),
-        total_usd: usd(total),
-        photos_per_hour: 3_600_000_000 / rank.us_per_photo.max(1),
-        not_bought: clean(&rank.not_chosen).to_string(),
+/// A remark on which fallback price is used for the pool; empty if the current price is used.
+pub fn doubt(pool: &PoolStandingView) -> &'static str {
+    match pool.price_basis {
+        Some(LAST_GOOD) => "the last good one",
+        Some(ON_DEMAND) => "on demand stands in",
+        _ => "",
     }
 }
 
-pub(super) fn shown(reply: &PoolsReply, one: &PoolStanding) -> Shown {
-    let pool = one.pool.clone().unwrap_or_default();
-    let ahead = |at: u64| time_opt(if at > reply.now_us { at } else { 0 });
-    Shown {
-        pool: pool_text(&pool),
-        machines: one.machines,
-        usd_per_hour: known(one.price_micro_usd),
-        price_basis: match one.price_basis() {
-            PriceBasis::Unspecified => None,
-            PriceBasis::Live => Some(LIVE),
-            PriceBasis::LastGood => Some(LAST_GOOD),
-            PriceBasis::OnDemand => Some(ON_DEMAND),
-        },
-        on_demand_usd_per_hour: known(one.on_demand_micro_usd),
-        started: one.started,
-        taken_back: one.reclaimed,
-        lacked: one.lacked,
-        machine_hours: one.ran_us as f64 / 3.6e9,
-        interruptions_per_1000_hours: one.interruptions_ppm as f64 / 1_000.0,
-        ready_us: (one.ready_us > 0).then_some(one.ready_us),
-        ready_parts: one.ready_parts.filter(|_| one.ready_us > 0).map(|own| Parts {
-            call_us: own.call_us,
-            pending_us: own.pending_us,
-            boot_us: own.boot_us,
-            agent_us: own.agent_us,
-            load_us: own.load_us,
-            first_us: own.first_us,
-            restart_us: (own.restart_us > 0).then_some(own.restart_us),
-        }),
-        refusals: one.refusals,
-        closed_until: ahead(one.closed_until_us),
-        banned_until: ahead(one.banned_until_us),
-        banned_why: clean(&one.banned_why).to_string(),
-        too_dear_since: time_opt(one.dear_us),
-        ranks: one.ranks.iter().map(|rank| ranked(&pool, rank)).collect(),
-    }
+fn start_words(times: &StartTimesView) -> String {
+    let known = |us: u64| if us > 0 { duration(us) } else { "-".to_owned() };
+    format!(
+        "call {}, pending {}, boot {}, agent {}, model {}; first result {}; started again {}",
+        known(times.call_us),
+        known(times.pending_us),
+        known(times.boot_us),
+        known(times.agent_us),
+        known(times.load_us),
+        known(times.first_us),
+        known(times.restart_us.unwrap_or(0)),
+    )
 }
 
 /// The reasons not to buy machines in a pool now, in one line; empty if there are none.
-fn against(one: &Shown) -> String {
+fn against(one: &PoolStandingView) -> String {
     let mut all = Vec::new();
     if let Some(until) = &one.banned_until {
         all.push(format!(
@@ -272,7 +149,11 @@ fn against(one: &Shown) -> String {
 }
 
 fn list(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
-    let all: Vec<Shown> = reply.pools.iter().map(|one| shown(reply, one)).collect();
+    let all: Vec<PoolStandingView> = reply
+        .pools
+        .iter()
+        .map(|one| PoolStandingView::new(reply, one))
+        .collect();
     ctx.out.many(&all, |out, all| {
         let columns = [
             ("POOL", Align::Left),
@@ -305,7 +186,10 @@ fn list(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
 }
 
 fn explain(ctx: &mut Context, reply: &PoolsReply, pools: &[&PoolStanding]) -> Result<(), Failure> {
-    let all: Vec<Shown> = pools.iter().map(|one| shown(reply, one)).collect();
+    let all: Vec<PoolStandingView> = pools
+        .iter()
+        .map(|one| PoolStandingView::new(reply, one))
+        .collect();
     ctx.out.many(&all, |out, all| {
         for one in all {
             let mut table = Table::facts();
@@ -313,7 +197,7 @@ fn explain(ctx: &mut Context, reply: &PoolsReply, pools: &[&PoolStanding]) -> Re
             row("pool", one.pool.clone());
             let price =
                 |usd: Option<f64>| usd.map_or("not known".to_owned(), |usd| format!("${usd:.4} an hour"));
-            let doubt = match one.doubt() {
+            let doubt = match doubt(one) {
                 "" => String::new(),
                 doubt => format!(", {doubt}: the current price looks wrong"),
             };
@@ -332,7 +216,7 @@ fn explain(ctx: &mut Context, reply: &PoolsReply, pools: &[&PoolStanding]) -> Re
                 one.ready_us.map_or("not measured".to_owned(), duration),
             );
             if let Some(parts) = &one.ready_parts {
-                row("of that", parts.words());
+                row("of that", start_words(parts));
             }
             let against = against(one);
             row(

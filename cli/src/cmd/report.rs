@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use rebound_api::jobs::{JobView, ResultView};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted};
 use rebound_console::shown::{top_label, words};
-use rebound_console::view::{JobView, ResultView};
 use serde::Serialize;
 use serde_json::Value;
 

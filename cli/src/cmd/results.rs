@@ -1,11 +1,11 @@
 //! `rebound job results`, and a short summary of a result.
 
 use clap::Args;
+use rebound_api::jobs::ResultView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, counted};
 use rebound_console::shown::{photo_name, top_label, words};
-use rebound_console::view::ResultView;
 use serde_json::Value;
 
 use crate::limits::SUMMARY_CHARS_MAX;

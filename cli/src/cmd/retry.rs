@@ -4,11 +4,11 @@
 //! the cluster remembers the key (24 hours by default), another `retry` of the same job returns the same new job.
 
 use bytes::Bytes;
+use rebound_api::jobs::is_ended;
 use rebound_client::{Client, Order, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
-use rebound_console::view::is_ended;
 use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{Job, JobSpec, Label, Outcome};
 

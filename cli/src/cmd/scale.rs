@@ -1,12 +1,12 @@
 //! `rebound scale`: the machines that the cluster buys, the reasons for them, and what holds purchases up.
 
 use clap::Subcommand;
+use rebound_api::fleet::{FleetView, QuarterView, UncappedView};
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, clean, counted, duration, time, time_opt, to_the_second};
-use rebound_console::shown::{WouldView, mode_name, pool_text};
-use rebound_proto::v1::{ForecastReply, Foresight, Lifted, Machine, Pool, ScaleStatusReply};
-use serde::Serialize;
+use rebound_console::output::{Align, Table, counted, duration, to_the_second};
+use rebound_console::shown::would_words;
+use rebound_proto::v1::{ForecastReply, Foresight, ScaleStatusReply};
 
 use super::events;
 use super::explain;
@@ -56,113 +56,23 @@ pub enum ScaleCommand {
     Thaw,
 }
 
-#[derive(Serialize)]
-struct Status {
-    mode: &'static str,
-    policy_since: u64,
-    frozen: Option<Frozen>,
-    brake: Option<String>,
-    short: Option<Short>,
-    without_caps: Option<WithoutCaps>,
-    instances: u64,
-    instances_max: u32,
-    vcpus: u64,
-    vcpus_max: u32,
-    hour_usd: f64,
-    hour_usd_max: f64,
-    day_usd: f64,
-    day_usd_max: f64,
-    open_launches: usize,
-    spares: Option<SparesView>,
-    would: Option<WouldView>,
-    machines: Vec<MachineView>,
-}
-
-#[derive(Serialize)]
-struct SparesView {
-    instance_type: String,
-    hot: u32,
-    stopped: u32,
-    cold: u32,
-    usd_per_hour: f64,
-    late: bool,
-}
-
-#[derive(Serialize)]
-struct Short {
-    why: String,
-    since: String,
-    missing: u64,
-    due: String,
-    not_before: Option<String>,
-}
-
-/// How many photos will be late because of a cap of the buying policy, and the machines needed to finish them in time.
-#[derive(Serialize)]
-struct WithoutCaps {
-    cap: String,
-    photos: u64,
-    instances: u64,
-    vcpus: u64,
-    usd_per_hour: f64,
-}
-
-impl WithoutCaps {
-    fn of(wire: &Lifted) -> WithoutCaps {
-        WithoutCaps {
-            cap: clean(&wire.cap).to_string(),
-            photos: wire.photos,
-            instances: wire.instances,
-            vcpus: wire.vcpus,
-            usd_per_hour: usd(wire.an_hour_micro_usd),
-        }
-    }
-
-    fn words(&self) -> String {
-        format!(
-            "{} makes {} late; {} with {} vCPUs would be enough, for ${:.4} an hour more",
-            self.cap,
-            counted(self.photos, "photo"),
-            counted(self.instances, "machine"),
-            self.vcpus,
-            self.usd_per_hour
-        )
-    }
+fn uncapped_words(one: &UncappedView) -> String {
+    format!(
+        "{} makes {} late; {} with {} vCPUs would be enough, for ${:.4} an hour more",
+        one.cap,
+        counted(one.photos, "photo"),
+        counted(one.instances, "machine"),
+        one.vcpus,
+        one.usd_per_hour
+    )
 }
 
 /// Says which cap makes photos late, and which machines would be enough for them; `None` if no cap does.
 pub fn without_caps(reply: &ScaleStatusReply) -> Option<String> {
-    reply.lifted.as_ref().map(|one| WithoutCaps::of(one).words())
-}
-
-#[derive(Serialize)]
-struct QuarterView {
-    recogniser: String,
-    begins: String,
-    weeks: Vec<u64>,
-    forecast: Option<u64>,
-    hits: u32,
-    misses: u32,
-    wasted: u64,
-}
-
-#[derive(Serialize)]
-struct Frozen {
-    by: String,
-    at: String,
-    why: String,
-}
-
-#[derive(Serialize)]
-struct MachineView {
-    id: String,
-    pool: String,
-    state: String,
-    age_us: u64,
-    running: Option<String>,
-    usd_per_hour: f64,
-    paid_usd: f64,
-    ending: String,
+    reply
+        .lifted
+        .as_ref()
+        .map(|one| uncapped_words(&UncappedView::of(one)))
 }
 
 /// Runs a `rebound scale` command.
@@ -203,69 +113,8 @@ pub async fn run(ctx: &mut Context, command: ScaleCommand) -> Result<Exit, Failu
     Ok(Exit::Ok)
 }
 
-fn pool(pool: Option<&Pool>) -> String {
-    pool.map_or("-".to_owned(), pool_text)
-}
-
-fn usd(micro: u64) -> f64 {
-    micro as f64 / 1e6
-}
-
-fn machine(reply: &ScaleStatusReply, one: &Machine) -> MachineView {
-    MachineView {
-        id: clean(&one.id).to_string(),
-        pool: pool(one.pool.as_ref()),
-        state: clean(&one.state).to_string(),
-        age_us: reply.now_us.saturating_sub(one.wanted_us),
-        running: time_opt(one.running_us),
-        usd_per_hour: usd(one.price_micro_usd),
-        paid_usd: usd(one.paid_micro_usd),
-        ending: clean(&one.ending).to_string(),
-    }
-}
-
 fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
-    let policy = reply.policy.clone().unwrap_or_default();
-    let caps = policy.caps.unwrap_or_default();
-    let frozen = (reply.frozen_us > 0).then(|| Frozen {
-        by: clean(&reply.frozen_by).to_string(),
-        at: time(reply.frozen_us),
-        why: clean(&reply.frozen_why).to_string(),
-    });
-    let short = (reply.short_us > 0).then(|| Short {
-        why: clean(&reply.short).to_string(),
-        since: time(reply.short_us),
-        missing: reply.short_missing,
-        due: time(reply.short_due_us),
-        not_before: time_opt(reply.short_not_before_us),
-    });
-    let shown = Status {
-        short,
-        without_caps: reply.lifted.as_ref().map(WithoutCaps::of),
-        mode: mode_name(reply),
-        policy_since: reply.since,
-        frozen,
-        brake: (!reply.brake.is_empty()).then(|| clean(&reply.brake).to_string()),
-        instances: reply.instances,
-        instances_max: caps.instances,
-        vcpus: reply.vcpus,
-        vcpus_max: caps.vcpus,
-        hour_usd: usd(reply.hour_micro_usd),
-        hour_usd_max: usd(caps.hour_micro_usd),
-        day_usd: usd(reply.day_micro_usd),
-        day_usd_max: usd(caps.day_micro_usd),
-        open_launches: reply.launches.iter().filter(|one| one.outcome == "open").count(),
-        spares: reply.spares.as_ref().map(|mix| SparesView {
-            instance_type: clean(&mix.instance_type).to_string(),
-            hot: mix.hot,
-            stopped: mix.stopped,
-            cold: mix.cold,
-            usd_per_hour: usd(mix.an_hour_micro_usd),
-            late: mix.late,
-        }),
-        would: reply.would.as_ref().map(WouldView::of),
-        machines: reply.machines.iter().map(|one| machine(reply, one)).collect(),
-    };
+    let shown = FleetView::from(reply);
     ctx.out.one(&shown, |out, shown| {
         let mut table = Table::facts();
         let mut row = |name: &str, value: String| table.row([name.to_owned(), value]);
@@ -274,7 +123,7 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
             format!("{}, policy of index {}", shown.mode, shown.policy_since),
         );
         if let Some(would) = &shown.would {
-            row("would have", format!("{}; `rebound scale explain` says why", would.words()));
+            row("would have", format!("{}; `rebound scale explain` says why", would_words(would)));
         }
         if let Some(frozen) = &shown.frozen {
             row(
@@ -316,7 +165,7 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
             );
         }
         if let Some(lifted) = &shown.without_caps {
-            row("without caps", lifted.words());
+            row("without caps", uncapped_words(lifted));
         }
         row(
             "machines",
@@ -364,25 +213,7 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
 }
 
 fn forecast(ctx: &mut Context, reply: &ForecastReply) -> Result<(), Failure> {
-    const DAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
-    let shown: Vec<QuarterView> = reply
-        .quarters
-        .iter()
-        .map(|one| QuarterView {
-            recogniser: clean(&one.recogniser).to_string(),
-            begins: format!(
-                "{} {:02}:{:02}",
-                DAYS[(one.quarter / 96 % 7) as usize],
-                one.quarter % 96 / 4,
-                one.quarter % 4 * 15
-            ),
-            weeks: one.took.clone(),
-            forecast: (one.forecast > 0).then_some(one.forecast),
-            hits: one.hits,
-            misses: one.misses,
-            wasted: one.wasted,
-        })
-        .collect();
+    let shown = QuarterView::all(reply);
     ctx.out.many(&shown, |out, shown| {
         let columns = [
             ("BEGINS", Align::Left),

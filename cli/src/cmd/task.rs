@@ -1,11 +1,11 @@
 //! `rebound task`: shows one photo of a job.
 
 use clap::Subcommand;
+use rebound_api::jobs::TaskView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, counted};
 use rebound_console::shown::photo;
-use rebound_console::view::TaskView;
 
 use super::results::summary;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use rebound_api::access::{HolderView, InvitationView, RevokedView};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, parse_duration, time, time_opt};
+use rebound_console::output::{Align, Table, parse_duration, time};
 use rebound_proto::v1;
-use serde::Serialize;
 
 /// The subcommands of `rebound user`.
 #[derive(Debug, Subcommand)]
@@ -58,43 +58,20 @@ pub enum Role {
     Admin,
 }
 
-/// The JSON form of an invitation or a token.
-#[derive(Serialize)]
-pub struct InvitationView {
-    /// The whole invitation: what `rebound login`, a worker or a new server reads.
-    invitation: String,
-    /// The secret alone. If it is a token, programs present it with each call.
-    secret: String,
-    servers: Vec<String>,
-    expires_us: u64,
-}
-
-impl InvitationView {
-    /// The whole invitation as one line.
-    pub fn text(&self) -> &str {
-        &self.invitation
-    }
-}
-
-impl From<v1::Invitation> for InvitationView {
-    fn from(wire: v1::Invitation) -> InvitationView {
-        let invitation = rebound_client::Invitation {
-            servers: wire.servers.clone(),
-            fingerprint: wire.fingerprint,
-            secret: wire.secret.clone(),
-        };
-        InvitationView {
-            invitation: invitation.to_string(),
-            secret: wire.secret,
-            servers: wire.servers,
-            expires_us: wire.expires_us,
-        }
-    }
+/// An invitation as the one line that its holder presents.
+pub fn line(wire: &v1::Invitation) -> String {
+    let invitation = rebound_client::Invitation {
+        servers: wire.servers.clone(),
+        fingerprint: wire.fingerprint.clone(),
+        secret: wire.secret.clone(),
+    };
+    invitation.to_string()
 }
 
 /// Prints an invitation, then the note `next`, which tells the user how to use the invitation.
 pub fn show(ctx: &mut Context, invitation: v1::Invitation, next: &str) -> Result<(), Failure> {
-    let view = InvitationView::from(invitation);
+    let line = line(&invitation);
+    let view = InvitationView::new(invitation, line);
     ctx.out.one(&view, |out, view| out.line(&view.invitation))?;
     ctx.out.note(&match view.expires_us {
         0 => next.to_owned(),
@@ -104,13 +81,6 @@ pub fn show(ctx: &mut Context, invitation: v1::Invitation, next: &str) -> Result
         ),
     });
     Ok(())
-}
-
-#[derive(Serialize)]
-struct RevokedView {
-    environment: String,
-    name: String,
-    state: &'static str,
 }
 
 /// Runs a `rebound user` command.
@@ -160,54 +130,8 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-#[derive(Serialize)]
-struct HolderView {
-    kind: String,
-    environment: String,
-    name: String,
-    role: String,
-    state: &'static str,
-    /// For a user: when the user was created or got another role. For a worker: when it got its last certificate. For
-    /// an invitation or a token: when it was last used.
-    at: Option<String>,
-    /// When the invitation or token expires; none for a user or worker.
-    expires: Option<String>,
-    by: String,
-}
-
 async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
-    let reply = ctx.client().holders().await?;
-    let holder = |one: v1::Holder| HolderView {
-        kind: one.kind,
-        environment: one.environment,
-        name: one.name,
-        role: one.role,
-        state: if one.revoked { "revoked" } else { "valid" },
-        at: time_opt(one.made_us),
-        expires: None,
-        by: one.by,
-    };
-    let secret = |one: v1::SecretInfo| HolderView {
-        // An invitation has a limited number of uses. A token can be used until it expires.
-        state: if one.left == 0 && one.kind != "token" {
-            "used up"
-        } else {
-            "valid"
-        },
-        kind: match one.kind.as_str() {
-            "login" => "invitation".to_owned(),
-            "workers" => "invitation for workers".to_owned(),
-            _ => one.kind,
-        },
-        environment: one.environment,
-        name: one.name,
-        role: String::new(),
-        at: time_opt(one.used_us),
-        expires: time_opt(one.expires_us),
-        by: one.by,
-    };
-    let views = reply.holders.into_iter().map(holder);
-    let views: Vec<HolderView> = views.chain(reply.secrets.into_iter().map(secret)).collect();
+    let views = HolderView::all(ctx.client().holders().await?);
     ctx.out.many(&views, |out, views| {
         let mut table = Table::new(&[
             ("KIND", Align::Left),

@@ -1,11 +1,13 @@
 //! `rebound job explain` and `rebound worker explain`: why a job is in its state, and why a machine was bought.
 
+use rebound_api::jobs::JobView;
+use rebound_api::pools::pool_text;
+use rebound_api::workers::WorkerView;
 use rebound_client::ClientError;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, counted, duration, time, to_the_second};
-use rebound_console::shown::pool_text;
-use rebound_console::view::{JobView, WorkerView};
+use rebound_console::shown::and_cancelled;
 use rebound_proto::v1::{Decision, Machine, ScaleStatusReply};
 use serde::Serialize;
 
@@ -80,7 +82,7 @@ fn of_job(view: &JobView, scale: Option<&ScaleStatusReply>) -> Vec<String> {
         counted(view.tasks, "photo"),
         view.given,
         view.waiting,
-        view.and_cancelled()
+        and_cancelled(view)
     )];
     if let Some(why) = &view.waiting_for {
         all.push(format!("None of its photos are with a worker: {}.", clean(why)));

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use rebound_api::workers::WorkerView;
 use rebound_client::ClientError;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, duration, parse_duration};
-use rebound_console::view::WorkerView;
 use rebound_proto::v1;
 
 /// The remark on a worker whose machine EC2 may soon take back.

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rebound_api::decisions::ReasonView;
 use rebound_console::exit::Failure;
 use rebound_console::output::{counted, duration, time};
-use rebound_console::shown::{reason, reason_lines};
+use rebound_console::shown::reason_lines;
 use rebound_core::codec::fleet::because;
 use rebound_core::event::Fact;
 use rebound_core::plan::Sizing;
@@ -423,7 +424,7 @@ fn dearest(run: &Run, from: Time) -> Option<Part> {
                 grouped(&why.photos.to_string()),
                 why.have
             )],
-            _ => reason_lines(&reason(&because(why))),
+            _ => reason_lines(&ReasonView::from(&because(why))),
         };
         (first, why)
     };

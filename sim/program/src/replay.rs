@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use rebound_api::policy::TallyView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Out, time};
 use rebound_console::policy;
-use rebound_console::shown::{Tally, side_by_side};
+use rebound_console::shown::side_by_side;
 use rebound_core::codec::ledger::difference;
 use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::Time;
@@ -62,8 +63,8 @@ struct Shown {
 struct Other {
     name: String,
     differed: u64,
-    in_force: Tally,
-    other: Tally,
+    in_force: TallyView,
+    other: TallyView,
     differences: Vec<Difference>,
 }
 

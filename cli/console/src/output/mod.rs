@@ -1,7 +1,6 @@
 //! Writes answers to stdout: as a table for people, as one JSON value, or as one JSON value per line. Start with
 //! [`Out`].
 
-mod clean;
 mod table;
 mod time;
 
@@ -11,9 +10,9 @@ use clap::ValueEnum;
 use serde::Serialize;
 use terminal_size::terminal_size_of;
 
-pub use clean::clean;
+pub use rebound_api::text::{clean, time, time_opt};
 pub use table::{Align, Table};
-pub use time::{duration, exact_duration, parse_duration, time, time_opt, to_the_second};
+pub use time::{duration, exact_duration, parse_duration, to_the_second};
 
 /// The output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -5,17 +5,6 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Span, SpanRelativeTo};
 
-/// Formats µs since 1970 as RFC 3339 in UTC, with a fraction of a second if there is one. A time after the year 9999
-/// becomes text such as `300000000000000000 µs after 1970`.
-pub fn time(us: u64) -> String {
-    rebound_pricer::feed::time_text(rebound_core::types::Time(us))
-}
-
-/// Like [`time`], but none if `us` is 0, which stands for no time.
-pub fn time_opt(us: u64) -> Option<String> {
-    (us != 0).then(|| time(us))
-}
-
 /// Formats a duration in µs for people: `850ms`, `4.2s`, `3m 5s`, `2h 7m`.
 pub fn duration(us: u64) -> String {
     let ms = us / 1_000;
@@ -28,7 +17,7 @@ pub fn duration(us: u64) -> String {
 }
 
 /// Removes the fraction of a second from a timestamp at the start of `text`, since people do not need it. Text that
-/// does not start with a timestamp in the format of [`time`] stays unchanged.
+/// does not start with a timestamp in RFC 3339 stays unchanged.
 pub fn to_the_second(text: &str) -> Cow<'_, str> {
     const SECOND: usize = "2026-11-22T00:00:00".len();
     let is_time = |(at, byte): (usize, u8)| match at {
@@ -85,14 +74,6 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_are_rfc_3339() {
-        assert_eq!(time(0), "1970-01-01T00:00:00Z");
-        assert_eq!(time(1_795_305_600_250_000), "2026-11-22T00:00:00.25Z");
-        assert_eq!(time(u64::MAX), format!("{} µs after 1970", u64::MAX));
-        assert_eq!(time_opt(0), None);
-    }
 
     #[test]
     fn durations_are_read() {

@@ -1,12 +1,12 @@
 //! `rebound operator environment`: each environment's share of the workers, and its limits.
 
 use clap::{Args, Subcommand};
+use rebound_api::settings::EnvironmentView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
 use rebound_core::limits::WEIGHT_MAX;
-use rebound_proto::v1::{Environment, SetEnvironmentRequest};
-use serde::Serialize;
+use rebound_proto::v1::SetEnvironmentRequest;
 
 /// The subcommands of `rebound operator environment`.
 #[derive(Debug, Subcommand)]
@@ -64,45 +64,6 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
     ctx.out
         .many(&views, |out, views| out.table(&mut environments_table(views)))?;
     Ok(Exit::Ok)
-}
-
-#[derive(Serialize)]
-struct EnvironmentView {
-    name: String,
-    weight: u32,
-    waiting: u64,
-    max_waiting: u64,
-    given: u64,
-    max_given: u64,
-    jobs: u64,
-    max_jobs: u64,
-    keys: u64,
-    submitted: u64,
-    succeeded: u64,
-    failed: u64,
-    cancelled: u64,
-    deleted: u64,
-}
-
-impl From<Environment> for EnvironmentView {
-    fn from(one: Environment) -> Self {
-        Self {
-            name: one.name,
-            weight: one.weight,
-            waiting: one.waiting,
-            max_waiting: one.max_waiting,
-            given: one.given,
-            max_given: one.max_given,
-            jobs: one.jobs,
-            max_jobs: one.max_jobs,
-            keys: one.keys,
-            submitted: one.submitted,
-            succeeded: one.succeeded,
-            failed: one.failed,
-            cancelled: one.cancelled,
-            deleted: one.deleted,
-        }
-    }
 }
 
 fn environments_table(views: &[EnvironmentView]) -> Table {

@@ -2,12 +2,12 @@
 //! what the cluster decides.
 
 use clap::Subcommand;
+use rebound_api::settings::{SettingView, meaning};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, exact_duration, parse_duration};
 use rebound_proto::v1::setting::Unit;
 use rebound_proto::v1::{Setting, SettingChange};
-use serde::Serialize;
 
 /// The subcommands of `rebound operator settings`.
 #[derive(Debug, Subcommand)]
@@ -37,53 +37,6 @@ pub async fn run(ctx: &mut Context, command: SettingsCommand) -> Result<Exit, Fa
     ctx.out
         .many(&views, |out, _| out.table(&mut settings_table(&settings)))?;
     Ok(Exit::Ok)
-}
-
-#[derive(Serialize)]
-struct SettingView {
-    name: String,
-    value: u64,
-    unit: &'static str,
-    default: u64,
-    min: u64,
-    max: u64,
-    what: String,
-    meaning: String,
-}
-
-impl From<&Setting> for SettingView {
-    fn from(setting: &Setting) -> Self {
-        Self {
-            name: setting.name.clone(),
-            value: setting.value,
-            unit: match setting.unit() {
-                Unit::Duration => "us",
-                _ => "count",
-            },
-            default: setting.default_value,
-            min: setting.min,
-            max: setting.max,
-            what: setting.what.clone(),
-            meaning: meaning(setting).to_owned(),
-        }
-    }
-}
-
-/// The description of a setting, for people. For some settings, this program replaces the server's description with a
-/// clearer one. JSON output also has the server's description, in the field `what`.
-fn meaning(setting: &Setting) -> &str {
-    match setting.name.as_str() {
-        "max_attempts" => "failed attempts after which a photo fails for good, for jobs that set no number",
-        "max_losses" => "attempts of a photo that may be lost with their machine",
-        "open_for" => "a job that stays open for more photos closes by itself after this time",
-        "max_deaths" => "recogniser processes that may die with a photo before it fails for good",
-        "suspect_wait" => "wait of a photo that crashed a recogniser or timed out, after its worker was lost",
-        "expire_rows" => "most records of deleted jobs that one log entry removes",
-        "shed_after" => {
-            "while the waiting photos take longer than this to work off, submits that cannot meet their deadline are refused"
-        }
-        _ => &setting.what,
-    }
 }
 
 fn settings_table(settings: &[Setting]) -> Table {

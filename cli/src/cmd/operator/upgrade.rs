@@ -2,11 +2,10 @@
 //! the servers may write. Each build supports a range of versions.
 
 use clap::Subcommand;
+use rebound_api::cluster::{BuildView, UpgradeView};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_proto::v1;
-use serde::Serialize;
 
 /// The subcommands of `rebound operator upgrade`.
 #[derive(Debug, Subcommand)]
@@ -22,53 +21,12 @@ pub enum UpgradeCommand {
     },
 }
 
-/// The cluster's version, and the versions that each server supports.
-#[derive(Debug, Serialize)]
-struct UpgradeView {
-    /// The cluster's current version.
-    version: u32,
-    /// The newest version that all servers support; none until each server has told the current leader its build.
-    all_know: Option<u32>,
-    servers: Vec<BuildView>,
-}
-
-#[derive(Debug, Serialize)]
-struct BuildView {
-    server: u64,
-    alive: bool,
-    build: Option<String>,
-    oldest: u32,
-    newest: u32,
-    /// True if the server's build version was read from the Raft log, because the server has not yet reported it to the
-    /// current leader.
-    recorded: bool,
-}
-
-fn view(reply: v1::MembersReply) -> UpgradeView {
-    let build = |member: v1::MemberState| BuildView {
-        server: member.server,
-        alive: member.alive,
-        build: Some(member.build).filter(|build| !build.is_empty()),
-        oldest: member.version_min,
-        newest: member.version_max,
-        recorded: member.build_recorded,
-    };
-    let servers: Vec<BuildView> = reply.members.into_iter().map(build).collect();
-    let known = servers.iter().all(|one| one.build.is_some() && !one.recorded);
-    let all_know = servers.iter().map(|one| one.newest).min().filter(|_| known);
-    UpgradeView {
-        version: reply.version,
-        all_know,
-        servers,
-    }
-}
-
 /// Runs a `rebound operator upgrade` command.
 pub async fn run(ctx: &mut Context, command: UpgradeCommand) -> Result<Exit, Failure> {
     if let UpgradeCommand::Finalize { to } = command {
         ctx.client().finalize(to.unwrap_or_default()).await?;
     }
-    let view = view(ctx.client().members().await?);
+    let view = UpgradeView::from(ctx.client().members().await?);
     ctx.out.one(&view, |out, view| {
         out.table(&mut table(&view.servers))?;
         out.line(&format!("\n{}", verdict(view)))
@@ -116,6 +74,8 @@ fn verdict(view: &UpgradeView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rebound_proto::v1;
+
     use super::*;
 
     fn member(server: u64, newest: u32, recorded: bool) -> v1::MemberState {
@@ -136,7 +96,7 @@ mod tests {
             version: 1,
             ..v1::MembersReply::default()
         };
-        verdict(&view(reply))
+        verdict(&reply.into())
     }
 
     #[test]

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use rebound_api::jobs::is_ended;
 use rebound_client::{Client, Submitted};
 use rebound_console::output::clean;
-use rebound_console::view::is_ended;
 use rebound_dev::photos::score::edit_distance;
 use rebound_proto::v1::Worker;
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rebound_api::policy::WouldView;
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::time;
 use rebound_console::output::{Format, Table, counted};
-use rebound_console::shown::WouldView;
+use rebound_console::shown::would_words;
 use rebound_core::policy::Terms;
 use rebound_core::types::{Pool, SECOND, Time};
 use rebound_pricer::pool::text;
@@ -72,7 +73,9 @@ pub struct NotActed {
 impl NotActed {
     fn words(&self) -> String {
         let would = self.would.as_ref();
-        let would = would.map_or_else(String::new, |would| format!("; it would have {}", would.words()));
+        let would = would.map_or_else(String::new, |would| {
+            format!("; it would have {}", would_words(would))
+        });
         format!(
             "by the policy's mode, {:?}: no photo was worked on{would}",
             self.mode

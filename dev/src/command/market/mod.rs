@@ -31,11 +31,11 @@ use rebound_sim::play::{load, photo_takes, slots};
 
 use crate::cloud::{LocalCloud, Machines, MarketClock, Played, RunningCloud, Trap, crossings};
 use crate::local::{DataDir, House, Layout, Quantiles, agent_program, asked, round};
+use rebound_api::policy::WouldView;
+use rebound_api::policy::mode_name;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::time;
-use rebound_console::shown::WouldView;
-use rebound_console::shown::mode_name;
 
 /// Real time for the cluster to start before the replayed period begins.
 const START: Duration = Duration::from_secs(4);

@@ -1,13 +1,13 @@
-//! The JSON output of commands. It mirrors the protocol's messages, but has names instead of enum numbers, times in RFC
-//! 3339, and digests in hex.
+//! Jobs, their tasks and their results.
 
 use std::collections::BTreeMap;
 
+use rebound_core::types::MicroUsd;
 use rebound_proto::v1;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::output::time_opt;
+use crate::text::{hex_opt, text_opt, time_opt};
 
 /// A job, as JSON output shows it.
 #[derive(Clone, Debug, Serialize)]
@@ -106,12 +106,12 @@ impl From<v1::Job> for JobView {
             ahead: job.outlook.map(|outlook| outlook.ahead),
             expected_done_at: job.outlook.and_then(|outlook| time_opt(outlook.expected_done_us)),
             too_late: job.outlook.is_some_and(|outlook| outlook.too_late),
-            usd: job.cost_micro_usd as f64 / 1e6,
+            usd: MicroUsd(job.cost_micro_usd).dollars(),
             priority: spec.priority,
             opened_at: time_opt(job.opened_us),
             ended_at: time_opt(job.ended_us),
             deadline_at: time_opt(job.deadline_us),
-            minute_usd: spec.minute_micro_usd.map(|usd| usd as f64 / 1e6),
+            minute_usd: spec.minute_micro_usd.map(|micros| MicroUsd(micros).dollars()),
             photo_timeout_ms: (spec.photo_timeout_us != 0).then_some(spec.photo_timeout_us / 1_000),
             max_attempts: (spec.max_attempts != 0).then_some(spec.max_attempts),
             resources: spec.resources.map(Into::into),
@@ -131,14 +131,6 @@ impl JobView {
     /// Number of photos that succeeded or failed, without cancelled ones.
     pub fn done(&self) -> u64 {
         self.succeeded + self.failed
-    }
-
-    /// Text that follows a count of photos, such as `, 3 cancelled`; empty if none was cancelled.
-    pub fn and_cancelled(&self) -> String {
-        match self.cancelled {
-            0 => String::new(),
-            cancelled => format!(", {cancelled} cancelled"),
-        }
     }
 }
 
@@ -245,189 +237,6 @@ impl From<v1::TaskReply> for TaskView {
     }
 }
 
-/// A worker, as JSON output shows it.
-#[derive(Clone, Debug, Serialize)]
-pub struct WorkerView {
-    pub worker: u64,
-    pub name: String,
-    pub state: String,
-    pub pool: Option<PoolView>,
-    pub slots: u32,
-    pub resources: Option<ResourcesView>,
-    pub recognisers: Vec<RecogniserView>,
-    pub given: u64,
-    pub running: u32,
-    pub spooled: u32,
-    pub succeeded: u64,
-    pub failed: u64,
-    pub heard_ms_ago: u64,
-    pub joined_at: Option<String>,
-    pub ended_at: Option<String>,
-    pub why: Option<String>,
-    pub at_risk: bool,
-    pub unhealthy: Option<String>,
-    pub version: String,
-}
-
-/// A capacity pool of EC2.
-#[derive(Clone, Debug, Serialize)]
-pub struct PoolView {
-    pub region: String,
-    pub zone_id: String,
-    pub instance_type: String,
-    pub market: &'static str,
-}
-
-/// A recogniser that a worker offers.
-#[derive(Clone, Debug, Serialize)]
-pub struct RecogniserView {
-    pub name: String,
-    pub digest: Option<String>,
-}
-
-impl From<v1::Worker> for WorkerView {
-    fn from(worker: v1::Worker) -> Self {
-        let pool = |pool: v1::Pool| PoolView {
-            market: match pool.market() {
-                v1::Market::Spot => "spot",
-                v1::Market::OnDemand => "on-demand",
-                v1::Market::Unspecified => "unspecified",
-            },
-            region: pool.region,
-            zone_id: pool.zone_id,
-            instance_type: pool.instance_type,
-        };
-        let recogniser = |r: v1::RecogniserRef| RecogniserView {
-            digest: hex_opt(&r.digest),
-            name: r.name,
-        };
-        Self {
-            worker: worker.id,
-            name: worker.name,
-            state: worker.state,
-            pool: worker.pool.map(pool),
-            slots: worker.slots,
-            resources: worker.resources.map(Into::into),
-            recognisers: worker.recognisers.into_iter().map(recogniser).collect(),
-            given: worker.given,
-            running: worker.running,
-            spooled: worker.spooled,
-            succeeded: worker.succeeded,
-            failed: worker.failed,
-            heard_ms_ago: worker.heard_us_ago / 1_000,
-            joined_at: time_opt(worker.joined_us),
-            ended_at: time_opt(worker.ended_us),
-            why: text_opt(worker.why),
-            at_risk: worker.at_risk,
-            unhealthy: text_opt(worker.unhealthy),
-            version: worker.version,
-        }
-    }
-}
-
-/// A server's status, or why it could not be reached.
-#[derive(Clone, Debug, Serialize)]
-pub struct ServerView {
-    pub address: String,
-    pub reached: bool,
-    pub error: Option<String>,
-    #[serde(flatten)]
-    pub status: Option<StatusView>,
-}
-
-/// The status of a server that answered.
-#[derive(Clone, Debug, Serialize)]
-pub struct StatusView {
-    pub server: u64,
-    pub cluster: String,
-    pub role: String,
-    pub leader: Option<u64>,
-    pub leader_address: Option<String>,
-    pub ready: bool,
-    pub term: u64,
-    pub committed: u64,
-    pub applied: u64,
-    pub not_applied: u64,
-    pub first_index: u64,
-    pub digest: Option<String>,
-    pub tasks_waiting: u64,
-    pub tasks_waiting_max: u64,
-    pub open_bytes: u64,
-    pub open_bytes_max: u64,
-    /// What the server has refused in the last seconds because of overload; none if it has refused nothing.
-    pub sheds: Option<String>,
-    pub refused_deadline: u64,
-    pub refused_full: u64,
-    pub refused_proposals: u64,
-    /// Ids of servers whose state differs from this server's state at the same log index. Such a difference means that
-    /// one of the two servers is faulty.
-    pub differs_from: Vec<u64>,
-    pub tasks_given: u64,
-    pub photos_running: u64,
-    pub results_spooled: u64,
-    pub workers: u64,
-    pub jobs_open: u64,
-    pub stale_refused: u64,
-    pub now: Option<String>,
-    pub clock_off_ms: i64,
-    /// Until when the server's certificate is valid.
-    pub certificate_until: Option<String>,
-    pub version: String,
-    pub members: Vec<MemberView>,
-}
-
-/// A server in the cluster's list of members.
-#[derive(Clone, Debug, Serialize)]
-pub struct MemberView {
-    pub server: u64,
-    pub peer_address: String,
-    pub client_address: String,
-}
-
-impl From<v1::StatusReply> for StatusView {
-    fn from(status: v1::StatusReply) -> Self {
-        let member = |m: v1::Member| MemberView {
-            server: m.server,
-            peer_address: m.peer_address,
-            client_address: m.client_address,
-        };
-        Self {
-            server: status.server,
-            cluster: status.cluster,
-            role: status.role,
-            leader: (status.leader != 0).then_some(status.leader),
-            leader_address: text_opt(status.leader_address),
-            ready: status.ready,
-            term: status.term,
-            committed: status.committed,
-            applied: status.applied,
-            not_applied: status.proposed,
-            first_index: status.first_index,
-            digest: hex_opt(&status.digest),
-            tasks_waiting: status.tasks_waiting,
-            tasks_waiting_max: status.tasks_waiting_max,
-            open_bytes: status.open_bytes,
-            open_bytes_max: status.open_bytes_max,
-            sheds: Some(status.sheds).filter(|sheds| !sheds.is_empty()),
-            refused_deadline: status.refused_deadline,
-            refused_full: status.refused_full,
-            refused_proposals: status.refused_proposals,
-            differs_from: status.differs_from,
-            tasks_given: status.tasks_given,
-            photos_running: status.photos_running,
-            results_spooled: status.results_spooled,
-            workers: status.workers,
-            jobs_open: status.jobs_open,
-            stale_refused: status.stale_refused,
-            now: time_opt(status.now_us),
-            clock_off_ms: status.clock_off_us / 1_000,
-            certificate_until: time_opt(status.certificate_until_us),
-            version: status.version,
-            members: status.members.into_iter().map(member).collect(),
-        }
-    }
-}
-
 /// The name of a job's state in output.
 pub fn job_state(state: v1::JobState) -> &'static str {
     match state {
@@ -478,15 +287,6 @@ pub fn output_value(output: &[u8]) -> Value {
         Ok(value @ (Value::Object(_) | Value::Array(_))) => value,
         _ => Value::String(String::from_utf8_lossy(output).into_owned()),
     }
-}
-
-/// The bytes as lower-case hex digits; none if there are no bytes.
-pub fn hex_opt(bytes: &[u8]) -> Option<String> {
-    (!bytes.is_empty()).then(|| hex::encode(bytes))
-}
-
-fn text_opt(text: String) -> Option<String> {
-    (!text.is_empty()).then_some(text)
 }
 
 #[cfg(test)]

@@ -1,0 +1,90 @@
+//! Who may use the cluster: users, workers, invitations and tokens.
+
+use rebound_proto::v1;
+use serde::Serialize;
+
+use crate::text::time_opt;
+
+/// The JSON form of an invitation or a token.
+#[derive(Debug, Serialize)]
+pub struct InvitationView {
+    /// The whole invitation: what `rebound login`, a worker or a new server reads.
+    pub invitation: String,
+    /// The secret alone. If it is a token, programs present it with each call.
+    pub secret: String,
+    pub servers: Vec<String>,
+    pub expires_us: u64,
+}
+
+impl InvitationView {
+    /// `line` is the invitation as `rebound_tls::Invitation` writes it.
+    pub fn new(wire: v1::Invitation, line: String) -> Self {
+        Self {
+            invitation: line,
+            secret: wire.secret,
+            servers: wire.servers,
+            expires_us: wire.expires_us,
+        }
+    }
+}
+
+/// A user whose access has just ended.
+#[derive(Debug, Serialize)]
+pub struct RevokedView {
+    pub environment: String,
+    pub name: String,
+    pub state: &'static str,
+}
+
+/// A user, a worker with a certificate, an invitation or a token.
+#[derive(Debug, Serialize)]
+pub struct HolderView {
+    pub kind: String,
+    pub environment: String,
+    pub name: String,
+    pub role: String,
+    pub state: &'static str,
+    /// For a user: when the user was created or got another role. For a worker: when it got its last certificate. For
+    /// an invitation or a token: when it was last used.
+    pub at: Option<String>,
+    /// When the invitation or token expires; none for a user or worker.
+    pub expires: Option<String>,
+    pub by: String,
+}
+
+impl HolderView {
+    /// All holders in the reply, then all secrets.
+    pub fn all(reply: v1::HoldersReply) -> Vec<Self> {
+        let holder = |one: v1::Holder| HolderView {
+            kind: one.kind,
+            environment: one.environment,
+            name: one.name,
+            role: one.role,
+            state: if one.revoked { "revoked" } else { "valid" },
+            at: time_opt(one.made_us),
+            expires: None,
+            by: one.by,
+        };
+        let secret = |one: v1::SecretInfo| HolderView {
+            // An invitation has a limited number of uses. A token can be used until it expires.
+            state: if one.left == 0 && one.kind != "token" {
+                "used up"
+            } else {
+                "valid"
+            },
+            kind: match one.kind.as_str() {
+                "login" => "invitation".to_owned(),
+                "workers" => "invitation for workers".to_owned(),
+                _ => one.kind,
+            },
+            environment: one.environment,
+            name: one.name,
+            role: String::new(),
+            at: time_opt(one.used_us),
+            expires: time_opt(one.expires_us),
+            by: one.by,
+        };
+        let views = reply.holders.into_iter().map(holder);
+        views.chain(reply.secrets.into_iter().map(secret)).collect()
+    }
+}

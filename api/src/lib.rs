@@ -1,0 +1,19 @@
+//! The public JSON of Rebound: one view for each thing that a server tells, made from the protocol's messages.
+//!
+//! Every door that speaks JSON uses these views, so that programs see the same shapes everywhere. A view has names
+//! instead of enum numbers, times in RFC 3339, money in dollars and digests in hex. Programs rely on its fields: add
+//! new ones, but do not rename or remove any. Tables and sentences for people are the command line's job.
+
+pub mod access;
+pub mod audit;
+mod clean;
+pub mod cluster;
+pub mod costs;
+pub mod decisions;
+pub mod fleet;
+pub mod jobs;
+pub mod policy;
+pub mod pools;
+pub mod settings;
+pub mod text;
+pub mod workers;
