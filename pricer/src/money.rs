@@ -1,9 +1,7 @@
-//! Converts between dollars as text and integer amounts. Prices are read exactly, never through a float.
+//! Reads dollars from text into integer amounts. Prices are read exactly, never through a float.
 
 use rebound_core::types::MicroUsd;
 
-/// Millionths in a dollar.
-pub const DOLLAR: u64 = 1_000_000;
 /// Largest accepted amount, in millionths of USD: no machine costs more than a million dollars an hour.
 const LARGEST: i64 = 1_000_000_000_000;
 
@@ -55,13 +53,6 @@ pub fn parse_usd(text: &str) -> Result<MicroUsd, String> {
             .map(MicroUsd)
             .map_err(|_| format!("`{}` is negative", shown(text))),
     }
-}
-
-/// Formats dollars with four decimals, or with six if needed, such as `0.0312`.
-pub fn usd(amount: MicroUsd) -> String {
-    let text = format!("{}.{:06}", amount.0 / DOLLAR, amount.0 % DOLLAR);
-    let cut = text.strip_suffix("00").unwrap_or(&text);
-    cut.to_owned()
 }
 
 /// `part` of `whole` in permille, rounded and saturating; 0 if `whole` is 0.
@@ -133,17 +124,10 @@ mod tests {
         assert!(parse_usd("-1").is_err());
     }
 
-    #[test]
-    fn amounts_are_shown_short() {
-        assert_eq!(usd(MicroUsd(31_200)), "0.0312");
-        assert_eq!(usd(MicroUsd(31_205)), "0.031205");
-        assert_eq!(usd(MicroUsd(2_000_000)), "2.0000");
-    }
-
     proptest! {
         #[test]
         fn what_is_shown_is_read_back(micros in 0u64..1_000_000_000_000) {
-            prop_assert_eq!(parse_micros(&usd(MicroUsd(micros))), Ok(micros as i64));
+            prop_assert_eq!(parse_micros(&MicroUsd(micros).price_text()), Ok(micros as i64));
         }
 
         #[test]

@@ -39,7 +39,10 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-aws", ""),
     ("rebound-cloudwatch", "aws"),
     ("rebound-pricer", "core text"),
-    ("rebound-pricer-program", "aws core ec2-program pricer text"),
+    (
+        "rebound-pricer-program",
+        "aws console core ec2-program pricer text",
+    ),
     ("rebound-ec2", "core pricer"),
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core"),

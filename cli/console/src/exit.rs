@@ -3,6 +3,8 @@
 use std::io;
 
 use rebound_client::ClientError;
+use rebound_pricer::error::FileError;
+use rebound_pricer::money::shown;
 use serde::Serialize;
 
 use crate::output::Format;
@@ -117,14 +119,14 @@ impl Failure {
 
     /// Prints the failure as text on stderr. With the format `json` or `jsonl`, also prints it as one JSON value on
     /// stdout. Prints nothing if the failure is a broken pipe on stdout.
-    pub fn report(&self, format: Format) {
+    pub fn report(&self, program: &str, format: Format) {
         if self.kind == BROKEN_PIPE {
             return;
         }
         // Indent all lines after the first, so that none looks like a separate message.
         let text = self.text();
         let lines: Vec<String> = text.lines().map(crate::output::clean).collect();
-        eprintln!("rebound: {}", lines.join("\n  "));
+        eprintln!("{program}: {}", lines.join("\n  "));
         if matches!(format, Format::Json | Format::Jsonl) {
             let body = ErrorBody {
                 error: ErrorDetail {
@@ -182,6 +184,21 @@ impl From<io::Error> for Failure {
             };
         }
         Self::failed(format!("cannot write the output: {error}"))
+    }
+}
+
+impl From<FileError> for Failure {
+    /// Converts an error in a file that the caller named: exit 2.
+    fn from(error: FileError) -> Self {
+        // The message may quote the file's content.
+        let message = error
+            .to_string()
+            .replace(|c: char| c != '\n' && c.is_control(), "");
+        Self {
+            kind: "file",
+            field: (!error.field.is_empty()).then(|| shown(&error.field)),
+            ..Self::usage(message)
+        }
     }
 }
 

@@ -13,6 +13,9 @@ use crate::output::{self, Format};
 use crate::settings::{self, Global};
 use crate::tree::{self, Tree};
 
+/// The name with which error messages begin.
+const NAME: &str = "rebound";
+
 /// The end of each program's help: the exit codes, and where settings come from.
 pub const EXITS: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 accepted but no worker can run it now, 4 not found, 5 denied, \
 6 conflict, 7 no leader or unreachable, 8 overloaded, 9 some photos failed, 10 server must not start again, 11 build too old for its cluster, 124 timeout.\n\
@@ -42,7 +45,7 @@ pub fn main<C: CommandLine>(run: impl FnOnce(&mut Context, C::Command) -> Result
         Ok(line) => line.split(),
         Err(error) => {
             let words: Vec<String> = words().collect();
-            return bad_command_line(&mistake::explained(error, &C::command(), &words));
+            return bad_command_line(NAME, &mistake::explained(error, &C::command(), &words));
         }
     };
     let settings = match settings::settle(&global, &|name| std::env::var(name).ok()) {
@@ -62,10 +65,15 @@ pub fn main<C: CommandLine>(run: impl FnOnce(&mut Context, C::Command) -> Result
 
 /// Converts the result of a command to the exit code of the process. Prints the failure, if there is one.
 pub fn end(result: Result<Exit, Failure>, format: Format) -> ExitCode {
+    end_as(NAME, result, format)
+}
+
+/// Like [`end`], for a program whose messages begin with its own name.
+pub fn end_as(program: &str, result: Result<Exit, Failure>, format: Format) -> ExitCode {
     match result {
         Ok(exit) => exit.into(),
         Err(failure) => {
-            failure.report(format);
+            failure.report(program, format);
             failure.exit.into()
         }
     }
@@ -73,7 +81,7 @@ pub fn end(result: Result<Exit, Failure>, format: Format) -> ExitCode {
 
 /// Handles an error from clap's parser, and returns the exit code. If the user asked for help or the version, prints it
 /// and returns 0. Anything else is a usage error, which is printed as JSON if the user chose a JSON format.
-fn bad_command_line(error: &clap::Error) -> ExitCode {
+pub fn bad_command_line(program: &str, error: &clap::Error) -> ExitCode {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         // Ignore errors: a user who closed stdout does not want the help.
         let _ = error.print();
@@ -84,7 +92,8 @@ fn bad_command_line(error: &clap::Error) -> ExitCode {
         return Exit::Usage.into();
     }
     let text = error.render().to_string();
-    end(
+    end_as(
+        program,
         Err(Failure::usage(text.trim().trim_start_matches("error: "))),
         asked_format(),
     )

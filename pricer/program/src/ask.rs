@@ -5,10 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use rebound_aws::Access;
+use rebound_console::exit::Failure;
 use rebound_pricer::feed::time_text;
 use tokio::runtime::{Builder, Runtime};
-
-use crate::failure::Failure;
 
 /// Options shared by the commands that query AWS.
 #[derive(Debug, Args)]

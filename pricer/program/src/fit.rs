@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, Pool, Time};
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::Capacity;
@@ -12,13 +13,11 @@ use rebound_pricer::file::name;
 use rebound_pricer::generate::capacity::Spells;
 use rebound_pricer::generate::fit::{self, Compared};
 use rebound_pricer::generate::{Era, Prices, Profile};
-use rebound_pricer::money::usd;
 use rebound_pricer::pool;
 use rebound_pricer::series::Point;
 use rebound_pricer::stats::{self, CapacityStats, PriceStats};
 use serde::Serialize;
 
-use crate::failure::Failure;
 use crate::load::{Files, Loaded};
 use crate::output::{Out, milli};
 
@@ -294,7 +293,7 @@ fn write(
                 "{},{},{second},{}\n",
                 one.pool.instance_type,
                 one.pool.zone_id,
-                usd(point.price)
+                point.price.price_text()
             );
         }
         put(path, &text, out)?;

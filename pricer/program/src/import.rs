@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use rebound_console::exit::Failure;
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::Format;
 use rebound_pricer::file::name;
@@ -13,7 +14,6 @@ use rebound_pricer::limits::FAULTS_TOLD_MAX;
 use rebound_pricer::pool::is_zone_id;
 use serde::Serialize;
 
-use crate::failure::Failure;
 use crate::load::{Files, Loaded};
 use crate::output::{Out, time};
 use crate::prices;

@@ -7,14 +7,14 @@ use aws_sdk_pricing::Client;
 use aws_sdk_pricing::types::{Filter, FilterType};
 use clap::Args;
 use rebound_aws::chain;
+use rebound_console::exit::Failure;
 use rebound_core::types::MicroUsd;
 use rebound_pricer::file::name;
-use rebound_pricer::money::{parse_usd, usd};
+use rebound_pricer::money::parse_usd;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::ask::{Ask, runtime};
-use crate::failure::Failure;
 use crate::output::Out;
 use crate::prices;
 
@@ -58,7 +58,7 @@ pub fn run(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
         let listed = runtime.block_on(listed(&client, region));
         let listed = listed.map_err(|why| Failure::failed(format!("{region}: {why}")))?;
         for (kind, price) in &listed {
-            let _ = writeln!(text, "{kind},{region},{}", usd(*price));
+            let _ = writeln!(text, "{kind},{region},{}", price.price_text());
         }
         rows.push(Row {
             region: region.clone(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
+use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, Pool, Time};
 use rebound_pricer::advisor::Advice;
 use rebound_pricer::book::{Bounds, PriceBook, Refused};
@@ -15,7 +16,6 @@ use rebound_pricer::money::parse_usd;
 use rebound_pricer::on_demand::{Listed, OnDemand};
 use rebound_pricer::pool::{ZoneNames, regions, zone_names};
 
-use crate::failure::Failure;
 use crate::output::{Out, time};
 
 /// Options that name the input files.

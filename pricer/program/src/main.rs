@@ -2,7 +2,6 @@
 //! recordings. Output is tables or JSON.
 
 mod ask;
-mod failure;
 mod fit;
 mod import;
 mod list;
@@ -16,22 +15,26 @@ mod watch;
 
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-use clap::{Parser, Subcommand};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Parser, Subcommand, ValueEnum};
+use rebound_console::exit::{Exit, Failure};
+use rebound_console::output::Format;
+use rebound_console::program::{bad_command_line, end_as};
 use rebound_core::types::Time;
 
-use failure::Failure;
-use output::{Format, Out};
+use output::Out;
+
+const NAME: &str = "rebound-pricer";
 
 /// Prices, risk and rank of EC2's capacity pools
 ///
 /// Input files hold recorded prices and lists. The format is detected from their content: CSV with a header, JSON of
 /// `aws ec2 describe-spot-price-history`, SkyPilot spot traces, Bamboo; each may be gzipped.
 #[derive(Debug, Parser)]
-#[command(name = "rebound-pricer", version, propagate_version = true)]
+#[command(name = NAME, version, propagate_version = true)]
 struct Cli {
-    /// Output format
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table, env = "REBOUND_OUTPUT")]
+    /// Output format. With json, `watch --follow` prints one value for each event
+    #[arg(short, long, global = true, value_parser = formats(), default_value = "table", env = "REBOUND_OUTPUT")]
     output: Format,
     #[command(subcommand)]
     command: Command,
@@ -58,7 +61,7 @@ enum Command {
 fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return bad_command_line(&error),
+        Err(error) => return bad_command_line(NAME, &error),
     };
     let mut out = Out::new(cli.output);
     let result = match &cli.command {
@@ -70,31 +73,15 @@ fn main() -> ExitCode {
         Command::List(args) => list::run(args, &mut out),
         Command::Scores(args) => scores::run(args, &mut out),
     };
-    let written = match result {
-        Ok(()) => out.finish(),
-        Err(_) => out.flush(),
-    };
-    match result.and(written.map_err(Failure::from)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.end(cli.output),
-    }
+    let written = out.finish(result.is_ok()).map_err(Failure::from);
+    end_as(NAME, result.and(written).map(|()| Exit::Ok), cli.output)
 }
 
-/// Prints the help, the version or the error that clap returned, and returns the exit code. An error is printed as JSON
-/// if that format was requested.
-fn bad_command_line(error: &clap::Error) -> ExitCode {
-    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
-        // Ignore write errors: it is no failure if nobody reads the help.
-        let _ = error.print();
-        return ExitCode::SUCCESS;
-    }
-    let format = output::asked(std::env::args().skip(1));
-    if format == Format::Table {
-        let _ = error.print();
-        return ExitCode::from(failure::USAGE);
-    }
-    let text = error.render().to_string();
-    Failure::usage(text.trim().trim_start_matches("error: ")).end(format)
+/// Parses the name of an output format. This program writes no HTML.
+fn formats() -> impl TypedValueParser<Value = Format> {
+    let all = [Format::Table, Format::Json, Format::Jsonl];
+    PossibleValuesParser::new(all.iter().filter_map(Format::to_possible_value))
+        .try_map(|name| Format::from_str(&name, false))
 }
 
 /// The wall clock. Only this function of the program reads it.

@@ -3,11 +3,9 @@
 use std::io::Write;
 use std::path::Path;
 
+use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::file::name;
-use rebound_pricer::money::usd;
-
-use crate::failure::Failure;
 
 /// Header of spot price files.
 pub const HEADER: &str = "instance_type,zone,epoch_s,usd_per_hour\n";
@@ -15,7 +13,7 @@ pub const HEADER: &str = "instance_type,zone,epoch_s,usd_per_hour\n";
 /// Writes one price change: the pool's hourly price from `at` on.
 pub fn write(to: &mut impl Write, pool: &Pool, at: Time, price: MicroUsd) -> std::io::Result<()> {
     let (kind, zone, second) = (&pool.instance_type, &pool.zone_id, at.0 / SECOND);
-    writeln!(to, "{kind},{zone},{second},{}", usd(price))
+    writeln!(to, "{kind},{zone},{second},{}", price.price_text())
 }
 
 /// Writes a file atomically, because servers may be reading it, and creates its folder if needed.

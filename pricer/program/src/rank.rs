@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use rebound_console::exit::Failure;
 use rebound_core::types::Time;
 use rebound_pricer::catalogue::{Arch, Catalogue};
 use rebound_pricer::eligible::Limits;
 use rebound_pricer::file::{name, text};
-use rebound_pricer::money::{parse_micros, ratio, usd};
+use rebound_pricer::money::{parse_micros, ratio};
 use rebound_pricer::pool;
 use rebound_pricer::rank::{Known, Photos, Place, Ranking, Row, candidates, from_book, place, rank};
 use rebound_pricer::risk::Risks;
@@ -16,9 +17,8 @@ use rebound_pricer::throughput::{Need, Throughputs};
 use rebound_pricer::transfer::{Nat, Transfers};
 use serde::Serialize;
 
-use crate::failure::Failure;
 use crate::load::{Files, Loaded, option_time};
-use crate::output::{Out, dollars, time};
+use crate::output::{Out, time};
 
 /// Largest photo, in MB.
 const PHOTO_MB_MAX: i64 = 1_000;
@@ -129,8 +129,8 @@ pub fn run(args: &RankArgs, out: &mut Out) -> Result<(), Failure> {
         .map(|(index, row)| Shown {
             rank: index + 1,
             row,
-            usd_per_hour: dollars(row.price),
-            usd_per_thousand: dollars(row.total_k),
+            usd_per_hour: row.price.dollars(),
+            usd_per_thousand: row.total_k.dollars(),
         })
         .collect();
     let head = [
@@ -160,15 +160,16 @@ fn cells(row: &Row) -> Vec<String> {
     let assumed = if row.speed.measured { "" } else { "?" };
     vec![
         pool::text(&row.pool),
-        usd(row.price),
-        usd(row.on_demand),
+        row.price.price_text(),
+        row.on_demand.price_text(),
         format!("{}{assumed}", crate::output::milli(speed, 2)),
-        usd(row.machine_k),
-        usd(row.transfer_k),
-        usd(row.nat_k),
-        usd(row.risk_k),
-        usd(row.total_k),
-        row.break_even.map_or_else(|| "-".into(), usd),
+        row.machine_k.price_text(),
+        row.transfer_k.price_text(),
+        row.nat_k.price_text(),
+        row.risk_k.price_text(),
+        row.total_k.price_text(),
+        row.break_even
+            .map_or_else(|| "-".into(), |price| price.price_text()),
         row.cap.map_or_else(|| "-".into(), |cap| cap.to_string()),
     ]
 }

@@ -6,6 +6,7 @@ use std::io::{BufWriter, Read as _, Seek as _, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_ec2_program::prices::History;
 use rebound_pricer::book::{Bounds, PriceBook, Refused};
@@ -20,7 +21,6 @@ use rebound_pricer::series::Noted;
 use serde::Serialize;
 
 use crate::ask::{Ask, runtime};
-use crate::failure::Failure;
 use crate::output::{Out, time};
 use crate::prices;
 
@@ -80,7 +80,7 @@ pub fn run(args: &RecordArgs, out: &mut Out) -> Result<(), Failure> {
         ]
     })?;
     let last = failed.pop();
-    failed.iter().for_each(|failure| out.note(failure.message()));
+    failed.iter().for_each(|failure| out.note(&failure.message));
     last.map_or(Ok(()), Err)
 }
 

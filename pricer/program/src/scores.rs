@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use clap::Args;
+use rebound_console::exit::Failure;
 use rebound_ec2_program::scores::{TYPES_MIN, scores};
 use rebound_pricer::file::{name, text};
 use serde::Serialize;
 
 use crate::ask::{Ask, runtime};
-use crate::failure::Failure;
 use crate::output::Out;
 use crate::prices;
 

@@ -6,18 +6,18 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
+use rebound_console::exit::Failure;
 use rebound_core::types::{Pool, Time};
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::{self, Parsed};
 use rebound_pricer::file::{bytes, name};
 use rebound_pricer::health::{Basis, Feed, Health, Told};
-use rebound_pricer::money::{permille, usd};
+use rebound_pricer::money::permille;
 use rebound_pricer::pool;
 use serde::Serialize;
 
-use crate::failure::Failure;
 use crate::load::{Files, option_time};
-use crate::output::{Out, dollars, milli, time};
+use crate::output::{Out, milli, time};
 
 /// Largest threshold, in percent of on-demand.
 const PERCENT_MAX: u32 = 100;
@@ -136,11 +136,11 @@ impl Thresholds {
             text: format!(
                 "{}  {verb}  {whole}  {} $/h, {} % of on-demand",
                 time(at),
-                usd(price),
+                price.price_text(),
                 milli(share * 100, 1)
             ),
             pool: Some(whole),
-            usd_per_hour: Some(dollars(price)),
+            usd_per_hour: Some(price.dollars()),
             on_demand_share_permille: Some(share),
         })
     }

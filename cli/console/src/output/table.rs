@@ -11,6 +11,8 @@ pub enum Align {
     Left,
     /// Cells of this column end at its right edge: for numbers.
     Right,
+    /// Cells that begin with a digit are aligned right, all others left.
+    ByCell,
 }
 
 /// A table. Each column is as wide as its widest cell; only text in the last column may be wrapped. When cells are
@@ -114,7 +116,8 @@ impl Table {
             }
             let pad = " ".repeat(width.saturating_sub(cell.width()));
             match align {
-                Align::Left => line.extend([cell, &pad]),
+                Align::ByCell if cell.starts_with(|c: char| c.is_ascii_digit()) => line.extend([&pad, cell]),
+                Align::Left | Align::ByCell => line.extend([cell, &pad]),
                 Align::Right => line.extend([&pad, cell]),
             }
         }
