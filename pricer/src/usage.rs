@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use rebound_core::types::{SECOND, Time};
+use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_text::{Row, Table};
 use serde_json::Value;
 
@@ -70,7 +70,7 @@ pub fn billed(file: &str, bytes: Vec<u8>, cluster: &str) -> Result<BTreeMap<Time
         // Many items cost a fraction of a cent, so add them up before rounding.
         *sums.entry(Time(at.0 / HOUR * HOUR)).or_default() += dollars;
     }
-    let micros = |dollars: f64| (dollars * 1e6).round().max(0.0) as u64;
+    let micros = |dollars: f64| MicroUsd::from_dollars(dollars).0;
     Ok(sums
         .into_iter()
         .map(|(at, dollars)| (at, micros(dollars)))

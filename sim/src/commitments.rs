@@ -125,7 +125,7 @@ pub fn advise(base: &Base, discounts: Discounts, seed: u64) -> Vec<Advice> {
         whole.hours.resize(hours, 0);
         for (at, us) in used.hours.iter().enumerate() {
             whole.hours[at] += us;
-            money[at] += part(*us) * usd(used.price);
+            money[at] += part(*us) * used.price.dollars();
         }
     }
     let rng = Rng::new(seed);
@@ -142,7 +142,7 @@ pub fn advise(base: &Base, discounts: Discounts, seed: u64) -> Vec<Advice> {
         for (of, used) in places {
             let machines: Vec<f64> = used.hours.iter().map(|us| part(*us)).collect();
             let rng = draw(format!("{kind:?} {of:?}"));
-            let found = best(&machines, discounts.reserved, usd(used.price), rng);
+            let found = best(&machines, discounts.reserved, used.price.dollars(), rng);
             all.push(found.advice(kind, of.clone(), 1.0));
         }
     }
@@ -155,7 +155,7 @@ pub fn advise(base: &Base, discounts: Discounts, seed: u64) -> Vec<Advice> {
             break_even: 100.0,
             used: used_part * 100.0,
             units: 0.0,
-            saves: (used_part - 1.0) * usd(used.price) * MONTH,
+            saves: (used_part - 1.0) * used.price.dollars() * MONTH,
             regret: Some(0.0),
         });
     }
@@ -166,10 +166,6 @@ pub fn advise(base: &Base, discounts: Discounts, seed: u64) -> Vec<Advice> {
 /// Converts machine time from µs to hours.
 fn part(us: u64) -> f64 {
     us as f64 / HOUR as f64
-}
-
-fn usd(price: MicroUsd) -> f64 {
-    price.0 as f64 / 1e6
 }
 
 /// The best number of units of a commitment for the given hours. A unit is one machine, or a cent an hour of a savings

@@ -446,7 +446,7 @@ fn percent(field: &'static str, value: Option<f64>, else_: u32) -> Result<u32, W
 fn usd(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong> {
     let Some(value) = value else { return Ok(else_) };
     match (0.0..=USD_MAX).contains(&value) {
-        true => Ok((value * 1e6).round() as u64),
+        true => Ok(MicroUsd::from_dollars(value).0),
         false => Err((field, format!("is {value}: write dollars, 0 or more"))),
     }
 }

@@ -5,6 +5,7 @@ use rebound_api::policy::mode;
 use rebound_console::context::Context;
 use rebound_console::output::counted;
 use rebound_core::policy::Mode;
+use rebound_core::types::MicroUsd;
 use rebound_proto::v1::ScaleStatusReply;
 
 /// Warns that running machines will stay on, if the policy's mode changes to `then` and that mode releases no machines.
@@ -28,7 +29,7 @@ fn runs_on(now: &ScaleStatusReply, then: Mode) -> Option<String> {
         format!(
             "Left running: {} for ${:.4} an hour. They are not released while the policy does not act.",
             counted(count, "machine"),
-            an_hour as f64 / 1e6
+            MicroUsd(an_hour).dollars()
         )
     })
 }

@@ -4,6 +4,7 @@ use clap::{Args, ValueEnum};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_core::policy::{BuyingPolicy, Mode};
+use rebound_core::types::MicroUsd;
 use serde::Serialize;
 
 use super::live;
@@ -52,7 +53,7 @@ impl SetArgs {
     fn change(&self, own: &mut BuyingPolicy) -> Result<(), Failure> {
         let usd = |field: &'static str, value: Option<f64>, before: u64| match value {
             None => Ok(before),
-            Some(value) if (0.0..=1e9).contains(&value) => Ok((value * 1e6).round() as u64),
+            Some(value) if (0.0..=1e9).contains(&value) => Ok(MicroUsd::from_dollars(value).0),
             Some(value) => Err(Failure::usage(format!("is {value}: write dollars, 0 or more")).at(field)),
         };
         own.mode = match self.mode {

@@ -8,6 +8,7 @@ use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{clean, counted, duration, time, to_the_second};
 use rebound_console::shown::and_cancelled;
+use rebound_core::types::MicroUsd;
 use rebound_proto::v1::{Decision, Machine, ScaleStatusReply};
 use serde::Serialize;
 
@@ -159,8 +160,8 @@ fn of_machine(machine: &Machine, decisions: &[Decision], now_us: u64) -> Vec<Str
     let mut all = vec![format!(
         "Its machine is {id} of {pool}, requested {} ago, at ${:.4} an hour; it has cost ${:.4}.",
         duration(now_us.saturating_sub(machine.wanted_us)),
-        machine.price_micro_usd as f64 / 1e6,
-        machine.paid_micro_usd as f64 / 1e6
+        MicroUsd(machine.price_micro_usd).dollars(),
+        MicroUsd(machine.paid_micro_usd).dollars()
     )];
     let launch = decisions
         .iter()

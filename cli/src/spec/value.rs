@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use rebound_console::output::parse_duration;
 use rebound_core::limits::{DEADLINE_MAX, NAME_BYTES_MAX, PHOTO_TIMEOUT_MAX};
+use rebound_core::types::MicroUsd;
 use rebound_proto::v1::job_spec::Deadline;
 
 use super::Mistake;
@@ -80,8 +81,7 @@ pub fn deadline(text: &str) -> Result<Deadline, Mistake> {
 /// Parses an amount of dollars, and returns it in millionths of a dollar.
 pub fn dollars(text: &str) -> Result<u64, Mistake> {
     match text.trim().parse::<f64>() {
-        // The value is in range and not negative, so the cast is exact to a millionth.
-        Ok(usd) if (0.0..=USD_MAX).contains(&usd) => Ok((usd * 1e6).round() as u64),
+        Ok(usd) if (0.0..=USD_MAX).contains(&usd) => Ok(MicroUsd::from_dollars(usd).0),
         _ => Err(format!("must be dollars, 0 to {USD_MAX}, such as 0.01").into()),
     }
 }

@@ -11,7 +11,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::policy;
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
-use rebound_core::types::{SECOND, Time};
+use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
 use rebound_dev::command::market::{Asked, Opened, Source};
 use rebound_pricer::file;
@@ -306,9 +306,13 @@ impl Case {
         let least = least(&scenario, run.outcome.late_photos).ok();
         let whole = whole(&scenario).ok().flatten();
         Ok(Run {
-            least_usd: least.as_ref().map(|least| usd(least.boot_aware_micro_usd as f64)),
-            plain_least_usd: least.as_ref().map(|least| usd(least.plain_micro_usd as f64)),
-            whole_usd: whole.map(|whole| usd(whole as f64)),
+            least_usd: least
+                .as_ref()
+                .map(|least| MicroUsd(least.boot_aware_micro_usd).rounded_dollars()),
+            plain_least_usd: least
+                .as_ref()
+                .map(|least| MicroUsd(least.plain_micro_usd).rounded_dollars()),
+            whole_usd: whole.map(|whole| MicroUsd(whole).rounded_dollars()),
             ..run
         })
     }
@@ -342,7 +346,7 @@ fn alone(scenario: &Scenario, policy: &Policy) -> Result<Run, Failure> {
     Ok(Run {
         policy: policy.name.clone(),
         seed: scenario.seed,
-        cost_usd: usd(outcome.micro_usd as f64),
+        cost_usd: MicroUsd(outcome.micro_usd).rounded_dollars(),
         least_usd: None,
         plain_least_usd: None,
         whole_usd: None,
@@ -438,11 +442,6 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
         policy.scaling.brakes.canary = u32::MAX;
     }
     Ok(all)
-}
-
-/// Converts millionths of USD to USD, rounded to a hundredth of a cent.
-pub fn usd(micro: f64) -> f64 {
-    (micro / 100.0).round() / 10_000.0
 }
 
 /// All combinations of a policy and a seed, as pairs of the policy's position and the seed.

@@ -9,12 +9,11 @@ use rebound_core::codec::fleet::{brake_words, cap_words, lacking_words};
 use rebound_core::event::Fact;
 use rebound_core::plan::{Capped, Lacking};
 use rebound_core::policy::{BuyingPolicy, Caps};
-use rebound_core::types::Time;
+use rebound_core::types::{MicroUsd, Time};
 use rebound_sim::play::{Outcome, QUOTA};
 use rebound_sim::report::{Part, grouped};
 use serde::Serialize;
 
-use super::case::usd;
 use super::run::late_percent;
 use super::{Case, Policy, Run};
 
@@ -62,7 +61,7 @@ pub fn uncapped(case: &Case, policy: &Policy, run: &Run) -> Result<Option<Uncapp
         p50_age_s: free.outcome.age.p50_us as f64 / 1e6,
         machines_most: free.outcome.machines_most,
         vcpus_most: free.outcome.vcpus_most,
-        day_usd_most: usd(days.max().unwrap_or(0) as f64),
+        day_usd_most: MicroUsd(days.max().unwrap_or(0)).rounded_dollars(),
     }))
 }
 
@@ -104,7 +103,7 @@ impl Uncapped {
 /// Returns a sentence that compares the peak use of machines, vCPUs and dollars a day with the caps. Returns an empty
 /// string if all three are within the caps.
 pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
-    let capped = caps.day as f64 / 1e6;
+    let capped = MicroUsd(caps.day).dollars();
     if machines <= u64::from(caps.instances) && vcpus <= u64::from(caps.vcpus) && day <= capped {
         return String::new();
     }

@@ -8,13 +8,12 @@ use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Out, Table, counted, time};
-use rebound_core::types::SECOND;
+use rebound_core::types::{MicroUsd, SECOND};
 use rebound_sim::play::split::Split;
 use rebound_sim::play::{Day, Outcome};
 use rebound_sim::report::Part;
 use serde::Serialize;
 
-use super::case::usd;
 use super::{Case, PlayArgs, Run, beside, each_seed, page};
 
 /// Half the width of a 95 % confidence interval of a mean, in standard errors. The first entry is for two values, the
@@ -259,7 +258,7 @@ fn times_least(runs: &[&Run], of: fn(&Run) -> Option<f64>) -> Option<f64> {
     let least: Option<f64> = runs.iter().map(|run| of(run)).sum();
     let cost: f64 = runs
         .iter()
-        .map(|run| usd(run.outcome.plain_micro_usd as f64))
+        .map(|run| MicroUsd(run.outcome.plain_micro_usd).rounded_dollars())
         .sum();
     least.filter(|least| *least > 0.0).map(|least| cost / least)
 }
@@ -273,7 +272,7 @@ pub fn line(case: &Case, name: &str, runs: &[&Run]) -> Line {
     let of_cost = |part: fn(&Split) -> u64| mean(runs, |one| part(&one.split)) * 100.0 / cost.max(1.0);
     Line {
         policy: name.to_owned(),
-        cost_usd: usd(cost),
+        cost_usd: MicroUsd(cost as u64).rounded_dollars(),
         boot_percent: of_cost(|split| split.boot_micro_usd),
         idle_percent: of_cost(|split| split.idle_micro_usd + split.lost_micro_usd),
         times_least: times_least(runs, |run| run.least_usd),
@@ -289,7 +288,10 @@ pub fn line(case: &Case, name: &str, runs: &[&Run]) -> Line {
         machines: mean(runs, |one| one.machines),
         machines_most: most(|one| one.machines_most),
         vcpus_most: most(|one| one.vcpus_most),
-        day_usd_most: usd(most(|one| one.days.iter().map(|day| day.micro_usd).max().unwrap_or(0)) as f64),
+        day_usd_most: MicroUsd(most(|one| {
+            one.days.iter().map(|day| day.micro_usd).max().unwrap_or(0)
+        }))
+        .rounded_dollars(),
         launches: mean(runs, |one| one.launches),
         launch_calls: mean(runs, |one| one.launch_calls),
         interruptions: mean(runs, |one| one.interruptions),
@@ -339,7 +341,8 @@ fn pair(first: &[&Run], second: &[&Run]) -> Pair {
     Pair {
         first: name(first),
         second: name(second),
-        dearer_by_usd: by(|day| day.micro_usd).map(usd),
+        dearer_by_usd: by(|day| day.micro_usd)
+            .map(|by| MicroUsd(by.abs() as u64).rounded_dollars().copysign(by)),
         later_by_photos: by(|day| day.late_photos),
         first_dominated: both().filter(|(a, b)| worse(a, b)).count() as u64,
         second_dominated: both().filter(|(a, b)| worse(b, a)).count() as u64,

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use rebound_core::policy::Schedule;
 use rebound_core::policy::{BuyingPolicy, Spares};
-use rebound_core::types::{SECOND, Time};
+use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_sim::baseline::floor;
 use rebound_sim::play::week::weekday;
 use rebound_sim::play::{Played, RECOGNISER, Scenario, Wave};
@@ -58,7 +58,7 @@ impl Keep {
         let spot = played.spot.values().flatten().map(|step| step.price);
         let least = spot.chain(played.on_demand.values().copied()).min();
         least.map_or(0.0, |least| {
-            (least.0 * hours * u64::from(floor.at_least)) as f64 / 1e6
+            MicroUsd(least.0 * hours * u64::from(floor.at_least)).dollars()
         })
     }
 

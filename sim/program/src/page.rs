@@ -10,7 +10,7 @@ use rebound_core::codec::fleet::because;
 use rebound_core::event::Fact;
 use rebound_core::plan::Sizing;
 use rebound_core::policy::HOUR;
-use rebound_core::types::{LaunchId, Market, Pool, SECOND, Time};
+use rebound_core::types::{LaunchId, Market, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::pool::{on_spot, text};
 use rebound_sim::play::Outcome;
 use rebound_sim::play::split::Bought;
@@ -250,7 +250,7 @@ fn bought(run: &Run) -> Part {
     let mut all: Vec<_> = run.outcome.bought.iter().collect();
     all.sort_by_key(|(pool, one)| (std::cmp::Reverse(one.micro_usd), *pool));
     let row = |(pool, one): &(&String, &Bought)| {
-        let usd = format!("{:.2}", one.micro_usd as f64 / 1e6);
+        let usd = format!("{:.2}", MicroUsd(one.micro_usd).dollars());
         vec![(*pool).clone(), one.machines.to_string(), usd]
     };
     Part::Table {
@@ -414,7 +414,7 @@ fn dearest(run: &Run, from: Time) -> Option<Part> {
             time(at.0),
             hours(from, *at),
             names.join(", "),
-            *cost as f64 / 1e6
+            MicroUsd(*cost).dollars()
         );
         let why = match why.due.0 {
             // Only baseline policies launch without a due time. The only reasons that they give are the numbers of
@@ -449,7 +449,7 @@ mod tests {
             outcome: Outcome {
                 photos: 10_000,
                 late_photos,
-                micro_usd: (cost_usd * 1e6) as u64,
+                micro_usd: MicroUsd::from_dollars(cost_usd).0,
                 ..Outcome::default()
             },
         }

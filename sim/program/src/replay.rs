@@ -14,15 +14,13 @@ use rebound_console::policy;
 use rebound_console::shown::side_by_side;
 use rebound_core::codec::ledger::difference;
 use rebound_core::policy::{BuyingPolicy, Mode};
-use rebound_core::types::Time;
+use rebound_core::types::{MicroUsd, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
 use rebound_dev::command::market::BOOT;
 use rebound_scheduler::flight::{ENDING, Entries};
 use rebound_sim::play::{Scenario, kind, play, step};
 use rebound_sim::replay::Replay;
 use serde::Serialize;
-
-use super::case::usd;
 
 /// How many levels of subfolders are searched for recordings.
 const DEPTH_MAX: usize = 4;
@@ -112,7 +110,7 @@ pub fn run(ctx: &mut Context, args: &ReplayArgs) -> Result<Exit, Failure> {
             .first_unlike
             .as_ref()
             .map(|(at, was, again)| format!("{}: decided {was:?}, this build {again:?}", time(at.0))),
-        paid_usd: usd(replay.paid as f64),
+        paid_usd: MicroUsd(replay.paid).rounded_dollars(),
         policy: other.map(|(name, _)| Other {
             name,
             differed: replay.book.differed,
@@ -251,7 +249,7 @@ fn costs(
         let outcome = play(&scenario).map_err(|error| Failure::usage(error.to_string()).at("FLIGHT"))?;
         Ok(Cost {
             policy: name,
-            cost_usd: usd(outcome.micro_usd as f64),
+            cost_usd: MicroUsd(outcome.micro_usd).rounded_dollars(),
             photos: outcome.photos,
             late_photos: outcome.late_photos,
         })

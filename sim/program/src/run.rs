@@ -8,12 +8,11 @@ use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Out, Table, counted, time};
-use rebound_core::types::SECOND;
+use rebound_core::types::{MicroUsd, SECOND};
 use rebound_sim::play::Outcome;
 use rebound_sim::report::Page;
 use serde::Serialize;
 
-use super::case::usd;
 use super::causes::{self, Uncapped};
 use super::compare::hurry;
 use super::{Case, PlayArgs, Policy, Run, beside, page};
@@ -168,7 +167,7 @@ fn otherwise(
         Ok(Otherwise {
             what,
             percent: *percent,
-            cost_usd: usd(outcome.micro_usd as f64),
+            cost_usd: MicroUsd(outcome.micro_usd).rounded_dollars(),
             late_percent: late_percent(&outcome),
         })
     })
@@ -251,7 +250,7 @@ pub fn cells(run: &Run) -> [String; 10] {
     [
         run.policy.clone(),
         format!("{:.2}", run.cost_usd),
-        format!("{:.2}", one.on_demand_micro_usd as f64 / 1e6),
+        format!("{:.2}", MicroUsd(one.on_demand_micro_usd).dollars()),
         one.photos.to_string(),
         format!("{:.2}", late_percent(one)),
         seconds(one.age.p50_us),

@@ -377,9 +377,9 @@ fn a_wave_each_morning_is_in_time_from_the_third_week_on_and_a_holiday_costs_one
         "without: {} late of {}, {} USD; with: {} late, {} USD, {} machines; {:?}",
         blind.late_photos,
         blind.photos,
-        blind.micro_usd as f64 / 1e6,
+        MicroUsd(blind.micro_usd).dollars(),
         sees.late_photos,
-        sees.micro_usd as f64 / 1e6,
+        MicroUsd(sees.micro_usd).dollars(),
         sees.machines,
         (blind.submits_refused, sees.submits_refused)
     );

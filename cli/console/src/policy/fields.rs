@@ -28,7 +28,7 @@ impl Fields {
     }
 
     fn usd(&mut self, name: &str, micro: u64) {
-        self.add(name, micro as f64 / 1e6);
+        self.add(name, MicroUsd(micro).dollars());
     }
 
     fn list<T: ToString>(&mut self, name: &str, all: impl IntoIterator<Item = T>) {
@@ -100,7 +100,7 @@ pub fn fields(policy: &BuyingPolicy) -> Vec<(String, String)> {
     all.add("week_zone", week_zone);
     all.add("photo_kb", photo_kb);
     all.percent("away_saving_percent", *away_saving);
-    all.list("minute_usd", minute.map(|usd| usd.0 as f64 / 1e6));
+    all.list("minute_usd", minute.map(MicroUsd::dollars));
     all.list(
         "escape",
         escape.iter().map(|one| format!("{one:?}").to_lowercase()),
@@ -148,7 +148,7 @@ fn of_environment(all: &mut Fields, one: &EnvRule) {
     let name = |field: &str| format!("environment[{}].{field}", one.name);
     all.list(&name("regions"), &one.regions);
     all.usd(&name("day_usd"), one.day);
-    all.list(&name("minute_usd"), one.minute.map(|usd| usd.0 as f64 / 1e6));
+    all.list(&name("minute_usd"), one.minute.map(MicroUsd::dollars));
 }
 
 fn of_schedule(all: &mut Fields, one: &Schedule) {

@@ -13,7 +13,7 @@ use rebound_core::types::{Pool, SECOND, Time};
 use rebound_pricer::pool::text;
 use serde::Serialize;
 
-use super::story::{Decision, dollars};
+use super::story::Decision;
 use crate::cloud::{Cost, Era, Event, Moment, Played, What};
 use crate::local::Quantiles;
 
@@ -376,9 +376,4 @@ fn facts(figures: &Figures) -> Table {
         row("wrong", finding.clone());
     }
     table
-}
-
-/// Converts millionths of USD to a number for JSON.
-pub fn usd(micro: u64) -> f64 {
-    dollars(micro).parse().unwrap_or_default()
 }

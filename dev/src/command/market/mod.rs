@@ -14,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rebound_core::policy::{BuyingPolicy, Mode};
-use rebound_core::types::{Pool, SECOND, Time};
+use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
 use rebound_scheduler::config::{CloudConfig, Driver, LogConfig, MarketConfig};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -286,9 +286,9 @@ async fn play(
         jobs: sent.len() as u64,
         late_photos,
         late_jobs,
-        cost_usd: figures::usd(cost.micro_usd),
-        on_demand_cost_usd: figures::usd(cost.on_demand_micro_usd),
-        ledger_usd: figures::usd(story.machines.values().map(|one| one.paid).sum()),
+        cost_usd: MicroUsd(cost.micro_usd).rounded_dollars(),
+        on_demand_cost_usd: MicroUsd(cost.on_demand_micro_usd).rounded_dollars(),
+        ledger_usd: MicroUsd(story.machines.values().map(|one| one.paid).sum()).rounded_dollars(),
         machines: cost.lines.len() as u64,
         launches: story.launches,
         launch_calls: cloud.launch_calls(),

@@ -143,8 +143,8 @@ impl Story {
                 of: text(&flip.pool),
                 because: format!(
                     "{because}: ${} an hour, on demand ${}",
-                    dollars(flip.price.0),
-                    dollars(flip.on_demand.0)
+                    flip.price.price_text(),
+                    flip.on_demand.price_text()
                 ),
             });
         }
@@ -160,7 +160,7 @@ fn launched(at: Time, buy: &Buy) -> Decision {
             format!(
                 "; not {} at ${} a thousand: {why:?}",
                 text(pool),
-                dollars(total.0)
+                total.price_text()
             )
         });
     let capped = because
@@ -182,7 +182,7 @@ fn launched(at: Time, buy: &Buy) -> Decision {
             because.have,
             need_words(because),
             duration(because.ready_in),
-            dollars(because.chosen.0),
+            because.chosen.price_text(),
         ),
     }
 }
@@ -194,9 +194,4 @@ fn went(at: Time, one: &LetGo) -> Decision {
         of: one.machine.0.clone(),
         because: let_go_words(one.why, one.grounds),
     }
-}
-
-/// Formats millionths of USD as dollars, with four decimals.
-pub fn dollars(micro: u64) -> String {
-    format!("{}.{:04}", micro / 1_000_000, micro % 1_000_000 / 100)
 }

@@ -63,8 +63,8 @@ fn a_steady_trickle_after_a_burst_ends_on_a_small_machine() {
     };
     println!(
         "the burst: {} USD; with visits: {} USD, {} machines; large ones until {} s after it",
-        alone.micro_usd as f64 / 1e6,
-        both.micro_usd as f64 / 1e6,
+        MicroUsd(alone.micro_usd).dollars(),
+        MicroUsd(both.micro_usd).dollars(),
         both.machines,
         (large(&both) - burst.at.0) / SECOND
     );
