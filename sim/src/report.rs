@@ -1,8 +1,7 @@
 //! Creates a report for decision makers: a single HTML file with tables, charts and explanations. It needs no other
 //! files, and works on screen and paper, in light and dark mode.
 
-use std::fmt::Write as _;
-
+use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 use serde::Serialize;
 
 mod chart;
@@ -50,21 +49,6 @@ pub enum Part {
     Chart(Chart),
 }
 
-/// Escapes text for HTML.
-fn escaped(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '"' => safe.push_str("&quot;"),
-            other => safe.push(other),
-        }
-    }
-    safe
-}
-
 /// Groups the digits of a number: `20 000`, with a narrow space that does not break. Other text stays as it is.
 pub fn grouped(number: &str) -> String {
     let (whole, rest) = number
@@ -101,108 +85,88 @@ fn column(head: &str) -> (String, fn(&str) -> String) {
     (format!("{name}, min"), minutes)
 }
 
-/// Escapes a sentence for HTML. What stands between backticks is a command or another name from code.
-fn prose(text: &str) -> String {
-    let pieces = text.split('`').enumerate();
-    let piece = |(at, piece): (usize, &str)| match at % 2 {
-        0 => escaped(piece),
-        _ => format!("<code>{}</code>", escaped(piece)),
-    };
-    pieces.map(piece).collect()
+/// A sentence. What stands between backticks is a command or another name from code.
+fn prose(text: &str) -> Markup {
+    html! {
+        @for (at, piece) in text.split('`').enumerate() {
+            @if at % 2 == 0 { (piece) } @else { code { (piece) } }
+        }
+    }
 }
 
 impl Page {
     /// The page as HTML.
     pub fn html(&self) -> String {
-        let title = escaped(&self.title);
-        let mut html = format!(
-            "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" \
-             content=\"width=device-width, initial-scale=1\">\n<title>{title}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<h1>{title}</h1>\n"
-        );
-        for (class, text) in [("conclusion", &self.conclusion), ("about", &self.about)] {
-            if !text.is_empty() {
-                html += &format!("<p class=\"{class}\">{}</p>\n", escaped(text));
-            }
-        }
-        let mut headings = 0;
-        let is_folded = |headings: usize| self.open.is_some_and(|open| headings > open);
-        for part in &self.parts {
-            let Part::Heading(text) = part else {
-                part.write(&mut html);
-                continue;
-            };
-            if is_folded(headings) {
-                html += "</details>\n";
-            }
-            headings += 1;
-            match is_folded(headings) {
-                true => html += &format!("<details>\n<summary>{}</summary>\n", escaped(text)),
-                false => html += &format!("<h2>{}</h2>\n", escaped(text)),
-            }
-        }
-        if is_folded(headings) {
-            html += "</details>\n";
-        }
-        html + "</body>\n</html>\n"
-    }
-}
-
-impl Part {
-    fn write(&self, html: &mut String) {
-        // Writing to a string cannot fail.
-        let _ = match self {
-            // This case does not occur: `Page::html` writes headings itself, because it knows which sections are
-            // collapsed.
-            Part::Heading(text) => writeln!(html, "<h2>{}</h2>", escaped(text)),
-            Part::Text(text) => writeln!(html, "<p>{}</p>", prose(text)),
-            Part::Terms(all) => {
-                let one = |(name, text): &(String, String)| {
-                    format!("<li><b>{}</b> {}</li>\n", escaped(name), escaped(text))
-                };
-                writeln!(
-                    html,
-                    "<ul class=\"terms\">\n{}</ul>",
-                    all.iter().map(one).collect::<String>()
-                )
-            }
-            Part::Table { head, rows } => {
-                write_table(html, head, rows);
-                Ok(())
-            }
-            Part::List(all) => {
-                let one = |(first, more): &(String, Vec<String>)| {
-                    let more: String = more
-                        .iter()
-                        .map(|line| format!("<br><small>{}</small>", escaped(line)))
-                        .collect();
-                    format!("<li>{}{more}</li>\n", escaped(first))
-                };
-                writeln!(html, "<ol>\n{}</ol>", all.iter().map(one).collect::<String>())
-            }
-            Part::Chart(chart) => {
-                chart.write(html);
-                Ok(())
+        let page = html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    title { (self.title) }
+                    style { (PreEscaped(STYLE)) }
+                }
+                body {
+                    h1 { (self.title) }
+                    @for (class, text) in [("conclusion", &self.conclusion), ("about", &self.about)] {
+                        @if !text.is_empty() { p class=(class) { (text) } }
+                    }
+                    (self.sections())
+                }
             }
         };
+        page.into_string() + "\n"
+    }
+
+    /// The parts, with the sections after the open ones collapsed.
+    fn sections(&self) -> Markup {
+        let is_heading = |part: &Part| matches!(part, Part::Heading(_));
+        let mut headings = (0..self.parts.len()).filter(|at| is_heading(&self.parts[*at]));
+        let first_folded = self.open.and_then(|open| headings.nth(open));
+        let (open, folded) = self.parts.split_at(first_folded.unwrap_or(self.parts.len()));
+        html! {
+            @for part in open { (part) }
+            @for section in folded.chunk_by(|_, next| !is_heading(next)) {
+                details {
+                    @for part in section {
+                        @if let Part::Heading(text) = part { summary { (text) } } @else { (part) }
+                    }
+                }
+            }
+        }
     }
 }
 
-/// Writes a table. Each cell also carries its heading, for narrow screens: there, rows become paragraphs.
-fn write_table(html: &mut String, head: &[String], rows: &[Vec<String>]) {
-    let columns: Vec<_> = head.iter().map(|name| column(name)).collect();
-    *html += "<table>\n<thead><tr>";
-    for (name, _) in &columns {
-        *html += &format!("<th>{}</th>", escaped(name));
-    }
-    *html += "</tr></thead>\n<tbody>\n";
-    for row in rows {
-        *html += "<tr>";
-        for (cell, (name, shown)) in row.iter().zip(&columns) {
-            *html += &format!("<td data-of=\"{}\">{}</td>", escaped(name), escaped(&shown(cell)));
+impl Render for Part {
+    fn render(&self) -> Markup {
+        match self {
+            Part::Heading(text) => html! { h2 { (text) } },
+            Part::Text(text) => html! { p { (prose(text)) } },
+            Part::Terms(all) => html! {
+                ul.terms { @for (name, text) in all { li { b { (name) } " " (text) } } }
+            },
+            Part::Table { head, rows } => table(head, rows),
+            Part::List(all) => html! {
+                ol { @for (first, more) in all { li { (first) @for line in more { br; small { (line) } } } } }
+            },
+            Part::Chart(chart) => chart.render(),
         }
-        *html += "</tr>\n";
     }
-    *html += "</tbody>\n</table>\n";
+}
+
+/// A table. Each cell also carries its heading, for narrow screens: there, rows become paragraphs.
+fn table(head: &[String], rows: &[Vec<String>]) -> Markup {
+    let columns: Vec<_> = head.iter().map(|name| column(name)).collect();
+    html! {
+        table {
+            thead { tr { @for (name, _) in &columns { th { (name) } } } }
+            tbody {
+                @for row in rows {
+                    tr { @for (cell, (name, shown)) in row.iter().zip(&columns) { td data-of=(name) { (shown(cell)) } } }
+                }
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -254,7 +218,9 @@ mod tests {
             ..Page::default()
         };
         let html = page.html();
-        assert!(html.contains("<h2>one</h2>\n<p>of one</p>\n<details>\n<summary>two</summary>\n<p>of two</p>\n</details>\n<details>"));
+        assert!(html.contains(
+            "<h2>one</h2><p>of one</p><details><summary>two</summary><p>of two</p></details><details>"
+        ));
         assert_eq!(
             (
                 html.matches("<details>").count(),
@@ -270,8 +236,7 @@ mod tests {
             head: ["policy", "photos", "p99 s", "USD"].map(str::to_owned).to_vec(),
             rows: vec![["default", "1300000", "870", "16.09"].map(str::to_owned).to_vec()],
         };
-        let mut html = String::new();
-        table.write(&mut html);
+        let html = table.render().into_string();
         for cell in [
             "<th>99 % done in, min</th>",
             ">14.5<",

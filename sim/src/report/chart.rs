@@ -1,11 +1,10 @@
 //! Charts with lines over time, or with points. The lines are SVG that stretches with the page. All text is HTML around
 //! them, so that it stays readable at any width.
 
-use std::fmt::Write as _;
-
+use maud::{Markup, Render, html};
 use serde::Serialize;
 
-use super::{escaped, grouped};
+use super::grouped;
 
 /// Width and height of the coordinate system in which lines are drawn.
 const SIZE: f64 = 2_000.0;
@@ -153,9 +152,9 @@ fn label(value: f64) -> String {
     grouped(text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-impl Chart {
-    /// Writes the chart as HTML: its legend, its axes, and its lines as SVG.
-    pub(super) fn write(&self, html: &mut String) {
+impl Render for Chart {
+    /// The chart as HTML: its legend, its axes, and its lines as SVG.
+    fn render(&self) -> Markup {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         let marks = self.lines.iter().all(|line| line.marks);
         let mut wide = Axis::of(points().map(|point| point.0), marks);
@@ -172,90 +171,74 @@ impl Chart {
             "" => "hours",
             across => across,
         };
-        *html += &format!("<figure>\n<figcaption>{}</figcaption>\n", escaped(&self.title));
-        self.write_legend(html);
-        *html += &format!(
-            "<p class=\"unit\">{}</p>\n<div class=\"plot\">\n",
-            escaped(&self.unit)
-        );
-        let percent = |axis: &Axis, value: f64| format!("{:.2}%", axis.place(value) * 100.0);
-        for value in high.labels() {
-            let place = percent(&high, value);
-            // Writing to a string cannot fail.
-            let _ = write!(
-                html,
-                "<span class=\"y\" style=\"bottom:{place}\">{}</span>",
-                label(value)
-            );
+        let style = |side: &str, axis: &Axis, value: f64| format!("{side}:{:.2}%", axis.place(value) * 100.0);
+        html! {
+            figure {
+                figcaption { (self.title) }
+                @if self.lines.len() > 1 { (self.legend()) }
+                p.unit { (self.unit) }
+                div.plot {
+                    @for value in high.labels() { span.y style=(style("bottom", &high, value)) { (label(value)) } }
+                    @for value in wide.labels() { span.x style=(style("left", &wide, value)) { (label(value)) } }
+                    (self.svg(&wide, &high))
+                }
+                p.across { (across) }
+            }
         }
-        for value in wide.labels() {
-            let place = percent(&wide, value);
-            let _ = write!(
-                html,
-                "<span class=\"x\" style=\"left:{place}\">{}</span>",
-                label(value)
-            );
-        }
-        self.write_lines(html, &wide, &high);
-        *html += &format!("</div>\n<p class=\"across\">{}</p>\n</figure>\n", escaped(across));
+    }
+}
+
+impl Chart {
+    /// Each line with its colour, and whether an earlier line has that colour too.
+    fn coloured(&self) -> impl Iterator<Item = (&Line, &'static str, bool)> {
+        let lines = self.lines.iter().enumerate();
+        lines.map(|(at, line)| (line, COLOURS[at % COLOURS.len()], at >= COLOURS.len()))
     }
 
-    fn write_legend(&self, html: &mut String) {
-        if self.lines.len() < 2 {
-            return;
+    fn legend(&self) -> Markup {
+        let kind = |line: &Line, repeats: bool| match (line.marks, repeats) {
+            (true, true) => "ring",
+            (true, false) => "dot",
+            (false, _) => "line",
+        };
+        html! {
+            ul.legend {
+                @for (line, colour, repeats) in self.coloured() {
+                    li { i class=(kind(line, repeats)) style={ "color:" (colour) } {} (line.name) }
+                }
+            }
         }
-        *html += "<ul class=\"legend\">";
-        for (at, line) in self.lines.iter().enumerate() {
-            let colour = COLOURS[at % COLOURS.len()];
-            let kind = match (line.marks, at < COLOURS.len()) {
-                (true, false) => "ring",
-                (true, true) => "dot",
-                (false, _) => "line",
-            };
-            let _ = write!(
-                html,
-                "<li><i class=\"{kind}\" style=\"color:{colour}\"></i>{}</li>",
-                escaped(&line.name)
-            );
-        }
-        *html += "</ul>\n";
     }
 
-    fn write_lines(&self, html: &mut String, wide: &Axis, high: &Axis) {
+    fn svg(&self, wide: &Axis, high: &Axis) -> Markup {
         let x = |value: f64| (wide.place(value) * SIZE).round();
         let y = |value: f64| ((1.0 - high.place(value)) * SIZE).round();
-        let _ = write!(
-            html,
-            "<svg viewBox=\"0 0 {SIZE} {SIZE}\" preserveAspectRatio=\"none\">"
-        );
+        let places = |line: &Line, text: fn(f64, f64) -> String| {
+            let mut all: Vec<String> = line.points.iter().map(|at| text(x(at.0), y(at.1))).collect();
+            all.dedup();
+            all
+        };
+        // A line of no length with round ends is a dot, which does not stretch with the chart.
+        let dots = |line: &Line| places(line, |x, y| format!("M{x} {y}h0")).concat();
+        let way = |line: &Line| places(line, |x, y| format!("{x},{y}")).join(" ");
         let grid: String = high
             .labels()
             .into_iter()
             .map(|at| format!("M0 {}H{SIZE}", y(at)))
             .collect();
-        let _ = write!(html, "<path class=\"grid\" d=\"{grid}\"/>");
-        for (at, line) in self.lines.iter().enumerate() {
-            let colour = COLOURS[at % COLOURS.len()];
-            let places = line.points.iter().map(|point| (x(point.0), y(point.1)));
-            if line.marks {
-                // A line of no length with round ends is a dot, which does not stretch with the chart.
-                let dots: String = places.map(|(x, y)| format!("M{x} {y}h0")).collect();
-                let _ = write!(html, "<path class=\"mark\" stroke=\"{colour}\" d=\"{dots}\"/>");
-                if at >= COLOURS.len() {
-                    let _ = write!(html, "<path class=\"hole\" d=\"{dots}\"/>");
+        html! {
+            svg viewBox=(format!("0 0 {SIZE} {SIZE}")) preserveAspectRatio="none" {
+                path.grid d=(grid) {}
+                @for (line, colour, repeats) in self.coloured() {
+                    @if line.marks {
+                        path.mark stroke=(colour) d=(dots(line)) {}
+                        @if repeats { path.hole d=(dots(line)) {} }
+                    } @else {
+                        polyline stroke=(colour) points=(way(line)) {}
+                    }
                 }
-                continue;
             }
-            let mut places: Vec<(f64, f64)> = places.collect();
-            places.dedup();
-            let way: String = places.iter().map(|(x, y)| format!("{x},{y} ")).collect();
-            let _ = write!(
-                html,
-                "<polyline stroke=\"{colour}\" points=\"{}\"/>",
-                way.trim_end()
-            );
         }
-        *html += "</svg>\n";
     }
 }
 
