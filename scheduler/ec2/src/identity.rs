@@ -9,6 +9,7 @@ use ring::signature::{RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY, UnparsedPu
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use serde::Deserialize;
+use x509_parser::oid_registry::OID_PKCS1_RSAENCRYPTION;
 
 /// The public keys in Amazon's certificates, each for one or several regions.
 ///
@@ -42,7 +43,7 @@ impl Certificates {
     pub fn parse(text: &[u8]) -> Result<Certificates, String> {
         let (mut keys, mut odd) = (Vec::new(), Vec::new());
         for (at, one) in (1..).zip(CertificateDer::pem_slice_iter(text)) {
-            match one.map(|one| rsa_key(&one).map(<[u8]>::to_vec)) {
+            match one.map(|one| rsa_key(&one)) {
                 Ok(Some(key)) => keys.push(key),
                 Ok(None) => odd.push(format!("certificate {at} has no RSA key")),
                 Err(error) => odd.push(format!("certificate {at} is not PEM: {error}")),
@@ -81,57 +82,11 @@ impl Certificates {
     }
 }
 
-/// ASN.1 tag of a sequence. A certificate consists of nested sequences.
-const SEQUENCE: u8 = 0x30;
-/// ASN.1 tag of a bit string, which holds the key.
-const BIT_STRING: u8 = 0x03;
-/// ASN.1 tag of the field with the certificate's version.
-const VERSION: u8 = 0xa0;
-/// The object identifier `rsaEncryption`, with its tag and length.
-const RSA: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
-
 /// The RSA public key of a certificate; `None` if it has another kind of key, or is no certificate.
-fn rsa_key(certificate: &[u8]) -> Option<&[u8]> {
-    let (certificate, _) = part(certificate, SEQUENCE)?;
-    let (mut fields, _) = part(certificate, SEQUENCE)?;
-    // Certificates of X.509 version 1 have no field for their version.
-    if let Some((_, rest)) = part(fields, VERSION) {
-        fields = rest;
-    }
-    // Skip the serial number, the signature's algorithm, the issuer, the validity and the subject.
-    for _ in 0..5 {
-        let (_, rest) = part(fields, *fields.first()?)?;
-        fields = rest;
-    }
-    let (key, _) = part(fields, SEQUENCE)?;
-    let (algorithm, rest) = part(key, SEQUENCE)?;
-    let (bits, _) = part(rest, BIT_STRING)?;
-    // The first byte of a bit string is the number of unused bits at its end: 0 for a key.
-    let key = bits.strip_prefix(&[0])?;
-    algorithm.starts_with(RSA).then_some(key)
-}
-
-/// Splits DER bytes into the content of their first element and the bytes after that element; `None` if the element has
-/// another tag or is truncated.
-fn part(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    let (head, rest) = der.split_at_checked(2)?;
-    if head[0] != tag {
-        return None;
-    }
-    // A length of 128 or more is in the following bytes; the low 7 bits of this byte say how many bytes it takes.
-    let (length, rest) = match usize::from(head[1]) {
-        short @ 0..0x80 => (short, rest),
-        long => {
-            let (bytes, rest) = rest
-                .split_at_checked(long - 0x80)
-                .filter(|(bytes, _)| bytes.len() <= 4)?;
-            (
-                bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)),
-                rest,
-            )
-        }
-    };
-    rest.split_at_checked(length)
+fn rsa_key(certificate: &[u8]) -> Option<Vec<u8>> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    let key = certificate.public_key();
+    (key.algorithm.algorithm == OID_PKCS1_RSAENCRYPTION).then(|| key.subject_public_key.data.to_vec())
 }
 
 #[cfg(test)]
@@ -223,7 +178,7 @@ mod tests {
     fn a_certificate_that_is_cut_off_anywhere_has_no_key() {
         let whole = CertificateDer::from_pem_slice(VERSION_1.as_bytes()).expect("a certificate");
         let key = rsa_key(&whole).expect("an RSA key");
-        assert_eq!((key.len(), key[0]), (140, SEQUENCE), "1024 bits and an exponent");
+        assert_eq!((key.len(), key[0]), (140, 0x30), "1024 bits and an exponent");
         for end in 0..whole.len() {
             assert_eq!(rsa_key(&whole[..end]), None, "{end}");
         }
