@@ -291,17 +291,6 @@ train: setup ## Trains the two models of shelf with SEED=1, and puts them in pla
 		| xargs -P 2 -L 1 "$$python" train/train.py --seed $(SEED) --out "$$out"; \
 	"$$python" train/install.py "$$out"
 
-.PHONY: int8
-int8: setup ## The recogniser shelf-text-int8 in target/int8, for processors with VNNI or AMX; a minute after the build
-	@echo "int8: makes shelf-text-int8 from shelf-text, with ranges measured on 16 rendered shelves. A minute after the build."
-	@$(ENV) set -e; python=$$(bash deploy/setup.sh python --int8 | tail -n 1); \
-	cargo build $(CARGO_FLAGS) $(DEMO) --bins --example simplify; \
-	built="$${CARGO_TARGET_DIR:-target}/release"; shelves=$$(mktemp -d); trap 'rm -rf -- "$$shelves"' EXIT; \
-	$(REBOUND) photos render --out "$$shelves" --count 16 --seed $(SEED) --quiet; \
-	$(REBOUND) photos render --out "$$shelves/check" --count 3 --seed $$(($(SEED) + 1)) --quiet; \
-	"$$python" tests/reference/quantise_reader.py "$$shelves" --check "$$shelves/check" --agent "$$built/rebound-agent" \
-		--simplify "$$built/examples/simplify" --out target/int8
-
 .PHONY: machine
 machine: build ## How fast this machine reads shelves, and what a thousand photos then cost; writes both to the docs; 3 minutes, alone
 	@echo "machine: rebound-agent bench with shelf, then a simulated day at that speed. 3 minutes; nothing else should run."

@@ -7,7 +7,6 @@
 #   deploy/setup.sh runtime          ONNX Runtime's shared library, for the agent's recognisers
 #   deploy/setup.sh models           the models that read words, for the recognisers shelf and shelf-text
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
-#   deploy/setup.sh python --int8    Python with what makes a model compute with 8-bit integers
 #   deploy/setup.sh python --moto    Python with moto (a mock of AWS) and a reader of Terraform files, for the AWS tests
 #   deploy/setup.sh python --lint    Python with ruff and mypy
 #   deploy/setup.sh train            fonts, and a Python of its own with PyTorch, to train the recogniser shelf
@@ -139,7 +138,6 @@ download() {
 setup_python() {
   local wanted="$HERE/tests/reference/requirements.txt" stamp="$VENV/.requirements"
   [ "${1:-}" != --ocr ] || { wanted="$HERE/tests/reference/requirements-ocr.txt"; stamp="$VENV/.requirements-ocr"; }
-  [ "${1:-}" != --int8 ] || { wanted="$HERE/tests/reference/requirements-int8.txt"; stamp="$VENV/.requirements-int8"; }
   [ "${1:-}" != --moto ] || { wanted="$HERE/tests/reference/requirements-moto.txt"; stamp="$VENV/.requirements-moto"; }
   [ "${1:-}" != --lint ] || { wanted="$HERE/train/requirements-lint.txt"; stamp="$VENV/.requirements-lint"; }
   # Several tests may call this at once. Let only one install at a time.
