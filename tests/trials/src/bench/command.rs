@@ -9,7 +9,7 @@ use rebound_client::file_uri;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{DataDir, House, Layout, round};
+use rebound_dev::local::{House, Layout, round};
 use rebound_proto::v1::JobSpec;
 use serde::Serialize;
 
@@ -52,14 +52,14 @@ struct Round {
 /// Runs `rebound bench throughput --command` in two rounds: first with one slot for each processor, then with
 /// [`MANY_SLOTS`] slots.
 pub async fn run(ctx: &mut Context, args: &ThroughputArgs) -> Result<Exit, Failure> {
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.cluster.servers.open_dir()?;
     let machine = Machine::here(dir.path());
     let rounds = rounds(args, dir.path()).await;
     let rounds = or_logs(ctx, dir, rounds)?;
     let figures = Figures {
         bench: "throughput --command",
         machine,
-        servers: args.servers,
+        servers: args.cluster.servers.count,
         rounds,
     };
     show(ctx, &figures)?;
@@ -96,7 +96,7 @@ async fn round_of(args: &ThroughputArgs, dir: &Path, slots: u32) -> Result<Round
 fn layout(args: &ThroughputArgs, dir: &Path, slots: u32) -> Layout {
     Layout {
         cluster: "bench".into(),
-        servers: args.servers,
+        servers: args.cluster.servers.count,
         workers: 1,
         slots,
         recogniser: Some((dir.join("recognisers"), NAME.to_owned())),

@@ -1,7 +1,6 @@
 //! `rebound bench failover`: kills a server again and again under a steady load, by default the leader. Measures how
 //! long writes are interrupted, and audits what was acknowledged.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -10,13 +9,13 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
 use rebound_core::limits::{ELECTION_TICKS_MAX, TICK};
 use rebound_dev::command::audit::Audit;
-use rebound_dev::local::{DataDir, House, Layout, Quantiles, round};
+use rebound_dev::local::{House, Layout, Quantiles, round};
 use rebound_scheduler::config::LogConfig;
 use rebound_sim::rng::Rng;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::check_cluster;
+use super::cluster::ClusterArgs;
 use super::drill::{Drill, check_rate};
 use super::figures::{Machine, seconds};
 use super::yardstick::ms;
@@ -35,16 +34,11 @@ const ELECTION_MS: f64 = (TICK * ELECTION_TICKS_MAX as u64) as f64 / 1e3;
 
 /// Options of `rebound bench failover`.
 #[derive(Clone, Debug, Args)]
+#[command(mut_arg("servers", |servers| servers.help("Number of servers: 3 or 5")))]
+#[command(mut_arg("slots", |slots| slots.default_value("16")))]
 pub struct FailoverArgs {
-    /// Number of servers: 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    pub servers: u64,
-    /// Number of agents
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    pub workers: u64,
-    /// Tasks an agent works on at once
-    #[arg(long, value_name = "N", default_value_t = 16)]
-    pub slots: u32,
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
     /// Number of kills, each after the last victim has caught up
     #[arg(long, value_name = "N", default_value_t = 20)]
     pub kills: usize,
@@ -61,9 +55,6 @@ pub struct FailoverArgs {
     /// in a hundred, rounded up, exceed 4
     #[arg(long)]
     pub judge_gaps: bool,
-    /// Folder for the data of all processes; a temporary one if not given
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
 }
 
 /// Which server each kill hits.
@@ -119,8 +110,8 @@ impl Figures {
 
 /// Runs `rebound bench failover`.
 pub async fn run(ctx: &mut Context, args: FailoverArgs) -> Result<Exit, Failure> {
-    check_cluster(args.servers, args.workers, args.slots)?;
-    if args.servers == 1 {
+    args.cluster.check()?;
+    if args.cluster.servers.count == 1 {
         return Err(
             Failure::usage("--servers must be at least 3, so that the others can go on without one")
                 .at("--servers"),
@@ -130,17 +121,13 @@ pub async fn run(ctx: &mut Context, args: FailoverArgs) -> Result<Exit, Failure>
         return Err(Failure::usage(format!("must be 1 to {KILLS_MAX}")).at("--kills"));
     }
     check_rate(args.rate)?;
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.cluster.servers.open_dir()?;
     let layout = Layout {
-        cluster: "bench".into(),
-        servers: args.servers,
-        workers: args.workers,
-        slots: args.slots,
         log: LogConfig {
             archive: true,
             ..LogConfig::default()
         },
-        ..Layout::default()
+        ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
     let mut house = House::start(&layout, dir.path()).await?;
@@ -173,8 +160,8 @@ async fn measured(
     Ok(Figures {
         bench: "failover",
         machine,
-        servers: args.servers,
-        workers: args.workers,
+        servers: args.cluster.servers.count,
+        workers: args.cluster.workers,
         kills: gaps.len(),
         leaders: killed.iter().filter(|one| one.led).count(),
         jobs_per_s: args.rate,
@@ -210,7 +197,7 @@ async fn kill(ctx: &mut Context, drill: &mut Drill<'_>, args: &FailoverArgs) -> 
         let (leader, _) = house.leader(WITHIN).await?;
         let victim = match args.victim {
             Victim::Leader => leader,
-            Victim::Any => rng.within(0, args.servers - 1) as usize,
+            Victim::Any => rng.within(0, args.cluster.servers.count - 1) as usize,
         };
         let (at, led) = (Instant::now(), victim == leader);
         house.kill_server(victim);

@@ -9,19 +9,20 @@ use rebound_client::Client;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{DataDir, House, Layout, Quantiles, asked, round};
+use rebound_dev::local::{House, Layout, Quantiles, asked, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LoggingConfig;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::cluster::ClusterArgs;
 use super::collect::Expected;
 use super::figures::Machine;
 use super::fill::{Taken, submit_small};
 use super::load::{Answers, JobPart, Photos, SMALL_TASKS};
 use super::trace::{Moment, Trace};
 use super::yardstick::{Syncs, aside, measured_syncs, ms, round_trips};
-use super::{QUIET_WITHIN, check_cluster, or_logs, tls_mode};
+use super::{QUIET_WITHIN, or_logs, tls_mode};
 
 /// Maximum number of jobs in one run of the benchmark.
 const JOBS_MAX: u64 = 100_000;
@@ -37,24 +38,14 @@ const TRACE_FILTER: &str = "info,rebound_scheduler::telemetry=debug";
 /// Options of `rebound bench latency`.
 #[derive(Clone, Debug, Args)]
 pub struct LatencyArgs {
-    /// Number of servers: 1, 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    pub servers: u64,
-    /// Number of agents
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    pub workers: u64,
-    /// Tasks an agent works on at once
-    #[arg(long, value_name = "N", default_value_t = 256)]
-    pub slots: u32,
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
     /// Number of jobs, submitted one after another, each with 12 tasks
     #[arg(long, value_name = "N", default_value_t = 500)]
     pub jobs: u64,
     /// Encrypt all connections, with a certificate authority made for this run
     #[arg(long)]
     pub tls: bool,
-    /// Folder for the data of all processes; a temporary one if not given
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
 }
 
 /// The results of `rebound bench latency`. Times are in milliseconds. All processes use this machine's clock.
@@ -103,11 +94,11 @@ impl Ratio {
 
 /// Runs `rebound bench latency`.
 pub async fn run(ctx: &mut Context, args: LatencyArgs) -> Result<Exit, Failure> {
-    check_cluster(args.servers, args.workers, args.slots)?;
+    args.cluster.check()?;
     if args.jobs == 0 || args.jobs > JOBS_MAX {
         return Err(Failure::usage(format!("must be 1 to {JOBS_MAX}")).at("--jobs"));
     }
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.cluster.servers.open_dir()?;
     let figures = both(&args, dir.path()).await;
     let figures = or_logs(ctx, dir, figures)?;
     show(ctx, &figures)?;
@@ -120,12 +111,8 @@ async fn both(args: &LatencyArgs, dir: &Path) -> Result<Figures, Failure> {
     let machine = Machine::here(dir);
     let yardsticks = (measured_syncs(dir).await?, measured_round_trips().await?);
     let mut layout = Layout {
-        cluster: "bench".into(),
-        servers: args.servers,
-        workers: args.workers,
-        slots: args.slots,
         tls: tls_mode(args.tls),
-        ..Layout::default()
+        ..args.cluster.layout()
     };
     let mut house = House::start(&layout, &place(dir, "timed")?).await?;
     let timed = timed(&mut house, args.jobs).await;
@@ -144,8 +131,8 @@ async fn both(args: &LatencyArgs, dir: &Path) -> Result<Figures, Failure> {
     Ok(Figures {
         bench: "latency",
         machine,
-        servers: args.servers,
-        workers: args.workers,
+        servers: args.cluster.servers.count,
+        workers: args.cluster.workers,
         jobs: args.jobs,
         commit_ms,
         acknowledged_ms: of(|job| job.acknowledged),

@@ -2,6 +2,7 @@
 //! each figure means.
 
 pub mod agents;
+pub mod cluster;
 pub mod collect;
 mod command;
 pub mod drill;

@@ -1,6 +1,5 @@
 //! `rebound bench queue`: measures how much memory a long queue takes, and whether anything becomes slower with it.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use rebound_client::{Client, ClientError};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{DataDir, House, Layout, asked, round};
+use rebound_dev::local::{House, Layout, asked, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LimitsConfig;
 use serde::Serialize;
@@ -17,6 +16,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::cluster::ClusterArgs;
 use super::figures::{Machine, mib, seconds};
 use super::fill::fill;
 use super::level::{Level, OneRate, Rates, level};
@@ -24,7 +24,7 @@ use super::load::{Load, Photos};
 use super::scrape::Scrape;
 use super::usage::Usage;
 use super::yardstick::{WithSyncs, brief};
-use super::{QUIET_WITHIN, check_cluster, with_syncs};
+use super::{QUIET_WITHIN, with_syncs};
 
 /// Maximum number of tasks in one run of the benchmark.
 const TASKS_MAX: u64 = 20_000_000;
@@ -46,24 +46,14 @@ const SNAPSHOT_BYTES: u64 = 8 << 30;
 /// Options of `rebound bench queue`.
 #[derive(Clone, Debug, Args)]
 pub struct QueueArgs {
-    /// Number of servers: 1, 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    pub servers: u64,
-    /// Agents that run while the rate of assigned tasks is measured
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    pub workers: u64,
-    /// Tasks an agent works on at once
-    #[arg(long, value_name = "N", default_value_t = 256)]
-    pub slots: u32,
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
     /// Tasks queued, half of them in jobs of 12 and half in jobs of 100 000
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     pub tasks: u64,
     /// Number of environments, to which the jobs belong in turn
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub environments: usize,
-    /// Folder for the data of all processes; a temporary one if not given
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
 }
 
 /// The results of `rebound bench queue`.
@@ -111,24 +101,20 @@ struct Memory {
 
 /// Runs `rebound bench queue`.
 pub async fn run(ctx: &mut Context, args: QueueArgs) -> Result<Exit, Failure> {
-    check_cluster(args.servers, args.workers, args.slots)?;
+    args.cluster.check()?;
     if args.tasks < TASKS_MIN || args.tasks > TASKS_MAX {
         return Err(Failure::usage(format!("must be {TASKS_MIN} to {TASKS_MAX}")).at("--tasks"));
     }
     if args.environments == 0 || args.environments > ENVIRONMENTS_MAX {
         return Err(Failure::usage(format!("must be 1 to {ENVIRONMENTS_MAX}")).at("--environments"));
     }
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.cluster.servers.open_dir()?;
     let layout = Layout {
-        cluster: "bench".into(),
-        servers: args.servers,
-        workers: args.workers,
-        slots: args.slots,
         limits: LimitsConfig {
             snapshot_bytes: SNAPSHOT_BYTES,
             ..LimitsConfig::default()
         },
-        ..Layout::default()
+        ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
     let measure = async |ctx: &mut Context, house: &mut House| measured(ctx, house, &args, machine).await;
@@ -166,7 +152,7 @@ async fn measured(
     ctx.out
         .note(&format!("measured with {} tasks queued", long.queued));
     let (_, last) = house.leader(QUIET_WITHIN).await?;
-    let (restart_follower_s, snapshot_s) = match args.servers {
+    let (restart_follower_s, snapshot_s) = match args.cluster.servers.count {
         1 => (None, None),
         _ => (
             Some(restart_follower(house).await?),
@@ -179,7 +165,7 @@ async fn measured(
     Ok(Figures {
         bench: "queue",
         machine,
-        servers: args.servers,
+        servers: args.cluster.servers.count,
         environments: args.environments,
         tasks: args.tasks,
         leader_changes: last.term - first.term,

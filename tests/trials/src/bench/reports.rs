@@ -14,7 +14,7 @@ use rebound_client::{Client, Order, file_uri, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{DataDir, House, Layout, Quantiles, asked, round};
+use rebound_dev::local::{House, Layout, Quantiles, asked, round};
 use rebound_dev::photos::fonts::Fonts;
 use rebound_dev::photos::reader::Reader;
 use rebound_dev::photos::visit::Visit;
@@ -26,6 +26,7 @@ use rebound_shelf::visit::Outcome;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::cluster::ServerArgs;
 use super::figures::Machine;
 use super::yardstick::ms;
 use super::{QUIET_WITHIN, check_cluster, or_logs};
@@ -48,18 +49,14 @@ const SIZE: (u32, u32) = (1600, 1200);
 /// Options of `rebound bench reports`.
 #[derive(Clone, Debug, Args)]
 pub struct ReportsArgs {
+    #[command(flatten)]
+    pub servers: ServerArgs,
     /// Number of visits whose reports are due at the same moment
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     pub visits: u32,
     /// Number of products in the catalogue
     #[arg(long, value_name = "N", default_value_t = 50_000)]
     pub products: usize,
-    /// Number of servers: 1, 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    pub servers: u64,
-    /// Folder for the data of all processes; a temporary one if not given
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
 }
 
 /// The results of `rebound bench reports`.
@@ -80,11 +77,11 @@ struct Figures {
 
 /// Runs `rebound bench reports`.
 pub async fn run(ctx: &mut Context, args: ReportsArgs) -> Result<Exit, Failure> {
-    check_cluster(args.servers, 1, 1)?;
+    check_cluster(args.servers.count, 1, 1)?;
     if args.visits == 0 || args.visits > VISITS_MAX {
         return Err(Failure::usage(format!("must be 1 to {VISITS_MAX}")).at("--visits"));
     }
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.servers.open_dir()?;
     let figures = measure(&args, dir.path()).await;
     let figures = or_logs(ctx, dir, figures)?;
     ctx.out.one(&figures, |out, figures| {
@@ -107,7 +104,7 @@ async fn measure(args: &ReportsArgs, dir: &Path) -> Result<Figures, Failure> {
     let (photos, catalogue) = prepare(dir, args.products)?;
     let layout = Layout {
         cluster: "bench".into(),
-        servers: args.servers,
+        servers: args.servers.count,
         workers: 1,
         slots: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32),
         recogniser: Some((recogniser(dir)?, CAT.to_owned())),
@@ -122,7 +119,7 @@ async fn measure(args: &ReportsArgs, dir: &Path) -> Result<Figures, Failure> {
     Ok(Figures {
         bench: "reports",
         machine,
-        servers: args.servers,
+        servers: args.servers.count,
         products: args.products,
         photos_per_visit: photos.len(),
         visits: args.visits,

@@ -1,7 +1,6 @@
 //! `rebound bench throughput`: measures how many tasks a second the cluster completes, from the submit until the client
 //! has read the result.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
 use rebound_core::limits::RESULT_BYTES_BEFORE;
-use rebound_dev::local::{DataDir, House, Layout, round};
+use rebound_dev::local::{House, Layout, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LimitsConfig;
 use serde::Serialize;
@@ -18,12 +17,13 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::cluster::ClusterArgs;
 use super::collect::{Expected, large_jobs, small_jobs};
 use super::figures::{Machine, PerTask, ProcessFigures, Reading, cores, per_task, process_table, seconds};
 use super::fill::fill;
 use super::load::{Answers, Load, Photos};
 use super::yardstick::{WithSyncs, brief};
-use super::{QUIET_WITHIN, check_cluster, command, tls_mode, with_syncs};
+use super::{QUIET_WITHIN, command, tls_mode, with_syncs};
 
 /// Number of tasks in a run, if the command line gives none.
 const TASKS: u64 = 500_000;
@@ -33,15 +33,8 @@ const TASKS_MAX: u64 = 20_000_000;
 /// Options of `rebound bench throughput`.
 #[derive(Clone, Debug, Args)]
 pub struct ThroughputArgs {
-    /// Number of servers: 1, 3 or 5
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    pub servers: u64,
-    /// Number of agents
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    pub workers: u64,
-    /// Tasks an agent works on at once
-    #[arg(long, value_name = "N", default_value_t = 256)]
-    pub slots: u32,
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
     /// Tasks, half of them in jobs of 12 and half in jobs of 100 000; 500 000 if not given, 4 000 with --command
     #[arg(long, value_name = "N")]
     pub tasks: Option<u64>,
@@ -60,9 +53,6 @@ pub struct ThroughputArgs {
     /// Encrypt all connections, with a certificate authority made for this run
     #[arg(long)]
     pub tls: bool,
-    /// Folder for the data of all processes; a temporary one if not given
-    #[arg(long, value_name = "DIR")]
-    pub data_dir: Option<PathBuf>,
 }
 
 /// The results of `rebound bench throughput`.
@@ -97,12 +87,8 @@ pub async fn run(ctx: &mut Context, args: ThroughputArgs) -> Result<Exit, Failur
     if args.command {
         return command::run(ctx, &args).await;
     }
-    let dir = DataDir::open(args.data_dir.as_ref(), "rebound-bench-")?;
+    let dir = args.cluster.servers.open_dir()?;
     let layout = Layout {
-        cluster: "bench".into(),
-        servers: args.servers,
-        workers: args.workers,
-        slots: args.slots,
         agent_flags: vec!["--noop-bytes".into(), args.result_bytes.to_string()],
         limits: LimitsConfig {
             run_photos: match args.no_ranges {
@@ -112,7 +98,7 @@ pub async fn run(ctx: &mut Context, args: ThroughputArgs) -> Result<Exit, Failur
             ..LimitsConfig::default()
         },
         tls: tls_mode(args.tls),
-        ..Layout::default()
+        ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
     let measure = async |ctx: &mut Context, house: &mut House| measured(ctx, house, &args, machine).await;
@@ -122,7 +108,7 @@ pub async fn run(ctx: &mut Context, args: ThroughputArgs) -> Result<Exit, Failur
 }
 
 fn check(args: &ThroughputArgs) -> Result<(), Failure> {
-    check_cluster(args.servers, args.workers, args.slots)?;
+    args.cluster.check()?;
     if args.tasks.is_some_and(|tasks| tasks == 0 || tasks > TASKS_MAX) {
         return Err(Failure::usage(format!("must be 1 to {TASKS_MAX}")).at("--tasks"));
     }
@@ -146,7 +132,7 @@ async fn measured(
     house.start_workers().await?;
     ctx.out.note(&format!(
         "{} servers and {} agents are up; {} tasks",
-        args.servers, args.workers, tasks
+        args.cluster.servers.count, args.cluster.workers, tasks
     ));
     let load = Arc::new(Load::halves(tasks, Photos::Numbered));
     let spec = JobSpec {
@@ -170,9 +156,9 @@ async fn measured(
     Ok(Figures {
         bench: "throughput",
         machine,
-        servers: args.servers,
-        workers: args.workers,
-        slots: args.slots,
+        servers: args.cluster.servers.count,
+        workers: args.cluster.workers,
+        slots: args.cluster.slots,
         tasks,
         jobs: load.jobs(),
         result_bytes: args.result_bytes,
