@@ -7,7 +7,7 @@
 pub mod photos;
 mod pictures;
 pub mod table;
-mod usage;
+pub mod usage;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ use crate::recognise::manifest::Manifest;
 use crate::recognise::session;
 use crate::runner::{Runner, RunnerConfig};
 use photos::Photos;
-use usage::{Machine, Usage};
+use usage::{Machine, Total};
 
 /// Longest measurement, in seconds.
 const MAX_SECONDS: u64 = 86_400;
@@ -250,9 +250,9 @@ impl Bench<'_> {
         }
 
         // All processes are loaded and idle now.
-        let (machine, before) = (Machine::now(), Usage::of(&runner.idle_processes()));
+        let (machine, before) = (Machine::now(), Total::of(&runner.idle_processes()));
         let (photos_per_second, recognised) = self.steady(&runner, slots).await?;
-        let after = Usage::of(&runner.idle_processes());
+        let after = Total::of(&runner.idle_processes());
         let cpu = after.cpu.saturating_sub(before.cpu);
         let others = Machine::now().others(&machine, cpu);
         runner.end();

@@ -65,7 +65,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-trials",
-        "client console core dev proto scheduler shelf sim",
+        "agent client console core dev proto scheduler shelf sim",
     ),
     (
         "rebound",

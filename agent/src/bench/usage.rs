@@ -1,60 +1,101 @@
-//! Reads the processor time and memory use of processes from Linux's `/proc`.
+//! The processor time and memory that processes use, as Linux's `/proc` tells them.
 
-use std::fs;
 use std::time::Duration;
 
-/// The sum of what some processes use.
-#[derive(Debug, Default)]
+use procfs_core::process::{Io, Stat, Status};
+use procfs_core::{CpuInfo, ExplicitSystemInfo, FromRead as _, FromReadSI as _, KernelStats};
+
+/// Linux reports processor time in hundredths of a second, on x86-64 and on Arm.
+const TICKS_PER_SECOND: u64 = 100;
+
+/// The resources that one process has used since it began.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
+    /// Processor time that the process spent in its own code.
+    pub user: Duration,
+    /// Processor time that the kernel spent on the process.
+    pub system: Duration,
+    /// Processor time of the children that the process has waited for.
+    pub children: Duration,
+    /// The largest amount of memory that the process has held at any time, in bytes.
+    pub peak_rss: u64,
+    /// Memory that the process holds now, in bytes.
+    pub rss: u64,
+    /// The part of `rss` that is mapped from files, in bytes.
+    pub file_rss: u64,
+    /// Bytes that the process caused to be written to disks.
+    pub written: u64,
+}
+
+impl Usage {
+    /// The resources that a running process has used; none if it has ended.
+    pub fn of(process: u32) -> Option<Usage> {
+        let stat = Stat::from_file(format!("/proc/{process}/stat")).ok()?;
+        let status = Status::from_file(format!("/proc/{process}/status")).ok()?;
+        Some(Usage {
+            user: ticks(stat.utime),
+            system: ticks(stat.stime),
+            children: ticks((stat.cutime + stat.cstime).unsigned_abs()),
+            peak_rss: status.vmhwm? * 1024,
+            rss: status.vmrss? * 1024,
+            file_rss: status.rssfile.unwrap_or(0) * 1024,
+            written: Io::from_file(format!("/proc/{process}/io")).map_or(0, |io| io.write_bytes),
+        })
+    }
+
+    /// The resources that this process has used.
+    pub fn own() -> Option<Usage> {
+        Usage::of(std::process::id())
+    }
+
+    /// All processor time, with that of the children.
+    pub fn cpu(&self) -> Duration {
+        self.user + self.system + self.children
+    }
+
+    /// Processor time and written bytes since the earlier reading `before`. Memory is as in this reading.
+    pub fn since(&self, before: &Usage) -> Usage {
+        Usage {
+            user: self.user.saturating_sub(before.user),
+            system: self.system.saturating_sub(before.system),
+            children: self.children.saturating_sub(before.children),
+            written: self.written.saturating_sub(before.written),
+            ..*self
+        }
+    }
+}
+
+/// The sum of what some processes of the same program use.
+#[derive(Debug, Default)]
+pub struct Total {
     /// Processor time since the processes started, including that of the children that they have waited for.
     pub cpu: Duration,
     /// Peak memory in MiB. File-backed pages count once, because all processes map the same files.
     pub memory_mib: u64,
 }
 
-impl Usage {
+impl Total {
     /// What these processes have used so far. Processes that are gone do not count.
-    pub fn of(pids: &[u32]) -> Usage {
-        let mut files = 0;
-        let mut own = 0;
-        let mut cpu = Duration::ZERO;
-        for pid in pids {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            cpu += cpu_of(&stat).unwrap_or_default();
-            let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-            let shared = kib(&status, "RssFile");
-            files = files.max(shared);
-            own += kib(&status, "VmHWM").saturating_sub(shared);
-        }
-        Usage {
-            cpu,
-            memory_mib: (own + files) / 1024,
+    pub fn of(pids: &[u32]) -> Total {
+        let all: Vec<Usage> = pids.iter().copied().filter_map(Usage::of).collect();
+        let own: u64 = all
+            .iter()
+            .map(|one| one.peak_rss.saturating_sub(one.file_rss))
+            .sum();
+        let files = all.iter().map(|one| one.file_rss).max().unwrap_or(0);
+        Total {
+            cpu: all.iter().map(Usage::cpu).sum(),
+            memory_mib: (own + files) >> 20,
         }
     }
 }
 
-/// Processor time in `/proc/PID/stat`: that of the process, and that of the children that it has waited for.
-fn cpu_of(stat: &str) -> Option<Duration> {
-    // Skip the program's name, which is in parentheses and may contain any character. The rest starts with field 3.
-    let (_, rest) = stat.rsplit_once(") ")?;
-    let times = rest.split(' ').skip(14 - 3).take(4);
-    Some(ticks(times.filter_map(|time| time.parse::<u64>().ok()).sum()))
-}
-
-/// Converts clock ticks, the unit in which Linux reports processor time, to a duration.
 fn ticks(count: u64) -> Duration {
-    // SAFETY: only returns a number.
-    let a_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) };
-    Duration::from_secs_f64(count as f64 / a_second.max(1) as f64)
-}
-
-fn kib(status: &str, field: &str) -> u64 {
-    let line = status.lines().find_map(|line| line.strip_prefix(field));
-    let number = line.and_then(|rest| rest.trim_start_matches(':').split_whitespace().next());
-    number.and_then(|number| number.parse().ok()).unwrap_or(0)
+    Duration::from_millis(count * 1_000 / TICKS_PER_SECOND)
 }
 
 /// Processor time of the whole machine since its start.
+#[derive(Default)]
 pub struct Machine {
     busy: Duration,
     total: Duration,
@@ -63,16 +104,22 @@ pub struct Machine {
 impl Machine {
     /// The times up to now.
     pub fn now() -> Machine {
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        // The fields are user, nice, system, idle, iowait, irq, softirq and steal. The time of virtual machines
-        // (guests) is already included in the first two.
-        let times = stat.lines().next().unwrap_or_default().split_whitespace().skip(1);
-        let times: Vec<u64> = times.take(8).filter_map(|time| time.parse().ok()).collect();
-        let idle = times.iter().skip(3).take(2).sum::<u64>();
-        let total = times.iter().sum::<u64>();
+        // Of this, only the ticks matter for processor times.
+        let system = ExplicitSystemInfo {
+            ticks_per_second: TICKS_PER_SECOND,
+            boot_time_secs: 0,
+            page_size: 0,
+            is_little_endian: true,
+        };
+        let Ok(KernelStats { total: cpu, .. }) = KernelStats::from_file("/proc/stat", &system) else {
+            return Machine::default();
+        };
+        // The time of virtual machines (guests) is already included in `user` and `nice`.
+        let others: u64 = [cpu.irq, cpu.softirq, cpu.steal].into_iter().flatten().sum();
+        let busy = cpu.user + cpu.nice + cpu.system + others;
         Machine {
-            busy: ticks(total - idle),
-            total: ticks(total),
+            busy: ticks(busy),
+            total: ticks(busy + cpu.idle + cpu.iowait.unwrap_or(0)),
         }
     }
 
@@ -87,10 +134,9 @@ impl Machine {
 
 /// Model of the processor, as Linux names it; empty if it names none, as on Arm.
 pub fn processor() -> String {
-    let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = info.lines().find_map(|line| line.strip_prefix("model name"));
-    let name = model.and_then(|rest| rest.split_once(':')).map(|(_, name)| name);
-    name.unwrap_or_default().trim().to_owned()
+    let info = CpuInfo::from_file("/proc/cpuinfo").ok();
+    let name = info.as_ref().and_then(|info| info.model_name(0));
+    name.unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
@@ -100,19 +146,16 @@ mod tests {
     #[test]
     fn own_processor_time_and_memory_are_found() {
         let own = [std::process::id()];
-        let before = Usage::of(&own);
+        let (before, machine) = (Total::of(&own), Machine::now());
+        let usage = Usage::own().expect("this process is there");
+        assert!(usage.rss > 0 && usage.peak_rss >= usage.rss, "{usage:?}");
         let mut rounds = 0u64;
-        while Usage::of(&own).cpu < before.cpu + Duration::from_millis(20) {
+        while Total::of(&own).cpu < before.cpu + Duration::from_millis(50) {
             rounds += 1;
             assert!(rounds < 10_000_000, "processor time does not pass");
         }
         assert!(before.memory_mib > 0);
-        assert_eq!(Usage::of(&[u32::MAX]).memory_mib, 0, "there is no such process");
-    }
-
-    #[test]
-    fn names_with_spaces_do_not_shift_the_fields() {
-        let stat = "7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 100 20 3 4 20 0 1 0 5";
-        assert_eq!(cpu_of(stat), Some(ticks(127)));
+        assert!(Machine::now().busy > machine.busy);
+        assert_eq!(Total::of(&[u32::MAX]).memory_mib, 0, "there is no such process");
     }
 }

@@ -13,8 +13,7 @@ const INSIDE: &str = "REBOUND_CAMPAIGN_INSIDE";
 /// Checks that this process runs as root and that the programs in `tools` exist. Then re-executes the process (`exec`)
 /// in its own namespaces, unless it is in them already. An error says which step failed.
 pub fn enter(namespaces: &[&str], tools: &[&str]) -> Result<(), String> {
-    // SAFETY: `geteuid` only reads the process's user id.
-    if unsafe { libc::geteuid() } != 0 {
+    if uzers::get_effective_uid() != 0 {
         return Err("needs root".to_owned());
     }
     for tool in ["unshare"].iter().chain(tools) {

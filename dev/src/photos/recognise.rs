@@ -5,6 +5,7 @@ use std::io::BufReader;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
+use rebound_agent::bench::usage::Usage;
 use rebound_agent::recognise::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
 use rebound_agent::recognise::manifest::Manifest;
 use rebound_console::beside;
@@ -71,14 +72,7 @@ impl Process {
 
     /// The processor time of the process and of its programs that have ended, in ms; `None` if Linux does not tell it.
     pub fn processor_ms(&self) -> Option<f64> {
-        /// Linux counts these times in hundredths of a second.
-        const TICK_MS: f64 = 10.0;
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).ok()?;
-        // After the program's name come eleven other fields, and then the four times.
-        let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(4);
-        times
-            .map(|ticks| Some(ticks.parse::<f64>().ok()? * TICK_MS))
-            .sum()
+        Usage::of(self.child.id()).map(|used| used.cpu().as_millis() as f64)
     }
 }
 

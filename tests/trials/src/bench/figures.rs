@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use rebound_agent::bench::usage::{Usage, processor};
 use rebound_console::exit::Failure;
 use rebound_console::output::{Align, Table};
 use rebound_dev::local::{House, round};
 use serde::Serialize;
 
 use super::scrape::Scrape;
-use super::usage::Usage;
 
 /// The machine on which a benchmark ran. Figures from different machines cannot be compared.
 #[derive(Clone, Debug, Serialize)]
@@ -26,18 +26,11 @@ impl Machine {
     /// Describes this machine.
     pub fn here(data_dir: &Path) -> Machine {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let cpuinfo = read("/proc/cpuinfo");
-        let processor = cpuinfo.lines().find_map(|line| {
-            line.strip_prefix("model name")?
-                .trim_start_matches(['\t', ' ', ':'])
-                .to_owned()
-                .into()
-        });
         let load = read("/proc/loadavg");
         Machine {
             cores: cores(),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
-            processor: processor.unwrap_or_default(),
+            processor: processor(),
             load_before: load
                 .split(' ')
                 .next()

@@ -17,7 +17,6 @@ pub mod reports;
 pub mod scrape;
 pub mod throughput;
 mod trace;
-pub mod usage;
 mod yardstick;
 
 use std::time::Duration;

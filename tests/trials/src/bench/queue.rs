@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use rebound_agent::bench::usage::Usage;
 use rebound_client::{Client, ClientError};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
@@ -22,7 +23,6 @@ use super::fill::fill;
 use super::level::{Level, OneRate, Rates, level};
 use super::load::{Load, Photos};
 use super::scrape::Scrape;
-use super::usage::Usage;
 use super::yardstick::{WithSyncs, brief};
 use super::{QUIET_WITHIN, with_syncs};
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use rebound_agent::bench::usage::Usage;
 use rebound_client::Client;
 use rebound_client::file_uri;
 use rebound_console::context::Context;
@@ -28,7 +29,6 @@ use super::{SERVERS, WITHIN, skipped};
 use crate::bench::check_cluster;
 use crate::bench::figures::{Machine, cores};
 use crate::bench::load::{Photos, SMALL_TASKS};
-use crate::bench::usage::Usage;
 
 /// The greatest value that an option in seconds accepts.
 const SECONDS_MAX: u64 = 3_600;
@@ -100,8 +100,7 @@ const WORK: &str = "work";
 /// Runs `rebound campaign overload`.
 pub async fn run(ctx: &mut Context, args: OverloadArgs) -> Result<Exit, Failure> {
     check(&args)?;
-    // SAFETY: it only reads the process' own id.
-    if unsafe { libc::geteuid() } != 0 {
+    if uzers::get_effective_uid() != 0 {
         return skipped(ctx, "overload", "needs root, to put processes on cores");
     }
     if cores() < 2 {

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use rebound_agent::bench::usage::Usage;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
@@ -21,7 +22,6 @@ use crate::bench::drill::{Load, read_back};
 use crate::bench::figures::seconds;
 use crate::bench::fill::Taken;
 use crate::bench::scrape::Scrape;
-use crate::bench::usage::Usage;
 
 /// How long ended jobs are kept, in µs. A round must be shorter, since its results are read back at its end.
 const KEEP_US: u64 = 60 * SECOND;
