@@ -77,9 +77,19 @@ const MAY_NAME: &[(&str, &str)] = &[
 /// The package that unifies the features of each dependency, so that crates are compiled only once.
 const FEATURES: &str = "workspace-hack";
 
-/// For each package, the crates that it must not name in its Cargo.toml, and the reason. Each crate is given by the
-/// beginning of its name.
-const MUST_NOT_LINK: [(&str, &[&str], &str); 7] = [
+/// For each package, the crates that it must not link, and the reason: it may name them neither in its own Cargo.toml
+/// nor through another of our packages. Each crate is given by the beginning of its name.
+pub(crate) const MUST_NOT_LINK: &[(&str, &[&str], &str)] = &[
+    (
+        "rebound-api",
+        &["tokio", "tonic", "rocksdb", "clap", "terminal_size"],
+        "the command line and each door of a server show the same views",
+    ),
+    (
+        "rebound-client",
+        &["raft", "rocksdb", "aws-"],
+        "users' programs link it, and need nothing of a server",
+    ),
     (
         "rebound-core",
         &[

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path};
 
-use rebound_tests::rules;
 use rebound_tests::tree::{self, Source};
+use rebound_tests::{links, rules};
 
 /// Runs `check` on the text of each file that `wanted` selects, and fails with all violations at once. If git is
 /// missing, checks nothing; `tree::files` then prints a message.
@@ -74,6 +74,15 @@ fn members_keep_the_house() {
     each_text(is_member, |path, text| {
         rules::member(path, text).unwrap_or_else(|error| vec![error])
     });
+}
+
+#[test]
+fn no_package_links_a_forbidden_crate_through_another() {
+    let Some(files) = tree::files() else { return };
+    let members = files.iter().filter(|file| is_member(&file.path));
+    let manifests: Vec<&str> = members.filter_map(|file| file.text.as_deref()).collect();
+    assert!(manifests.len() > 20, "the rule looks in the wrong place");
+    no_breach(links::forbidden(manifests).expect("valid TOML"));
 }
 
 #[test]
