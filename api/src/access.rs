@@ -88,3 +88,30 @@ impl HolderView {
         views.chain(reply.secrets.into_iter().map(secret)).collect()
     }
 }
+
+/// The caller, as a server sees it.
+#[derive(Debug, Serialize)]
+pub struct CallerView {
+    pub name: String,
+    pub role: String,
+    /// The environment in which the caller's calls act.
+    pub environment: String,
+    /// `certificate`, `token`, or `none` if the server asks for no proof.
+    pub login: String,
+    /// When the certificate or the token expires.
+    pub expires_at: Option<String>,
+    pub cluster: String,
+}
+
+impl From<v1::WhoAmIReply> for CallerView {
+    fn from(reply: v1::WhoAmIReply) -> Self {
+        Self {
+            name: reply.name,
+            role: reply.role,
+            environment: reply.environment,
+            login: reply.login,
+            expires_at: time_opt(reply.expires_us),
+            cluster: reply.cluster,
+        }
+    }
+}

@@ -28,6 +28,10 @@ impl CommandLine for Cli {
         (self.global, self.command)
     }
 
+    fn with_help(program: clap::Command) -> clap::Command {
+        crate::help::grouped(program)
+    }
+
     /// Whether the command accepts HTML as its output format. True for `rebound report` and for all of `rebound sim`.
     /// The program `rebound-sim` does its own check, and refuses HTML for subcommands that cannot write it.
     fn has_pages(command: &Command) -> bool {
@@ -35,77 +39,79 @@ impl CommandLine for Cli {
     }
 }
 
-/// The commands of `rebound`.
+/// The commands of `rebound`, in the order of its help. [`crate::help`] says where each group begins.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run one server of a cluster
-    Server(cmd::server::ServerArgs),
-    /// Run a whole cluster on this machine, send a burst of photos through it, and print its figures
-    Dev(Box<rebound_dev::command::DevArgs>),
-    /// Measure a cluster of real processes on this machine: throughput, latency, queue, failover, agents, reports
-    Bench(Other),
-    /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,
-    /// overload, soak, upgrade
-    Campaign(Other),
-    /// Simulate what buying policies cost (run, compare, sweep, advise, fit, record, replay, policies), and the cluster
-    /// under faults (fuzz)
-    Sim(Other),
     /// Submit photos: a job specification, a directory, a glob, a list of photos, or - for stdin
     Submit(cmd::submit::SubmitArgs),
-    /// Jobs: list, show, explain, watch, wait, cancel, retry, results, report
-    #[command(subcommand)]
-    Job(cmd::job::JobCommand),
     /// The report of a store visit: what is missing on the shelves, what is wrong, and what to do now
     Report(cmd::shelf::ReportArgs),
     /// Store visits: list, and answers of the rep
     #[command(subcommand)]
     Visit(cmd::shelf::VisitCommand),
+    /// Jobs: list, show, explain, watch, wait, cancel, retry, results, report
+    #[command(subcommand)]
+    Job(cmd::job::JobCommand),
+    /// Tasks: the photos of a job, one by one
+    #[command(subcommand)]
+    Task(cmd::task::TaskCommand),
     /// What should be on the shelves (products, stores, prices, planograms): import, list, show, diff
     #[command(subcommand)]
     Catalogue(cmd::catalogue::CatalogueCommand),
     /// Where reports are sent: show, set, remove, test
     #[command(subcommand)]
     Webhook(cmd::shelf::WebhookCommand),
-    /// Tasks: the photos of a job, one by one
-    #[command(subcommand)]
-    Task(cmd::task::TaskCommand),
-    /// Workers: list, show, explain, drain, resume, token
-    #[command(subcommand)]
-    Worker(cmd::worker::WorkerCommand),
-    /// Machines that the cluster buys: status, explain, events, forecast, set, freeze, thaw
-    #[command(subcommand)]
-    Scale(cmd::scale::ScaleCommand),
-    /// EC2's capacity pools: their history, and bans
-    #[command(subcommand)]
-    Pool(cmd::pool::PoolCommand),
-    /// Prices of capacity pools, and the cost of a thousand photos in each
-    #[command(subcommand)]
-    Market(cmd::market::MarketCommand),
-    /// The cloud account that servers buy machines in: check
-    #[command(subcommand)]
-    Cloud(cmd::cloud::CloudCommand),
-    /// What machines cost: report, commitments
-    #[command(subcommand)]
-    Cost(cmd::cost::CostCommand),
-    /// The policy that decides what is bought, when and where: show, validate, plan, apply, history, rollback, shadow
-    Policy(cmd::policy::PolicyArgs),
-    /// The cluster itself: status, members, add, move, remove, transfer-leader, upgrade, snapshot, settings,
-    /// environment, ping, accept-clock
-    #[command(subcommand)]
-    Operator(cmd::operator::OperatorCommand),
     /// Exchange an invitation for a certificate. Later commands use it, and know the cluster's servers
     Login(cmd::login::LoginArgs),
+    /// Show who the cluster takes you for: name, role, environment, and when your login expires
+    Whoami,
     /// People and programs that may use the cluster: add, list, revoke
     #[command(subcommand)]
     User(cmd::user::UserCommand),
     /// The audit log, which says who changed what and who was refused: list, verify, export, keep
     #[command(subcommand)]
     Audit(cmd::audit::AuditCommand),
+    /// Workers: list, show, explain, drain, resume, token
+    #[command(subcommand)]
+    Worker(cmd::worker::WorkerCommand),
+    /// Machines that the cluster buys: status, explain, events, forecast, set, freeze, thaw
+    #[command(subcommand)]
+    Scale(cmd::scale::ScaleCommand),
+    /// The policy that decides what is bought, when and where: show, validate, plan, apply, history, rollback, shadow
+    Policy(cmd::policy::PolicyArgs),
+    /// EC2's capacity pools: their history, and bans
+    #[command(subcommand)]
+    Pool(cmd::pool::PoolCommand),
+    /// Prices of capacity pools, and the cost of a thousand photos in each
+    #[command(subcommand)]
+    Market(cmd::market::MarketCommand),
+    /// What machines cost: report, commitments
+    #[command(subcommand)]
+    Cost(cmd::cost::CostCommand),
+    /// The cloud account that servers buy machines in: check
+    #[command(subcommand)]
+    Cloud(cmd::cloud::CloudCommand),
+    /// The cluster itself: status, members, add, move, remove, transfer-leader, upgrade, snapshot, settings,
+    /// environment, ping, accept-clock
+    #[command(subcommand)]
+    Operator(cmd::operator::OperatorCommand),
+    /// Run one server of a cluster
+    Server(cmd::server::ServerArgs),
     /// Run a worker: starts `rebound-agent`, which has its own options
     Agent(Other),
+    /// Run a whole cluster on this machine, send a burst of photos through it, and print its figures
+    Dev(Box<rebound_dev::command::DevArgs>),
+    /// Simulate what buying policies cost (run, compare, sweep, advise, fit, record, replay, policies), and the cluster
+    /// under faults (fuzz)
+    Sim(Other),
     /// Sample photos: render, score, score-visits
     #[command(subcommand)]
     Photos(rebound_dev::photos::command::PhotosCommand),
+    /// Measure a cluster of real processes on this machine: throughput, latency, queue, failover, agents, reports
+    Bench(Other),
+    /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,
+    /// overload, soak, upgrade
+    Campaign(Other),
     /// Show this program's settings, or check a server's configuration
     #[command(subcommand)]
     Config(cmd::config::ConfigCommand),

@@ -3,6 +3,7 @@
 
 mod args;
 mod cmd;
+mod help;
 mod limits;
 mod spec;
 
@@ -38,6 +39,7 @@ fn run(ctx: &mut Context, command: Command) -> Result<Exit, Failure> {
         Command::Cost(command) => ctx.block_on(cmd::cost::run, command),
         Command::Policy(args) => ctx.block_on(cmd::policy::run, args),
         Command::Login(args) => ctx.block_on(cmd::login::run, args),
+        Command::Whoami => ctx.block_on(cmd::whoami::run, ()),
         Command::User(command) => ctx.block_on(cmd::user::run, command),
         Command::Audit(command) => ctx.block_on(cmd::audit::run, command),
         Command::Operator(command) => ctx.block_on(cmd::operator::run, command),

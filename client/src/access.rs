@@ -9,6 +9,15 @@ use crate::limits::ANSWER_BYTES_MAX;
 use crate::{Client, ClientError};
 
 impl Client {
+    /// Asks who the cluster takes this client for.
+    pub async fn who_am_i(&self) -> Result<v1::WhoAmIReply, ClientError> {
+        let make = |timeout_us| v1::WhoAmIRequest { timeout_us };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            access(c).who_am_i(r).await
+        })
+        .await
+    }
+
     /// Creates a user or changes the user's role. Returns an invitation, which holds the servers' addresses and a
     /// secret. The secret is a login code, or a bearer token if the request asks for one.
     pub async fn set_user(&self, request: v1::SetUserRequest) -> Result<v1::Invitation, ClientError> {

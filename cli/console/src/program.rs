@@ -30,6 +30,11 @@ pub trait CommandLine: Parser {
     /// Splits the command line into the global options and the subcommand.
     fn split(self) -> (Global, Self::Command);
 
+    /// Prepares the program's own help. Called only if the command line names no command to run.
+    fn with_help(program: clap::Command) -> clap::Command {
+        program
+    }
+
     /// Whether this subcommand can write its output as an HTML page.
     fn has_pages(_: &Self::Command) -> bool {
         false
@@ -44,6 +49,10 @@ pub fn main<C: CommandLine>(run: impl FnOnce(&mut Context, C::Command) -> Result
     let (global, command) = match C::try_parse() {
         Ok(line) => line.split(),
         Err(error) => {
+            let error = C::with_help(C::command())
+                .try_get_matches()
+                .err()
+                .unwrap_or(error);
             let words: Vec<String> = words().collect();
             return bad_command_line(NAME, &mistake::explained(error, &C::command(), &words));
         }

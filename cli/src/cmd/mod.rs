@@ -30,5 +30,6 @@ pub mod submit;
 pub mod task;
 pub mod user;
 pub mod version;
+pub mod whoami;
 pub mod why;
 pub mod worker;
