@@ -358,14 +358,12 @@ mod tests {
             ..Spec::default()
         };
         let open = Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
             priority: 50,
             deadline: Deadline::In(10 * SECOND),
             spec,
             photos: ["file:///1.jpg", "file:///2.jpg"].into_iter().collect(),
             close: true,
+            ..Open::default()
         };
         let overdue = Command::Overdue {
             appends: vec![(JobId(1), 0)],

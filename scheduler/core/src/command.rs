@@ -4,8 +4,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
-use crate::plan::Plan;
-use crate::plan::capacity::Scale;
 use crate::policy::BuyingPolicy;
 use crate::records::photos::Photos;
 use crate::records::rows::Rows;
@@ -19,6 +17,14 @@ use crate::types::{
     Resources, Time, TraceId, WorkerId,
 };
 use crate::version::{self, Build};
+
+mod plan;
+mod scale;
+mod stored_spec;
+
+pub use plan::{Assign, Because, Plan, Regive};
+pub use scale::*;
+use stored_spec::StoredSpec;
 
 /// The oldest cluster version. Every build can read entries with this version.
 pub const ENTRY_VERSION: u16 = crate::version::FIRST;
@@ -347,7 +353,7 @@ pub struct Allot {
 }
 
 /// A job to open.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Open {
     /// The caller's idempotency key; empty: none.
     pub key: Vec<u8>,
@@ -368,9 +374,10 @@ pub struct Open {
 }
 
 /// A deadline as the client gave it. The replicated state stores it as an absolute time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deadline {
     /// The job has no deadline.
+    #[default]
     None,
     /// The deadline is this many µs after the log entry's time stamp. If photos are added to the job later, their
     /// deadline counts from the entry that added them.
@@ -410,66 +417,6 @@ pub struct Spec {
     pub minute: Option<MicroUsd>,
 }
 
-/// How the log and the records encode a [`Spec`].
-#[derive(Serialize, Deserialize)]
-struct StoredSpec {
-    recogniser: String,
-    resources: Resources,
-    photo_timeout: u64,
-    max_attempts: u32,
-    late: Late,
-    region: String,
-}
-
-/// Encodes two fields of a spec together: `drop_late` and `minute`. The first two variants are encoded like the `bool`
-/// that versions before [`JOB_MINUTES`](version::JOB_MINUTES) store for `drop_late`. The other two variants may appear
-/// in the log only from that version on.
-#[derive(Serialize, Deserialize)]
-enum Late {
-    Done,
-    Dropped,
-    DoneAndMinute(MicroUsd),
-    DroppedAndMinute(MicroUsd),
-}
-
-impl From<Spec> for StoredSpec {
-    fn from(spec: Spec) -> StoredSpec {
-        StoredSpec {
-            recogniser: spec.recogniser,
-            resources: spec.resources,
-            photo_timeout: spec.photo_timeout,
-            max_attempts: spec.max_attempts,
-            late: match (spec.drop_late, spec.minute) {
-                (false, None) => Late::Done,
-                (true, None) => Late::Dropped,
-                (false, Some(minute)) => Late::DoneAndMinute(minute),
-                (true, Some(minute)) => Late::DroppedAndMinute(minute),
-            },
-            region: spec.region,
-        }
-    }
-}
-
-impl From<StoredSpec> for Spec {
-    fn from(stored: StoredSpec) -> Spec {
-        let (drop_late, minute) = match stored.late {
-            Late::Done => (false, None),
-            Late::Dropped => (true, None),
-            Late::DoneAndMinute(minute) => (false, Some(minute)),
-            Late::DroppedAndMinute(minute) => (true, Some(minute)),
-        };
-        Spec {
-            recogniser: stored.recogniser,
-            resources: stored.resources,
-            photo_timeout: stored.photo_timeout,
-            max_attempts: stored.max_attempts,
-            drop_late,
-            region: stored.region,
-            minute,
-        }
-    }
-}
-
 impl Spec {
     /// The recogniser's name without the digest.
     pub fn name(&self) -> &str {
@@ -499,6 +446,22 @@ pub struct Join {
     pub up: u64,
 }
 
+impl Join {
+    /// True if the worker has the recogniser that a spec wants.
+    pub fn has_recogniser(&self, spec: &Spec) -> bool {
+        let (name, digest) = spec.recogniser.split_once('@').unwrap_or((&spec.recogniser, ""));
+        let fits = |one: &Recogniser| {
+            one.name == name && (digest.is_empty() || hex::encode(&one.digest).starts_with(digest))
+        };
+        self.recognisers.iter().any(fits)
+    }
+
+    /// True if the worker has the recogniser and the resources for a photo of the spec.
+    pub fn could_run(&self, spec: &Spec) -> bool {
+        self.has_recogniser(spec) && self.resources.holds(&spec.resources) > 0
+    }
+}
+
 /// Attempts of consecutive tasks that ended in the same way, reported together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
@@ -524,28 +487,6 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::table::{decode, encode};
-
-    /// Builds older than [`version::JOB_MINUTES`] store a `bool` instead of [`Late`]. They must still be able to read
-    /// specs that do not set `minute`.
-    #[test]
-    fn only_a_spec_with_a_value_of_time_has_a_new_form() {
-        let spec = |drop_late, minute| Spec {
-            recogniser: "shelf".into(),
-            drop_late,
-            region: "eu-west-1".into(),
-            minute,
-            ..Spec::default()
-        };
-        for drop_late in [false, true] {
-            let before = ("shelf", Resources::default(), 0u64, 0u32, drop_late, "eu-west-1");
-            assert_eq!(encode(&spec(drop_late, None)), encode(&before));
-            for minute in [None, Some(MicroUsd(0)), Some(MicroUsd(7))] {
-                let spec = spec(drop_late, minute);
-                assert_eq!(decode::<Spec>(&encode(&spec)), Ok(spec));
-            }
-        }
-    }
 
     #[test]
     fn the_parts_of_a_document_are_all_of_it() {

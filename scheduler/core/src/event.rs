@@ -3,8 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Sent;
-use crate::plan::capacity::{Capped, Flip, Grounds, Lacking, Short, Sizing};
+use crate::command::{Capped, Flip, Grounds, Lacking, Sent, Short, Sizing};
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::fleet::control::Brake;
 use crate::state::fleet::launches::{Lack, Outcome};

@@ -1,34 +1,36 @@
 //! What a leader remembers besides the replicated state: when it last heard each worker (which decides when leases
 //! end), how fast workers are, and which calls to the cloud are under way. This memory is created when the leader is
 //! elected and dropped when the leader steps down. The next leader needs none of it. What a leader decides is in
-//! `plan.rs`, and what it does is in `replica/duties.rs`.
+//! `plan.rs`, and what it does is in `replica/`.
 //!
 //! Start with [`Leader`].
 
 pub(crate) mod admission;
 pub(crate) mod arrivals;
 pub(crate) mod brake;
+pub(crate) mod calls;
 pub mod flight;
 pub(crate) mod influx;
 pub(crate) mod lately;
+pub(crate) mod observe;
 pub(crate) mod outlook;
 pub(crate) mod pace;
+pub(crate) mod refusals;
 pub(crate) mod speed;
 pub(crate) mod trial;
 pub(crate) mod would;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::command::Spec;
 use crate::event::{Event, Fact};
 use crate::limits::{CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, FLEET_LOOK, WORKER_HEARTBEAT};
+use crate::plan::fleet::{Fleet, Foreseen, Unit};
 use crate::plan::market::MarketView;
-use crate::plan::observe::fleet::{Fleet, Foreseen, Unit, fleet};
-use crate::plan::observe::tails::Cursors;
-use crate::plan::observe::{Demand, Known};
+use crate::plan::observation::Demand;
 use crate::policy::{Foresight, Mode};
-use crate::replica::cloud::Calls;
 use crate::state::State;
 use crate::state::fleet::machines::EndWhy;
 use crate::state::work::jobs::Job;
@@ -39,11 +41,15 @@ use crate::version::{Build, IDS};
 use admission::Admission;
 use arrivals::Arrivals;
 use brake::FailingWorkers;
+use calls::Calls;
 use influx::Influx;
 use lately::Lately;
 use would::WouldBook;
 
 pub use brake::FailedPhotos;
+pub use observe::fleet::fleet;
+pub use observe::tails::Cursors;
+pub use observe::{Known, Look, observe};
 pub use outlook::Outlook;
 pub use pace::Pace;
 pub use trial::{Difference, Tally, TrialBook};
@@ -126,8 +132,8 @@ impl Clock {
 pub struct Heard {
     /// When the worker's last message arrived, in µs since the leader's replica started.
     pub at: u64,
-    /// µs since the worker's last message.
-    pub ago: u64,
+    /// Time since the worker's last message.
+    pub ago: Duration,
     /// Number of the worker's photos that are in recognisers.
     pub running: u32,
     /// Number of results that the worker still has to deliver.

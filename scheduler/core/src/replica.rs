@@ -14,6 +14,7 @@ use raft::eraftpb::{Entry as RaftEntry, HardState, Message, MessageType};
 use raft::{Config as RaftConfig, RawNode};
 
 use crate::leader::Leader;
+use crate::leader::refusals::Shed;
 use crate::limits::*;
 use crate::plan::PlacementLimits;
 use crate::plan::market::MarketView;
@@ -23,10 +24,9 @@ use crate::state::cluster::settings::Settings;
 use crate::types::*;
 use crate::version::{Build, OtherVersion};
 
-mod budget;
 mod checks;
 mod clock;
-pub(crate) mod cloud;
+mod cloud;
 mod deferred;
 mod documents;
 mod duties;
@@ -42,8 +42,7 @@ mod proposal_queue;
 mod proposals;
 mod reads;
 mod ready;
-pub(crate) mod reconcile;
-mod refusals;
+mod reconcile;
 mod requests;
 pub mod snapshot;
 mod stale;
@@ -55,6 +54,7 @@ mod upgrade;
 mod workers;
 
 pub use crate::leader::Outlook;
+pub use crate::leader::refusals::Refusals;
 pub use crate::request::{Answer, Mismatch, Question, Request};
 pub use effects::{Desired, DesiredRun};
 pub use io::{Input, Order, Output, Persist, SnapshotOrder, WorkerReport};
@@ -62,7 +62,6 @@ pub use parse::{
     Promise, changes_members, decode_entry, encode_entry, entry_version, is_append, message_words,
     parse_hard_state, parse_log_entry, parse_promise,
 };
-pub use refusals::Refusals;
 pub use status::{RaftRole, Status};
 
 // BEGIN untyped
@@ -74,12 +73,10 @@ pub use untyped::{Fetch, Read};
 use clock::Stamps;
 use deferred::Deferred;
 use log::LogCache;
-pub(crate) use proposal_queue::spread;
 use proposal_queue::{ProposalQueue, overload};
 use proposals::{Origin, Proposal};
 use reads::Reads;
 use ready::InFlight;
-pub(crate) use refusals::Shed;
 use requests::Asks;
 use snapshot::Sending;
 use stale::AgeBound;

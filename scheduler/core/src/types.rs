@@ -1,6 +1,7 @@
 //! Ids, time, money and machines: the basic types of all other modules. Integers only.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,11 @@ pub type Index = u64;
 pub type EntryId = u64;
 /// Raft term.
 pub type Term = u64;
+
+/// A duration in whole µs, the unit of the wire and of the cluster's clock. It saturates at `u64::MAX`.
+pub fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
 
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {

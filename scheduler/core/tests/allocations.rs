@@ -171,17 +171,13 @@ fn clocks(mono: u64) -> Now {
 
 fn open() -> Request {
     Request::Open(Box::new(Open {
-        key: Vec::new(),
         name: "a visit".into(),
-        labels: Vec::new(),
-        priority: 0,
-        deadline: Deadline::None,
         spec: Spec {
             recogniser: "noop".into(),
             ..Spec::default()
         },
         photos: Default::default(),
-        close: false,
+        ..Open::default()
     }))
 }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rebound_core::command::*;
+use rebound_core::leader::fleet;
 use rebound_core::plan::capacity;
-use rebound_core::plan::fleet;
 use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::records::Photos;
 use rebound_core::types::*;

@@ -51,10 +51,6 @@ fn join() -> Command {
 
 fn open(photos: u64, deadline: Deadline) -> Command {
     Command::Open(Box::new(Open {
-        key: Vec::new(),
-        name: String::new(),
-        labels: Vec::new(),
-        priority: 0,
         deadline,
         spec: Spec {
             recogniser: "noop".into(),
@@ -62,6 +58,7 @@ fn open(photos: u64, deadline: Deadline) -> Command {
         },
         photos: (0..photos).map(|n| format!("file:///{n}")).collect(),
         close: true,
+        ..Open::default()
     }))
 }
 

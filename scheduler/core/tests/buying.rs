@@ -412,14 +412,10 @@ impl Run {
                 ..Spec::default()
             };
             let open = Open {
-                key: Vec::new(),
                 name: "a job".into(),
-                labels: Vec::new(),
-                priority: 0,
-                deadline: Deadline::None,
                 spec,
                 photos: (0..50).map(|n| format!("file:///{n}")).collect(),
-                close: false,
+                ..Open::default()
             };
             self.apply(Command::Open(Box::new(open)));
             (self.job, self.tasks) = (Some(JobId(self.state.applied())), 0);

@@ -37,17 +37,14 @@ pub fn ask_as(stage: &mut Stage, environment: &str, request: Request) -> Result<
 /// A request to open a job of one photo; `adjust` changes the request.
 pub fn job(adjust: impl FnOnce(&mut Open)) -> Request {
     let mut open = Open {
-        key: Vec::new(),
         name: "a job".into(),
-        labels: Vec::new(),
-        priority: 0,
-        deadline: Deadline::None,
         spec: Spec {
             recogniser: "noop".into(),
             ..Spec::default()
         },
         photos: photos(1, 30),
         close: true,
+        ..Open::default()
     };
     adjust(&mut open);
     Request::Open(Box::new(open))

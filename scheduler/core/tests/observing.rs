@@ -94,9 +94,6 @@ impl Shop {
             ..Spec::default()
         };
         self.ask(Request::Open(Box::new(Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
             priority: 50,
             deadline: Deadline::In(600 * SECOND),
             spec,
@@ -104,6 +101,7 @@ impl Shop {
                 .map(|at| format!("file:///{at}.jpg"))
                 .collect::<Photos>(),
             close: true,
+            ..Open::default()
         })));
     }
 

@@ -1,10 +1,9 @@
 //! A tenant's estimates, refusals and reasons to wait do not depend on whether other environments have work.
 
 use rebound_core::command::Deadline;
-use rebound_core::leader::Pace;
+use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::TICK;
-use rebound_core::plan::Cursors;
-use rebound_core::query::GetJob;
+use rebound_core::query::{GetJob, JobFilter, ListAllJobs, ListJobs};
 use rebound_core::replica::{Request, WorkerReport};
 use rebound_core::reply::{Refused, Reply};
 use rebound_core::types::*;
@@ -101,4 +100,34 @@ fn the_reason_to_wait_does_not_show_a_tenant_the_machines_of_others() {
     run.env = north;
     run.machines(1);
     assert_eq!(reasons(&run), [BUSY, BUSY]);
+}
+
+#[test]
+fn only_the_list_of_all_jobs_shows_other_environments() {
+    let mut stage = Stage::new(1, |_| {});
+    assert!(stage.elect());
+    stage.advance(TICK);
+    for environment in ["north", "south", "north"] {
+        taken(ask_as(&mut stage, environment, photos(1, Deadline::None)));
+    }
+    let list = |before| ListJobs {
+        before,
+        limit: 2,
+        filter: JobFilter::default(),
+    };
+    let mut page = |request| {
+        let page = ask_as(&mut stage, "north", request)
+            .unwrap()
+            .into_output::<ListJobs>()
+            .unwrap();
+        let environments: Vec<String> = page.jobs.into_iter().map(|job| job.environment).collect();
+        (environments.join(" "), page.next)
+    };
+    assert_eq!(page(Request::read(list(JobId(0)))), ("north north".into(), None));
+    let (newest, next) = page(Request::read(ListAllJobs(list(JobId(0)))));
+    assert_eq!(newest, "north south");
+    assert_eq!(
+        page(Request::stale(ListAllJobs(list(next.unwrap())))),
+        ("north".into(), None)
+    );
 }

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use rebound_core::command::*;
+use rebound_core::leader::fleet;
 use rebound_core::limits::RECLAIM_LATE;
-use rebound_core::plan::{Grounds, LetGo, Scale, fleet, over};
+use rebound_core::plan::{Grounds, LetGo, Scale, over};
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::policy::HOUR;
 use rebound_core::state::Brake;

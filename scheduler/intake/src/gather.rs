@@ -580,7 +580,6 @@ fn open(visit: &str, number: u32, rules: &Rules) -> Ask {
         priority: rules.priority,
         deadline: rules.deadline,
         spec: rules.spec.clone(),
-        photos: Photos::default(),
-        close: false,
+        ..Open::default()
     }))
 }

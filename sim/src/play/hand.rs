@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
 
 use rand::Rng as _;
 use rebound_core::command::Report;
-use rebound_core::leader::Pace;
+use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::{TURN_ANSWERS, WORKER_HEARTBEAT};
-use rebound_core::plan::Cursors;
 use rebound_core::records::{Packing, Row};
 use rebound_core::replica::WorkerReport;
 use rebound_core::replica::{Desired, DesiredRun};
@@ -131,7 +131,7 @@ impl Hand {
         self.advance(now);
         self.taken_at = Some(at);
         WorkerReport::Noticed {
-            within: at.saturating_sub(now) / self.rate,
+            within: Duration::from_micros(at.saturating_sub(now) / self.rate),
         }
     }
 

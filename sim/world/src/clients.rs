@@ -161,7 +161,6 @@ impl Client {
         Open {
             key: self.key(),
             name: format!("visit {}", self.number),
-            labels: Vec::new(),
             priority: (self.number % 3 * 10) as u8,
             deadline,
             spec: Spec {
@@ -180,6 +179,7 @@ impl Client {
                 Photos::default()
             },
             close: self.at_once,
+            ..Open::default()
         }
     }
 

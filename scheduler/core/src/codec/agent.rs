@@ -1,15 +1,16 @@
 //! Messages between agents and the leader.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rebound_proto::v1;
 
 use super::{cause_in, pool_in, resources_in, resources_out};
 use crate::command::{Join, Report};
 use crate::event::Verdict;
+use crate::leader::Cursors;
 use crate::leader::pace::Pace;
 use crate::limits::{PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT};
-use crate::plan::observe::tails::Cursors;
 use crate::records::photos::Joined;
 use crate::records::rows::{Packing, Row};
 use crate::replica::effects::{Desired, DesiredRun};
@@ -113,7 +114,7 @@ pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> 
             drained: leaving.drained,
         }),
         Some(Body::Noticed(noticed)) => Some(WorkerReport::Noticed {
-            within: noticed.within_us,
+            within: Duration::from_micros(noticed.within_us),
         }),
     })
 }

@@ -15,7 +15,7 @@ use crate::reply::{Refused, Rejected, Reply};
 use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
 use crate::state::work::workers::{Standing, Worker};
-use crate::types::{MicroUsd, Time, TraceId, WorkerId};
+use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
 
 /// Refuses a client whose protocol version this build does not speak.
 pub fn protocol(said: &str) -> Result<(), Rejected> {
@@ -303,7 +303,7 @@ pub fn worker(
         failed: worker.failed,
         running: heard.map_or(0, |heard| heard.running),
         spooled: heard.map_or(0, |heard| heard.spooled),
-        heard_us_ago: heard.map_or(0, |heard| heard.ago),
+        heard_us_ago: heard.map_or(0, |heard| micros(heard.ago)),
         version: worker.join.version.clone(),
         at_risk: heard.is_some_and(|heard| heard.at_risk),
         unhealthy,
@@ -318,7 +318,7 @@ pub fn member(view: &MemberView) -> v1::MemberState {
         Role::Voter => "voter",
         Role::Leaving => "leaving",
     };
-    let (stranger, stranger_us_ago) = view.stranger.unwrap_or_default();
+    let (stranger, stranger_ago) = view.stranger.unwrap_or_default();
     let said = view.build.as_ref();
     v1::MemberState {
         server: view.id.0,
@@ -327,12 +327,12 @@ pub fn member(view: &MemberView) -> v1::MemberState {
         role: role.to_owned(),
         leader: view.leads,
         alive: view.alive,
-        heard_us_ago: view.heard_ago.unwrap_or_default(),
+        heard_us_ago: view.heard_ago.map_or(0, micros),
         matched: view.matched,
         incarnation: view.member.incarnation,
         replaces: view.member.replaces.map_or(0, |id| id.0),
         stranger,
-        stranger_us_ago,
+        stranger_us_ago: micros(stranger_ago),
         build: said.map(|said| said.build.name.clone()).unwrap_or_default(),
         version_min: said.map_or(0, |said| said.build.versions.oldest.into()),
         version_max: said.map_or(0, |said| said.build.versions.newest.into()),

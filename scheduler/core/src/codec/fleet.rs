@@ -6,7 +6,7 @@ use super::ledger::{lack_words, pool_words, would};
 use super::policy::{foresight_out, policy_out};
 use super::pool_out;
 use crate::cloud::Met;
-use crate::plan::capacity::{Ahead, Capped, Grounds, Lacking, NotChosen, Sizing};
+use crate::command::{Ahead, Capped, Grounds, Lacking, NotChosen, Sizing};
 use crate::policy::Escape;
 use crate::policy::bill::HOUR;
 use crate::query::{FleetView, ForecastView, Hindrance};

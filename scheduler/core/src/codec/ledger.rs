@@ -5,9 +5,9 @@ use rebound_proto::v1;
 use super::fleet::{because, brake_words, cap_words, lacking_words, let_go_words, need_words};
 use super::policy::policy_out;
 use super::pool_out;
+use crate::command::{Buy, Sizing};
 use crate::leader::trial::{Difference, Tally, TrialBook};
 use crate::leader::would::{Wish, WouldBook};
-use crate::plan::capacity::{Buy, Sizing};
 use crate::policy::bill::HOUR;
 use crate::query::{CostView, DecisionsView, PoliciesView};
 use crate::state::fleet::decisions::{Decision, What};
@@ -316,7 +316,7 @@ fn launched(count: u32, pools: &[Pool], because: &Sizing) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::capacity::{Capped, Grounds};
+    use crate::command::{Capped, Grounds};
     use crate::state::fleet::machines::EndWhy;
     use crate::types::{InstanceId, LaunchId, MicroUsd};
 

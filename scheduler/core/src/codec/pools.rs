@@ -4,7 +4,7 @@ use rebound_proto::v1;
 
 use super::fleet::not_chosen_words;
 use super::pool_out;
-use crate::plan::capacity::NotChosen;
+use crate::command::NotChosen;
 use crate::plan::market::{Basis, Speed};
 use crate::query::{PoolView, PoolsView};
 use crate::state::fleet::pools::PoolRecord;

@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 
 use super::outlook::{Basis, Estimate, Outlook, Outlooks};
 use super::pace::Pace;
+use super::refusals::{Shed, spread};
 use crate::command::Open;
 use crate::event::{Event, Fact};
 use crate::limits::{FULL_RETRY, OVERLOAD_RETRY, SHED_CAUTION, SHED_RETRY_MAX};
-use crate::replica::{Shed, spread};
 use crate::reply::{Refused, Rejected, Reply};
 use crate::state::State;
 use crate::state::work::jobs::{bytes_of, bytes_of_job};

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::Scale;
 use crate::event::{Event, Fact};
-use crate::plan::capacity::{Scale, capacity};
+use crate::plan::capacity::capacity;
+use crate::plan::fleet::Fleet;
 use crate::plan::market::MarketView;
-use crate::plan::observe::fleet::Fleet;
 use crate::policy::Mode;
 use crate::state::State;
 use crate::types::{Index, Time};

@@ -4,13 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::limits::{LATELY_MINUTES, PROFILED_MAX, STEADY_MINUTES};
-use crate::types::{SECOND, Time};
-
-/// One minute, in µs.
-pub const MINUTE: u64 = 60 * SECOND;
-
-/// Number of photos that ended (or arrived) in one minute, by the recogniser's name without its digest.
-pub type Done = BTreeMap<String, u64>;
+use crate::plan::fleet::{Done, MINUTE};
+use crate::types::Time;
 
 /// Photos in each of the last [`LATELY_MINUTES`] minutes; see the module.
 #[derive(Clone, Debug, Default)]
@@ -91,6 +86,7 @@ impl Lately {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::SECOND;
 
     fn counts(lately: &mut Lately, second: u64) -> Vec<u64> {
         let over = lately.over(Time(second * SECOND));

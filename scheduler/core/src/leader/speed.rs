@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::leader::pace::Pace;
 use crate::limits::{SPEED_GAP_MAX, SPEED_PHOTOS, SPEED_SPECS, SPEED_WINDOW, SPEED_WINDOW_MAX};
-use crate::plan::observe::in_use;
 use crate::state::State;
+use crate::state::work::worker_load::in_use;
 use crate::state::work::workers::{Standing, Worker};
 use crate::types::{Mono, SpecId, WorkerId};
 

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use crate::command::{Buy, Scale};
 use crate::limits::TRIAL_DIFFERENCES_KEPT;
-use crate::plan::capacity::{Buy, Scale};
-use crate::plan::observe::fleet::Fleet;
+use crate::plan::fleet::Fleet;
 use crate::types::{Index, InstanceId, Market, MicroUsd, Pool, Time};
 
 /// The sum of what a buying policy did, or would have done.
@@ -158,7 +158,7 @@ impl TrialBook {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::plan::capacity::{Flip, Grounds, LetGo, Sizing};
+    use crate::command::{Flip, Grounds, LetGo, Sizing};
     use crate::state::fleet::launches::{Choice, Wanted};
     use crate::state::fleet::machines::EndWhy;
 

@@ -4,10 +4,10 @@
 
 use std::collections::VecDeque;
 
+use crate::command::Scale;
 use crate::leader::trial::{Tally, Wants};
 use crate::limits::WISHES_KEPT;
-use crate::plan::capacity::Scale;
-use crate::plan::observe::fleet::Fleet;
+use crate::plan::fleet::Fleet;
 use crate::policy::Mode;
 use crate::state::fleet::control::Control;
 use crate::state::fleet::decisions::What;
@@ -162,8 +162,8 @@ fn is_same(a: &What, b: &What) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command::{Buy, Flip, Grounds, LetGo, Sizing};
     use crate::leader::trial::tests::wanted;
-    use crate::plan::capacity::{Buy, Flip, Grounds, LetGo, Sizing};
     use crate::state::fleet::machines::EndWhy;
     use crate::types::{InstanceId, Market, SpecId};
 

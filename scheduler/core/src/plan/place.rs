@@ -8,7 +8,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use super::{Assign, Because, PlacementLimits, Plan};
-use crate::plan::observe::{Demand, Observation, Share, WorkerView};
+use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::types::{EnvId, Index, Resources, SpecId, WorkerId};
 
 /// A worker's free capacity while the plan is made.

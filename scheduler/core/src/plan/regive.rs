@@ -9,8 +9,7 @@ use std::cmp::Reverse;
 use super::place::Room;
 use super::{Because, PlacementLimits, Plan, Regive};
 use crate::limits::{REGIVE_MARGIN, REGIVE_TURN};
-use crate::plan::observe::Observation;
-use crate::plan::observe::tails::Tail;
+use crate::plan::observation::{Observation, Tail};
 
 /// Tracks how much of a tail (the unstarted tasks at the end of a run) this plan has not moved yet.
 struct Left<'a> {

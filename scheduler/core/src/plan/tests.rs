@@ -9,9 +9,9 @@ use crate::command::{Allot, Command, Deadline, ENTRY_VERSION, Entry, Join, Open,
 use crate::event::Cause;
 use crate::leader::brake::{FailedPhotos, FailingWorkers};
 use crate::leader::pace::Pace;
+use crate::leader::{Cursors, Known, Look, observe};
 use crate::limits::{REGIVE_MARGIN, REGIVES_MAX};
-use crate::plan::observe::tails::Cursors;
-use crate::plan::observe::{Known, Look, Observation, WorkerView, observe};
+use crate::plan::observation::{Observation, WorkerView};
 use crate::records::rows::{Row, Rows};
 use crate::reply::Reply;
 use crate::state::State;
@@ -298,9 +298,6 @@ fn build(world: &World) -> Log {
         log.apply_as(
             wish.env,
             Command::Open(Box::new(Open {
-                key: Vec::new(),
-                name: String::new(),
-                labels: Vec::new(),
                 priority: wish.priority,
                 deadline: wish.deadline.map_or(Deadline::None, |hours| {
                     Deadline::At(Time(log.at.0 + hours * 3_600 * SECOND))
@@ -315,6 +312,7 @@ fn build(world: &World) -> Log {
                 },
                 photos: (0..wish.photos).map(photo).collect(),
                 close: true,
+                ..Open::default()
             })),
         );
     }

@@ -2,6 +2,8 @@
 //! (`minute`: what it is worth to finish photos sooner). A policy without this value is written in the old form, so
 //! that older builds can read it. A policy with this value has a new form, which the log may contain from version
 //! [`MINUTES`](crate::version::MINUTES) on.
+//!
+//! These forms are frozen. A new field of the policy gets the mark [`Added`](crate::records::Added) in `rules!`.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -9,11 +11,11 @@ use super::*;
 
 /// Defines [`Rules`] from the policy's fields, in the order in which they are written.
 macro_rules! rules {
-    ($($field:ident: $kind:ty,)*) => {
+    ($($(#[$mark:meta])* $field:ident: $kind:ty,)*) => {
         /// A policy without its mode and its values of time.
         #[derive(Serialize, Deserialize)]
         struct Rules {
-            $($field: $kind,)*
+            $($(#[$mark])* $field: $kind,)*
         }
 
         impl Rules {

@@ -1,5 +1,7 @@
 //! Reads of the cluster itself: its settings, environments and servers.
 
+use std::time::Duration;
+
 use super::{Context, Query};
 use crate::reply::Rejected;
 use crate::state::cluster::environments::{Allotment, Environment};
@@ -79,12 +81,12 @@ pub struct MemberView {
     pub leads: bool,
     /// True if the server is this leader, or spoke to it within the last [`crate::limits::MEMBER_SILENT`] µs.
     pub alive: bool,
-    /// µs since the server's last message to this leader; `None` if it sent none.
-    pub heard_ago: Option<u64>,
+    /// Time since the server's last message to this leader; `None` if it sent none.
+    pub heard_ago: Option<Duration>,
     /// Last log index that the server is known to have.
     pub matched: Index,
-    /// Another data directory that appeared under this server's id: its incarnation, and how many µs ago it appeared.
-    pub stranger: Option<(u64, u64)>,
+    /// Another data directory that appeared under this server's id: its incarnation, and how long ago it appeared.
+    pub stranger: Option<(u64, Duration)>,
     /// The build that the server runs; `None` if it has not reported one.
     pub build: Option<MemberBuild>,
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{Context, Query};
 use crate::cloud::Met;
+use crate::command::Lacking;
+use crate::leader::fleet;
 use crate::leader::trial::TrialBook;
 use crate::leader::would::{WouldBook, as_if_proven};
 use crate::limits::{DECISIONS_SHOWN, LAUNCHES_SHOWN};
-use crate::plan::capacity::{Lacking, Lifted, Mix, lifted, mix};
-use crate::plan::observe::fleet::{Fleet, fleet};
+use crate::plan::capacity::{Lifted, Mix, lifted, mix};
+use crate::plan::fleet::Fleet;
 use crate::policy::Foresight;
 use crate::reply::Rejected;
 use crate::state::fleet::buying::Committed;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::fleet::observed_fleet;
 use super::{Context, Query};
-use crate::plan::capacity::{NotChosen, Types, standing, types};
+use crate::command::NotChosen;
+use crate::plan::capacity::{Types, standing, types};
+use crate::plan::fleet::Fleet;
 use crate::plan::market::{Quote, Speed};
-use crate::plan::observe::fleet::Fleet;
 use crate::reply::Rejected;
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::{MicroUsd, Pool, Time};

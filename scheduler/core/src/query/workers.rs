@@ -1,5 +1,7 @@
 //! Reads of workers and of what they hold.
 
+use std::time::Duration;
+
 use super::jobs::unknown;
 use super::{Context, Query};
 use crate::leader::Heard;
@@ -62,7 +64,7 @@ impl WorkerView {
         let heard = cx.leader.and_then(|leader| {
             let heard = *leader.heard.get(&id)?;
             Some(Heard {
-                ago: cx.elapsed.saturating_sub(heard.at),
+                ago: Duration::from_micros(cx.elapsed.saturating_sub(heard.at)),
                 failing: leader.brakes.of(id).and_then(Trouble::worst),
                 ..heard
             })

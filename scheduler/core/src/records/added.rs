@@ -168,11 +168,8 @@ fn newest_version(list: &List) -> u16 {
 /// returns the oldest cluster version that can read the list.
 pub(crate) fn write<V: Serialize>(value: &V, out: Vec<u8>) -> (Vec<u8>, u16) {
     let (out, list) = with_list(List::new(), || postcard::to_extend(value, out));
-    let mut out = out.expect("a vector takes any record");
-    if !list.is_empty() {
-        out = postcard::to_extend(&list, out).expect("a vector takes any list");
-    }
-    (out, newest_version(&list))
+    let out = out.expect("a vector takes any record");
+    (append(&list, out), newest_version(&list))
 }
 
 /// Reads what [`write`] wrote. A field that this build does not know is an error: a replica that skipped it would have
@@ -194,8 +191,24 @@ pub(crate) fn read<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, &'static str>
 
 /// The oldest cluster version that knows all added fields which are set in `value`.
 pub(crate) fn since<V: Serialize>(value: &V) -> u16 {
-    let (_, list) = with_list(List::new(), || postcard::experimental::serialized_size(value));
-    newest_version(&list)
+    newest_version(&list_of(value))
+}
+
+/// The bytes that [`write`] puts behind `value`; empty if no added field is set.
+pub(crate) fn trailer<V: Serialize>(value: &V) -> Vec<u8> {
+    append(&list_of(value), Vec::new())
+}
+
+fn list_of<V: Serialize>(value: &V) -> List {
+    // Counting the bytes visits every field and copies nothing.
+    with_list(List::new(), || postcard::experimental::serialized_size(value)).1
+}
+
+fn append(list: &List, out: Vec<u8>) -> Vec<u8> {
+    if list.is_empty() {
+        return out;
+    }
+    postcard::to_extend(list, out).expect("a vector takes any list")
 }
 
 #[cfg(test)]
@@ -272,6 +285,10 @@ mod tests {
         let list = [1, 8, 1, 1, 3, 1, 1, b'x'];
         let bytes = [&record[..], &list].concat();
         assert_eq!((encode(&command), since(&command)), (bytes.clone(), 8));
+        assert_eq!(
+            (trailer(&command), trailer(&put_v8([None, None]))),
+            (list.to_vec(), Vec::new())
+        );
         assert_eq!(decode(&bytes), Ok(command));
     }
 

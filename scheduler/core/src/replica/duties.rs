@@ -1,9 +1,12 @@
 //! The leader's duties that depend on time. Start with [`Replica::tick_duties`].
 
 use super::Replica;
+use super::cloud::only_observes;
 use crate::command::Command;
 use crate::leader::may_take;
 use crate::limits::*;
+use crate::policy::Foresight;
+use crate::policy::schedule::quarter_of;
 use crate::state::work::jobs::Phase;
 use crate::types::*;
 
@@ -94,6 +97,63 @@ impl Replica {
         self.leave_when_removed();
         for command in commands {
             self.duty(command);
+        }
+    }
+
+    /// About once a second: requests a run of the buying policy, terminates machines that never joined, drops the retry
+    /// state of finished calls, and records measured speeds and the load of the last quarter hour.
+    fn fleet_duties(&mut self) {
+        let (elapsed, state) = (self.elapsed_by_clock(), &self.state);
+        let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
+            return;
+        };
+        if elapsed.saturating_sub(leader.fleet_ticked) < FLEET_TICK {
+            return;
+        }
+        leader.fleet_ticked = elapsed;
+        leader.fleet_wanted = true;
+        let Some(control) = state.control.known() else {
+            return;
+        };
+        let quarter = leader.arrivals.over(leader.clock.peek(self.now));
+        let calls = &mut leader.calls;
+        calls.launches.retain(|id, _| {
+            state
+                .launches
+                .get(*id)
+                .is_some_and(|launch| launch.settled.is_none())
+        });
+        calls
+            .endings
+            .retain(|id, _| state.machines.get(id).is_some_and(|machine| machine.is_live()));
+        calls.spares.retain(|id, _| {
+            state
+                .machines
+                .get(id)
+                .is_some_and(|machine| machine.spare.is_some())
+        });
+        let now = leader.clock.peek(self.now);
+        let within = control.scaling.brakes.join_within;
+        let may_end = !only_observes(state) && !leader.is_new(state, self.elapsed);
+        let late = state.machines.live().filter(|(_, machine)| {
+            let since = machine.running.or(machine.restarted).unwrap_or(machine.known);
+            let may = machine.joined.is_none() && machine.may_end(&control.scaling.billing, now);
+            may_end && may && now.0.saturating_sub(since.0) > within
+        });
+        let late: Vec<InstanceId> = late.map(|(id, _)| id.clone()).collect();
+        let quarter =
+            quarter.map(|(begun, took)| (begun, quarter_of(begun, &control.scaling.week_zone), took));
+        // Skip a quarter hour in which no photos came, unless the state has a record for it.
+        let quarter = quarter.filter(|(_, quarter, took)| {
+            let watches = control.scaling.foresight != Foresight::Off;
+            watches && (!took.is_empty() || state.profile.knows(*quarter))
+        });
+        self.measure_duty();
+        if let Some((begun, quarter, took)) = quarter {
+            self.duty(Command::QuarterOver { begun, quarter, took });
+        }
+        if !late.is_empty() {
+            self.duty(Command::NeverJoined(late));
         }
     }
 }

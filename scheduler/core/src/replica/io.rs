@@ -2,17 +2,17 @@
 //! in one call and gets one [`Output`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::cloud::{CloudCall, CloudOutcome, News};
-use crate::command::Report;
+use crate::command::{Plan, Report};
 use crate::event::Event;
+use crate::leader::Cursors;
 use crate::leader::pace::Pace;
-use crate::plan::Plan;
 use crate::plan::market::MarketView;
-use crate::plan::observe::Observation;
-use crate::plan::observe::tails::Cursors;
+use crate::plan::observation::Observation;
 use crate::records::table::{Change, Digest};
 use crate::replica::effects::Desired;
 use crate::reply::{Judged, Refused};
@@ -91,8 +91,8 @@ pub enum WorkerReport {
     /// The worker is about to end. `empty`: it has nothing left to do or to report. `drained`: it ends only because the
     /// cluster drained it, so it stays if the drain is taken back in time.
     Leaving { empty: bool, drained: bool },
-    /// The cloud will take the worker's machine back, `within` µs from now.
-    Noticed { within: u64 },
+    /// The cloud will take the worker's machine back, `within` from now.
+    Noticed { within: Duration },
 }
 
 /// Everything that the replica's caller must do, in this order. The messages in `send` may be sent at once. Anything

@@ -2,6 +2,8 @@
 //! configuration change entry, whose `context` field carries our command. So the state and raft change at the same
 //! index.
 
+use std::time::Duration;
+
 use protobuf::Message as _;
 use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry as RaftEntry,
@@ -478,6 +480,7 @@ impl Replica {
 impl Replication for Replica {
     fn members(&self) -> MembersView {
         let leader = self.leader.as_ref();
+        let ago = |at: &u64| Duration::from_micros(self.elapsed.saturating_sub(*at));
         let view = |(id, member): (ReplicaId, &Member)| {
             let heard = leader.and_then(|leader| leader.peers.get(&id));
             let stranger = self.strangers.get(&id);
@@ -486,9 +489,9 @@ impl Replication for Replica {
                 member: member.clone(),
                 leads: id == self.config.id,
                 alive: self.is_alive(id),
-                heard_ago: heard.map(|at| self.elapsed.saturating_sub(*at)),
+                heard_ago: heard.map(ago),
                 matched: self.raft.raft.prs().get(id.0).map_or(0, |of| of.matched),
-                stranger: stranger.map(|(incarnation, at)| (*incarnation, self.elapsed.saturating_sub(*at))),
+                stranger: stranger.map(|(incarnation, at)| (*incarnation, ago(at))),
                 build: self.build_view(id),
             }
         };

@@ -2,11 +2,10 @@
 //! Start with [`Replica::want_plan`].
 
 use super::{Origin, Output, Replica};
-use crate::command::{Command, Entry};
+use crate::command::{Command, Entry, Plan, Scale};
 use crate::leader::would::as_if_proven;
-use crate::plan::Plan;
-use crate::plan::capacity::Scale;
-use crate::plan::observe::{Demand, Look, Observation, observe};
+use crate::leader::{Look, observe};
+use crate::plan::observation::{Demand, Observation};
 use crate::policy::Mode;
 use crate::types::*;
 

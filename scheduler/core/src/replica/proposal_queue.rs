@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 
 use super::{Origin, Proposal};
+use crate::leader::refusals::spread;
 use crate::limits::{BUSY_AGE, OVERLOAD_RETRY, OWN_PART};
 use crate::reply::Refused;
 use crate::types::{AskId, TraceId};
@@ -106,12 +107,6 @@ pub(super) fn overload(what: &'static str, ask: AskId, trace: TraceId) -> Refuse
         what,
         retry_after: spread(OVERLOAD_RETRY, ask, trace),
     }
-}
-
-/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us`, by a hash of `ask` and `trace`.
-pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> u64 {
-    let seed = [&trace.0[..], &ask.0.to_be_bytes()].concat();
-    us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1)
 }
 
 #[cfg(test)]

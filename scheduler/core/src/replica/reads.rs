@@ -2,7 +2,6 @@
 //! and until the state has caught up. A read that watches a job then waits until that job changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Answer, Output, Replica};
 use crate::event::Event;
@@ -182,7 +181,7 @@ impl Replica {
             .map(|&GetJob { job, .. }| AnyQuery::new(GetJob { job, seen: 0 }));
         let freshness = Freshness {
             index: self.state.applied(),
-            age: self.age().map(Duration::from_micros),
+            age: self.age(),
         };
         let answer = self.run(environment, &at_once.unwrap_or(query), Some(freshness));
         self.answer(ask, answer, out);

@@ -4,22 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::cloud::Found;
+use crate::leader::calls::Brings;
 use crate::limits::{LAUNCHES_PER_PLAN_MAX, SIGHT_DELAY_MAX, START_VALID};
 use crate::state::State;
 use crate::state::fleet::machines::Spare;
 use crate::state::fleet::sightings::Sighting;
 use crate::types::{InstanceId, LaunchId, Time};
-
-/// Whether calls for a launch may start machines that the state does not have yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Brings {
-    /// Yes: a call is under way, or its result is not applied yet.
-    Machines,
-    /// No: no call had an effect.
-    Nothing,
-    /// Unknown: a call got no answer, or an earlier leader may have made a call.
-    Unknown,
-}
 
 /// Compares a list of all machines of a region (`found`) with the state, and returns the differences to write to the
 /// log. `begun` is when the list was requested, by the cluster's clock. `gone` is the end time to record for machines

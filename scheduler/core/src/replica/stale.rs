@@ -6,6 +6,7 @@
 //! side sent its message after that time.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
@@ -173,17 +174,17 @@ impl Replica {
         self.freshness.applied(self.state.applied());
     }
 
-    /// An upper bound for the age of the applied state, in µs; `None` if this replica has learnt no bound since its
+    /// An upper bound for the age of the applied state; `None` if this replica has learnt no bound since its
     /// start. On a follower, the age counts from the earliest time at which the leader can have reported a commit index
     /// that is applied here. On a ready leader that has applied everything, it counts from the time since which a
     /// majority of the voters is known to have answered it.
-    pub fn age(&self) -> Option<u64> {
+    pub fn age(&self) -> Option<Duration> {
         let has_all = self.state.applied() >= self.raft.raft.raft_log.committed;
         let at = match self.is_ready() && has_all {
             true => self.heard_majority()?,
             false => self.freshness.at?,
         };
-        Some(self.now.mono.0.saturating_sub(at.0))
+        Some(Duration::from_micros(self.now.mono.0.saturating_sub(at.0)))
     }
 }
 

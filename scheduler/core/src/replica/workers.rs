@@ -149,7 +149,7 @@ impl Replica {
                         .clock
                         .peek(self.now)
                         .0
-                        .saturating_add(within.saturating_mul(self.config.clock_rate)),
+                        .saturating_add(micros(within).saturating_mul(self.config.clock_rate)),
                 );
                 let machine = self
                     .state

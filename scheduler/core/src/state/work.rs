@@ -16,4 +16,5 @@ pub(crate) mod sessions;
 pub(crate) mod specs;
 pub mod visits;
 mod waiting;
+pub(crate) mod worker_load;
 pub(crate) mod workers;

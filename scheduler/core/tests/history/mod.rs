@@ -3,9 +3,8 @@
 use proptest::prelude::*;
 use rebound_core::command::*;
 use rebound_core::event::Cause;
-use rebound_core::leader::FailedPhotos;
+use rebound_core::leader::{FailedPhotos, Known, Look, observe};
 use rebound_core::plan::{Assign, Because, PlacementLimits, Plan, Regive, plan};
-use rebound_core::plan::{Known, Look, observe};
 use rebound_core::records::Photos;
 use rebound_core::records::{Packing, Row, Rows};
 use rebound_core::reply::Reply;

@@ -196,7 +196,9 @@ fn machines(stage: &mut Stage, command: &Command) -> Played<Vec<String>> {
             let replica = stage.servers.get(&id).and_then(|server| server.replica.as_ref());
             let replica = replica.ok_or("it is down")?;
             let (applied, age) = (replica.state().applied(), replica.age());
-            let age = age.map_or("of unknown age".to_owned(), |us| format!("{} ms old", us / 1_000));
+            let age = age.map_or("of unknown age".to_owned(), |age| {
+                format!("{} ms old", age.as_millis())
+            });
             return Ok(vec![format!("server {id}: up to {applied}, {age}")]);
         }
         _ => return Ok(status(stage)),

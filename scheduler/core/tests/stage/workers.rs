@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::command::{Join, Report};
 use rebound_core::event::Cause;
-use rebound_core::leader::Pace;
+use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::WORKER_HEARTBEAT;
-use rebound_core::plan::Cursors;
 use rebound_core::records::{Packing, Row, Rows};
 use rebound_core::replica::Desired;
 use rebound_core::replica::*;

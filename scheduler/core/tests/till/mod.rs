@@ -196,14 +196,12 @@ impl Run {
             ..Spec::default()
         };
         let reply = self.apply(Command::Open(Box::new(Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
             priority: 50,
             deadline,
             spec,
             photos,
             close,
+            ..Open::default()
         })));
         let Some(Reply::Opened { job, .. }) = reply else {
             panic!("{reply:?}")

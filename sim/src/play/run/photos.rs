@@ -56,9 +56,6 @@ impl Play<'_> {
         let due = Time(asked_at + self.scenario.deadline);
         let photos = std::iter::repeat_n("p", batch.count as usize).collect();
         let open = Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
             priority: 50,
             // If a rejected batch is submitted again after its deadline, it gets no deadline. The cluster then
             // processes it after all photos that have one.
@@ -73,6 +70,7 @@ impl Play<'_> {
             },
             photos,
             close: true,
+            ..Open::default()
         };
         if asked.is_none() {
             self.outcome.photos += batch.count;

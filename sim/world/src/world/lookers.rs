@@ -110,7 +110,7 @@ impl World {
                     phase: view.job.phase,
                 };
                 self.checks.fresh.told(index, job, seen);
-                self.check_age(server, index, age.map(|age| age.as_micros() as u64));
+                self.check_age(server, index, age.map(micros));
             }
             (Look::Results { job, asked }, Ok(answer)) => {
                 let fetch = answer.output().expect("results were read");

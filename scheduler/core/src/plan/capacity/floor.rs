@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::size::RATE;
 use super::{Ahead, Capped};
+use crate::plan::fleet::{Fleet, Foreseen, Unit};
 use crate::plan::market::Speed;
-use crate::plan::observe::fleet::{Fleet, Foreseen, Unit};
 use crate::policy::Foresight;
 use crate::types::{InstanceId, Market, MicroUsd, Pool, Time};
 

@@ -8,7 +8,7 @@ use super::floor::{self, Floor, Held};
 use super::replace::without;
 use super::{Capped, Gap, Grounds, LetGo, offers, size};
 use crate::limits::DRAINS_PER_PLAN_MAX;
-use crate::plan::observe::fleet::{Fleet, Unit};
+use crate::plan::fleet::{Fleet, Unit};
 use crate::policy::WHOLE;
 use crate::policy::bill::cost;
 use crate::state::fleet::machines::EndWhy;

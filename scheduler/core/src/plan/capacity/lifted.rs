@@ -3,7 +3,7 @@
 
 use super::pick::{Obstacle, obstacle, pick};
 use super::{Buy, Capped, size};
-use crate::plan::observe::fleet::{Fleet, Unit};
+use crate::plan::fleet::{Fleet, Unit};
 use crate::types::Time;
 
 /// Photos that will be late because of caps, and what the policy would buy without them.

@@ -11,7 +11,7 @@ use super::size::{self, but_the_last};
 use super::spread::{Asked, Near, Want, spread};
 use super::{Buy, Capped, Gap, NotChosen, Sizing, worth};
 use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX, MACHINES_PER_LAUNCH_MAX};
-use crate::plan::observe::fleet::{Fleet, Place, Unit};
+use crate::plan::fleet::{Fleet, Place, Unit};
 use crate::policy::bill::cost;
 use crate::policy::schedule::QUARTER;
 use crate::policy::{BuyingPolicy, Escape};

@@ -3,7 +3,7 @@
 
 use super::Flip;
 use crate::plan::PRICES_KNOWN;
-use crate::plan::observe::fleet::Fleet;
+use crate::plan::fleet::Fleet;
 use crate::policy::{Threshold, WHOLE};
 use crate::types::{Market, MicroUsd, Pool, Time};
 

@@ -3,7 +3,7 @@
 //! that time has passed and a later one is known. The last report says that the shortage is over.
 
 use super::{Capped, Gap, Lacking, Short, pick, size};
-use crate::plan::observe::fleet::{Fleet, Unit};
+use crate::plan::fleet::{Fleet, Unit};
 use crate::types::Time;
 
 /// The next report about a shortage of machines: `None` if there is nothing new to say, `Some(None)` if the shortage is

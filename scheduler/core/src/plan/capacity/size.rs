@@ -4,7 +4,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::plan::observe::fleet::{Fleet, Need, Place, Unit};
+use crate::plan::fleet::{Fleet, Need, Place, Unit};
 use crate::types::{EnvId, Market, Pool, SECOND, SpecId, Time};
 
 use super::worth::{self, Queue, Worthwhile};

@@ -10,7 +10,7 @@ use super::offers::rows;
 use super::size::{gaps as gaps_of, late};
 use super::{Ahead, Gap, Grounds, LetGo, Rest, Sizing, Start, Types, keep};
 use crate::limits::DRAINS_PER_PLAN_MAX;
-use crate::plan::observe::fleet::{Fleet, Place, Resting, Unit};
+use crate::plan::fleet::{Fleet, Place, Resting, Unit};
 use crate::state::fleet::machines::EndWhy;
 use crate::types::{Market, MicroUsd, SpecId, Time};
 

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
+use crate::plan::fleet::{Need, Place, Unit};
 use crate::plan::market::{MarketView as Prices, Quote, Speed};
-use crate::plan::observe::fleet::{Need, Place, Unit};
 use crate::policy::{BuyingPolicy, Caps, Threshold, WHOLE};
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::{Brake, Control, Freeze};
+use crate::state::fleet::machines::EndWhy;
 use crate::state::fleet::pools::PoolRecord;
 use crate::state::fleet::ready::Ready;
-use crate::types::{EnvId, Market, Resources, SECOND, WorkerId};
+use crate::types::{EnvId, InstanceId, Market, MicroUsd, Resources, SECOND, SpecId, WorkerId};
 
 mod bounds;
 mod burst;

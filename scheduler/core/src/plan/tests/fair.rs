@@ -66,17 +66,13 @@ impl Shop {
     /// Submits a photo to the environment `of`. Its waiting time is recorded for the environment `env`.
     fn submit(&mut self, env: u64, of: u64, tick: u64) {
         let open = Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
-            priority: 0,
-            deadline: Deadline::None,
             spec: Spec {
                 recogniser: "noop".into(),
                 ..Spec::default()
             },
             photos: ["file:///p"].into_iter().collect(),
             close: true,
+            ..Open::default()
         };
         let reply = self
             .log

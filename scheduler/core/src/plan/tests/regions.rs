@@ -39,14 +39,11 @@ pub(super) fn submit(log: &mut Log, env: usize, region: &str, photos: u64) {
     log.apply_as(
         env,
         Command::Open(Box::new(Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
             priority: 50,
-            deadline: Deadline::None,
             spec,
             photos: (0..photos).map(|n| format!("file:///{n}")).collect(),
             close: true,
+            ..Open::default()
         })),
     );
 }

@@ -78,7 +78,7 @@ pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCa
 }
 
 pub(super) fn check_rooms(seen: &Observation, plan: &Plan) -> Result<(), TestCaseError> {
-    let left_over = |(n, demand): (usize, &crate::plan::observe::Demand)| {
+    let left_over = |(n, demand): (usize, &crate::plan::observation::Demand)| {
         let given: u64 = plan
             .assign
             .iter()
@@ -196,7 +196,7 @@ pub(super) fn check_seen(state: &State, seen: &Observation) -> Result<(), TestCa
         prop_assert!(shown <= free.sum(), "{shown} of {spec}");
     }
     prop_assert!(seen.demand.iter().all(|demand| demand.count > 0));
-    let has_room = |view: &crate::plan::observe::WorkerView| {
+    let has_room = |view: &crate::plan::observation::WorkerView| {
         let most = view.can.values().max().copied().unwrap_or(0);
         view.held < view.most.min(most)
     };

@@ -7,17 +7,14 @@ use crate::types::MILLISECOND;
 
 fn open(log: &mut Log, recogniser: &str, photos: usize, priority: u8) -> JobId {
     let open = Open {
-        key: Vec::new(),
-        name: String::new(),
-        labels: Vec::new(),
         priority,
-        deadline: Deadline::None,
         spec: Spec {
             recogniser: recogniser.into(),
             ..Spec::default()
         },
         photos: vec!["file:///p"; photos].into_iter().collect(),
         close: true,
+        ..Open::default()
     };
     match log.apply(Command::Open(Box::new(open))) {
         Reply::Opened { job, .. } => job,

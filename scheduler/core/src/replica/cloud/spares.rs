@@ -3,22 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{Calls, Starts};
 use crate::cloud::{CloudCall, CloudOutcome};
 use crate::command::Command;
+use crate::leader::calls::{Calls, Starts, wants};
 use crate::limits::{START_VALID, TERMINATE_AGAIN};
 use crate::replica::Replica;
 use crate::replica::io::Output;
 use crate::state::State;
-use crate::state::fleet::machines::{Machine, Spare};
+use crate::state::fleet::machines::Spare;
 use crate::state::fleet::sightings::Sighting;
 use crate::types::{InstanceId, Time};
-
-/// Whether a spare machine is to be stopped or started; `None` if neither.
-pub(super) fn wants(machine: &Machine) -> Option<Spare> {
-    let waits = |spare: &Spare| !matches!(spare, Spare::Stopped(..));
-    machine.spare.filter(waits).filter(|_| machine.ending.is_none())
-}
 
 /// Adds to the output the calls that stop and start spare machines, if they are due. Starts have a rate limit, like
 /// launches. No call is made for a start that was decided too long ago.
@@ -47,10 +41,10 @@ pub(super) fn order(state: &State, calls: &mut Calls, elapsed: u64, now: Time, o
         }
         calls.spares.entry(id.clone()).or_default().under_way = true;
         let machine = id.clone();
-        calls.order(CloudCall::Start { region, machine }, now, out);
+        calls.order(CloudCall::Start { region, machine }, now, &mut out.calls);
     }
     for (region, machines) in stopping {
-        calls.order(CloudCall::Stop { region, machines }, now, out);
+        calls.order(CloudCall::Stop { region, machines }, now, &mut out.calls);
     }
 }
 

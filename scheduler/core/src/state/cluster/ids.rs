@@ -58,7 +58,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Command, Deadline, Entry, Open, Spec};
+    use crate::command::{Command, Entry, Open, Spec};
     use crate::records::photos::Photos;
     use crate::reply::Reply;
     use crate::types::{Caller, JobId, SECOND, TraceId};
@@ -66,14 +66,10 @@ mod tests {
     /// Opens a job with an entry that is stamped `at`. Afterwards loads the state from its records, as after a restart.
     fn open(state: &mut State, at: Time) -> JobId {
         let open = Open {
-            key: Vec::new(),
-            name: String::new(),
-            labels: Vec::new(),
-            priority: 0,
-            deadline: Deadline::None,
             spec: Spec::default(),
             photos: Photos::pack(["file:///a.jpg"].into_iter()),
             close: true,
+            ..Open::default()
         };
         let Ok(Reply::Opened { job, .. }) = apply(state, at, Command::Open(Box::new(open))) else {
             panic!("it is opened")

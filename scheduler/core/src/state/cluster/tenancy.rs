@@ -2,7 +2,6 @@
 //! bought for them may cost in a day.
 
 use crate::command::Join;
-use crate::plan::observe::could_run;
 use crate::policy::bill::cost;
 use crate::policy::environment::EnvRule;
 use crate::state::State;
@@ -27,7 +26,7 @@ impl State {
             return false;
         };
         let record = self.specs.get(spec);
-        record.is_some_and(|record| could_run(worker, record)) && self.allows(home, &worker.pool.region)
+        record.is_some_and(|record| worker.could_run(record)) && self.allows(home, &worker.pool.region)
     }
 
     /// True if the worker's machine was bought for another environment than the spec's. A tenant must not learn about

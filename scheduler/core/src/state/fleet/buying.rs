@@ -5,12 +5,12 @@
 use super::control::Brake;
 use super::launches::{Lack, Launch, Outcome, Wanted};
 use super::machines::{EndWhy, Machine};
+use crate::command::{Ahead, Buy, Flip, LetGo, Scale, Sizing};
 use crate::event::Fact;
 use crate::limits::{
     CHOICES_PER_LAUNCH_MAX, DRAINS_PER_PLAN_MAX, LAUNCH_VALID, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX,
     MACHINES_PER_LAUNCH_MAX,
 };
-use crate::plan::capacity::{Ahead, Buy, Flip, LetGo, Scale, Sizing};
 use crate::policy::bill::{HOUR, cost};
 use crate::policy::{Mode, WHOLE};
 use crate::reply::{Rejected, Reply};

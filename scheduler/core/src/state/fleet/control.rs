@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::capacity::Short;
+use crate::command::Short;
 use crate::policy::{BuyingPolicy, Mode};
 use crate::records::table::Table;
 use crate::types::{Index, MicroUsd, Time};

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::Sizing;
 use crate::limits::MACHINES_GONE_KEPT;
-use crate::plan::capacity::Sizing;
 use crate::policy::bill::Terms;
 use crate::records::table::Table;
 use crate::types::{LaunchId, Market, MicroUsd, Pool, Time};

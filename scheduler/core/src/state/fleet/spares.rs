@@ -3,8 +3,8 @@
 
 use super::machines::{EndWhy, Machine, Spare};
 use super::sightings::by_cloud;
+use crate::command::{Rest, Start};
 use crate::event::Fact;
-use crate::plan::capacity::{Rest, Start};
 use crate::state::fleet::launches::Lack;
 use crate::state::work::workers::Standing;
 use crate::state::{Context, State};

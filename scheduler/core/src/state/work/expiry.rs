@@ -173,10 +173,10 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Deadline, ENTRY_VERSION, Entry, Join, Open, Report, Spec};
+    use crate::command::{Assign, Because, Plan};
+    use crate::command::{ENTRY_VERSION, Entry, Join, Open, Report, Spec};
     use crate::event::Cause;
     use crate::limits::{APPEND_PHOTOS_MAX, EXPIRE_ROWS_MAX, RETENTION};
-    use crate::plan::{Assign, Because, Plan};
     use crate::records::rows::{Packing, Row};
     use crate::types::*;
 
@@ -211,16 +211,12 @@ mod tests {
         };
         let open = Open {
             key: b"key".to_vec(),
-            name: String::new(),
-            labels: Vec::new(),
-            priority: 0,
-            deadline: Deadline::None,
             spec: Spec {
                 recogniser: "noop".into(),
                 ..Spec::default()
             },
             photos: Default::default(),
-            close: false,
+            ..Open::default()
         };
         let Ok(Reply::Opened { job, .. }) = log.apply(Command::Open(Box::new(open))).0 else {
             panic!("it is taken")

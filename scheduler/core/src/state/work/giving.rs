@@ -2,9 +2,8 @@
 //! checked against the current state. One that is no longer valid is dropped, and an event reports that.
 
 use super::runs::{Run, RunKey};
+use crate::command::{Assign, Plan};
 use crate::event::Fact;
-use crate::plan::observe::has_recogniser;
-use crate::plan::{Assign, Plan};
 use crate::reply::{Rejected, Reply};
 use crate::state::work::workers::Standing;
 use crate::state::{Context, State};
@@ -68,7 +67,7 @@ impl State {
             return Err("the worker takes no work");
         }
         let spec = self.specs.get(job.spec).ok_or("no such spec")?;
-        if !has_recogniser(&worker.join.recognisers, &spec.recogniser) {
+        if !worker.join.has_recogniser(spec) {
             return Err("the worker has no such recogniser");
         }
         if !self.allows(env, &worker.join.pool.region) {

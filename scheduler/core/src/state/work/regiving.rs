@@ -5,10 +5,9 @@ use bytes::Bytes;
 
 use super::retries::Retry;
 use super::runs::{Run, RunKey};
+use crate::command::Regive;
 use crate::event::{Cause, Fact};
 use crate::limits::REGIVES_MAX;
-use crate::plan::Regive;
-use crate::plan::observe::has_recogniser;
 use crate::records::kept::AttemptRecord;
 use crate::records::key::attempt_key;
 use crate::records::table::encode;
@@ -55,7 +54,7 @@ impl State {
             return Err("the worker takes no work");
         }
         let spec = self.specs.get(run.spec).ok_or("no such spec")?;
-        if !has_recogniser(&worker.join.recognisers, &spec.recogniser) {
+        if !worker.join.has_recogniser(spec) {
             return Err("the worker has no such recogniser");
         }
         if !self.allows(env, &worker.join.pool.region) {

@@ -393,7 +393,6 @@ fn photos_digest(photos: &Photos) -> u128 {
 /// included only if the request also closes the job, because then it contains all of the job's photos.
 fn open_digest(open: &Open) -> u128 {
     let Open {
-        key: _,
         name,
         labels,
         priority,
@@ -401,8 +400,11 @@ fn open_digest(open: &Open) -> u128 {
         spec,
         photos,
         close,
+        ..
     } = open;
-    let head = encode(&(name, labels, priority, deadline, spec, close));
+    let mut head = encode(&(name, labels, priority, deadline, spec, close));
+    // Fields that later versions added count too, and leave the digest as it was while they are not set.
+    head.extend(crate::records::added::trailer(open));
     let body = if *close { photos.packed() } else { &[] };
     hash(&[&head, body])
 }

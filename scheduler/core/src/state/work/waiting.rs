@@ -1,7 +1,6 @@
 //! Explains why a job waits. See [`State::waiting_for`].
 
 use super::jobs::Job;
-use crate::plan::observe::has_recogniser;
 use crate::state::State;
 
 impl State {
@@ -23,9 +22,7 @@ impl State {
         if workers.peek().is_none() {
             return "there is no worker";
         }
-        let mut with = workers
-            .filter(|join| has_recogniser(&join.recognisers, &spec.recogniser))
-            .peekable();
+        let mut with = workers.filter(|join| join.has_recogniser(spec)).peekable();
         if with.peek().is_none() {
             return "no worker has its recogniser";
         }

@@ -2,7 +2,7 @@
 //! case), and in other pools if the best one has no machines.
 
 use super::*;
-use crate::plan::observe::fleet::Place;
+use crate::plan::fleet::Place;
 use crate::policy::{Commitment, Escape};
 use crate::types::EnvId;
 

@@ -1,7 +1,7 @@
 //! Spare machines for bursts, replacements for expensive machines, and capacity reservations.
 
 use super::*;
-use crate::plan::observe::fleet::{Foreseen, Resting};
+use crate::plan::fleet::{Foreseen, Resting};
 use crate::policy::{Commitment, Foresight, Spares};
 
 const HOUR: u64 = 60 * MINUTE;

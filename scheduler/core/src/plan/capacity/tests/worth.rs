@@ -1,7 +1,7 @@
 //! Tests of buying extra machines to finish photos sooner than their deadlines require.
 
 use super::*;
-use crate::plan::observe::fleet::Foreseen;
+use crate::plan::fleet::Foreseen;
 
 /// A fleet without machines whose policy pays for finishing photos sooner. `minute` sets [`BuyingPolicy::minute`].
 fn valued(due: &[(Option<Time>, u64)], minute: Option<u64>) -> Fleet {

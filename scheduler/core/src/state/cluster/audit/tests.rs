@@ -1,7 +1,7 @@
 use super::*;
 use bytes::Bytes;
 
-use crate::command::{Allot, AuditedCall, Deadline, Finish, Join, Open, Part, Spec};
+use crate::command::{Allot, AuditedCall, Finish, Join, Open, Part, Spec};
 use crate::policy::BuyingPolicy;
 use crate::records::photos::Photos;
 use crate::records::table::decode;
@@ -270,14 +270,10 @@ fn each_command_has_its_words() {
 #[test]
 fn jobs_machines_users_and_documents_have_their_words() {
     let open = Open {
-        key: Vec::new(),
         name: "monday".into(),
-        labels: Vec::new(),
-        priority: 0,
-        deadline: Deadline::None,
         spec: Spec::default(),
-        photos: Photos::default(),
         close: true,
+        ..Open::default()
     };
     let open = Command::Open(Box::new(open));
     let opened = |repeated| Reply::Opened {

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::command::{Command, Deadline, Entry, Finish, Open, Spec};
+use crate::command::{Command, Entry, Finish, Open, Spec};
 use crate::state::work::visits::{CATALOGUE, REPORT, VISIT_LABEL};
 use crate::types::{Caller, JobId, SECOND, TraceId};
 use crate::version::DOCUMENTS;
@@ -83,14 +83,10 @@ impl Log {
 
     fn open(&mut self, visit: &str) -> JobId {
         let open = Open {
-            key: Vec::new(),
-            name: String::new(),
             labels: vec![(VISIT_LABEL.into(), visit.into())],
-            priority: 0,
-            deadline: Deadline::None,
             spec: Spec::default(),
             photos: Default::default(),
-            close: false,
+            ..Open::default()
         };
         match self.apply(Command::Open(Box::new(open))) {
             Ok(Reply::Opened { job, .. }) => job,

@@ -1,122 +1,22 @@
-//! What the policy may see of jobs, workers and machines: an [`Observation`]. The size of an observation grows with the
-//! numbers of workers and distinct specs, not with the number of tasks. Start with [`observe`].
+//! Builds an [`Observation`] for the planner from the state and from what workers told this leader. Start with
+//! [`observe`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::command::Spec;
 use crate::leader::brake::{FailedPhotos, Trouble};
 use crate::leader::pace::{Pace, credit};
 use crate::plan::PlacementLimits;
+use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::state::State;
 use crate::state::work::jobs::{Job, QueueKey};
+use crate::state::work::worker_load::in_use;
 use crate::state::work::workers::{Standing, Worker};
-use crate::types::{EnvId, Index, JobId, Recogniser, Resources, SpecId, Time, WorkerId};
+use crate::types::{EnvId, JobId, SpecId, Time, WorkerId};
 
 pub mod fleet;
 pub mod tails;
 
-use fleet::Fleet;
-use tails::{Cursors, Loaded, Tail};
-
-/// What the policy sees of the state at one applied index.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observation {
-    /// The applied index of the state.
-    pub at: Index,
-    /// The time of the observation, by the cluster's clock.
-    pub now: Time,
-    /// What one photo of each spec needs.
-    pub specs: BTreeMap<SpecId, Resources>,
-    /// Tasks that may be assigned. The tasks of each environment are in the order of its queue.
-    pub demand: Vec<Demand>,
-    /// For each environment with tasks in `demand`: how many tasks workers hold for it and may hold.
-    pub shares: BTreeMap<EnvId, Share>,
-    /// Workers that have room for at least one task: a waiting task, or one that could be moved from another worker.
-    pub workers: Vec<WorkerView>,
-    /// True if there are more tasks to assign than `demand` shows.
-    pub more: bool,
-    /// True if `demand` was cut short by its size limit while workers still had room for a spec. The omitted tasks
-    /// might fit on workers that cannot take any task in `demand`.
-    pub hides_some: bool,
-    /// Tails that might move to another worker: the tasks at the end of a run that its worker has not started.
-    pub tails: Vec<Tail>,
-    /// True if `tails` leaves out some tasks that could be moved to another worker.
-    pub more_tails: bool,
-    /// What the buying policy sees of the machines and their costs. `None` unless a decision about machines is due.
-    pub fleet: Option<Box<Fleet>>,
-    /// Like `fleet`, but for the buying policy that is on trial.
-    pub trial: Option<Box<Fleet>>,
-}
-
-/// Consecutive tasks of one job that may be assigned.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Demand {
-    /// The environment of the tasks.
-    pub env: EnvId,
-    /// The job of the tasks.
-    pub job: JobId,
-    /// The spec that runs the tasks.
-    pub spec: SpecId,
-    /// Index of the first task.
-    pub first: u64,
-    /// Number of tasks.
-    pub count: u64,
-    /// Workers that must not get the tasks: the tasks, or others of their spec, failed there, and another worker can
-    /// run them.
-    pub not_on: Vec<WorkerId>,
-}
-
-/// What an environment holds of the workers' capacity, and how much it may hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share {
-    /// The environment's fair-share weight.
-    pub weight: u32,
-    /// Number of the environment's tasks that workers hold.
-    pub held: u64,
-    /// Maximum number of the environment's tasks that workers may hold.
-    pub most: u64,
-}
-
-/// A worker as the policy sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WorkerView {
-    /// The worker's id. Each session has its own.
-    pub id: WorkerId,
-    /// Number of photos that the worker processes at the same time.
-    pub slots: u32,
-    /// The resources of the worker's machine.
-    pub resources: Resources,
-    /// Number of tasks that the worker holds.
-    pub held: u32,
-    /// The resources that the worker's tasks need together.
-    pub in_use: Resources,
-    /// True if a photo failed on the worker and none of the same spec has succeeded there since: other workers are
-    /// preferred.
-    pub failing: bool,
-    /// True if the worker's machine has a raised risk of being taken back: other workers are preferred.
-    pub at_risk: bool,
-    /// Index of the last log entry that assigned work to the worker.
-    pub last_given: Index,
-    /// For each spec, how many of its photos the worker may hold. Lists only specs that the plan may assign, that the
-    /// worker can run, and for which the worker is not paused.
-    pub can: BTreeMap<SpecId, u32>,
-    /// Maximum number of photos that the worker may hold in total. It is the lowest [`credit`] among these specs: those
-    /// of the worker's photos, and those of each environment's next job that the worker can run. Slow photos have a
-    /// lower credit than quick ones. With a separate limit for each spec, a worker that is refilled with quick photos
-    /// would never have room for slow ones.
-    pub most: u32,
-    /// Specs on probation: the worker was paused for them because their photos failed here and succeeded elsewhere. It
-    /// gets a single photo of each as a test. `true`: it may get that photo now.
-    pub probation: BTreeMap<SpecId, bool>,
-    /// µs from sending a result until the worker has fetched the photo that it gets next ([`Pace::turn`]); 0 if
-    /// unknown.
-    pub turn: u64,
-    /// The least time in µs that one photo takes in its slot, for each spec in `can` with a known time
-    /// ([`Pace::at_least`]).
-    pub service: BTreeMap<SpecId, u64>,
-    /// The specs in `can` whose photos are in another region than the worker.
-    pub away: BTreeSet<SpecId>,
-}
+use tails::{Cursors, Loaded};
 
 /// What the leader knows of a worker that may take work.
 #[derive(Clone, Copy, Debug, Default)]
@@ -175,19 +75,6 @@ impl Elsewhere<'_> {
             () => Vec::new(),
         }
     }
-}
-
-/// True if a worker has the recogniser that a spec wants.
-pub fn has_recogniser(recognisers: &[Recogniser], wanted: &str) -> bool {
-    let (name, digest) = wanted.split_once('@').unwrap_or((wanted, ""));
-    recognisers
-        .iter()
-        .any(|one| one.name == name && (digest.is_empty() || hex::encode(&one.digest).starts_with(digest)))
-}
-
-/// True if the worker that this join describes has the recogniser and the resources for a photo of the spec.
-pub fn could_run(worker: &crate::command::Join, spec: &Spec) -> bool {
-    has_recogniser(&worker.recognisers, &spec.recogniser) && worker.resources.holds(&spec.resources) > 0
 }
 
 /// What an observation is for.
@@ -387,19 +274,6 @@ fn view(
         away: can.keys().copied().filter(is_away).collect(),
         can,
     }
-}
-
-/// The resources that a worker's tasks need together.
-pub(crate) fn in_use(state: &State, worker: WorkerId) -> Resources {
-    let mut sum = Resources::default();
-    for (key, run) in state.runs.of_worker(worker) {
-        let Some(spec) = state.specs.get(run.spec) else {
-            continue;
-        };
-        let count = u32::try_from(key.last - run.first + 1).unwrap_or(u32::MAX);
-        sum = sum.plus(&spec.resources.times(count));
-    }
-    sum
 }
 
 fn demand(

@@ -1,212 +1,20 @@
-//! What the policy may see of machines, money and the market. The size of this view grows with the number of machines,
-//! pools and distinct specs. Start with [`Fleet`].
+//! Builds the planner's view of machines, money and the market. Start with [`fleet`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use crate::leader::lately::Done;
 use crate::leader::pace::Pace;
 use crate::limits::{BILLED_MIN, PROFILE_MARGIN, UNFIT_FOR};
+use crate::plan::fleet::*;
 use crate::plan::market::MarketView;
-use crate::plan::observe::could_run;
 use crate::policy::schedule::quarter_of;
 use crate::policy::{BuyingPolicy, Foresight, Mode};
 use crate::state::State;
-use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::Control;
 use crate::state::fleet::machines::{EndWhy, Machine, Spare};
 use crate::state::fleet::pools::PoolRecord;
 use crate::state::work::workers::Standing;
-use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SpecId, Time, WorkerId};
-
-/// What the buying policy sees of machines, money and work at one moment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fleet {
-    /// The buying policy in force, and what stops launches: an operator's freeze or a brake.
-    pub control: Control,
-    /// Prices and speeds on the market. Serde skips this field, because a flight (a recording of the policy's
-    /// decisions) stores it separately, and only when it has changed.
-    #[serde(skip)]
-    pub market: Arc<MarketView>,
-    /// Photos that have not ended, by spec, without specs that the current machine image cannot run.
-    pub needs: Vec<Need>,
-    /// Present and coming machines, also those that will leave soon ([`Unit::leaves`]).
-    pub units: Vec<Unit>,
-    /// Spare machines that are stopped or about to stop.
-    pub resting: Vec<Resting>,
-    /// What the cluster has learnt of each pool, such as refused launches, interruptions and times to readiness.
-    pub pools: BTreeMap<Pool, PoolRecord>,
-    /// Machines and money that count against the caps.
-    pub committed: Committed,
-    /// Millionths of USD spent in the current hour and the current day.
-    pub spent: (u64, u64),
-    /// When the last launch of machines was committed.
-    pub last_launch: Option<Time>,
-    /// When photos were last submitted.
-    pub last_work: Option<Time>,
-    /// Photos that ended in each of the last whole minutes, newest first, as far as this leader has seen them.
-    pub done: Vec<Done>,
-    /// The throughput that each recogniser will need now or soon, forecast from past weeks. If photos keep arriving,
-    /// further entries hold their present arrival rate. These are marked with [`Foreseen::NOW`].
-    pub foreseen: Vec<Foreseen>,
-    /// For environments with work and a daily limit on money: millionths of USD left for further machines today.
-    pub left: BTreeMap<EnvId, u64>,
-    /// Reasons to buy more or sooner than deadlines require. Serde skips this field, because a flight (a recording of
-    /// the policy's decisions) stores it separately.
-    #[serde(skip)]
-    pub haste: Haste,
-}
-
-/// Reasons to buy more or sooner than deadlines require. A "value of time" is what it is worth to finish a thousand
-/// photos one minute sooner, in millionths of USD.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Haste {
-    /// What finishing a thousand photos one minute sooner is worth, for each environment that has work and sets this
-    /// value itself.
-    pub minutes: BTreeMap<EnvId, MicroUsd>,
-    /// The value of time of each spec whose jobs set one.
-    pub asked: BTreeMap<SpecId, MicroUsd>,
-    /// For each spec whose burst is still arriving: how many more photos are likely to come within seconds.
-    pub soon: BTreeMap<SpecId, u64>,
-    /// True if the last purchase got too few machines from a pool, which is closed now.
-    pub fell_short: bool,
-}
-
-impl Fleet {
-    /// True if the last reliable spot prices are older than the policy's `stale_after`. The policy then buys no spot
-    /// machines and changes no pool's mark as too expensive.
-    pub fn prices_are_old(&self, now: Time) -> bool {
-        now.0.saturating_sub(self.market.heard.0) > self.control.scaling.stale_after
-    }
-}
-
-/// Forecast for a quarter hour that has begun, or that begins before a machine bought now would be ready.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Foreseen {
-    /// The recogniser that the forecast is for.
-    pub recogniser: String,
-    /// The quarter hour of the week in the policy's time zone; 0: Monday, 00:00.
-    pub quarter: u16,
-    /// The 90th percentile of the rates at which photos had to be processed in past weeks, in photos per 10^12 µs.
-    pub rate: u64,
-}
-
-impl Foreseen {
-    /// Special value of `quarter`: `rate` is then the arrival rate of the last minutes, not a forecast from past weeks.
-    pub const NOW: u16 = u16::MAX;
-}
-
-/// Photos of one spec that have not ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Need {
-    /// The spec of the photos.
-    pub spec: SpecId,
-    /// The environment of the photos.
-    pub env: EnvId,
-    /// Where the photos are, and where they may be processed.
-    pub place: Place,
-    /// The photos' recogniser, without its digest.
-    pub recogniser: String,
-    /// The resources that one photo needs.
-    pub resources: Resources,
-    /// Number of photos by the deadline of their job ([`Job::deadline`](crate::state::Job::deadline)), earliest first;
-    /// photos without a deadline come last.
-    pub due: Vec<(Option<Time>, u64)>,
-}
-
-impl Need {
-    /// Number of all photos in `due`.
-    pub fn photos(&self) -> u64 {
-        self.due.iter().map(|(_, photos)| photos).sum()
-    }
-}
-
-/// Where photos are, and where they may be processed.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
-    /// The region of the photos' bucket; empty if unknown.
-    pub home: String,
-    /// The regions that the photos' environment allows; empty: all.
-    pub regions: Vec<String>,
-}
-
-impl Place {
-    /// True if the photos may be processed in this region.
-    pub fn allows(&self, region: &str) -> bool {
-        self.regions.is_empty() || self.regions.iter().any(|one| one == region)
-    }
-}
-
-/// A machine that is stopped, or about to stop, and kept for a burst.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Resting {
-    /// The machine's id.
-    pub machine: InstanceId,
-    /// The machine's capacity pool.
-    pub pool: Pool,
-    /// True if the machine has stopped, so that it may be started.
-    pub stopped: bool,
-    /// When the machine was told to stop, if it has not stopped yet.
-    pub stopping: Option<Time>,
-    /// The machine's price while it runs, in millionths of USD an hour.
-    pub price: MicroUsd,
-}
-
-/// Something that processes photos: a worker with its machine, or a machine whose agent has not joined yet or is gone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unit {
-    /// The machine's id, if the cluster bought the machine.
-    pub machine: Option<InstanceId>,
-    /// The machine's capacity pool; the empty pool if it is not an EC2 machine.
-    pub pool: Pool,
-    /// The worker's id; `None` if no agent is there.
-    pub worker: Option<WorkerId>,
-    /// When the machine can take work.
-    pub ready: Time,
-    /// The machine's speed for each spec in `needs` that it can run. The value is the average time between two finished
-    /// photos while all slots work, in µs.
-    pub speeds: BTreeMap<SpecId, u64>,
-    /// Number of photos that the machine processes at the same time.
-    pub slots: u32,
-    /// Number of photos that the worker holds.
-    pub held: u64,
-    /// Since when the worker has been idle; `None` if it holds photos or has not joined.
-    pub idle: Option<Time>,
-    /// True if the policy must not count on the machine: it will end or be taken back, its worker drains, or its agent
-    /// is gone.
-    pub leaves: bool,
-    /// Why the policy should terminate the machine at once; set only if the machine will do no more work.
-    pub over: Option<EndWhy>,
-    /// End of the minimum time for which the machine is billed.
-    pub paid_for_until: Time,
-    /// When the machine's agent joined; `None` if no agent is there.
-    pub since: Option<Time>,
-    /// The machine's price, in millionths of USD an hour; 0 if the cluster did not buy the machine.
-    pub price: MicroUsd,
-}
-
-impl Unit {
-    /// A machine of this pool that will be ready at `ready`, with speeds from the market's data.
-    pub fn coming(market: &MarketView, needs: &[Need], pool: &Pool, ready: Time, price: MicroUsd) -> Unit {
-        Unit {
-            machine: None,
-            speeds: by_market(market, needs, pool),
-            slots: slots(market, pool),
-            pool: pool.clone(),
-            worker: None,
-            ready,
-            held: 0,
-            idle: None,
-            leaves: false,
-            over: None,
-            paid_for_until: ready,
-            since: None,
-            price,
-        }
-    }
-}
+use crate::types::{EnvId, InstanceId, MicroUsd, Pool, SpecId, Time, WorkerId};
 
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
 const UNMEASURED: u64 = crate::types::SECOND;
@@ -344,7 +152,7 @@ fn unfit(state: &State) -> BTreeSet<SpecId> {
         let launch = state.launches.get(machine.launch)?;
         let worker = state.workers.get(machine.joined?.0)?;
         let spec = state.specs.get(launch.because.spec)?;
-        let unfit = launch.wanted.template == template && !could_run(&worker.join, spec);
+        let unfit = launch.wanted.template == template && !worker.join.could_run(spec);
         unfit.then_some(launch.because.spec)
     };
     machines.filter_map(of).collect()
@@ -372,23 +180,6 @@ fn needs(state: &State) -> Vec<Need> {
         });
     }
     needs
-}
-
-/// For each spec that a machine of this pool can run: in how many µs the whole machine does one photo on average, by
-/// the market's data.
-fn by_market(market: &MarketView, needs: &[Need], pool: &Pool) -> BTreeMap<SpecId, u64> {
-    let speed = |need: &Need| Some(market.speeds.get(&need.recogniser)?.get(pool)?.us_per_photo);
-    needs
-        .iter()
-        .filter(|need| need.place.allows(&pool.region))
-        .filter_map(|need| Some((need.spec, speed(need)?)))
-        .collect()
-}
-
-/// Slots of a machine of this pool. The market's data has a number for each recogniser, of which the largest counts.
-fn slots(market: &MarketView, pool: &Pool) -> u32 {
-    let of = market.speeds.values().filter_map(|speeds| speeds.get(pool));
-    of.map(|speed| speed.slots).max().unwrap_or(1)
 }
 
 fn workers<'a>(

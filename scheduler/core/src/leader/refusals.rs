@@ -1,7 +1,7 @@
 //! Counts what this server refuses under overload, for people and metrics.
 
 use crate::limits::SHED_SHOWN;
-use crate::types::Mono;
+use crate::types::{AskId, Mono, TraceId};
 
 /// Why a request is refused under overload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Refusals {
 
 impl Refusals {
     /// Counts a refusal.
-    pub(super) fn note(&mut self, now: Mono, why: Shed) {
+    pub(crate) fn note(&mut self, now: Mono, why: Shed) {
         let (count, words) = match why {
             Shed::Deadline => (&mut self.deadline, "submits that cannot make their deadline"),
             Shed::Full => (&mut self.full, "photos beyond the cluster's limits"),
@@ -39,11 +39,17 @@ impl Refusals {
     }
 
     /// What was refused last, in words; empty if that was more than [`SHED_SHOWN`] µs ago.
-    pub(super) fn lately(&self, now: Mono) -> &'static str {
+    pub(crate) fn lately(&self, now: Mono) -> &'static str {
         let last = self.last;
         let lately = last.filter(|(at, _)| now.0.saturating_sub(at.0) <= SHED_SHOWN);
         lately.map_or("", |(_, words)| words)
     }
+}
+
+/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us`, by a hash of `ask` and `trace`.
+pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> u64 {
+    let seed = [&trace.0[..], &ask.0.to_be_bytes()].concat();
+    us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1)
 }
 
 #[cfg(test)]

@@ -3,43 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Known, Observation};
+use super::Known;
 use crate::leader::brake::FailedPhotos;
 use crate::leader::pace::Pace;
 use crate::limits::TAILS_PER_WORKER_MAX;
-use crate::replica::effects::in_order;
+use crate::plan::observation::{Observation, Tail};
 use crate::state::State;
 use crate::state::work::runs::{Run, RunKey};
-use crate::types::{EnvId, Given, JobId, SpecId, WorkerId};
-
-/// The last tasks of a run, none of them started according to their worker's last report.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tail {
-    /// The environment of the tasks.
-    pub env: EnvId,
-    /// The job of the tasks.
-    pub job: JobId,
-    /// The spec that runs the tasks.
-    pub spec: SpecId,
-    /// The worker that holds the tasks.
-    pub worker: WorkerId,
-    /// The fence of the tasks: the log index of the entry that assigned them.
-    pub given: Given,
-    /// Index of the first task.
-    pub first: u64,
-    /// Index of the last task.
-    pub last: u64,
-    /// Number of the worker's tasks that come before this tail.
-    pub before: u64,
-    /// µs until the tail's first task gets a slot.
-    pub wait: u64,
-    /// µs between the starts of two consecutive tasks.
-    pub step: u64,
-    /// µs that one task takes in its slot.
-    pub service: u64,
-    /// Number of slots of the worker.
-    pub slots: u32,
-}
+use crate::state::work::worker_load::in_order;
+use crate::types::{Given, JobId, WorkerId};
 
 /// How far a worker is in its runs, by its last report on its current stream. For each run: the first task that had not
 /// started then.

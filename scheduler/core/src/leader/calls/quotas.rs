@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::plan::observe::fleet::Fleet;
+use crate::plan::fleet::Fleet;
 use crate::policy::BuyingPolicy;
 use crate::state::fleet::buying::Started;
 use crate::state::fleet::launches::{Lack, Wanted};

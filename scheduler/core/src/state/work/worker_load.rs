@@ -1,0 +1,59 @@
+//! What one worker holds: in which order it does its runs, and which resources they need.
+
+use crate::limits::WEIGHT_MAX;
+use crate::state::State;
+use crate::state::work::runs::{Run, RunKey};
+use crate::types::{EnvId, Resources, WorkerId};
+
+/// Fixed-point scale: [`in_order`] counts one photo as this many units, so that dividing by an environment's weight
+/// never rounds a photo down to zero.
+const FINE: u64 = WEIGHT_MAX as u64;
+
+/// The runs that a worker holds, in the order in which it must do them. The runs of one environment follow that
+/// environment's queue, so a later but more urgent job goes first.
+///
+/// Environments share the worker by weighted fair queueing. Each run is sorted by when it would end if its environment
+/// had its own part of the worker, in proportion to its weight. So an environment with many prefetched photos does not
+/// delay another that has only a few. A run that was assigned `n` log entries later is placed as if it had `n` more
+/// photos before it. So new runs cannot delay an old one for ever.
+pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
+    let mut held = state.runs.of_worker(worker);
+    let place = |key: &RunKey, run: &Run| {
+        let job = state.jobs.get_in(key.env, key.job);
+        job.map(|job| state.jobs.place(key.env, key.job, job, run.first))
+    };
+    held.sort_by_key(|(key, run)| (key.env, place(key, run), run.first));
+    let weight = |env| u64::from(state.allotment(env).weight.max(1));
+    let lightest = held.iter().map(|(key, _)| weight(key.env)).min().unwrap_or(1);
+    let (mut env, mut done, mut ends) = (EnvId(0), 0, 0);
+    let mut timed: Vec<_> = held
+        .into_iter()
+        .map(|(key, run)| {
+            if env != key.env {
+                (env, done, ends) = (key.env, 0, 0);
+            }
+            done += key.last - run.first + 1;
+            let end = (run.given.0.saturating_mul(FINE))
+                .saturating_add(done.saturating_mul(FINE) * lightest / weight(env));
+            // A run's sort key must not be below that of the environment's previous run, so that the queue order is
+            // kept.
+            ends = end.max(ends);
+            (ends, key, run)
+        })
+        .collect();
+    timed.sort_by_key(|(ends, key, _)| (*ends, key.env));
+    timed.into_iter().map(|(_, key, run)| (key, run)).collect()
+}
+
+/// The resources that a worker's tasks need together.
+pub(crate) fn in_use(state: &State, worker: WorkerId) -> Resources {
+    let mut sum = Resources::default();
+    for (key, run) in state.runs.of_worker(worker) {
+        let Some(spec) = state.specs.get(run.spec) else {
+            continue;
+        };
+        let count = u32::try_from(key.last - run.first + 1).unwrap_or(u32::MAX);
+        sum = sum.plus(&spec.resources.times(count));
+    }
+    sum
+}
