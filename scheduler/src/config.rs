@@ -23,6 +23,7 @@ pub(crate) use check::loopback;
 pub use check::{LOG_KEEP_MIN, MEMBERS_MAX};
 pub use cloudwatch::CloudWatchConfig;
 pub use files::FilesConfig;
+pub(crate) use files::parse_bucket;
 use locate::Locate;
 pub use market::{CLOCK_RATE_MAX, ClockConfig, CloudConfig, Driver, MarketConfig};
 pub use queue::QueueConfig;
@@ -256,7 +257,7 @@ impl Config {
 
     /// The id of a cluster that begins with the configured members: the cluster's name, followed by a hash of the name
     /// and the member list. So all its servers compute the same id. Each data directory stores the id, and it stays the
-    /// same when members change. For a single-server cluster, [`Identity::found`](crate::store::Identity::found)
+    /// same when members change. For a single-server cluster, [`Identity::found`](crate::drivers::store::Identity::found)
     /// replaces the hash with a random number.
     pub fn cluster_id(&self) -> ClusterId {
         let mut members: Vec<(u64, &str)> = self.members.iter().map(|m| (m.id, m.peer.as_str())).collect();

@@ -1,36 +1,19 @@
-//! A Rebound server: the drivers around the pure core (`rebound-core`). One task owns the replica ([`node`]), one
-//! thread writes the disk ([`store`]), and peers, clients and agents connect over gRPC ([`peers`], [`api`]).
+//! A Rebound server. Its folders are its layers, and imports go only downwards:
 //!
-//! Start with [`server::main`], which runs a whole server.
+//! 1. [`server`] wires the parts together. Start with [`server::main`].
+//! 2. [`doors`] take calls from outside and pass them to the package `rebound-service`, which holds what each call does.
+//! 3. [`tasks`] run in the background, and feed or watch the node.
+//! 4. [`node`] is the task that owns the replica of the pure core (`rebound-core`).
+//! 5. [`drivers`] use disks, other servers and the cloud.
+//!
+//! All of them may use [`telemetry`] and [`config`].
 
-pub mod access;
-pub mod api;
-pub mod backup;
-pub mod cloud;
 pub mod config;
-pub mod entrance;
-pub mod figures;
-pub mod files;
-pub mod flight;
-pub mod galleries;
-pub mod gate;
-pub mod http;
-pub mod intake;
-mod join;
-mod listen;
-pub mod market;
+pub mod doors;
+pub mod drivers;
 pub mod node;
-mod notes;
-mod notices;
-pub mod offline;
-pub mod peers;
-pub mod relay;
-pub mod reports;
-pub mod restore;
-pub mod roster;
-pub mod secure;
 pub mod server;
-pub mod store;
+pub mod tasks;
 pub mod telemetry;
 
 pub use config::{Config, ConfigError};

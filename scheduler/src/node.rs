@@ -2,12 +2,12 @@
 //! in one call, and carry out the call's output in order (`dispatch.rs`).
 //!
 //! A call of the replica never blocks. Callers' questions, workers' reports and other servers' messages wait for the
-//! next call in bounded queues (`doors.rs`). While the store syncs, inputs accumulate; one call takes them together.
+//! next call in bounded queues (`inbox.rs`). While the store syncs, inputs accumulate; one call takes them together.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rebound_core::limits::{CLOCK_OFF_MAX, PERSISTS_IN_FLIGHT};
@@ -20,35 +20,34 @@ use rebound_core::types::*;
 use rebound_pricer::experience::Experience;
 use rebound_pricer::teller::RECOGNISERS_MAX;
 use rebound_proto::v1;
+use rebound_service::backend::{Backup, ReportWork, Users, wall_us};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 
-use crate::access::Known;
-use crate::cloud::Cloud;
 use crate::config::ClockConfig;
-use crate::flight::Recorder;
-use crate::peers::Peers;
-use crate::peers::service::Received;
-use crate::reports::Told;
-use crate::roster::Roster;
-use crate::store::thread::{Job, Lane, Queued};
-use crate::telemetry;
+use crate::drivers::cloud::Cloud;
+use crate::drivers::flight::Recorder;
+use crate::drivers::peers::Peers;
+use crate::drivers::peers::roster::Roster;
+use crate::drivers::store::thread::{Job, Lane, Queued};
+use crate::telemetry::{self, Sums};
 
-pub mod doors;
+pub mod inbox;
 pub mod link;
 
 mod dispatch;
 mod slow;
 
-pub use doors::{Answered, Control, Doors, Handle, Inbox, Seen, Standing, Sums, doors};
-use doors::{Answering, Ask, Waiter};
+use inbox::{Answering, Ask, Waiter};
+pub use inbox::{Control, Handle, Inbox, Received, Senders, leads, queues};
 use link::Link;
+pub use rebound_service::backend::NodeStatus;
 use slow::{Call, Slow};
 
 /// The node passes inputs to the replica in batches. Once a batch has this many inputs, further messages from servers
 /// and workers wait for the next batch, and so do requests. This keeps each step of the replica short.
 pub const INPUTS_MAX: usize = 1_024;
-/// While the node is busy, it publishes its [`Standing`] at most this often.
+/// While the node is busy, it publishes its [`NodeStatus`] at most this often.
 const STANDING_EVERY: Duration = Duration::from_millis(1);
 /// How long a stopping leader waits for another server to take over.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -95,13 +94,6 @@ impl Clock {
     }
 }
 
-/// The system's wall clock, in µs since 1970.
-pub(crate) fn wall_us() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_micros() as u64)
-}
-
 /// Owns the replica: gives it the queued inputs, and carries out its output.
 pub struct Node {
     replica: Replica,
@@ -110,17 +102,17 @@ pub struct Node {
     jobs: mpsc::Sender<Queued>,
     cloud: Arc<dyn Cloud>,
     /// Makes and sends shelf reports.
-    reports: mpsc::UnboundedSender<Told>,
+    reports: mpsc::UnboundedSender<ReportWork>,
     /// Writes what the policy sees and decides to the flight recording, if recording is on.
     recorder: Option<Recorder>,
     peers: Arc<Peers>,
-    known: Known,
+    users: Users,
     roster: Arc<Roster>,
     /// The log index of the latest membership change, and the cluster version, when the roster was last updated.
     roster_at: (Index, u16),
     inbox: Inbox,
     control: mpsc::UnboundedSender<Control>,
-    standing: watch::Sender<Standing>,
+    standing: watch::Sender<NodeStatus>,
     leader: watch::Sender<Option<ReplicaId>>,
     standing_at: Instant,
     figures_at: Instant,
@@ -137,7 +129,7 @@ pub struct Node {
     /// Handles that abort the tokio tasks that send snapshots to followers.
     sending: Vec<AbortHandle>,
     /// Where to send a backup, for each caller that waits for one.
-    backups: Vec<oneshot::Sender<doors::Backup>>,
+    backups: Vec<oneshot::Sender<Backup>>,
     /// Tells the market watcher which recognisers have work, and what the cluster has learned by running machines.
     experience: watch::Sender<Experience>,
     /// The specs that had work when `experience` was last updated.
@@ -157,11 +149,11 @@ pub struct Outside {
     /// Tells the market watcher which recognisers have work, and what the cluster has learned by running machines.
     pub experience: watch::Sender<Experience>,
     /// Makes and sends shelf reports.
-    pub reports: mpsc::UnboundedSender<Told>,
+    pub reports: mpsc::UnboundedSender<ReportWork>,
     /// Sends raft messages and snapshots to the other servers.
     pub peers: Arc<Peers>,
     /// The users and secrets that the server checks callers against. The node copies them here from the state.
-    pub known: Known,
+    pub users: Users,
     /// Writes what the policy sees and decides to the flight recording, if recording is on.
     pub recorder: Option<Recorder>,
 }
@@ -173,7 +165,7 @@ impl Node {
         policy: PlacementLimits,
         clock: Clock,
         outside: Outside,
-        doors: Doors,
+        senders: Senders,
         inbox: Inbox,
     ) -> Node {
         let Outside {
@@ -182,15 +174,15 @@ impl Node {
             experience,
             reports,
             peers,
-            known,
+            users,
             recorder,
         } = outside;
-        let Doors {
+        let Senders {
             control,
             standing,
             leader,
             ..
-        } = doors;
+        } = senders;
         Node {
             replica,
             policy,
@@ -201,7 +193,7 @@ impl Node {
             recorder,
             roster: peers.roster().clone(),
             peers,
-            known,
+            users,
             roster_at: (0, 0),
             inbox,
             control,
@@ -378,11 +370,11 @@ impl Node {
         self.dispatch(out, received).await;
     }
 
-    /// Propagates changes of the state. Users and secrets go to [`Known`]. Members and the cluster version go to the
+    /// Propagates changes of the state. Users and secrets go to [`Users`]. Members and the cluster version go to the
     /// roster and to the connections to other servers. If the state no longer admits this server, the server stops.
     fn follow_members(&mut self) {
         let state = self.replica.state();
-        self.known.update(state);
+        self.users.update(state);
         let changed = (state.meta().members_changed, state.version());
         if std::mem::replace(&mut self.roster_at, changed) == changed {
             return;
@@ -415,7 +407,7 @@ impl Node {
         self.stopping |= handed_over || Instant::now() >= until;
     }
 
-    /// Publishes this server's [`Standing`]. Every [`FIGURES_EVERY`], also updates the metrics of the server and its
+    /// Publishes this server's [`NodeStatus`]. Every [`FIGURES_EVERY`], also updates the metrics of the server and its
     /// queues.
     fn tell(&mut self) {
         let now = Instant::now();
@@ -427,7 +419,7 @@ impl Node {
         self.tell_experience(now);
         let state = self.replica.state();
         let settings = &state.meta().settings;
-        let standing = Standing {
+        let standing = NodeStatus {
             status: self.replica.status(),
             workers: state.workers.live_count() as u64,
             jobs_open: state.jobs.open_count() as u64,
@@ -508,7 +500,9 @@ impl Node {
         for waiter in self.waiters.into_values() {
             match waiter {
                 Waiter::Call(answering) => drop(answering.send(Err(Refused::Unknown))),
-                Waiter::Agent(_, answering) => drop(answering.send(Err(Refused::Unknown))),
+                Waiter::Load(_, answering) | Waiter::Agent(_, answering) => {
+                    drop(answering.send(Err(Refused::Unknown)))
+                }
             }
         }
         let (done, durable) = oneshot::channel();

@@ -1,7 +1,6 @@
 //! A whole server: it opens the data directory, starts its parts, and stops them in order. Start with [`main`] (the
 //! process) or [`Server::start`] (a server inside another program, such as a test).
 
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,37 +16,47 @@ use rebound_ec2::region::Region;
 use rebound_pricer::error::FileError;
 use rebound_pricer::experience::Experience;
 use rebound_pricer::file;
-use rebound_tls::{CredentialsError, SignError};
+use rebound_service::Service;
+use rebound_service::backend::{Backend, Users};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::access::Known;
-use crate::api::Api;
-use crate::cloud::ec2::Ec2;
-use crate::cloud::local::Local;
-use crate::cloud::{Cloud, NoCloud};
-use crate::config::{Config, Driver};
-use crate::entrance::raise_open_files;
-use crate::files::{Files, sweep};
-use crate::flight::Recorder;
-use crate::galleries::Galleries;
-use crate::gate::Gate;
-use crate::join::join;
-use crate::listen::{bind, serve_clients, serve_peers};
-use crate::market::{self, FilesError, Watch};
-use crate::node::{Clock, Control, Handle, Node, Outside, doors};
-use crate::notes;
-use crate::peers::Peers;
-use crate::peers::service::PeerService;
-use crate::reports::Reports;
-use crate::reports::delivery::{Receivers, parse_bucket};
-use crate::roster::Roster;
-use crate::secure::Secure;
-use crate::store::identity::Identity;
-use crate::store::photos::Reader;
-use crate::store::thread::{Durable, start};
-use crate::store::{Store, StoreError};
-use crate::{figures, http, intake, notices, secure, telemetry};
+use crate::config::{Config, Driver, parse_bucket};
+use crate::doors::authn::Authenticator;
+use crate::doors::conn_limits::raise_open_files;
+use crate::doors::grpc::peers::PeerService;
+use crate::doors::grpc::relay::Relays;
+use crate::doors::grpc::{AgentStreams, Guard};
+use crate::doors::{self, http};
+use crate::drivers::cloud::ec2::Ec2;
+use crate::drivers::cloud::local::Local;
+use crate::drivers::cloud::{Cloud, NoCloud};
+use crate::drivers::credentials::{self, ServerCredentials};
+use crate::drivers::files::{Files, sweep};
+use crate::drivers::flight::Recorder;
+use crate::drivers::peers::Peers;
+use crate::drivers::peers::roster::Roster;
+use crate::drivers::receivers::ReportReceivers;
+use crate::drivers::store::identity::Identity;
+use crate::drivers::store::photos::Reader;
+use crate::drivers::store::thread::{Durable, start};
+use crate::drivers::store::{Store, StoreError};
+use crate::node::{Clock, Control, Handle, Node, Outside, queues};
+use crate::tasks::market::{self, Watch};
+use crate::tasks::{cloudwatch, notices};
+use crate::telemetry;
+
+mod error;
+mod host;
+mod join;
+mod listen;
+#[cfg(test)]
+pub(crate) mod testing;
+
+pub use error::StartError;
+use host::ThisServer;
+use join::join;
+use listen::{bind, serve_clients, serve_peers};
 
 /// How long a removed server keeps answering the other servers before it stops, because they may still need its vote.
 const DISMISSED_LINGERS: Duration = Duration::from_secs(3);
@@ -55,63 +64,6 @@ const DISMISSED_LINGERS: Duration = Duration::from_secs(3);
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a shutdown waits for the replica's tokio task to finish, and again for the database to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Why a server did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The data directory cannot be used.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The state cannot be recovered from the data directory.
-    #[error(transparent)]
-    Recover(#[from] RecoverError),
-    /// The server cannot listen on a configured address.
-    #[error("{field}: cannot listen on {address}: {why}")]
-    Listen {
-        field: &'static str,
-        address: String,
-        why: std::io::Error,
-    },
-    /// A new cluster was asked for, but the configuration lists no members.
-    #[error(
-        "members: name the servers that the new cluster begins with, this one included; a server that joins a running cluster starts with --join"
-    )]
-    NoMembers,
-    /// This server could not join the cluster.
-    #[error("--join {address}: {why}")]
-    Join { address: String, why: String },
-    /// A file with market data cannot be used.
-    #[error("market: {0}")]
-    Market(#[from] FilesError),
-    /// This server's credentials for TLS cannot be used.
-    #[error("tls: {0}")]
-    Credentials(#[from] CredentialsError),
-    /// The cluster's authority could not be created, or cannot sign certificates.
-    #[error("tls: {0}")]
-    Sign(#[from] SignError),
-    /// This server has no credentials, although TLS is on.
-    #[error(
-        "tls: {} has no credentials that this user can read; start once with --invitation FILE (from the first server's \
-         tls folder, or from `rebound operator add`), or with --create-authority if the cluster has no authority yet",
-        folder.display()
-    )]
-    NoCredentials { folder: PathBuf },
-    /// The file with Amazon's certificates cannot be used.
-    #[error("cloud.identity: {0}")]
-    Identity(FileError),
-    /// The helper program that calls the cloud did not start.
-    #[error("cloud.driver: {0}")]
-    Cloud(String),
-    /// Calls to webhooks cannot be made.
-    #[error("reports: {0}")]
-    Reports(String),
-    /// The folder of the file store cannot be read.
-    #[error("the folder `files` in the data directory: {0}")]
-    Files(std::io::Error),
-    /// The operating system refused something that the process needs, such as a thread.
-    #[error("a thread could not be started: {0}")]
-    Thread(std::io::Error),
-}
 
 /// Creates data directories and starts servers.
 pub struct Server;
@@ -138,7 +90,7 @@ impl Server {
         }
         let identity = Identity::found(config.cluster_id().0, config.server, config.founders());
         Store::init(&config.data_dir, &identity, &config.store)?;
-        secure::found(config, &identity.cluster)
+        Ok(credentials::found(config, &identity.cluster)?)
     }
 
     /// Creates the data directory of a server that `rebound operator add` added to a running cluster, and registers it
@@ -155,51 +107,41 @@ impl Server {
     /// Like [`Server::start`], as a server of the given build.
     pub async fn start_as(config: Config, build: Build) -> Result<RunningServer, StartError> {
         let config = Arc::new(config);
-        let secure = Secure::open(&config)?;
+        let credentials = ServerCredentials::open(&config)?;
         let sockets = bind(&config).await?;
         let clock = Clock::start(config.clock);
         let (store, replica) = recover(&config, &build, &clock)?;
         let roster = roster(&config, store.identity(), &replica);
-        let roster = Arc::new(roster.of_build(build).calling(secure.security()));
+        let roster = Arc::new(roster.of_build(build).calling(credentials.security()));
         let cloud = cloud(&config, roster.cluster())?;
         let market = watch_market(&config, &cloud, clock)?;
         let disk = store.disk().clone();
         let reader = Arc::new(Reader::new(disk.clone(), config.limits.photo_lists as usize));
 
-        let (doors, inbox) = doors();
+        let (senders, inbox) = queues();
         let peers = Arc::new(Peers::start(roster.clone(), config.limits.peer_queue_bytes));
-        let durable = durable(peers.clone(), doors.control.clone());
+        let durable = durable(peers.clone(), senders.control.clone());
         let (jobs, writer) = start(store, reader, durable).map_err(StartError::Thread)?;
-        let api = Api::new(doors.handle.clone(), config.clone(), roster.clone());
-        let known = Known::default();
-        known.update(replica.state());
-        let api = api.knowing(certificates(&config)?).signing(secure.clone());
-        let gate = Gate::new(config.tls.mode, known.clone());
-        let api = api.admitting(known.clone(), gate.notes().clone());
-        let reports = Reports::new(
-            doors.handle.clone(),
-            config.server,
-            receivers(&config, roster.cluster())?,
-        );
+        let (handle, control) = (senders.handle.clone(), senders.control.clone());
+        let users = Users::default();
+        users.update(replica.state());
         let files = Files::open(&config, roster.clone()).map_err(StartError::Files)?;
-        let galleries = Galleries::new(
-            doors.handle.clone(),
-            config.server,
-            reports.clone(),
-            files.clone(),
-        );
-        let api = api.reporting(reports.clone());
-        let api = api.storing(files.clone(), galleries.clone());
-        let service = PeerService::new(
+        let host = ThisServer {
+            config: config.clone(),
+            roster: roster.clone(),
+            credentials: credentials.clone(),
+        };
+        let agents = wire_service(host, &handle, files.clone(), users.clone())?;
+        let Guard { service, authn } = agents.guard.clone();
+        let peer_service = PeerService::new(
             &config,
             roster.clone(),
             peers.clone(),
-            &doors,
+            &senders,
             Arc::downgrade(&disk),
-            api.clone(),
-            gate.clone(),
+            files.folder().clone(),
+            agents.clone(),
         );
-        let (handle, control) = (doors.handle.clone(), doors.control.clone());
         let (experience_tell, experience) = watch::channel(Experience::default());
         if let Some(market) = market {
             tokio::spawn(market.run(experience, control.clone()));
@@ -209,24 +151,29 @@ impl Server {
             ..Default::default()
         };
         let (orders, ordered) = mpsc::unbounded_channel();
-        tokio::spawn(sweep::run(files, reports.clone(), galleries, handle.clone()));
-        tokio::spawn(reports.run(ordered));
+        tokio::spawn(sweep::run(files, service.file_usage(), handle.watch_leader()));
+        tokio::spawn(service.make_reports(ordered));
         let outside = Outside {
             jobs,
             cloud,
             reports: orders,
             experience: experience_tell,
             peers,
-            known,
+            users,
             recorder: Recorder::start(&config.data_dir, config.limits.flight_mib)
                 .map_err(StartError::Thread)?,
         };
-        let node = Node::new(replica, policy, clock, outside, doors, inbox);
+        let node = Node::new(replica, policy, clock, outside, senders, inbox);
         let node = tokio::spawn(node.run());
 
-        tokio::spawn(notes::tell(gate.notes().clone(), api.clone()));
+        let auditing = service.clone();
+        tokio::spawn(async move { auditing.write_audit_queue().await });
         for queue in &config.queue {
-            tokio::spawn(intake::read(queue.clone(), handle.clone()));
+            tokio::spawn(doors::queues::read(
+                queue.clone(),
+                service.clone(),
+                handle.clone(),
+            ));
         }
         let regions: Vec<String> = config.cloud.region.iter().map(|one| one.name.clone()).collect();
         if !regions.is_empty() {
@@ -244,22 +191,21 @@ impl Server {
         }
         if let Some(to) = &config.cloudwatch {
             let cluster = roster.cluster().to_owned();
-            tokio::spawn(figures::tell(to.clone(), cluster, handle.clone()));
+            tokio::spawn(cloudwatch::tell(to.clone(), cluster, handle.clone()));
         }
 
         let (stop, stopped) = watch::channel(false);
         let listeners = vec![
             tokio::spawn(serve_clients(
                 sockets.client,
-                api,
-                gate.clone(),
-                secure.live().cloned(),
+                agents,
+                credentials.live().cloned(),
                 stopped.clone(),
             )),
             tokio::spawn(serve_peers(
                 sockets.peer,
-                service,
-                secure.live().cloned(),
+                peer_service,
+                credentials.live().cloned(),
                 stopped.clone(),
             )),
             tokio::spawn(http::serve(
@@ -267,8 +213,8 @@ impl Server {
                 http::Pages {
                     handle: handle.clone(),
                     disk: Arc::downgrade(&disk),
-                    gate,
-                    secure,
+                    authn,
+                    credentials,
                 },
                 stopped,
             )),
@@ -291,12 +237,37 @@ impl Server {
     }
 }
 
+/// Puts the service on the node and the drivers. Returns the door for agents, whose guard has the service.
+fn wire_service(
+    host: ThisServer,
+    handle: &Handle,
+    files: Files,
+    users: Users,
+) -> Result<AgentStreams, StartError> {
+    let (config, roster) = (host.config.clone(), host.roster.clone());
+    let backend = Backend {
+        node: Arc::new(handle.clone()),
+        host: Arc::new(host),
+        files: Arc::new(files),
+        receivers: Arc::new(receivers(&config, roster.cluster())?),
+        users: users.clone(),
+    };
+    let service = Arc::new(Service::new(backend, certificates(&config)?));
+    let authn = Authenticator::new(config.tls.mode, users, service.audit_queue().clone());
+    Ok(AgentStreams {
+        guard: Guard { service, authn },
+        handle: handle.clone(),
+        relays: Relays::new(roster, handle.watch_leader()),
+        queue_messages: config.limits.agent_queue_messages as usize,
+    })
+}
+
 /// Where this server may send reports.
-fn receivers(config: &Config, cluster: &str) -> Result<Receivers, StartError> {
+fn receivers(config: &Config, cluster: &str) -> Result<ReportReceivers, StartError> {
     let access = Access::or_local(config.cloud.socket());
     let buckets = Arc::new(Buckets::new(config.cloud.home(), access));
     let bucket = config.reports.copy_to.as_deref().and_then(parse_bucket);
-    Receivers::new(cluster, config.reports.allowed(), bucket, buckets).map_err(StartError::Reports)
+    ReportReceivers::new(cluster, config.reports.allowed(), bucket, buckets).map_err(StartError::Reports)
 }
 
 impl RunningServer {

@@ -1,4 +1,4 @@
-//! Metrics for `/metrics`, and the setup of log lines. One metric is elsewhere: [`crate::http`] says when the
+//! Metrics for `/metrics`, and the setup of log lines. One metric is elsewhere: `doors::http` says when the
 //! certificate expires.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,12 +9,12 @@ use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gau
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::fleet::cap_words;
-use rebound_core::plan::Capped;
+use rebound_core::plan::{Capped, Lifted};
 use rebound_core::types::ReplicaId;
+use rebound_service::backend::NodeStatus;
 use rebound_sqs::reader::Figure;
 
 use crate::config::LoggingConfig;
-use crate::node::{Standing, Sums};
 
 /// Bucket boundaries of the histograms, in seconds.
 const SECONDS: [f64; 12] = [
@@ -33,7 +33,7 @@ mod facts;
 mod files;
 
 pub use facts::events;
-pub use files::{file_failure, files_bytes, files_lack_copies, gallery_built, pictures_left_out};
+pub use files::{file_failure, files_bytes, files_lack_copies};
 
 /// How often the recorder merges new histogram samples into counts. Until then each sample takes memory, even if nobody
 /// reads the metrics.
@@ -367,6 +367,32 @@ pub(crate) struct Queues {
     pub ask_bytes: u64,
 }
 
+/// Totals over all environments and machines. They need a scan of the state, so they are computed only on request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Sums {
+    /// When these totals were computed, in µs of this server's monotonic clock.
+    pub at: u64,
+    /// Number of tasks ever submitted.
+    pub submitted: u64,
+    /// Number of tasks that have ended, with any outcome.
+    pub ended: u64,
+    /// Age of the oldest job that has tasks waiting, in µs.
+    pub oldest: u64,
+    /// Number of machines that exist and are not stopped, plus those that open launches may still start.
+    pub machines: u64,
+    /// The most that the machines counted in `machines` can cost, in millionths of USD an hour.
+    pub burn: u64,
+    /// What the running machines cost now, with their volumes and addresses, in millionths of USD an hour.
+    pub cost: u64,
+    /// Money spent on machines in the current hour and on the current day (UTC), in millionths of USD.
+    pub spent: (u64, u64),
+    /// Mean hourly price of a vCPU of the running machines, spot and on-demand, in millionths of USD; 0 if none run.
+    pub vcpu: (u64, u64),
+    /// The photos that will be late because of the caps on buying machines, and what the policy would buy without these
+    /// caps. `None` if no cap makes photos late, or if this server does not lead.
+    pub lifted: Option<Lifted>,
+}
+
 /// Publishes totals, such as the number and the cost of machines. Each read of `/metrics` computes them anew.
 pub(crate) fn sums(sums: &Sums) {
     let usd = |micros: u64| micros as f64 / 1e6;
@@ -388,7 +414,7 @@ pub(crate) fn sums(sums: &Sums) {
 }
 
 /// Publishes this server's raft indices, role and load, and the sizes of its queues.
-pub(crate) fn standing(standing: &Standing, queues: &Queues) {
+pub(crate) fn standing(standing: &NodeStatus, queues: &Queues) {
     let status = &standing.status;
     gauge!("rebound_raft_term").set(status.term as f64);
     for (of, index) in [

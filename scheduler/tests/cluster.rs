@@ -9,10 +9,11 @@ use rebound_core::records::ResultsRecord;
 use rebound_core::records::table::decode;
 use rebound_core::records::{Kept, kept_prefix};
 use rebound_core::replica::Request;
-use rebound_core::types::{Caller, EnvId, JobId, TraceId};
+use rebound_core::types::{EnvId, JobId};
 use rebound_proto::v1;
 use rebound_proto::v1::refusal::Kind;
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
+use rebound_service::backend::{Node as _, Origin};
 use tonic::Code;
 
 use crate::support::agent::Agent;
@@ -71,16 +72,8 @@ fn servers_compare_their_states_as_they_run() {
     runtime().block_on(async {
         let cluster = Cluster::start().await;
         let leader = cluster.leader().await;
-        let by = Caller {
-            environment: "default".into(),
-            actor: "test".into(),
-            from: String::new(),
-        };
-        let count = |_| {
-            cluster
-                .handle(leader)
-                .ask(by.clone(), TraceId::default(), 0, Request::Count)
-        };
+        let origin = Origin::internal("default", "test");
+        let count = |_| cluster.handle(leader).ask(origin.clone(), Request::Count);
         // All servers of this test share one set of metrics.
         let compared = |figures: &str, result: &str, server: u64| {
             let words = [format!("result=\"{result}\""), format!("server=\"{server}\"")];

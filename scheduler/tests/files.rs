@@ -12,7 +12,7 @@ use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
 use rebound_proto::v1::server_message::Body as Heard;
 use rebound_proto::{ENVIRONMENT_KEY, v1};
-use rebound_scheduler::files::Digest;
+use rebound_service::backend::Digest;
 use rebound_shelf::catalogue::{Catalogue, Product};
 use rebound_shelf::pack::pack;
 use tokio::sync::mpsc;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rebound_proto::v1;
 use rebound_proto::v1::operator_client::OperatorClient;
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
 use rebound_scheduler::{Config, End, Start, server};
 
 use crate::support::{channel, configs, runtime, scratch, within};

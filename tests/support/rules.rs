@@ -46,11 +46,12 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-ec2", "core pricer"),
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core"),
+    ("rebound-service", "api core ec2 intake proto shelf tls"),
     ("rebound-sqs", "aws core intake"),
     ("rebound-agent", "aws proto text tls"),
     (
         "rebound-scheduler",
-        "api aws cloudwatch core ec2 intake pricer proto shelf sqs text tls",
+        "api aws cloudwatch core ec2 intake pricer proto service shelf sqs text tls",
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),
@@ -71,7 +72,7 @@ const MAY_NAME: &[(&str, &str)] = &[
         "rebound",
         "api aws client console core dev ec2 pictures pricer proto scheduler shelf text",
     ),
-    ("rebound-tests", "core pricer proto scheduler sim world"),
+    ("rebound-tests", "core pricer proto scheduler service sim world"),
 ];
 
 /// The package that unifies the features of each dependency, so that crates are compiled only once.
@@ -127,6 +128,11 @@ pub(crate) const MUST_NOT_LINK: &[(&str, &[&str], &str)] = &[
         "rebound-world",
         &["tokio", "tonic", "rocksdb", "aws-"],
         "one seed, one trace: the world runs on virtual time alone",
+    ),
+    (
+        "rebound-service",
+        &["tonic", "rocksdb", "aws-", "reqwest"],
+        "every door shares it, and it reaches disks and networks only through its backend",
     ),
     (
         "rebound-scheduler",

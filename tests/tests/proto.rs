@@ -1,10 +1,9 @@
-//! Checks that `proto/src/v1.rs` matches the `.proto` files, and that the gate has a rule for each of their calls. The
+//! Checks that `proto/src/v1.rs` matches the `.proto` files, and that the service has a rule for each of their calls. The
 //! generated code is kept in git, so that a build need not compile the generator.
 
 use std::fs;
 
 use prost_types::FileDescriptorSet;
-use rebound_scheduler::gate::RULES;
 use rebound_tests::tree;
 
 /// The environment variable that makes the test write the generated code instead of comparing it.
@@ -35,12 +34,14 @@ fn each_call_has_a_rule_who_may_make_it() {
         }
     }
     calls.sort();
-    let mut ruled: Vec<String> = RULES.iter().map(|(path, _)| (*path).to_owned()).collect();
+    let mut ruled: Vec<String> = rebound_service::rules()
+        .map(|(name, _)| format!("/rebound.v1.{name}"))
+        .collect();
     ruled.sort();
     assert!(calls.len() > 40, "{calls:?}");
     assert_eq!(
         calls, ruled,
-        "scheduler/src/gate.rs has other calls than the .proto files"
+        "the tables in scheduler/service/src have other calls than the .proto files"
     );
 }
 

@@ -11,8 +11,10 @@
 mod accept;
 mod authority;
 mod certificate;
+#[cfg(feature = "grpc")]
 mod connect;
 mod credentials;
+#[cfg(feature = "grpc")]
 mod enrol;
 mod files;
 mod invitation;
@@ -23,8 +25,10 @@ mod stream;
 pub use accept::{Proof, accept};
 pub use authority::{Authority, Request, SignError};
 pub use certificate::{Certificate, Refusal, fingerprint};
+#[cfg(feature = "grpc")]
 pub use connect::{Security, connect};
 pub use credentials::{Credentials, CredentialsError, Trust};
+#[cfg(feature = "grpc")]
 pub use enrol::{Asks, EnrolError, Enrolled, enrol, renew, root_cause};
 pub use files::write as write_private;
 pub use invitation::{EC2, Invitation, InvitationError};

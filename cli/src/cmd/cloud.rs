@@ -15,10 +15,11 @@ use rebound_ec2::identity::Certificates;
 use rebound_pricer::eligible::Limits;
 use rebound_proto::v1;
 use rebound_scheduler::Config;
-use rebound_scheduler::cloud::ec2::Ec2;
 use rebound_scheduler::config::{Driver, TlsMode};
-use rebound_scheduler::store::Store;
-use rebound_scheduler::{intake, market};
+use rebound_scheduler::doors::queues;
+use rebound_scheduler::drivers::cloud::ec2::Ec2;
+use rebound_scheduler::drivers::store::Store;
+use rebound_scheduler::tasks::market;
 use serde::Serialize;
 
 /// Timeout of each call to the cluster. The calls fetch the policy in force, and the data that new machines need to
@@ -161,7 +162,7 @@ pub async fn run(ctx: &mut Context, command: CloudCommand) -> Result<Exit, Failu
     let mut found = found.await.map_err(Failure::failed)?;
     found.extend(identity(&config, region.as_deref(), is_asked));
     found.extend(market::check(&cloud.region, region.as_deref(), &files.on_demand));
-    found.extend(intake::check(&config, region.as_deref()).await);
+    found.extend(queues::check(&config, region.as_deref()).await);
     let view = |finding: Finding| FindingView {
         region: finding.region,
         of: finding.of,

@@ -7,8 +7,8 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean};
 use rebound_scheduler::Config;
-use rebound_scheduler::figures;
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
+use rebound_scheduler::tasks::cloudwatch;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -130,7 +130,7 @@ fn check(ctx: &mut Context, file: &Path) -> Result<Exit, Failure> {
         },
         server: config.server,
         members: config.members.len(),
-        cloudwatch_usd_a_month: config.cloudwatch.as_ref().map(|_| figures::a_month()),
+        cloudwatch_usd_a_month: config.cloudwatch.as_ref().map(|_| cloudwatch::a_month()),
         warning,
     };
     ctx.out.one(&view, |out, view| {

@@ -39,13 +39,13 @@ pub fn run(args: &ServerArgs) -> Result<Exit, Failure> {
         (None, false) => Start::Again,
     };
     if args.create_authority {
-        let created = rebound_scheduler::secure::create_authority(&config);
+        let created = rebound_scheduler::drivers::credentials::create_authority(&config);
         for invitation in created.map_err(|error| Failure::failed(error.to_string()))? {
             eprintln!("An invitation for another server is in {}", invitation.display());
         }
     }
     if let Some(invitation) = &args.invitation {
-        let enrolled = rebound_scheduler::secure::enrolled(&config, invitation);
+        let enrolled = rebound_scheduler::drivers::credentials::enrolled(&config, invitation);
         enrolled.map_err(|why| Failure::failed(format!("--invitation: {why}")))?;
     }
     Ok(match rebound_scheduler::server::main(config, &start) {

@@ -1,6 +1,6 @@
 //! The local cloud. Its machines are agent processes on this machine; prices and capacity come from a replayed market.
 //! Each machine has a metadata service that announces when the machine will be taken back. Servers call the cloud over
-//! loopback ([`rebound_scheduler::cloud::local`]). [`SimCloud`], the simulator's cloud, computes the answers to their
+//! loopback ([`rebound_scheduler::drivers::cloud::local`]). [`SimCloud`], the simulator's cloud, computes the answers to their
 //! calls. Start with [`RunningCloud`].
 
 mod clock;

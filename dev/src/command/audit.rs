@@ -15,7 +15,7 @@ use rebound_core::records::{kept_job, result_key};
 use rebound_core::replica::{decode_entry, parse_log_entry};
 use rebound_core::state::State;
 use rebound_core::types::{Given, Index, JobId, Term};
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
 use rebound_sim::model::Model;
 use serde::Serialize;
 

@@ -4,14 +4,14 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use rebound_core::codec::client;
-use rebound_core::command::{Command, Part};
+use rebound_core::command::{Command, Open, Part};
 use rebound_core::limits::TICK;
 use rebound_core::query::{JobFilter, ListJobs, ListWorkers};
-use rebound_core::replica::{Answer, Request, WorkerReport};
-use rebound_core::reply::Reply;
+use rebound_core::replica::{Request, WorkerReport};
 use rebound_core::state::access::{Purpose, Role, Subject};
 use rebound_core::types::*;
 use rebound_core::version::IDS;
+use rebound_core::write::Write as _;
 use rebound_proto::v1;
 
 use crate::limits::{ask_as, job, seat, taken};
@@ -49,23 +49,14 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     let mut jobs = Vec::new();
     for _ in 0..2 {
         next(&mut stage);
-        let Ok(Answer::Applied {
-            reply,
-            placeable,
-            outlook,
-        }) = ask_as(&mut stage, "north", job(|_| {}))
-        else {
-            panic!("the job is taken")
-        };
-        let opened = client::opened(&reply, placeable, outlook).map(|one| v1::OpenReply {
+        let answer = ask_as(&mut stage, "north", job(|_| {})).expect("the job is taken");
+        let opened = Open::output(answer).expect("it is an open");
+        let wire = v1::OpenReply {
             trace_id: Bytes::new(),
-            ..one
-        });
-        seen.push(format!("{opened:?}"));
-        let Reply::Opened { job, .. } = reply else {
-            panic!("{reply:?}")
+            ..client::opened(&opened)
         };
-        jobs.push(job);
+        seen.push(format!("{wire:?}"));
+        jobs.push(opened.job);
     }
 
     next(&mut stage);

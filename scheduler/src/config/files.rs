@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::reports::delivery::parse_bucket;
-
 /// Upper bound of the quotas, in MiB: more than any disk holds.
 const QUOTA_MIB_MAX: u64 = 1 << 30;
 
@@ -55,4 +53,11 @@ impl FilesConfig {
         }
         Ok(())
     }
+}
+
+/// Parses a place in S3, `s3://bucket/prefix/`.
+pub fn parse_bucket(uri: &str) -> Option<(String, String)> {
+    let (bucket, prefix) = rebound_aws::s3::parse(uri)?;
+    let is_folder = prefix.is_empty() || prefix.ends_with('/');
+    is_folder.then(|| (bucket.to_owned(), prefix.to_owned()))
 }

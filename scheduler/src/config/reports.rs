@@ -3,7 +3,7 @@
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-use crate::reports::delivery::parse_bucket;
+use super::files::parse_bucket;
 
 /// Where shelf reports may be sent. Whichever server leads sends them, so all servers need the same settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

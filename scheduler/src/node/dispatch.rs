@@ -1,23 +1,20 @@
 //! Carries out the output of a replica's call, in the order that [`Output`] requires.
 
 use rebound_core::cloud::CloudCall;
-use rebound_core::codec::client;
 use rebound_core::event::Fact;
 use rebound_core::leader::flight::{self, Look, Noted};
 use rebound_core::limits::{RESULT_BYTES_BEFORE, RESULT_BYTES_MAX};
 use rebound_core::plan::Observation;
 use rebound_core::records::Joined;
-use rebound_core::replica::{Desired, DesiredRun, Input, SnapshotOrder, WorkerView};
-use rebound_core::reply::Rejected;
+use rebound_core::replica::{Desired, DesiredRun, Input, SnapshotOrder};
 use rebound_core::version::DOCUMENTS;
+use rebound_service::backend::{ApiError, ErrorCode, Loader, overloaded};
 
 use super::*;
-use crate::api;
-use crate::peers::digests::judge;
-use crate::reports::Told;
-use crate::store::aside::Aside;
-use crate::store::photos::{Fetched, Reader};
-use crate::store::thread::{JOBS_FOR_WRITES, Read};
+use crate::drivers::peers::digests::judge;
+use crate::drivers::store::aside::Aside;
+use crate::drivers::store::photos::Reader;
+use crate::drivers::store::thread::{JOBS_FOR_WRITES, Read};
 
 /// Maximum number of a snapshot's or backup's chunks that wait in memory for their receiver.
 const CHUNKS_AHEAD: usize = 4;
@@ -62,7 +59,7 @@ impl Node {
         }
         self.peers.send(send);
         self.persist(persist, shown).await;
-        let leads = self.standing.borrow().status.role == rebound_core::replica::RaftRole::Leader;
+        let leads = self.standing.borrow().status.role == RaftRole::Leader;
         if events.iter().any(|event| raises_version(&event.fact)) {
             // Agents learn the size limit of results only from the welcome message, when they connect. A newer cluster
             // version may raise that limit, so make all agents reconnect. Their work goes on meanwhile.
@@ -89,12 +86,12 @@ impl Node {
             // This server no longer leads, so abort its snapshot transfers. The followers would reject these snapshots
             // in the end, and until then could not receive one from the new leader.
             self.sending.drain(..).for_each(|one| one.abort());
-            let _ = self.reports.send(Told::StopAll);
+            let _ = self.reports.send(ReportWork::StopAll);
         }
         for order in orders {
             // Sending fails if the tokio task that makes shelf reports is not running, as in some tests. The request is
             // then dropped.
-            let _ = self.reports.send(Told::Do(order));
+            let _ = self.reports.send(ReportWork::Do(order));
         }
         if let Some(seen) = plan {
             self.plan(seen);
@@ -163,7 +160,12 @@ impl Node {
             return;
         };
         match waiter {
-            Waiter::Call(answering) => self.answer_call(answering, answer),
+            // The caller may have given up.
+            Waiter::Call(answering) => drop(answering.send(answer)),
+            Waiter::Load(loader, answering) => match answer {
+                Ok(answer) => self.load(answer, loader, answering),
+                Err(refused) => drop(answering.send(Err(refused))),
+            },
             Waiter::Agent(link, answering) => {
                 // If the agent has disconnected meanwhile, no cleanup is needed: its worker's lease will expire.
                 let _ = answering.send(answer.map(|answer| self.welcome(link, answer)));
@@ -171,64 +173,17 @@ impl Node {
         }
     }
 
-    fn answer_call(&mut self, answering: Answering, answer: Result<Answer, Refused>) {
-        let (answer, seen) = match answer {
-            Ok(Answer::Stale { answer, index, age }) => (Ok(*answer), Some(Seen { index, age })),
-            answer => (answer, None),
-        };
-        let with_age = move |answered: Answered| match seen {
-            None => answered,
-            Some(seen) => Answered::Stale(Box::new(answered), seen),
-        };
-        let answered = match answer {
-            Ok(Answer::Fetch(fetch)) => {
-                let read = Box::new(move |reader: Option<&Reader>| {
-                    // If the caller has gone, skip the read from disk.
-                    if answering.is_closed() {
-                        return;
-                    }
-                    let Some(reader) = reader else {
-                        let busy = doors::overloaded("too many results and tasks are being read");
-                        let _ = answering.send(Err(busy));
-                        return;
-                    };
-                    let answered = match reader.fetch(fetch) {
-                        Ok(Fetched::Gone(job)) => Err(Refused::Rejected(Rejected::NotFound {
-                            what: "job",
-                            id: job.0,
-                        })),
-                        Ok(fetched) => Ok(with_age(Answered::Fetched(fetched))),
-                        Err(error) => Ok(Answered::Unreadable(error.to_string())),
-                    };
-                    let _ = answering.send(answered);
-                });
-                return self.read(Lane::Answers, read);
+    /// Has the store read the records that an answer names. The store does so after the writes that it has received.
+    fn load(&self, answer: Answer, loader: Loader, answering: Answering<()>) {
+        let read = Box::new(move |reader: Option<&Reader>| {
+            // If the caller has gone, skip the read from disk.
+            if answering.is_closed() {
+                return;
             }
-            Ok(Answer::Workers(workers)) => Ok(with_age(Answered::Workers(self.workers(&workers)))),
-            Ok(answer) => Ok(with_age(Answered::Core(answer))),
-            Err(refused) => Err(refused),
-        };
-        let _ = answering.send(answered);
-    }
-
-    fn workers(&self, workers: &[WorkerView]) -> Vec<v1::Worker> {
-        let view = |view: &WorkerView| {
-            let failing = view.heard.and_then(|heard| heard.failing);
-            let unhealthy = failing.and_then(|(spec, count)| {
-                let name = self.replica.state().specs.get(spec)?.name();
-                Some(format!(
-                    "its last {count} photos of {name} failed, and such photos succeed on other workers"
-                ))
-            });
-            client::worker(
-                view.id,
-                &view.worker,
-                view.heard.as_ref(),
-                view.given,
-                unhealthy.unwrap_or_default(),
-            )
-        };
-        workers.iter().map(view).collect()
+            let reader = reader.ok_or_else(|| overloaded("too many results and tasks are being read"));
+            let _ = answering.send(reader.map(|reader| loader(answer, reader)));
+        });
+        self.read(Lane::Answers, read);
     }
 
     /// Tells an agent that its worker has a session: a new one, or the one that it had before. From now on the session
@@ -242,8 +197,9 @@ impl Node {
             orphan_for,
         } = answer
         else {
-            link.close(Some(tonic::Status::internal(
-                "an agent was answered with something else than a welcome",
+            link.close(Some(ApiError::new(
+                ErrorCode::Internal,
+                "the replica has not welcomed the agent",
             )));
             return;
         };
@@ -264,7 +220,7 @@ impl Node {
         let read = Box::new(move |reader: Option<&Reader>| {
             let Some(reader) = reader else {
                 // The agent will reconnect and receive its desired set then.
-                return link.close(Some(api::overloaded("the server's disk is too slow")));
+                return link.close(Some(ApiError::overloaded("the server's disk is too slow")));
             };
             let mut unreadable = None;
             let uris = |run: &DesiredRun| {
@@ -278,7 +234,7 @@ impl Node {
                 None => link.send(v1::server_message::Body::Desired(wire)),
                 Some(why) => {
                     tracing::error!(%worker, %why, "a desired set cannot be sent, because photo lists are unreadable");
-                    link.close(Some(tonic::Status::data_loss(why)));
+                    link.close(Some(ApiError::new(ErrorCode::DataLoss, why)));
                 }
             }
         });

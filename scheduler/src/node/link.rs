@@ -12,11 +12,9 @@ use rebound_core::reply::Judged;
 use rebound_core::types::{ClusterId, Term, Time, WorkerId};
 use rebound_proto::v1;
 use rebound_proto::v1::server_message::Body;
+use rebound_service::backend::ApiError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
-use tonic::Status;
-
-use crate::api;
 
 /// Interval of the empty messages that show an agent that the leader is alive.
 const KEEPALIVE: Duration = Duration::from_millis(900);
@@ -35,7 +33,7 @@ struct Session {
     /// Specs and photos already sent on this stream; they are not repeated.
     said: agent::Said,
     /// The error that the agent receives when the stream closes.
-    why: Option<Status>,
+    why: Option<ApiError>,
 }
 
 impl Link {
@@ -53,11 +51,11 @@ impl Link {
         )
     }
 
-    /// The queued messages in the form that tonic sends to the agent, with an empty message every [`KEEPALIVE`].
+    /// The queued messages as a stream, with an empty message every [`KEEPALIVE`].
     pub fn stream(
         self: Arc<Link>,
         out: mpsc::Receiver<v1::ServerMessage>,
-    ) -> impl Stream<Item = Result<v1::ServerMessage, Status>> + Send + 'static {
+    ) -> impl Stream<Item = Result<v1::ServerMessage, ApiError>> + Send + 'static {
         let closed = self.closed.subscribe();
         let mut beat = interval_at(Instant::now() + KEEPALIVE, KEEPALIVE);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -79,7 +77,7 @@ impl Link {
     pub fn send(&self, body: Body) {
         let message = v1::ServerMessage { body: Some(body) };
         if let Err(mpsc::error::TrySendError::Full(_)) = self.messages.try_send(message) {
-            self.close(Some(api::overloaded(
+            self.close(Some(ApiError::overloaded(
                 "the agent reads its messages too slowly; it must connect again",
             )));
         }
@@ -123,7 +121,7 @@ impl Link {
     }
 
     /// Closes the agent's stream; the agent receives the error `why`, if given.
-    pub fn close(&self, why: Option<Status>) {
+    pub fn close(&self, why: Option<ApiError>) {
         let mut session = self.session();
         if session.why.is_none() {
             session.why = why;
@@ -157,7 +155,7 @@ struct Ending {
 }
 
 impl Ending {
-    async fn next(&mut self) -> Option<Result<v1::ServerMessage, Status>> {
+    async fn next(&mut self) -> Option<Result<v1::ServerMessage, ApiError>> {
         if self.ended {
             return None;
         }
@@ -176,7 +174,7 @@ impl Ending {
 }
 
 impl Drop for Ending {
-    /// Closes the link: tonic drops the stream when the agent has gone, or after the stream's last message.
+    /// Closes the link: the door drops the stream when the agent has gone, or after the stream's last message.
     fn drop(&mut self) {
         self.link.close(None);
     }
@@ -185,7 +183,7 @@ impl Drop for Ending {
 #[cfg(test)]
 mod tests {
     use futures_util::StreamExt as _;
-    use tonic::Code;
+    use rebound_service::backend::ErrorCode;
 
     use super::*;
 
@@ -201,8 +199,8 @@ mod tests {
         assert!(link.is_closed());
         link.ended().await;
         let status = stream.next().await.unwrap().unwrap_err();
-        assert_eq!(status.code(), Code::ResourceExhausted);
-        assert!(crate::node::doors::RETRY_AFTER.contains(&api::refusal_of(&status).retry_after_us));
+        assert_eq!(status.code, ErrorCode::ResourceExhausted);
+        assert!(status.details.unwrap().retry_after_us > 0);
         assert!(stream.next().await.is_none());
     }
 

@@ -1,4 +1,4 @@
-//! Metrics of the file store and of galleries.
+//! Metrics of the file store and of galleries. The service counts those of galleries itself.
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 
@@ -38,14 +38,4 @@ pub fn files_lack_copies(files: Option<usize>) {
 /// Counts a failure of the file store: `full`, `unavailable`, `damaged` or `sweep`.
 pub fn file_failure(kind: &'static str) {
     counter!("rebound_file_failures_total", "kind" => kind).increment(1);
-}
-
-/// Counts a finished gallery.
-pub fn gallery_built() {
-    counter!("rebound_galleries_built_total").increment(1);
-}
-
-/// Counts pictures that a worker could not describe or cut.
-pub fn pictures_left_out(pictures: u32) {
-    counter!("rebound_pictures_left_out_total").increment(pictures.into());
 }

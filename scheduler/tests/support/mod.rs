@@ -11,8 +11,9 @@ use rebound_proto::v1;
 use rebound_proto::v1::jobs_client::JobsClient;
 use rebound_proto::v1::operator_client::OperatorClient;
 use rebound_proto::v1::shelf_client::ShelfClient;
-use rebound_scheduler::node::{Handle, Standing};
+use rebound_scheduler::node::{Handle, NodeStatus};
 use rebound_scheduler::{Config, RunningServer, Server, telemetry};
+use rebound_service::backend::Node as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpSocket;
 use tonic::transport::Channel;
@@ -145,8 +146,8 @@ impl Cluster {
         self.servers[at].as_ref().unwrap().handle()
     }
 
-    pub fn standing(&self, at: usize) -> Standing {
-        self.servers[at].as_ref().unwrap().handle().standing()
+    pub fn standing(&self, at: usize) -> NodeStatus {
+        self.servers[at].as_ref().unwrap().handle().status()
     }
 
     /// Waits for a leader that is ready; returns its position among the servers.
@@ -179,9 +180,9 @@ impl Cluster {
 
     /// Waits until all servers have applied the log up to the same index, and returns the status of each. A new leader
     /// writes entries of its own, so the servers may differ again soon after.
-    async fn at_one_entry(&self) -> Vec<Standing> {
+    async fn at_one_entry(&self) -> Vec<NodeStatus> {
         loop {
-            let all: Vec<Standing> = (0..3).map(|at| self.standing(at)).collect();
+            let all: Vec<NodeStatus> = (0..3).map(|at| self.standing(at)).collect();
             let target = all.iter().map(|standing| standing.status.applied).max().unwrap();
             if all.iter().all(|standing| standing.status.applied == target) {
                 return all;

@@ -11,7 +11,7 @@ use rebound_client::limits::FRAME_WAIT;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
-use rebound_scheduler::flight::ENDING;
+use rebound_scheduler::drivers::flight::ENDING;
 use serde::Serialize;
 
 /// Options of `rebound sim record`: where to store the recordings.

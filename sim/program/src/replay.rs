@@ -17,7 +17,7 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::{MicroUsd, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
 use rebound_dev::command::market::BOOT;
-use rebound_scheduler::flight::{ENDING, Entries};
+use rebound_scheduler::drivers::flight::{ENDING, Entries};
 use rebound_sim::play::{Scenario, kind, play, step};
 use rebound_sim::replay::Replay;
 use serde::Serialize;

@@ -3,16 +3,17 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use rebound_core::query::{FetchPhotos, FetchResults, TaskView};
 use rebound_core::records::Photos;
 use rebound_core::records::table::decode;
 use rebound_core::records::{AttemptRecord, ResultRecord, result_of};
 use rebound_core::records::{Kept, kept_prefix, kept_task, photos_key, result_key};
 use rebound_core::replica::DesiredRun;
-use rebound_core::replica::{Fetch, TaskView};
 use rebound_core::state::State;
 use rebound_core::types::{EnvId, Given, JobId, SpecId, TraceId};
-use rebound_scheduler::store::Disk;
-use rebound_scheduler::store::photos::{Fetched, Reader};
+use rebound_scheduler::drivers::store::Disk;
+use rebound_scheduler::drivers::store::photos::Reader;
+use rebound_service::backend::{KeptRecords as _, PhotoList, TaskRecords};
 use rebound_world::disk::Image;
 
 /// Results per page that the readers return.
@@ -85,20 +86,16 @@ fn result(image: &Image, env: EnvId, job: JobId, task: u64) -> Option<ResultReco
 fn results(reader: &Reader, env: EnvId, job: JobId, tasks: u64) -> Vec<(u64, String, ResultRecord)> {
     let (mut all, mut next) = (Vec::new(), Some(0));
     while let Some(first) = next {
-        let fetch = Fetch::Results {
+        let fetch = FetchResults {
             env,
             job,
             first,
             limit: PAGE,
             tasks,
         };
-        match reader.fetch(fetch).expect("readable") {
-            Fetched::Results { results, next: more } => {
-                all.extend(results);
-                next = more;
-            }
-            other => panic!("{other:?} instead of results of {job}"),
-        }
+        let page = reader.results(fetch).expect("readable");
+        all.extend(page.results);
+        next = page.next;
     }
     all
 }
@@ -108,19 +105,15 @@ fn photos(reader: &Reader, env: EnvId, job: JobId, tasks: u64) -> Vec<String> {
     let mut all = Vec::new();
     while (all.len() as u64) < tasks {
         let task = all.len() as u64;
-        let fetch = Fetch::Photos {
+        let fetch = FetchPhotos {
             env,
             job,
             task,
             tasks,
         };
-        match reader.fetch(fetch).expect("readable") {
-            Fetched::Photos { first, photos } => {
-                assert_eq!(first, task, "an append begins where the one before ended");
-                all.extend(photos.iter().map(str::to_owned));
-            }
-            other => panic!("{other:?} instead of photos of {job}"),
-        }
+        let PhotoList { first, photos } = reader.photos(fetch).expect("readable");
+        assert_eq!(first, task, "an append begins where the one before ended");
+        all.extend(photos.iter().map(str::to_owned));
     }
     all
 }
@@ -137,16 +130,12 @@ fn compare_task(reader: &Reader, image: &Image, env: EnvId, job: JobId, task: u6
         deaths: 0,
         not_before: None,
     };
-    let fetched = reader.fetch(Fetch::Task(view)).expect("readable");
-    let Fetched::Task {
+    let TaskRecords {
         uri: found,
         record,
         attempts,
         ..
-    } = fetched
-    else {
-        panic!("{fetched:?} instead of task {job}/{task}")
-    };
+    } = reader.task(view).expect("readable");
     let mut prefix = kept_prefix(Kept::Attempts, env, job);
     prefix.extend_from_slice(&task.to_be_bytes());
     let lost = image

@@ -9,10 +9,10 @@ use rand::Rng as _;
 use rebound_client::limits::FRAME_WAIT;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
-use rebound_scheduler::backup::{BackupError, BackupWriter, Contents};
 use rebound_scheduler::config::{Config, Driver};
-use rebound_scheduler::restore::{RestoreError, restore};
-use rebound_scheduler::store::StoreError;
+use rebound_scheduler::drivers::backup::{BackupError, BackupWriter, Contents};
+use rebound_scheduler::drivers::restore::{RestoreError, restore};
+use rebound_scheduler::drivers::store::StoreError;
 use serde::Serialize;
 
 use super::Context;
@@ -226,7 +226,7 @@ impl Inspected {
         };
         Inspected {
             file: file.to_owned(),
-            format: rebound_scheduler::backup::FILE_FORMAT,
+            format: rebound_scheduler::drivers::backup::FILE_FORMAT,
             cluster: about.cluster.0.clone(),
             version: about.version,
             index: about.index,

@@ -15,7 +15,7 @@ use rebound_core::state::Sighting;
 use rebound_core::state::State;
 use rebound_core::types::{InstanceId, Pool, SECOND, Time, WorkerId};
 use rebound_pricer::pool::text;
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
 use serde::Serialize;
 
 /// One decision of the cluster about machines.

@@ -9,7 +9,7 @@ use rebound_client::{Live, Security};
 use rebound_console::exit::Failure;
 use rebound_proto::v1;
 use rebound_scheduler::config::{Config, TlsMode};
-use rebound_scheduler::secure;
+use rebound_scheduler::drivers::credentials;
 use rebound_tls::Invitation;
 
 use super::{House, asked};
@@ -48,7 +48,7 @@ impl Secrets {
         self.first = config.tls.folder(&config.data_dir);
         match config.members.len() {
             1 => Ok(()),
-            _ => secure::found(config, &config.cluster_id().0)
+            _ => credentials::found(config, &config.cluster_id().0)
                 .map_err(|error| Failure::failed(error.to_string())),
         }
     }
@@ -71,7 +71,7 @@ impl Secrets {
         }
         let opened = match self.mode {
             TlsMode::Off => None,
-            TlsMode::Optional | TlsMode::Required => Live::open(&self.first.join(secure::ADMIN)).ok(),
+            TlsMode::Optional | TlsMode::Required => Live::open(&self.first.join(credentials::ADMIN)).ok(),
         };
         match opened {
             Some(live) => self.admin.get_or_init(|| Security::Tls(Arc::new(live))).clone(),

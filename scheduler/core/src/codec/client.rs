@@ -11,11 +11,12 @@ use crate::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
 use crate::query::{Heard, JobFilter, JobView, MemberView, TaskView};
 use crate::records::kept::{AttemptRecord, ResultRecord};
 use crate::records::photos::Photos;
-use crate::reply::{Refused, Rejected, Reply};
+use crate::reply::{Refused, Rejected};
 use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
 use crate::state::work::workers::{Standing, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
+use crate::write::Opened;
 
 /// Refuses a client whose protocol version this build does not speak.
 pub fn protocol(said: &str) -> Result<(), Rejected> {
@@ -96,28 +97,17 @@ pub fn trace_in(wire: &[u8]) -> Result<Option<TraceId>, Rejected> {
     }
 }
 
-/// The answer to a request to open a job. `placeable`: true if a live worker could run the job. `outlook`: when the job
-/// will be done. Returns `None` if the reply belongs to another command.
-pub fn opened(reply: &Reply, placeable: bool, outlook: Option<Outlook>) -> Option<v1::OpenReply> {
-    let Reply::Opened {
-        job,
-        phase,
-        next_offset,
-        trace,
-        repeated,
-    } = reply
-    else {
-        return None;
-    };
-    Some(v1::OpenReply {
-        job: job.0,
-        state: phase_out(*phase).into(),
-        next_offset: *next_offset,
-        placeable,
-        trace_id: trace.0.to_vec().into(),
-        repeated: *repeated,
-        outlook: outlook.map(outlook_out),
-    })
+/// The answer to a request to open a job.
+pub fn opened(opened: &Opened) -> v1::OpenReply {
+    v1::OpenReply {
+        job: opened.job.0,
+        state: phase_out(opened.phase).into(),
+        next_offset: opened.next_offset,
+        placeable: opened.placeable,
+        trace_id: opened.trace.0.to_vec().into(),
+        repeated: opened.repeated,
+        outlook: opened.outlook.map(outlook_out),
+    }
 }
 
 fn outlook_out(outlook: Outlook) -> v1::Outlook {
@@ -531,22 +521,22 @@ mod tests {
     }
 
     #[test]
-    fn only_an_opened_job_answers_an_open() {
-        assert_eq!(opened(&Reply::Done, true, None), None);
-        let reply = Reply::Opened {
-            job: JobId(9),
-            phase: Phase::Closed,
-            next_offset: 3,
-            trace: TraceId([7; 16]),
-            repeated: true,
-        };
+    fn an_opened_job_tells_its_outlook() {
         let outlook = Outlook {
             ahead: 3,
             expected_done: Some(Time(9)),
             by_own: Some((2, Some(Time(8)))),
             deadline: Time(8),
         };
-        let wire = opened(&reply, false, Some(outlook)).unwrap();
+        let wire = opened(&Opened {
+            job: JobId(9),
+            phase: Phase::Closed,
+            next_offset: 3,
+            trace: TraceId([7; 16]),
+            repeated: true,
+            placeable: false,
+            outlook: Some(outlook),
+        });
         let told = wire.outlook.unwrap();
         assert_eq!((told.ahead, told.expected_done_us, told.too_late), (3, 9, true));
         let told = outlook_out(outlook.for_tenant().unwrap());

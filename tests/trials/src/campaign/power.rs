@@ -11,7 +11,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_core::replica::{decode_entry, parse_log_entry};
 use rebound_dev::local::{Layout, Place, asked};
-use rebound_scheduler::offline::OfflineStore;
+use rebound_scheduler::drivers::store::offline::OfflineStore;
 use serde::Serialize;
 use tokio::time::Instant;
 

@@ -12,7 +12,7 @@ use rebound_console::exit::Failure;
 use rebound_proto::v1::jobs_client::JobsClient;
 use rebound_proto::v1::refusal::Kind;
 use rebound_proto::v1::{JobSpec, OpenRequest, job_spec};
-use rebound_scheduler::api::refusal_of;
+use rebound_scheduler::doors::grpc::refusal_of;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet};

@@ -1,0 +1,100 @@
+//! What the service needs from a server: traits that the node and the drivers implement, and the types that cross them.
+//! Nothing here knows the calls.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use rebound_core::state::Member;
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use rebound_tls::Authority;
+
+pub use crate::error::{ApiError, ErrorCode, overloaded};
+
+mod files;
+mod kept;
+mod node;
+pub(crate) mod users;
+
+pub use files::{DIGESTS_MAX, Digest, FILE_BYTES_MAX, FileError, FileStore, FileUsage, Name, Parts};
+pub use kept::{AuditPage, KeptRecords, Load, LoadError, PhotoList, ResultsPage, Revision, TaskRecords};
+pub use node::{Backup, Consistency, Loader, Node, NodeError, NodeStatus, Origin, ReportWork};
+pub use users::Users;
+
+/// Name and environment of the first admin, who gets a certificate before the cluster has a log.
+pub const FIRST_ADMIN: (&str, &str) = ("root", "default");
+/// How long the certificates of servers and of the first admin are valid.
+pub const SERVER_CERTIFICATE_LASTS: std::time::Duration = std::time::Duration::from_secs(30 * 86_400);
+
+/// All that a [`Service`](crate::Service) stands on.
+pub struct Backend {
+    pub node: Arc<dyn Node>,
+    pub host: Arc<dyn Host>,
+    pub files: Arc<dyn FileStore>,
+    pub receivers: Arc<dyn Receivers>,
+    pub users: Users,
+}
+
+/// The server on which the service runs: what it knows of its cluster, its credentials, and its files.
+#[async_trait]
+pub trait Host: Send + Sync {
+    /// This server's id.
+    fn id(&self) -> ReplicaId;
+    /// The cluster's id.
+    fn cluster(&self) -> &str;
+    /// The name of the build that this server runs.
+    fn build_name(&self) -> &str;
+    /// All members of the cluster.
+    fn members(&self) -> BTreeMap<ReplicaId, Member>;
+    /// The address at which clients reach a server; empty if the server is unknown.
+    fn client_address(&self, id: ReplicaId) -> String;
+    /// The servers whose state differed from this one's at the same log entry.
+    fn differs_from(&self) -> Vec<ReplicaId>;
+    /// Checks the address of a server: without TLS, it must be a loopback address.
+    fn check_address(&self, address: &str) -> Result<(), String>;
+    /// The authority with which this server signs; `None` without TLS, or if an external one signs everything.
+    fn authority(&self) -> Option<Arc<Authority>>;
+    /// The certificates of the authorities that this server trusts, in DER.
+    fn trusted_authorities(&self) -> Vec<Bytes>;
+    /// Until when this server's certificate is valid, in µs since 1970; 0 without one.
+    fn certificate_until_us(&self) -> u64;
+    /// True if a server has connected with its certificate.
+    fn has_joined(&self, id: ReplicaId) -> bool;
+    /// The files of this server's flight recordings, the oldest first. Blocks.
+    fn flights(&self) -> io::Result<Vec<PathBuf>>;
+    /// Passes a command on to the leader. Fills in the request's `hello`.
+    async fn write_at(
+        &self,
+        leader: ReplicaId,
+        request: v1::WriteRequest,
+    ) -> Result<v1::WriteReply, ApiError>;
+}
+
+/// Where this server may send reports. Errors are messages for people.
+#[async_trait]
+pub trait Receivers: Send + Sync {
+    /// True if all reports are copied to a bucket, whether or not their environment has a webhook.
+    fn has_bucket(&self) -> bool;
+    /// Copies a report to this path in the cluster's folder of the bucket, if there is one. Never overwrites an object.
+    async fn copy(&self, path: &str, json: &[u8]) -> Result<(), String>;
+    /// Checks that a webhook may have this address.
+    fn check(&self, url: &str) -> Result<(), String>;
+    /// Posts JSON to a webhook, and returns the answer. It is an error unless its status is 200 to 299.
+    async fn post(
+        &self,
+        url: &str,
+        headers: Vec<(&'static str, String)>,
+        json: Vec<u8>,
+    ) -> Result<String, String>;
+}
+
+/// The system's wall clock, in µs since 1970.
+pub fn wall_us() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_micros() as u64)
+}

@@ -1,0 +1,232 @@
+//! The file store as the service sees it. Start with [`FileStore`] and [`Name`].
+
+use std::collections::BTreeSet;
+use std::str::FromStr;
+use std::{fmt, io};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use rebound_core::reply::Refused;
+use rebound_core::types::{Caller, ReplicaId};
+use rebound_proto::v1;
+use sha2::{Digest as _, Sha256};
+
+use crate::error::{ApiError, ErrorCode};
+
+/// Largest file, in bytes.
+pub const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Maximum number of digests in one message.
+pub const DIGESTS_MAX: usize = 1_000;
+/// The characters of an environment's name that are escaped in paths. So no name leads out of its folder.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+
+/// The content of a file, part by part. The file is whole only if the stream ends without an error.
+pub type Parts = BoxStream<'static, Result<Bytes, FileError>>;
+
+/// Keeps pictures, galleries and other content that is too large for the log. It deletes a file that nothing has referred
+/// to for some hours, so put files and ask for missing ones on the leader, and refer to them soon.
+#[async_trait]
+pub trait FileStore: Send + Sync {
+    /// Stores a file, and returns when it would survive the loss of a server.
+    async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError>;
+    /// Like [`FileStore::put`], but leaves the last room to galleries.
+    async fn put_for_client(&self, name: &Name, parts: Parts) -> Result<(), FileError>;
+    /// A file's content, from another server if this one lacks it.
+    async fn get(&self, name: &Name) -> Result<Parts, FileError>;
+    /// Those of the files that no server has.
+    async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError>;
+    /// Those of the files that must be sent, because they are missing or would not survive the loss of a server.
+    async fn unsafe_or_missing(
+        &self,
+        environment: &str,
+        digests: &[String],
+    ) -> Result<Vec<String>, FileError>;
+    /// Has a file deleted soon, unless something still refers to it.
+    async fn retire(&self, name: Name);
+    /// How many files were stored through this server since it started.
+    fn puts(&self) -> u64;
+    /// Passes a worker's question on to the leader, on the connection for files.
+    async fn ask_leader(
+        &self,
+        leader: ReplicaId,
+        request: v1::GalleryRequest,
+    ) -> Result<v1::GalleryReply, ApiError>;
+}
+
+/// Tells the file store which files it must keep.
+#[async_trait]
+pub trait FileUsage: Send {
+    /// The files that an environment refers to.
+    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, Refused>;
+    /// Forgets what it remembers about other environments than these.
+    fn retain(&mut self, environments: &BTreeSet<String>);
+}
+
+/// Why a call of the file store failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum FileError {
+    /// The request breaks a rule.
+    #[error("{0}")]
+    Invalid(String),
+    /// The environment has no such file.
+    #[error("there is no file {0}")]
+    Missing(Digest),
+    /// The content is not the file's.
+    #[error("content: its sha256 is not {0}")]
+    Damaged(Digest),
+    /// A quota or the disk has no room for the file.
+    #[error("the file store is full: {0}")]
+    Full(String),
+    /// A disk, another server or S3 has failed. The call may succeed later.
+    #[error("the file store is unavailable: {0}")]
+    Unavailable(String),
+}
+
+impl From<io::Error> for FileError {
+    fn from(error: io::Error) -> FileError {
+        FileError::Unavailable(error.to_string())
+    }
+}
+
+impl From<FileError> for ApiError {
+    fn from(error: FileError) -> ApiError {
+        use v1::refusal::Kind;
+        let (code, kind) = match error {
+            FileError::Invalid(_) | FileError::Damaged(_) => (ErrorCode::InvalidArgument, Kind::Rejected),
+            FileError::Missing(_) => (ErrorCode::NotFound, Kind::NotFound),
+            FileError::Full(_) => (ErrorCode::ResourceExhausted, Kind::Quota),
+            FileError::Unavailable(_) => (ErrorCode::Unavailable, Kind::Unknown),
+        };
+        let refusal = v1::Refusal {
+            kind: kind.into(),
+            message: error.to_string(),
+            ..Default::default()
+        };
+        ApiError::new(code, error.to_string()).with_details(refusal)
+    }
+}
+
+/// The sha256 of a file's content. As text, it is 64 lower-case hex digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Digest(pub [u8; 32]);
+
+impl Digest {
+    /// The digest of this content.
+    pub fn of(content: &[u8]) -> Digest {
+        Digest(Sha256::digest(content).into())
+    }
+}
+
+impl FromStr for Digest {
+    type Err = FileError;
+
+    fn from_str(text: &str) -> Result<Digest, FileError> {
+        let mut bytes = [0; 32];
+        if hex::decode_to_slice(text, &mut bytes).is_err()
+            || text.bytes().any(|byte| byte.is_ascii_uppercase())
+        {
+            return Err(FileError::Invalid(
+                "digest: must be a sha256 in 64 lower-case hex digits".to_owned(),
+            ));
+        }
+        Ok(Digest(bytes))
+    }
+}
+
+impl fmt::Display for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(self.0))
+    }
+}
+
+/// The name of a file: its environment and its digest.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Name {
+    pub environment: String,
+    pub digest: Digest,
+}
+
+impl Name {
+    /// Checks the environment's name.
+    pub fn new(environment: &str, digest: Digest) -> Result<Name, FileError> {
+        let caller = Caller {
+            environment: environment.to_owned(),
+            ..Caller::default()
+        };
+        rebound_core::validate::caller(&caller)
+            .map_err(|rejected| FileError::Invalid(rejected.to_string()))?;
+        Ok(Name {
+            environment: caller.environment,
+            digest,
+        })
+    }
+
+    /// The names of these files of one environment.
+    pub fn all(environment: &str, digests: &[String]) -> Result<Vec<Name>, FileError> {
+        digests
+            .iter()
+            .map(|digest| Name::new(environment, digest.parse()?))
+            .collect()
+    }
+
+    /// The file's digest.
+    pub fn digest(&self) -> Digest {
+        self.digest
+    }
+
+    /// The file's path in a server's folder, and its key after the prefix in S3: `ENVIRONMENT/DIGEST`.
+    pub fn path(&self) -> String {
+        format!(
+            "{}/{}",
+            utf8_percent_encode(&self.environment, ESCAPED),
+            self.digest
+        )
+    }
+
+    /// The file with this [`path`](Self::path); `None` if the store would not write such a path.
+    pub fn at(path: &str) -> Option<Name> {
+        let (environment, digest) = path.split_once('/')?;
+        let environment = percent_decode_str(environment).decode_utf8().ok()?;
+        let name = Name::new(&environment, digest.parse().ok()?).ok()?;
+        (name.path() == path).then_some(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_environment_stays_in_a_folder_of_its_own() {
+        let digest = Digest::of(b"");
+        for (environment, folder) in [
+            ("north-1", "north-1"),
+            ("..", "%2E%2E"),
+            ("a/b", "a%2Fb"),
+            ("%", "%25"),
+        ] {
+            let name = Name::new(environment, digest).unwrap();
+            assert_eq!(name.path(), format!("{folder}/{digest}"));
+            assert_eq!(Name::at(&name.path()), Some(name));
+        }
+        assert!(Name::new("", digest).is_err());
+    }
+
+    #[test]
+    fn other_paths_are_not_files_of_the_store() {
+        let digest = Digest::of(b"").to_string();
+        let upper = digest.to_uppercase();
+        for path in [
+            format!("a/b/{digest}"),
+            format!("a.b/{digest}"),
+            format!("a/{upper}"),
+            "a/ab".into(),
+            digest,
+        ] {
+            assert_eq!(Name::at(&path), None, "{path}");
+        }
+    }
+}

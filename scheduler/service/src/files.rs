@@ -1,0 +1,167 @@
+//! The calls about files: those of clients, and those with which workers build and get galleries.
+
+use rebound_core::reply::{Refused, Rejected};
+use rebound_proto::v1;
+use rebound_tls::Who;
+
+use crate::authz::{READ, Rule, SUBMIT};
+use crate::backend::{DIGESTS_MAX, FileError, Name, Parts};
+use crate::call::calls;
+use crate::context::{CallContext, Principal};
+use crate::error::{ApiError, ErrorCode};
+use crate::galleries::GalleryError;
+use crate::service::Service;
+
+mod usage;
+
+/// Maximum number of galleries in a list.
+const GALLERIES_LISTED: usize = 16;
+
+/// A file that a client or a worker sends.
+pub struct Upload {
+    /// The sha256 of the content.
+    pub digest: String,
+    /// The photos that a worker holds. They say to which environment the file belongs.
+    pub claim: Option<v1::Claim>,
+    pub content: Parts,
+}
+
+calls! {
+    /// The calls of clients about files.
+    Files;
+    "Files/Put", SUBMIT => put(Upload) -> v1::PutFileReply;
+    "Files/Get", READ => get(v1::GetFileRequest) -> Parts;
+    "Files/Missing", READ => missing(v1::MissingFilesRequest) -> v1::MissingFilesReply;
+    "Files/Galleries", READ => galleries(v1::GalleriesRequest) -> v1::GalleriesReply;
+}
+
+calls! {
+    /// The calls of workers about galleries and their files.
+    WorkerFiles;
+    "Galleries/Ask", Rule::Worker => ask(v1::GalleryRequest) -> v1::GalleryReply;
+    "Galleries/Put", Rule::Worker => put_claimed(Upload) -> v1::PutFileReply;
+    "Galleries/Get", Rule::Worker => get_claimed(v1::GetFileRequest) -> Parts;
+}
+
+async fn put(service: &Service, call: &CallContext, request: Upload) -> Result<v1::PutFileReply, ApiError> {
+    // The leader must learn which files are about to be used, because it deletes the unused ones.
+    service.must_lead()?;
+    let name = Name::new(call.environment(), request.digest.parse()?)?;
+    service.files.put_for_client(&name, request.content).await?;
+    Ok(v1::PutFileReply {})
+}
+
+async fn get(service: &Service, call: &CallContext, request: v1::GetFileRequest) -> Result<Parts, ApiError> {
+    let name = Name::new(call.environment(), request.digest.parse()?)?;
+    Ok(service.files.get(&name).await?)
+}
+
+async fn missing(
+    service: &Service,
+    call: &CallContext,
+    request: v1::MissingFilesRequest,
+) -> Result<v1::MissingFilesReply, ApiError> {
+    service.must_lead()?;
+    if request.digests.len() > DIGESTS_MAX {
+        return Err(FileError::Invalid(format!("digests: must be at most {DIGESTS_MAX}")).into());
+    }
+    let digests = service
+        .files
+        .unsafe_or_missing(call.environment(), &request.digests)
+        .await?;
+    Ok(v1::MissingFilesReply { digests })
+}
+
+async fn galleries(
+    service: &Service,
+    call: &CallContext,
+    _: v1::GalleriesRequest,
+) -> Result<v1::GalleriesReply, ApiError> {
+    let mut galleries = service.galleries.list(call.environment()).await?;
+    galleries.truncate(GALLERIES_LISTED);
+    Ok(v1::GalleriesReply { galleries })
+}
+
+async fn ask(
+    service: &Service,
+    call: &CallContext,
+    request: v1::GalleryRequest,
+) -> Result<v1::GalleryReply, ApiError> {
+    proven(call, request.claim.as_ref())?;
+    // An agent asks the server that has its stream. That is a follower if the agent cannot reach the leader.
+    match service
+        .node
+        .leader()
+        .filter(|leader| *leader != service.host.id())
+    {
+        Some(leader) => service.files.ask_leader(leader, request).await,
+        None => answer_worker(service, request).await,
+    }
+}
+
+/// Answers a worker's question about a gallery. This server must lead.
+pub(crate) async fn answer_worker(
+    service: &Service,
+    request: v1::GalleryRequest,
+) -> Result<v1::GalleryReply, ApiError> {
+    service.must_lead()?;
+    match service.galleries.ask(request).await {
+        Ok(next) => Ok(v1::GalleryReply { next: Some(next) }),
+        Err(GalleryError::Refused(refused)) => Err(unclaimed(refused)),
+        Err(GalleryError::File(error)) => Err(error.into()),
+    }
+}
+
+async fn put_claimed(
+    service: &Service,
+    call: &CallContext,
+    request: Upload,
+) -> Result<v1::PutFileReply, ApiError> {
+    let name = claimed(service, call, request.claim.as_ref(), &request.digest).await?;
+    service.files.put(&name, request.content).await?;
+    Ok(v1::PutFileReply {})
+}
+
+async fn get_claimed(
+    service: &Service,
+    call: &CallContext,
+    request: v1::GetFileRequest,
+) -> Result<Parts, ApiError> {
+    let name = claimed(service, call, request.claim.as_ref(), &request.digest).await?;
+    Ok(service.files.get(&name).await?)
+}
+
+/// The file with this digest in the environment whose files the calling worker may use.
+async fn claimed(
+    service: &Service,
+    call: &CallContext,
+    claim: Option<&v1::Claim>,
+    digest: &str,
+) -> Result<Name, ApiError> {
+    let environment = service.galleries.environment(proven(call, claim)?).await;
+    Ok(Name::new(&environment.map_err(unclaimed)?, digest.parse()?)?)
+}
+
+/// The claim, if it names the worker that the caller's certificate names.
+fn proven<'a>(call: &CallContext, claim: Option<&'a v1::Claim>) -> Result<&'a v1::Claim, ApiError> {
+    let claim = claim.ok_or_else(|| ApiError::new(ErrorCode::InvalidArgument, "claim: must be set"))?;
+    match call.principal() {
+        Principal::Holder(Who::Worker(machine)) if *machine != claim.worker => {
+            Err(ApiError::denied(format!(
+                "claim: this is the certificate of machine {machine:?}, not of {:?}",
+                claim.worker
+            )))
+        }
+        _ => Ok(claim),
+    }
+}
+
+/// The error for a worker's refused call. "Not found" is kept for files.
+fn unclaimed(refused: Refused) -> ApiError {
+    match refused {
+        Refused::Rejected(Rejected::NotFound { .. }) => {
+            ApiError::denied("claim: this worker holds no such photos")
+        }
+        other => other.into(),
+    }
+}

@@ -1,0 +1,242 @@
+//! The calls about the machines that the cluster buys, and the policy for buying them.
+
+use rebound_core::codec::policy::{policy_in, policy_out};
+use rebound_core::codec::{self, ledger, pool_in};
+use rebound_core::query::{GetCosts, GetDecisions, GetFleet, GetForecast, GetPolicies, GetPools};
+use rebound_core::types::{Market, SECOND, Time};
+use rebound_core::write::{Ban, Freeze, Shadow, Steer, Thaw};
+use rebound_proto::v1;
+
+use crate::authz::{ADMIN, READ};
+use crate::call::calls;
+use crate::context::{CallContext, Scope};
+use crate::error::ApiError;
+use crate::service::Service;
+
+mod flights;
+
+pub use flights::FlightParts;
+
+const DAY: u64 = 24 * 3_600 * SECOND;
+/// Longest time for which a pool can be banned, in µs.
+const BAN_MAX: u64 = 366 * DAY;
+/// Longest reason that an operator can give for a freeze or a ban, in bytes.
+const WHY_BYTES_MAX: usize = 256;
+
+/// Longest region, zone id or instance type in the name of a machine pool, in bytes.
+const PART_BYTES_MAX: usize = 64;
+
+fn is_name(part: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.');
+    (1..=PART_BYTES_MAX).contains(&part.len()) && part.bytes().all(plain)
+}
+
+calls! {
+    /// The calls about machines.
+    Fleet;
+    "Fleet/Policy", ADMIN => policy(v1::PolicyRequest) -> v1::PolicyReply;
+    "Fleet/ApplyPolicy", ADMIN => apply_policy(v1::ApplyPolicyRequest) -> v1::PolicyReply;
+    "Fleet/Policies", ADMIN => policies(v1::PoliciesRequest) -> v1::PoliciesReply;
+    "Fleet/Shadow", ADMIN => shadow(v1::ShadowRequest) -> v1::ShadowReply;
+    "Fleet/ScaleStatus", ADMIN => scale_status(v1::ScaleStatusRequest) -> v1::ScaleStatusReply;
+    "Fleet/Forecast", ADMIN => forecast(v1::ForecastRequest) -> v1::ForecastReply;
+    "Fleet/Pools", ADMIN => pools(v1::PoolsRequest) -> v1::PoolsReply;
+    "Fleet/Costs", READ => costs(v1::CostsRequest) -> v1::CostsReply;
+    "Fleet/Decisions", ADMIN => decisions(v1::DecisionsRequest) -> v1::DecisionsReply;
+    "Fleet/Flights", ADMIN => flights(v1::FlightsRequest) -> FlightParts;
+    "Fleet/Ban", ADMIN => ban(v1::BanRequest) -> v1::BanReply;
+    "Fleet/Freeze", ADMIN => freeze(v1::FreezeRequest) -> v1::FreezeReply;
+    "Fleet/Thaw", ADMIN => thaw(v1::ThawRequest) -> v1::ThawReply;
+}
+
+async fn policy(
+    service: &Service,
+    call: &CallContext,
+    request: v1::PolicyRequest,
+) -> Result<v1::PolicyReply, ApiError> {
+    let control = service.read(call, request.timeout_us, GetFleet).await?.control;
+    Ok(v1::PolicyReply {
+        policy: Some(policy_out(&control.scaling)),
+        since: control.since,
+    })
+}
+
+async fn apply_policy(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ApplyPolicyRequest,
+) -> Result<v1::PolicyReply, ApiError> {
+    let timeout_us = request.timeout_us;
+    let scaling = Box::new(policy_in(request.policy.as_ref())?);
+    scaling.check()?;
+    let check = request.check_index;
+    service.write(call, timeout_us, Steer { scaling, check }).await?;
+    policy(service, call, v1::PolicyRequest { timeout_us })
+        .await
+        .map_err(ApiError::after_write)
+}
+
+async fn policies(
+    service: &Service,
+    call: &CallContext,
+    request: v1::PoliciesRequest,
+) -> Result<v1::PoliciesReply, ApiError> {
+    Ok(ledger::policies(
+        &service.view(call, request.timeout_us, GetPolicies).await?,
+    ))
+}
+
+async fn shadow(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ShadowRequest,
+) -> Result<v1::ShadowReply, ApiError> {
+    let mut scaling = None;
+    if request.policy.is_some() {
+        scaling
+            .insert(Box::new(policy_in(request.policy.as_ref())?))
+            .check()?;
+    }
+    service
+        .write(call, request.timeout_us, Shadow { scaling })
+        .await?;
+    let view = service.read(call, request.timeout_us, GetPolicies).await;
+    let view = view.map_err(|error| ApiError::from(error).after_write())?;
+    Ok(v1::ShadowReply {
+        policies: Some(ledger::policies(&view)),
+    })
+}
+
+async fn scale_status(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ScaleStatusRequest,
+) -> Result<v1::ScaleStatusReply, ApiError> {
+    Ok(codec::fleet::status(
+        &service.view(call, request.timeout_us, GetFleet).await?,
+    ))
+}
+
+async fn forecast(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ForecastRequest,
+) -> Result<v1::ForecastReply, ApiError> {
+    Ok(codec::fleet::forecast(
+        &service.view(call, request.timeout_us, GetForecast).await?,
+    ))
+}
+
+async fn pools(
+    service: &Service,
+    call: &CallContext,
+    request: v1::PoolsRequest,
+) -> Result<v1::PoolsReply, ApiError> {
+    Ok(codec::pools::pools(
+        &service.view(call, request.timeout_us, GetPools).await?,
+    ))
+}
+
+async fn costs(
+    service: &Service,
+    call: &CallContext,
+    request: v1::CostsRequest,
+) -> Result<v1::CostsReply, ApiError> {
+    let jobs = request.jobs;
+    let all = ledger::costs(&service.view(call, request.timeout_us, GetCosts { jobs }).await?);
+    Ok(match call.scope() {
+        Scope::All => all,
+        Scope::Own => own_costs(all, call.environment()),
+    })
+}
+
+/// The part of the costs that concerns one environment: its total, and its most expensive jobs.
+fn own_costs(all: v1::CostsReply, environment: &str) -> v1::CostsReply {
+    let own = |one: &v1::CostEnvironment| one.name == environment;
+    v1::CostsReply {
+        environments: all.environments.into_iter().filter(own).collect(),
+        jobs: all.jobs,
+        now_us: all.now_us,
+        cluster: all.cluster,
+        ..Default::default()
+    }
+}
+
+async fn decisions(
+    service: &Service,
+    call: &CallContext,
+    request: v1::DecisionsRequest,
+) -> Result<v1::DecisionsReply, ApiError> {
+    let until = (request.until_us > 0).then_some(Time(request.until_us));
+    Ok(ledger::decisions(
+        &service
+            .view(call, request.timeout_us, GetDecisions { until })
+            .await?,
+    ))
+}
+
+async fn flights(service: &Service, _: &CallContext, _: v1::FlightsRequest) -> Result<FlightParts, ApiError> {
+    flights::stream(service)
+}
+
+async fn ban(
+    service: &Service,
+    call: &CallContext,
+    request: v1::BanRequest,
+) -> Result<v1::BanReply, ApiError> {
+    let pool = pool_in(request.pool.as_ref());
+    let is_named = [&pool.region, &pool.zone_id, &pool.instance_type]
+        .into_iter()
+        .all(|part| is_name(part));
+    if !is_named || pool.market == Market::None {
+        let why = format!(
+            "must be a region, a zone id, a type and a market, each 1 to {PART_BYTES_MAX} letters, digits, dots or dashes"
+        );
+        return Err(ApiError::invalid("pool", why));
+    }
+    if request.for_us > BAN_MAX {
+        return Err(ApiError::invalid(
+            "for",
+            format!("must be at most {} days", BAN_MAX / DAY),
+        ));
+    }
+    if request.for_us > 0 && (request.why.trim().is_empty() || request.why.len() > WHY_BYTES_MAX) {
+        let why = format!(
+            "must be 1 to {WHY_BYTES_MAX} bytes: give a reason, which operators will see in the list of pools"
+        );
+        return Err(ApiError::invalid("why", why));
+    }
+    let now = service.read(call, request.timeout_us, GetFleet).await?.now;
+    let until = (request.for_us > 0).then(|| Time(now.0.saturating_add(request.for_us)));
+    let why = request.why;
+    service
+        .write(call, request.timeout_us, Ban { pool, until, why })
+        .await?;
+    Ok(v1::BanReply {})
+}
+
+async fn freeze(
+    service: &Service,
+    call: &CallContext,
+    request: v1::FreezeRequest,
+) -> Result<v1::FreezeReply, ApiError> {
+    let v1::FreezeRequest { timeout_us, why } = request;
+    if why.trim().is_empty() || why.len() > WHY_BYTES_MAX {
+        let why = format!("must be 1 to {WHY_BYTES_MAX} bytes: give a reason for the operator on call");
+        return Err(ApiError::invalid("why", why));
+    }
+    service.write(call, timeout_us, Freeze { why: Some(why) }).await?;
+    Ok(v1::FreezeReply {})
+}
+
+async fn thaw(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ThawRequest,
+) -> Result<v1::ThawReply, ApiError> {
+    service
+        .write(call, request.timeout_us, Freeze { why: None })
+        .await?;
+    service.write(call, request.timeout_us, Thaw).await?;
+    Ok(v1::ThawReply {})
+}

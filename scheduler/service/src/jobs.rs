@@ -1,0 +1,217 @@
+//! The calls that submit photos and read their results.
+
+use rebound_core::codec::client;
+use rebound_core::command::Open;
+use rebound_core::query::{GetJob, GetResults, GetTask, ListJobs};
+use rebound_core::types::{JobId, TraceId};
+use rebound_core::write::{Append, Cancel, Close, Opened};
+use rebound_proto::v1;
+
+use crate::authz::{READ, SUBMIT};
+use crate::backend::{NodeError, TaskRecords};
+use crate::call::calls;
+use crate::context::CallContext;
+use crate::error::ApiError;
+use crate::service::Service;
+
+calls! {
+    /// The calls about jobs.
+    Jobs;
+    "Jobs/Open", SUBMIT => open(v1::OpenRequest) -> v1::OpenReply;
+    "Jobs/Append", SUBMIT => append(v1::AppendRequest) -> v1::AppendReply;
+    "Jobs/Close", SUBMIT => close(v1::CloseRequest) -> v1::JobReply;
+    "Jobs/Cancel", SUBMIT => cancel(v1::CancelRequest) -> v1::JobReply;
+    "Jobs/Get", READ => get(v1::GetRequest) -> v1::JobReply;
+    "Jobs/Watch", READ => watch(v1::WatchRequest) -> v1::JobReply;
+    "Jobs/List", READ => list(v1::ListRequest) -> v1::ListReply;
+    "Jobs/Results", READ => results(v1::ResultsRequest) -> v1::ResultsReply;
+    "Jobs/Task", READ => task(v1::TaskRequest) -> v1::TaskReply;
+}
+
+/// Opens a job. Like [`append_photos`] and [`close_job`], it serves clients and queues: checks that concern both belong
+/// here.
+pub(crate) async fn open_job(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    trace: Option<TraceId>,
+    open: Open,
+) -> Result<Opened, NodeError> {
+    let mut origin = call.origin(timeout_us);
+    origin.trace = trace.unwrap_or(origin.trace);
+    let mut opened = service
+        .node
+        .write(origin, open)
+        .await
+        .map_err(|error| call.node_error(error))?;
+    (opened.placeable, opened.outlook) = call.prospects(opened.placeable, opened.outlook);
+    Ok(opened)
+}
+
+/// Adds photos to an open job, and returns the offset of the next ones.
+pub(crate) async fn append_photos(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    append: Append,
+) -> Result<u64, NodeError> {
+    service.write(call, timeout_us, append).await
+}
+
+/// Closes a job to further photos.
+pub(crate) async fn close_job(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    close: Close,
+) -> Result<(), NodeError> {
+    service.write(call, timeout_us, close).await
+}
+
+async fn open(
+    service: &Service,
+    call: &CallContext,
+    request: v1::OpenRequest,
+) -> Result<v1::OpenReply, ApiError> {
+    let timeout_us = request.timeout_us;
+    let (open, trace) = client::open(request)?;
+    let opened = open_job(service, call, timeout_us, trace, open).await?;
+    Ok(client::opened(&opened))
+}
+
+async fn append(
+    service: &Service,
+    call: &CallContext,
+    request: v1::AppendRequest,
+) -> Result<v1::AppendReply, ApiError> {
+    let append = Append {
+        job: JobId(request.job),
+        offset: request.offset,
+        photos: client::photos(&request.photos),
+    };
+    let next_offset = append_photos(service, call, request.timeout_us, append).await?;
+    Ok(v1::AppendReply { next_offset })
+}
+
+async fn close(
+    service: &Service,
+    call: &CallContext,
+    request: v1::CloseRequest,
+) -> Result<v1::JobReply, ApiError> {
+    let (job, total) = (JobId(request.job), request.total);
+    close_job(service, call, request.timeout_us, Close { job, total }).await?;
+    job_reply(service, call, request.timeout_us, job, 0)
+        .await
+        .map_err(ApiError::after_write)
+}
+
+async fn cancel(
+    service: &Service,
+    call: &CallContext,
+    request: v1::CancelRequest,
+) -> Result<v1::JobReply, ApiError> {
+    let job = JobId(request.job);
+    service.write(call, request.timeout_us, Cancel { job }).await?;
+    job_reply(service, call, request.timeout_us, job, 0)
+        .await
+        .map_err(ApiError::after_write)
+}
+
+async fn get(
+    service: &Service,
+    call: &CallContext,
+    request: v1::GetRequest,
+) -> Result<v1::JobReply, ApiError> {
+    job_reply(service, call, request.timeout_us, JobId(request.job), 0).await
+}
+
+async fn watch(
+    service: &Service,
+    call: &CallContext,
+    request: v1::WatchRequest,
+) -> Result<v1::JobReply, ApiError> {
+    job_reply(
+        service,
+        call,
+        request.timeout_us,
+        JobId(request.job),
+        request.seen,
+    )
+    .await
+}
+
+async fn job_reply(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    job: JobId,
+    seen: u64,
+) -> Result<v1::JobReply, ApiError> {
+    let view = service.view(call, timeout_us, GetJob { job, seen }).await?;
+    let job = Some(client::job(&call.job(view)));
+    Ok(v1::JobReply { job })
+}
+
+async fn list(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ListRequest,
+) -> Result<v1::ListReply, ApiError> {
+    let query = ListJobs {
+        before: JobId(request.before),
+        limit: request.limit,
+        filter: client::job_filter(&request),
+    };
+    let page = service.view(call, request.timeout_us, query).await?;
+    let jobs = page.jobs.into_iter().map(|job| client::job(&call.job(job)));
+    Ok(v1::ListReply {
+        jobs: jobs.collect(),
+        next: page.next.map_or(0, |job| job.0),
+    })
+}
+
+async fn results(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ResultsRequest,
+) -> Result<v1::ResultsReply, ApiError> {
+    let query = GetResults {
+        job: JobId(request.job),
+        first: request.first,
+        limit: request.limit,
+    };
+    let page = service.load(call, request.timeout_us, query).await?;
+    let results = page.results.into_iter().map(|(task, uri, record)| {
+        let mut result = client::result(task, uri, record);
+        result.given = call.fence(result.given);
+        result
+    });
+    Ok(v1::ResultsReply {
+        results: results.collect(),
+        next: page.next.unwrap_or(0),
+    })
+}
+
+async fn task(
+    service: &Service,
+    call: &CallContext,
+    request: v1::TaskRequest,
+) -> Result<v1::TaskReply, ApiError> {
+    let query = GetTask {
+        job: JobId(request.job),
+        task: request.task,
+    };
+    let TaskRecords {
+        view,
+        uri,
+        record,
+        attempts,
+    } = service.load(call, request.timeout_us, query).await?;
+    let mut reply = client::task(&view, uri, record, attempts);
+    let attempts = reply.attempts_made.iter_mut().map(|one| &mut one.given);
+    let result = reply.result.iter_mut().map(|one| &mut one.given);
+    for given in attempts.chain(result).chain([&mut reply.given]) {
+        *given = call.fence(*given);
+    }
+    Ok(reply)
+}

@@ -1,0 +1,32 @@
+//! What each call to a server does, and who may make it. This package knows no transport: a door such as gRPC finds out
+//! who calls, makes a [`CallContext`], and calls [`Service`]. The service reaches the cluster only through [`backend`].
+//!
+//! Each group of calls has a module, which begins with the table of its calls and their rules. The functions behind the
+//! table are private, so no door can call one unchecked. Start with [`jobs`].
+
+pub mod access;
+pub mod audit_queue;
+pub mod authz;
+pub mod backend;
+pub mod files;
+pub mod fleet;
+pub mod jobs;
+pub mod operator;
+pub mod peers;
+pub mod shelf;
+
+mod call;
+mod context;
+mod error;
+mod galleries;
+mod identity;
+mod intake;
+mod reports;
+mod routes;
+mod service;
+mod tenant;
+
+pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Principal, Scope};
+pub use error::{ApiError, ErrorCode};
+pub use routes::rules;
+pub use service::Service;

@@ -1,0 +1,64 @@
+//! Streams a backup of this server, in the same format as a snapshot for a follower.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use rebound_proto::v1;
+use rebound_proto::v1::snapshot_frame::Body;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::error::ApiError;
+use crate::service::Service;
+
+/// The error for a caller who asks for a backup while too many downloads are under way.
+const NO_ROOM: &str = "2 backups are under way, and no more are made at once; ask again when one has ended";
+/// A backup is aborted when its caller reads nothing for this long.
+const STALL: Duration = Duration::from_secs(30);
+/// Maximum number of a backup's frames that wait in memory for the caller.
+const FRAMES_AHEAD: usize = 2;
+
+/// The stream of a backup's frames to its caller.
+pub type BackupFrames = ReceiverStream<Result<v1::SnapshotFrame, ApiError>>;
+
+pub(super) async fn stream(service: &Service) -> Result<BackupFrames, ApiError> {
+    let permit = service.download_permit(NO_ROOM)?;
+    let Some((head, chunks)) = service.node.backup().await else {
+        return Err(ApiError::unavailable(
+            "this server has nothing to back up yet, or is stopping",
+        ));
+    };
+    let (frames, out) = mpsc::channel(FRAMES_AHEAD);
+    tokio::spawn(forward(head, chunks, frames, permit));
+    Ok(ReceiverStream::new(out))
+}
+
+/// Sends the backup until the caller has everything, disconnects or stalls. Dropping `chunks` then releases the pinned
+/// view of the disk.
+async fn forward(
+    head: Bytes,
+    mut chunks: mpsc::Receiver<v1::SnapshotChunk>,
+    frames: mpsc::Sender<Result<v1::SnapshotFrame, ApiError>>,
+    _permit: OwnedSemaphorePermit,
+) {
+    let mut next = Some(Body::Head(v1::SnapshotHead { message: head }));
+    while let Some(body) = next {
+        let frame = v1::SnapshotFrame { body: Some(body) };
+        if frames.send_timeout(Ok(frame), STALL).await.is_err() {
+            tracing::warn!("a backup was aborted: its caller stopped reading");
+            return;
+        }
+        next = chunks.recv().await.map(Body::Chunk);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::DOWNLOADS_MAX;
+
+    #[test]
+    fn the_limit_is_named() {
+        assert!(NO_ROOM.starts_with(&format!("{DOWNLOADS_MAX} backups ")));
+    }
+}

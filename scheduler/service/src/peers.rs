@@ -1,0 +1,151 @@
+//! What followers pass on to the leader. They pass on requests for certificates and workers' questions, because the
+//! caller may be unable to reach the leader. They also pass on what their [audit queue](crate::audit_queue) holds.
+
+use rebound_core::command::Command;
+use rebound_core::records::table::{decode, encode};
+use rebound_core::reply::{Refused, Reply};
+use rebound_core::types::{Caller, ReplicaId};
+use rebound_core::write::{ClientCommand, Enrolled};
+use rebound_proto::v1;
+use tokio::sync::Semaphore;
+
+use crate::authz::Rule;
+use crate::backend::{NodeError, Origin};
+use crate::call::calls;
+use crate::context::{CallContext, DEFAULT_ENVIRONMENT};
+use crate::error::{ApiError, ErrorCode};
+use crate::files::answer_worker;
+use crate::service::Service;
+
+/// Maximum number of commands that this server passes on to the leader at once: each needs a connection.
+static PASSED_ON: Semaphore = Semaphore::const_new(16);
+
+calls! {
+    /// The calls of other servers.
+    Peers;
+    "Peers/Write", Rule::Server => write(v1::WriteRequest) -> v1::WriteReply;
+    "Copies/Ask", Rule::Server => ask(v1::GalleryRequest) -> v1::GalleryReply;
+}
+
+async fn write(
+    service: &Service,
+    _: &CallContext,
+    request: v1::WriteRequest,
+) -> Result<v1::WriteReply, ApiError> {
+    let command: Command =
+        decode(&request.command).map_err(|why| ApiError::new(ErrorCode::InvalidArgument, why))?;
+    if !matches!(
+        command,
+        Command::Enrol { .. } | Command::SecretUsed { .. } | Command::AuditCalls(_)
+    ) {
+        return Err(ApiError::denied(
+            "servers pass on only orders for certificates, refused calls and uses of tokens",
+        ));
+    }
+    let mut origin = Origin::internal(&request.environment, &request.actor);
+    origin.by.from = request.from;
+    let enrolled = service.write_here(origin, command.try_into()?).await?;
+    Ok(
+        enrolled.map_or_else(v1::WriteReply::default, |one| v1::WriteReply {
+            serial: one.serial,
+            holder: encode(&(one.subject, one.role)).into(),
+        }),
+    )
+}
+
+async fn ask(
+    service: &Service,
+    _: &CallContext,
+    request: v1::GalleryRequest,
+) -> Result<v1::GalleryReply, ApiError> {
+    answer_worker(service, request).await
+}
+
+impl Service {
+    /// Writes a command to the log. If this server does not lead, it asks the leader to do so. Returns the holder if the
+    /// command has ordered a certificate.
+    pub(crate) async fn write_anywhere(
+        &self,
+        origin: Origin,
+        command: ClientCommand,
+    ) -> Result<Option<Enrolled>, ApiError> {
+        let (by, encoded) = (origin.by.clone(), encode(command.command()));
+        let written = self.write_here(origin, command).await;
+        if let Err(NodeError::Refused(Refused::NotLeader { leader: Some(leader) })) = written
+            && leader != self.host.id()
+            && let Ok(_permit) = PASSED_ON.try_acquire()
+        {
+            let passed = self.write_there(leader, by, encoded).await;
+            // If the leader is unreachable, or runs an older build without this call, answer "not leader". The caller
+            // can then ask the leader directly.
+            let failed =
+                |error: &ApiError| matches!(error.code, ErrorCode::Unimplemented | ErrorCode::Unavailable);
+            if !passed.as_ref().is_err_and(failed) {
+                return passed;
+            }
+        }
+        Ok(written?)
+    }
+
+    async fn write_here(
+        &self,
+        origin: Origin,
+        command: ClientCommand,
+    ) -> Result<Option<Enrolled>, NodeError> {
+        let Reply::Enrolled {
+            serial,
+            subject,
+            role,
+        } = self.node.write(origin, command).await?
+        else {
+            return Ok(None);
+        };
+        Ok(Some(Enrolled {
+            serial,
+            subject,
+            role,
+        }))
+    }
+
+    async fn write_there(
+        &self,
+        leader: ReplicaId,
+        by: Caller,
+        command: Vec<u8>,
+    ) -> Result<Option<Enrolled>, ApiError> {
+        let request = v1::WriteRequest {
+            hello: None,
+            environment: by.environment,
+            actor: by.actor,
+            from: by.from,
+            command: command.into(),
+        };
+        let v1::WriteReply { serial, holder } = self.host.write_at(leader, request).await?;
+        if holder.is_empty() {
+            return Ok(None);
+        }
+        let (subject, role) = decode(&holder).map_err(|why| ApiError::new(ErrorCode::Internal, why))?;
+        Ok(Some(Enrolled {
+            serial,
+            subject,
+            role,
+        }))
+    }
+
+    /// Writes what the audit queue collects to the cluster's log. Runs as long as this server.
+    pub async fn write_audit_queue(&self) {
+        self.audit_queue().run(|command| self.write_note(command)).await;
+    }
+
+    /// False if the note must be sent again.
+    async fn write_note(&self, command: Command) -> bool {
+        let origin = Origin::internal(DEFAULT_ENVIRONMENT, &format!("server {}", self.host.id()));
+        let written = async { self.write_anywhere(origin, command.try_into()?).await };
+        // A cluster at an older version has no audit log and rejects the note. A retry would be rejected too, so count
+        // the note as written.
+        written
+            .await
+            .err()
+            .is_none_or(|error| error.code == ErrorCode::InvalidArgument)
+    }
+}

@@ -1,0 +1,185 @@
+//! Stores what reps answer, and learns from the packs that they confirm. Start with [`Reports::answer`].
+
+use rebound_core::command::Finish;
+use rebound_core::query::GetPhotos;
+use rebound_core::reply::{Refused, Rejected};
+use rebound_core::state::visits::ANSWERS;
+use rebound_core::types::{Caller, JobId};
+use rebound_shelf::report::{BadAnswer, Report};
+use rebound_shelf::visit::{Answer, Confirmed, Verdict};
+
+use super::learnt::{Crop, Learnt};
+use super::{REPORT_LASTS, Reports};
+use crate::backend::PhotoList;
+
+/// The name prefix of documents with answers to questions; the visit's name follows it. They are apart from
+/// [`ANSWERS`], because a server of an earlier version would overwrite a list with verdicts that it does not know.
+const ASKED: &str = "asked/";
+
+/// What a rep says, before it is checked against the report.
+pub struct Said {
+    /// The id of an action, a retake or a question.
+    pub id: String,
+    pub verdict: Verdict,
+    pub note: String,
+    /// Which of the question's places shows the product, from 1.
+    pub place: Option<u32>,
+    /// The revision of the report that the rep saw; 0: the newest one that has the question.
+    pub revision: u64,
+    /// The digest of that part of the photo in the file store; `None`: a worker must cut it out.
+    pub crop: Option<String>,
+}
+
+impl Reports {
+    /// Records a rep's answer. The next request for the newest report then makes a new report that includes it. Returns
+    /// the id of the picture that the answer teaches. Safe to repeat, also after it has failed half-way.
+    pub async fn answer(&self, by: &Caller, visit: &str, said: Said) -> Result<Option<String>, Refused> {
+        let environment = &by.environment;
+        let view = self.view(environment, visit).await?;
+        let report = match said.verdict {
+            Verdict::Yes | Verdict::No => {
+                // While a job runs, the rep sees a preliminary report, and not the stored one.
+                let is_stored = view.report.is_some() && view.jobs.iter().all(|job| !job.job.phase.is_live());
+                Some(self.seen_report(environment, visit, &said, is_stored).await?)
+            }
+            _ => None,
+        };
+        let mut answer =
+            Answer::checked(&said.id, said.verdict, said.place, report.as_ref()).map_err(rejected)?;
+        answer.note = said.note;
+        let mut questions = report.iter().flat_map(|report| &report.questions);
+        let Some(question) = questions.find(|question| question.id == said.id) else {
+            return self.add_answer(by, ANSWERS, visit, &answer).await.map(|_| None);
+        };
+        let mut new = None;
+        if let Some(pack) = answer.confirmed.clone() {
+            let crop = match said.crop {
+                Some(digest) => Crop::Stored(digest),
+                None => Crop::Uncut(self.whole_uri(environment, &pack).await?),
+            };
+            new = Some(Learnt::new(by, view.now.0, visit, &said.id, pack, crop));
+        }
+        let _turn = self.answering.lock().await;
+        let all = self.add_answer(by, ASKED, visit, &answer).await?;
+        self.learn(by, visit, &question.sku, new.as_ref()).await?;
+        // A pack is one product only, so it no longer teaches what the rep called it before.
+        for earlier in all.iter().filter_map(|one| one.confirmed.as_ref()) {
+            if new.as_ref().is_some_and(|new| contradicts(&new.pack, earlier)) {
+                self.learn(by, visit, &earlier.sku, None).await?;
+            }
+        }
+        Ok(new.map(|new| new.id))
+    }
+
+    /// What reps have answered in a visit, and a number that grows with each answer.
+    pub(super) async fn answers(
+        &self,
+        environment: &str,
+        visit: &str,
+    ) -> Result<(u64, Vec<Answer>), Refused> {
+        let (revision, mut all) = self.open_answers(environment, ANSWERS, visit).await?;
+        let (more, asked) = self.open_answers(environment, ASKED, visit).await?;
+        all.extend(asked);
+        Ok((revision + more, all))
+    }
+
+    /// The report in which the rep saw a question. The stored one comes first: a new one may have other places.
+    async fn seen_report(
+        &self,
+        environment: &str,
+        visit: &str,
+        said: &Said,
+        is_stored: bool,
+    ) -> Result<Report, Refused> {
+        let parse = |json: &[u8]| {
+            serde_json::from_slice::<Report>(json).map_err(|why| {
+                tracing::error!(environment, visit, %why, "a report cannot be read");
+                Refused::Unknown
+            })
+        };
+        if is_stored || said.revision > 0 {
+            let report = parse(&self.revision(environment, visit, said.revision).await?.json)?;
+            if said.revision > 0 || report.questions.iter().any(|question| question.id == said.id) {
+                return Ok(report);
+            }
+        }
+        parse(&self.newest(environment, visit).await?.json)
+    }
+
+    /// The URI of a pack's photo as it was submitted. If the job has expired, only the part before the query is known.
+    async fn whole_uri(&self, environment: &str, pack: &Confirmed) -> Result<String, Refused> {
+        let query = GetPhotos {
+            job: JobId(pack.job),
+            task: pack.task,
+        };
+        match self.load(environment, query).await {
+            Ok(PhotoList { first, photos }) => {
+                let found = (first..).zip(photos.iter()).find(|(task, _)| *task == pack.task);
+                Ok(found.map_or(pack.uri.as_str(), |(_, uri)| uri).to_owned())
+            }
+            Err(Refused::Rejected(_)) => Ok(pack.uri.clone()),
+            Err(refused) => Err(refused),
+        }
+    }
+
+    /// Puts an answer in the place of an earlier one to the same thing. Returns the new list.
+    async fn add_answer(
+        &self,
+        by: &Caller,
+        prefix: &str,
+        visit: &str,
+        answer: &Answer,
+    ) -> Result<Vec<Answer>, Refused> {
+        let name = format!("{prefix}{visit}");
+        loop {
+            let (after, mut all) = self.open_answers(&by.environment, prefix, visit).await?;
+            all.retain(|one| one.action != answer.action);
+            all.push(answer.clone());
+            let content = serde_json::to_vec(&all).map_err(|_| Refused::Unknown)?;
+            let finish = Finish {
+                lasts: REPORT_LASTS,
+                ..Finish::default()
+            };
+            let written = self.put(&by.environment, &by.actor, &name, after, content, finish);
+            match written.await {
+                // Another answer was written concurrently: read the answers again, and retry.
+                Err(Refused::Rejected(Rejected::Changed { .. })) => {}
+                written => return written.map(|_| all),
+            }
+        }
+    }
+
+    /// The revision of one list of answers, and the list.
+    async fn open_answers(
+        &self,
+        environment: &str,
+        prefix: &str,
+        visit: &str,
+    ) -> Result<(u64, Vec<Answer>), Refused> {
+        let found = self.open(environment, &format!("{prefix}{visit}"), 0).await?;
+        Ok(found.map_or((0, Vec::new()), |found| {
+            let all = serde_json::from_slice(&found.content).unwrap_or_else(|why| {
+                tracing::error!(environment, visit, %why, "answers cannot be read: reports are made without them");
+                Vec::new()
+            });
+            (found.revision, all)
+        }))
+    }
+}
+
+/// True if both name the same pack as different products.
+fn contradicts(a: &Confirmed, b: &Confirmed) -> bool {
+    (a.job, a.task, a.area) == (b.job, b.task, b.area) && a.sku != b.sku
+}
+
+fn rejected(bad: BadAnswer) -> Rejected {
+    let field = match bad {
+        BadAnswer::NoSuchQuestion(_) => "action",
+        BadAnswer::NotYesOrNo => "verdict",
+        _ => "place",
+    };
+    Rejected::Invalid {
+        field,
+        why: bad.to_string(),
+    }
+}

@@ -1,0 +1,50 @@
+//! All calls by name, for doors that check a caller before they read the request.
+
+use crate::authz::Rule;
+use crate::context::CallContext;
+use crate::error::{ApiError, ErrorCode};
+use crate::service::Service;
+use crate::{access, files, fleet, jobs, operator, peers, shelf};
+
+/// Streams and file copies that a door serves itself, because they belong to the node or a driver.
+const SERVED_BY_DOORS: &[(&str, Rule)] = &[
+    ("Agents/Session", Rule::Worker),
+    ("Peers/Raft", Rule::Server),
+    ("Peers/Snapshot", Rule::Server),
+    ("Peers/Relay", Rule::Server),
+    ("Copies/Put", Rule::Server),
+    ("Copies/Get", Rule::Server),
+    ("Copies/Missing", Rule::Server),
+    ("Copies/Delete", Rule::Server),
+    ("Copies/List", Rule::Server),
+];
+
+/// Every call, such as `Jobs/Open`, with its rule.
+pub fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
+    let groups = [
+        jobs::Jobs::RULES,
+        shelf::Shelf::RULES,
+        files::Files::RULES,
+        files::WorkerFiles::RULES,
+        fleet::Fleet::RULES,
+        operator::Operator::RULES,
+        access::Access::RULES,
+        peers::Peers::RULES,
+        SERVED_BY_DOORS,
+    ];
+    groups.into_iter().flatten().copied()
+}
+
+impl Service {
+    /// Applies the rule of the call with this name. A call without a rule is refused.
+    pub fn authorize(&self, call: &CallContext, name: &str) -> Result<(), ApiError> {
+        let Some((name, rule)) = rules().find(|(known, _)| *known == name) else {
+            let why = format!("/rebound.v1.{name}: this server has no such call");
+            return Err(ApiError::new(ErrorCode::Unimplemented, why));
+        };
+        self.check(call, name, rule)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,209 @@
+//! What all calls share: the backend, reports and galleries, and the way to the node.
+
+use std::sync::Arc;
+
+use rebound_core::command::AuditedCall;
+use rebound_core::query::Freshness;
+use rebound_core::query::Query;
+use rebound_core::reply::Refused;
+use rebound_core::write::Write;
+use rebound_ec2::identity::Certificates;
+use rebound_proto::v1;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use crate::audit_queue::AuditQueue;
+use crate::authz::{Rule, allow};
+use crate::backend::{Backend, Consistency, FileStore, Host, Load, Node, NodeError, ReportWork, Users};
+use crate::context::{CallContext, Principal};
+use crate::error::ApiError;
+use crate::galleries::Galleries;
+use crate::identity::Identities;
+use crate::reports::Reports;
+
+/// Maximum number of concurrent downloads of backups and flight recordings together. Each backup pins old data on the
+/// disk.
+pub(crate) const DOWNLOADS_MAX: usize = 2;
+
+/// The calls of one server. A door reaches them through their groups, such as [`Jobs`](crate::jobs::Jobs).
+pub struct Service {
+    pub(crate) node: Arc<dyn Node>,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) files: Arc<dyn FileStore>,
+    pub(crate) users: Users,
+    pub(crate) reports: Reports,
+    pub(crate) galleries: Galleries,
+    /// Verifies that each joining agent runs on the machine that it names. `None`: no verification.
+    pub(crate) identities: Option<Identities>,
+    audit: AuditQueue,
+    downloads: Arc<Semaphore>,
+}
+
+impl Service {
+    /// Creates the service. With Amazon's `certificates`, it verifies on which machines agents run.
+    pub fn new(backend: Backend, certificates: Option<Certificates>) -> Service {
+        let Backend {
+            node,
+            host,
+            files,
+            receivers,
+            users,
+        } = backend;
+        let server = host.id().0;
+        let reports = Reports::new(node.clone(), server, receivers);
+        Service {
+            galleries: Galleries::new(node.clone(), server, reports.clone(), files.clone()),
+            node,
+            host,
+            files,
+            users,
+            reports,
+            identities: certificates.map(Identities::new),
+            audit: AuditQueue::default(),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+        }
+    }
+
+    /// Makes and sends the reports that the node asks for. Runs until the node has ended.
+    pub fn make_reports(
+        &self,
+        work: mpsc::UnboundedReceiver<ReportWork>,
+    ) -> impl Future<Output = ()> + use<> {
+        self.reports.clone().run(work)
+    }
+
+    /// What waits to be written to the audit log.
+    pub fn audit_queue(&self) -> &AuditQueue {
+        &self.audit
+    }
+
+    /// Refuses an agent that does not run on the machine that it names, if this server verifies that.
+    pub fn check_identity(&self, hello: &v1::Hello) -> Result<(), ApiError> {
+        self.identities
+            .as_ref()
+            .map_or(Ok(()), |identities| identities.check(hello))
+    }
+
+    /// Applies a call's rule, and records a refusal in the audit log.
+    pub(crate) fn check(&self, call: &CallContext, name: &str, rule: Rule) -> Result<(), ApiError> {
+        allow(rule, call).inspect_err(|error| {
+            let who = match call.principal() {
+                Principal::Holder(who) => Some(who),
+                Principal::Local | Principal::Stranger => None,
+            };
+            self.audit.refused(who, call.address(), name, &error.message);
+        })
+    }
+
+    /// Records a call in the audit log. `why` is the reason why it was refused; it is empty if the call was answered.
+    pub fn audit(&self, call: &CallContext, name: &str, why: &str) {
+        let mut name = name.to_owned();
+        if call.home() != call.environment() {
+            name = format!("{name} in environment {}", call.environment());
+        }
+        self.audit.call(AuditedCall {
+            environment: call.home().to_owned(),
+            actor: call.actor().to_owned(),
+            from: call.address().to_owned(),
+            call: name,
+            why: why.to_owned(),
+            times: 1,
+        });
+    }
+
+    /// Adds the leader's address to an error that says "not leader".
+    pub fn with_leader(&self, mut error: ApiError) -> ApiError {
+        if let (Some(leader), Some(details)) = (error.leader, &mut error.details) {
+            details.leader = self.host.client_address(leader);
+        }
+        error
+    }
+
+    /// Refuses a call unless this server leads.
+    pub(crate) fn must_lead(&self) -> Result<(), ApiError> {
+        let leader = self.node.leader();
+        if leader != Some(self.host.id()) {
+            return Err(Refused::NotLeader { leader }.into());
+        }
+        Ok(())
+    }
+
+    /// Takes one of [`DOWNLOADS_MAX`] permits, or refuses the call with these words.
+    pub(crate) fn download_permit(&self, no_room: &'static str) -> Result<OwnedSemaphorePermit, ApiError> {
+        let permit = self.downloads.clone().try_acquire_owned();
+        permit.map_err(|_| ApiError::overloaded(no_room))
+    }
+
+    /// Has a change committed and applied. `timeout_us` is the request's time limit, here and below.
+    pub(crate) async fn write<W: Write>(
+        &self,
+        call: &CallContext,
+        timeout_us: u64,
+        write: W,
+    ) -> Result<W::Output, NodeError> {
+        let written = self.node.write(call.origin(timeout_us), write).await;
+        written.map_err(|error| call.node_error(error))
+    }
+
+    /// Reads the current state. Only the leader answers.
+    pub(crate) async fn read<Q: Query>(
+        &self,
+        call: &CallContext,
+        timeout_us: u64,
+        query: Q,
+    ) -> Result<Q::Output, NodeError> {
+        finish(
+            call,
+            self.node
+                .read(call.origin(timeout_us), Consistency::Current, query)
+                .await,
+        )
+    }
+
+    /// Like [`Self::read`], but any server answers if the caller accepts a stale answer.
+    pub(crate) async fn view<Q: Query>(
+        &self,
+        call: &CallContext,
+        timeout_us: u64,
+        query: Q,
+    ) -> Result<Q::Output, NodeError> {
+        finish(
+            call,
+            self.node
+                .read(call.origin(timeout_us), consistency(call), query)
+                .await,
+        )
+    }
+
+    /// Like [`Self::view`], for records that are only on disk.
+    pub(crate) async fn load<Q: Query<Output: Load>>(
+        &self,
+        call: &CallContext,
+        timeout_us: u64,
+        query: Q,
+    ) -> Result<<Q::Output as Load>::Loaded, NodeError> {
+        finish(
+            call,
+            self.node
+                .load(call.origin(timeout_us), consistency(call), query)
+                .await,
+        )
+    }
+}
+
+fn consistency(call: &CallContext) -> Consistency {
+    if call.accepts_stale() {
+        Consistency::Stale
+    } else {
+        Consistency::Current
+    }
+}
+
+/// Returns what was read, and notes how fresh it is.
+fn finish<T>(call: &CallContext, read: Result<(T, Option<Freshness>), NodeError>) -> Result<T, NodeError> {
+    let (output, freshness) = read.map_err(|error| call.node_error(error))?;
+    if let Some(freshness) = freshness {
+        let index = call.position(freshness.index);
+        call.set_freshness(Freshness { index, ..freshness });
+    }
+    Ok(output)
+}

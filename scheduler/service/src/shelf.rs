@@ -1,0 +1,414 @@
+//! The calls about catalogues, reports, the rep's answers, learnt pictures and webhooks. `reports` does the work.
+
+use std::collections::BTreeMap;
+
+use futures_util::StreamExt as _;
+use rebound_core::command::{Finish, Part, Sent};
+use rebound_core::limits::LIST_MAX;
+use rebound_core::query::{GetDocument, GetUpload, ListDocuments, ListRevisions, ListVisits};
+use rebound_core::reply::{Refused, Rejected};
+use rebound_core::state::Document;
+use rebound_core::state::visits::{CATALOGUE, REPORT};
+use rebound_proto::v1;
+use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::visit::Verdict;
+
+use crate::authz::{OPERATE, READ, SUBMIT};
+use crate::backend::{Consistency, Digest, Name};
+use crate::call::calls;
+use crate::context::CallContext;
+use crate::error::ApiError;
+use crate::reports::Made;
+use crate::reports::answers::Said;
+use crate::reports::delivery::Hook;
+use crate::reports::learnt::Learnt;
+use crate::service::Service;
+
+/// Length of the keys that this server makes for signing calls to webhooks, in characters.
+const KEY_CHARACTERS: usize = 32;
+/// Longest key that a client may choose for signing calls to its webhook, in bytes.
+const KEY_BYTES_MAX: usize = 256;
+/// Longest remark of a rep, in bytes.
+const NOTE_BYTES_MAX: usize = 1_000;
+/// Largest crop that comes with an answer, in bytes.
+const CROP_BYTES_MAX: usize = 1 << 20;
+
+calls! {
+    /// The calls about shelves.
+    Shelf;
+    "Shelf/WriteCatalogue", OPERATE => write_catalogue(v1::WriteCatalogueRequest) -> v1::WriteCatalogueReply;
+    "Shelf/ReadCatalogue", READ => read_catalogue(v1::ReadCatalogueRequest) -> v1::ReadCatalogueReply;
+    "Shelf/Catalogues", READ => catalogues(v1::CataloguesRequest) -> v1::CataloguesReply;
+    "Shelf/Visits", READ => visits(v1::VisitsRequest) -> v1::VisitsReply;
+    "Shelf/Report", READ => report(v1::ReportRequest) -> v1::ReportReply;
+    "Shelf/Answer", SUBMIT => answer(v1::AnswerRequest) -> v1::AnswerReply;
+    "Shelf/Pictures", READ => pictures(v1::PicturesRequest) -> v1::PicturesReply;
+    "Shelf/RemovePictures", OPERATE => remove_pictures(v1::RemovePicturesRequest) -> v1::RemovePicturesReply;
+    "Shelf/Webhook", READ => webhook(v1::WebhookRequest) -> v1::WebhookReply;
+    "Shelf/SetWebhook", OPERATE => set_webhook(v1::SetWebhookRequest) -> v1::SetWebhookReply;
+    "Shelf/TestWebhook", OPERATE => test_webhook(v1::TestWebhookRequest) -> v1::TestWebhookReply;
+}
+
+async fn write_catalogue(
+    service: &Service,
+    call: &CallContext,
+    request: v1::WriteCatalogueRequest,
+) -> Result<v1::WriteCatalogueReply, ApiError> {
+    let is_last = request.last;
+    if is_last {
+        let catalogue = check_catalogue(service, call, &request).await?;
+        if let Some(revision) = keep_pack_shots(service, call, &request, catalogue).await? {
+            let upload = request.upload;
+            return Ok(v1::WriteCatalogueReply { upload, revision });
+        }
+    }
+    let part = Part {
+        name: CATALOGUE.to_owned(),
+        after: request.after,
+        upload: request.upload,
+        number: request.part,
+        content: request.content,
+        finish: is_last.then(|| Finish {
+            note: request.note,
+            ..Finish::default()
+        }),
+    };
+    let written = service.write(call, request.timeout_us, part).await?;
+    if is_last {
+        service
+            .reports
+            .expect_catalogue(call.environment(), written.revision);
+    }
+    Ok(v1::WriteCatalogueReply {
+        upload: written.upload,
+        revision: written.revision,
+    })
+}
+
+/// Checks a whole catalogue when its last part arrives, so that a damaged catalogue never replaces a good one. The
+/// earlier parts are already on disk.
+async fn check_catalogue(
+    service: &Service,
+    call: &CallContext,
+    last: &v1::WriteCatalogueRequest,
+) -> Result<Catalogue, ApiError> {
+    let mut content = Vec::new();
+    if last.part > 0 {
+        let query = GetUpload {
+            name: CATALOGUE.to_owned(),
+            upload: last.upload,
+        };
+        let origin = call.origin(last.timeout_us);
+        content = service
+            .node
+            .load(origin, Consistency::Current, query)
+            .await?
+            .0
+            .content;
+    }
+    content.extend_from_slice(&last.content);
+    let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content)).await;
+    let checked = checked.map_err(|_| Refused::Unknown)?;
+    checked.map_err(|why| ApiError::invalid("content", format!("is not a catalogue: {why}")))
+}
+
+/// A program that knows no pictures writes a catalogue without them, and its note does not count them. Writes such a
+/// catalogue with the pack shots of the revision before, and returns the new revision. `None`: there is none to keep.
+async fn keep_pack_shots(
+    service: &Service,
+    call: &CallContext,
+    last: &v1::WriteCatalogueRequest,
+    new: Catalogue,
+) -> Result<Option<u64>, Refused> {
+    let note: serde_json::Value = serde_json::from_str(&last.note).unwrap_or_default();
+    let knows_pictures = new.picture_count() > 0 || note.get("pictures").is_some();
+    if knows_pictures || last.after == 0 {
+        return Ok(None);
+    }
+    let (reports, environment) = (&service.reports, call.environment());
+    let Some(content) = reports.with_pack_shots(environment, last.after, new).await? else {
+        return Ok(None);
+    };
+    let finish = Finish {
+        note: last.note.clone(),
+        ..Finish::default()
+    };
+    let written = reports.put(environment, call.actor(), CATALOGUE, last.after, content, finish);
+    let revision = written.await?;
+    reports.expect_catalogue(environment, revision);
+    Ok(Some(revision))
+}
+
+async fn read_catalogue(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ReadCatalogueRequest,
+) -> Result<v1::ReadCatalogueReply, ApiError> {
+    let query = GetDocument {
+        name: CATALOGUE.to_owned(),
+        revision: request.revision,
+        part: Some(request.part),
+    };
+    let found = service.load(call, request.timeout_us, query).await?;
+    Ok(v1::ReadCatalogueReply {
+        revision: Some(revision(found.revision, &found.document)),
+        content: found.content.into(),
+        parts: found.document.parts,
+    })
+}
+
+async fn catalogues(
+    service: &Service,
+    call: &CallContext,
+    request: v1::CataloguesRequest,
+) -> Result<v1::CataloguesReply, ApiError> {
+    let name = CATALOGUE.to_owned();
+    let all = service
+        .view(call, request.timeout_us, ListRevisions { name })
+        .await?;
+    let revisions = all
+        .iter()
+        .map(|(_, number, one)| revision(*number, one))
+        .collect();
+    Ok(v1::CataloguesReply { revisions })
+}
+
+async fn visits(
+    service: &Service,
+    call: &CallContext,
+    request: v1::VisitsRequest,
+) -> Result<v1::VisitsReply, ApiError> {
+    let query = ListVisits {
+        after: request.after,
+        limit: request.limit,
+    };
+    let all = service.view(call, request.timeout_us, query).await?;
+    let visit = |(visit, live_jobs, report)| v1::Visit {
+        visit,
+        live_jobs,
+        report,
+    };
+    let visits = all.into_iter().map(visit).collect();
+    Ok(v1::VisitsReply { visits })
+}
+
+async fn report(
+    service: &Service,
+    call: &CallContext,
+    request: v1::ReportRequest,
+) -> Result<v1::ReportReply, ApiError> {
+    let (reports, environment) = (&service.reports, call.environment());
+    let Made { revision, json } = match request.revision {
+        0 => reports.newest(environment, &request.visit).await?,
+        revision => reports.revision(environment, &request.visit, revision).await?,
+    };
+    Ok(v1::ReportReply {
+        report: json.into(),
+        revision,
+    })
+}
+
+async fn answer(
+    service: &Service,
+    call: &CallContext,
+    request: v1::AnswerRequest,
+) -> Result<v1::AnswerReply, ApiError> {
+    let (visit, crop) = (request.visit.clone(), request.crop.clone());
+    let mut said = said(request)?;
+    if !crop.is_empty() {
+        let name = Name::new(call.environment(), Digest::of(&crop))?;
+        let content = futures_util::stream::iter([Ok(crop)]).boxed();
+        service.files.put_for_client(&name, content).await?;
+        said.crop = Some(name.digest.to_string());
+    }
+    let learnt = service.reports.answer(&call.caller(), &visit, said).await?;
+    Ok(v1::AnswerReply {
+        learnt: learnt.unwrap_or_default(),
+    })
+}
+
+async fn pictures(
+    service: &Service,
+    call: &CallContext,
+    request: v1::PicturesRequest,
+) -> Result<v1::PicturesReply, ApiError> {
+    let (after, environment) = (request.after, call.environment());
+    let (all, unusable) = tokio::try_join!(
+        service.reports.learnt(environment),
+        service.galleries.unusable(environment)
+    )?;
+    let unusable: BTreeMap<String, String> = unusable.into_iter().collect();
+    let later = all.into_iter().filter(|(one, _)| one.id > after);
+    let learnt = later.map(|(one, problem)| learnt(one, problem, &unusable));
+    let learnt = learnt.take(LIST_MAX as usize).collect();
+    let unused = unusable.into_iter().filter(|_| after.is_empty());
+    let unused = unused.map(|(picture, problem)| v1::UnusedPicture { picture, problem });
+    Ok(v1::PicturesReply {
+        learnt,
+        unused: unused.take(LIST_MAX as usize).collect(),
+    })
+}
+
+async fn remove_pictures(
+    service: &Service,
+    call: &CallContext,
+    request: v1::RemovePicturesRequest,
+) -> Result<v1::RemovePicturesReply, ApiError> {
+    if request.ids.len() > LIST_MAX as usize {
+        return Err(ApiError::invalid("ids", format!("must be at most {LIST_MAX}")));
+    }
+    service
+        .reports
+        .remove_learnt(&call.caller(), &request.ids)
+        .await?;
+    Ok(v1::RemovePicturesReply {})
+}
+
+async fn webhook(
+    service: &Service,
+    call: &CallContext,
+    request: v1::WebhookRequest,
+) -> Result<v1::WebhookReply, ApiError> {
+    let hook = service.reports.hook(call.environment()).await?;
+    let query = ListDocuments {
+        prefix: REPORT.to_owned(),
+        after: String::new(),
+        limit: 0,
+        unsent: true,
+    };
+    let unsent = service.view(call, request.timeout_us, query).await?;
+    Ok(v1::WebhookReply {
+        url: hook.map(|hook| hook.url).unwrap_or_default(),
+        deliveries: unsent.into_iter().map(delivery).collect(),
+    })
+}
+
+async fn set_webhook(
+    service: &Service,
+    call: &CallContext,
+    request: v1::SetWebhookRequest,
+) -> Result<v1::SetWebhookReply, ApiError> {
+    let v1::SetWebhookRequest { url, mut key, .. } = request;
+    let reports = &service.reports;
+    if key.len() > KEY_BYTES_MAX {
+        return Err(ApiError::invalid(
+            "key",
+            format!("must have at most {KEY_BYTES_MAX} bytes"),
+        ));
+    }
+    let mut hook = None;
+    if !url.is_empty() {
+        reports.check_hook(&url).map_err(|why| invalid("url", why))?;
+        let before = reports.hook(call.environment()).await?;
+        if key.is_empty() {
+            key = before.map_or_else(new_key, |before| before.key);
+        }
+        hook = Some(Hook { url, key });
+    }
+    reports.set_hook(&call.caller(), hook.as_ref()).await?;
+    let key = hook.map(|hook| hook.key).unwrap_or_default();
+    Ok(v1::SetWebhookReply { key })
+}
+
+async fn test_webhook(
+    service: &Service,
+    call: &CallContext,
+    _: v1::TestWebhookRequest,
+) -> Result<v1::TestWebhookReply, ApiError> {
+    let (reports, environment) = (&service.reports, call.environment());
+    let what = "webhook".to_owned();
+    let hook = reports
+        .hook(environment)
+        .await?
+        .ok_or(Rejected::Missing { what })?;
+    let (ok, answer) = match reports.test_hook(environment, &hook).await {
+        Ok(answer) => (true, answer),
+        Err(why) => (false, why),
+    };
+    Ok(v1::TestWebhookReply { ok, answer })
+}
+
+fn invalid(field: &'static str, why: impl Into<String>) -> Rejected {
+    Rejected::Invalid {
+        field,
+        why: why.into(),
+    }
+}
+
+fn revision(number: u64, one: &Document) -> v1::Revision {
+    v1::Revision {
+        revision: number,
+        at_us: one.at.0,
+        by: one.by.clone(),
+        bytes: one.bytes,
+        note: one.note.clone(),
+    }
+}
+
+/// Checks an answer as far as that needs no report.
+fn said(wire: v1::AnswerRequest) -> Result<Said, Rejected> {
+    let verdict = Verdict::named(&wire.verdict);
+    let verdict =
+        verdict.ok_or_else(|| invalid("verdict", "must be done, not-possible, wrong, yes or no"))?;
+    if wire.note.len() > NOTE_BYTES_MAX {
+        return Err(invalid(
+            "note",
+            format!("must have at most {NOTE_BYTES_MAX} bytes"),
+        ));
+    }
+    if !wire.crop.is_empty() {
+        let is_picture = wire.crop.starts_with(b"\xff\xd8\xff") || wire.crop.starts_with(b"\x89PNG");
+        if !is_picture || wire.crop.len() > CROP_BYTES_MAX {
+            let why = format!("must be a JPEG or PNG of at most {CROP_BYTES_MAX} bytes");
+            return Err(invalid("crop", why));
+        }
+        if wire.place == 0 {
+            return Err(invalid("crop", "needs a place"));
+        }
+    }
+    Ok(Said {
+        id: wire.action,
+        verdict,
+        note: wire.note,
+        place: (wire.place > 0).then_some(wire.place),
+        revision: wire.revision,
+        crop: None,
+    })
+}
+
+/// `unusable` says why workers could not use the files with these digests.
+fn learnt(one: Learnt, problem: Option<String>, unusable: &BTreeMap<String, String>) -> v1::LearntPicture {
+    let picture = one.crop.digest().unwrap_or_default();
+    let problem = problem.or_else(|| unusable.get(&picture).cloned());
+    v1::LearntPicture {
+        id: one.id,
+        sku: one.pack.sku,
+        picture,
+        visit: one.visit,
+        question: one.question,
+        by: one.by,
+        at_us: one.at_us,
+        photo: one.pack.uri,
+        problem: problem.unwrap_or_default(),
+    }
+}
+
+fn delivery((name, revision, one): (String, u64, Document)) -> v1::Delivery {
+    let state = match one.sent {
+        Some(Sent::GivenUp) => "given-up",
+        _ => "waiting",
+    };
+    v1::Delivery {
+        visit: name.trim_start_matches(REPORT).to_owned(),
+        revision,
+        at_us: one.at.0,
+        state: state.to_owned(),
+    }
+}
+
+/// A new key for signing calls to a webhook.
+fn new_key() -> String {
+    use rand::Rng as _;
+    let letters = rand::rng().sample_iter(rand::distr::Alphanumeric);
+    letters.take(KEY_CHARACTERS).map(char::from).collect()
+}

@@ -1,0 +1,96 @@
+//! Removes from answers what would tell a tenant about other environments. A tenant is a caller who sees only its own
+//! environment. Start with [`CallContext::job`].
+
+use rebound_core::query::JobView;
+use rebound_core::replica::Outlook;
+use rebound_core::reply::{Refused, Rejected};
+use rebound_core::types::Index;
+
+use crate::backend::NodeError;
+use crate::context::{CallContext, Scope};
+
+impl CallContext {
+    /// A position in the log as the caller may see it. All environments share the log, so positions tell how much others
+    /// write. Callers who see only their own environment get 0.
+    pub(crate) fn position(&self, index: Index) -> Index {
+        match self.scope() {
+            Scope::All => index,
+            Scope::Own => 0,
+        }
+    }
+
+    /// The fence of an attempt as the caller may see it. Callers for whom [`position`](Self::position) hides log
+    /// positions get 1 for every attempt, because 0 means that there is no attempt.
+    pub(crate) fn fence(&self, given: Index) -> Index {
+        self.position(given).max(given.min(1))
+    }
+
+    /// A job as the caller may see it. For a tenant, the job's estimated end and its reason for waiting are filtered,
+    /// because they could reveal the work of other environments.
+    pub(crate) fn job(&self, view: JobView) -> JobView {
+        match self.scope() {
+            Scope::All => view,
+            Scope::Own => view.for_tenant(),
+        }
+    }
+
+    /// Whether a worker could run a new job, and the job's estimate, as the caller may see them; see [`Self::job`].
+    pub(crate) fn prospects(&self, placeable: bool, outlook: Option<Outlook>) -> (bool, Option<Outlook>) {
+        match (self.scope(), outlook.map(Outlook::for_tenant)) {
+            (Scope::Own, Some(own)) => (placeable && own.is_some(), own),
+            _ => (placeable, outlook),
+        }
+    }
+
+    /// A refusal as the caller may see it. If the cluster is full, a tenant is not told how much work the whole cluster
+    /// holds.
+    pub(crate) fn node_error(&self, error: NodeError) -> NodeError {
+        match error {
+            NodeError::Refused(Refused::Rejected(Rejected::Full { retry_after, .. }))
+                if self.scope() == Scope::Own =>
+            {
+                let what = "the cluster has no room for more work";
+                Refused::Overloaded { what, retry_after }.into()
+            }
+            other => other,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rebound_proto::v1;
+    use rebound_tls::Role;
+
+    use super::*;
+    use crate::context::tests::{ada, naming};
+    use crate::error::ApiError;
+
+    #[test]
+    fn callers_of_one_environment_do_not_learn_what_all_do_together() {
+        let full = Refused::Rejected(Rejected::Full {
+            field: "photos",
+            what: "photos waiting",
+            have: 7_000,
+            more: 1,
+            limit: 7_000,
+            retry_after: 9,
+        });
+        let admin = naming(&ada(Role::Admin), None);
+        assert_eq!(admin.position(5), 5);
+        assert_eq!(
+            ApiError::from(admin.node_error(full.clone().into())),
+            ApiError::from(full.clone())
+        );
+        let tenant = naming(&ada(Role::Operator), None);
+        let told = ApiError::from(tenant.node_error(full.into())).details.unwrap();
+        assert_eq!(tenant.position(5), 0);
+        assert_eq!((tenant.fence(5), tenant.fence(0)), (1, 0), "0 means none");
+        assert_eq!(
+            (told.kind(), told.retry_after_us),
+            (v1::refusal::Kind::Overloaded, 9)
+        );
+        assert_eq!((told.have, told.limit), (0, 0));
+        assert!(!told.message.contains("7000"), "{told:?}");
+    }
+}

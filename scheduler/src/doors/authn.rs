@@ -1,0 +1,67 @@
+//! Finds out who makes a call, from the connection's certificate or from a token. The service decides what they may do.
+
+use http::HeaderMap;
+use rebound_service::audit_queue::AuditQueue;
+use rebound_service::backend::Users;
+use rebound_service::{ApiError, Principal};
+use rebound_tls::{Certificate, Proof, Refusal};
+
+use super::conn_limits::Remote;
+use crate::config::TlsMode;
+
+/// Identifies callers. Clones share all state.
+#[derive(Clone)]
+pub struct Authenticator {
+    mode: TlsMode,
+    users: Users,
+    audit: AuditQueue,
+}
+
+impl Authenticator {
+    /// The authenticator of a server with this TLS mode. It notes in `audit` when tokens are used.
+    pub fn new(mode: TlsMode, users: Users, audit: AuditQueue) -> Authenticator {
+        Authenticator { mode, users, audit }
+    }
+
+    /// Who makes a call with these headers on this connection.
+    pub fn principal(&self, remote: &Remote, headers: &HeaderMap) -> Result<Principal, ApiError> {
+        let is_open = self.mode == TlsMode::Off || (self.mode == TlsMode::Optional && remote.is_local());
+        let principal = match &*remote.proof {
+            Proof::Certificate(certificate) => {
+                let admitted = self.users.admits(certificate);
+                admitted.map(|()| Principal::Holder(certificate.name.who.clone()))
+            }
+            Proof::Refused(why @ Refusal::Expired(_)) => Err(format!(
+                "{why}; get a new one with `rebound login` and a new invitation; agents need --invitation"
+            )),
+            Proof::Refused(why) => Err(why.to_string()),
+            Proof::Plain if !is_open => Err(
+                "this server speaks TLS only; run `rebound login` and leave out --server, or name --credentials; agents need \
+                 --invitation".to_owned(),
+            ),
+            Proof::Anonymous if let Some(token) = bearer(headers) => {
+                self.users.bearer(token, |hash| self.audit.used(hash)).map(Principal::Holder)
+            }
+            Proof::Plain | Proof::Anonymous if is_open => Ok(Principal::Local),
+            Proof::Plain | Proof::Anonymous => Ok(Principal::Stranger),
+        };
+        principal.map_err(ApiError::unauthenticated)
+    }
+
+    /// Waits until a certificate is no longer valid, and returns the reason.
+    pub async fn ends(&self, certificate: &Certificate) -> String {
+        self.users.ends(certificate).await
+    }
+}
+
+/// The token of an `authorization: Bearer …` header.
+fn bearer(headers: &HeaderMap) -> Option<&str> {
+    headers
+        .get("authorization")?
+        .to_str()
+        .ok()?
+        .strip_prefix("Bearer ")
+}
+
+#[cfg(test)]
+mod tests;

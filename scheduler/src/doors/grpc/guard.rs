@@ -1,0 +1,159 @@
+//! Checks each caller before the request's body is read, and attaches the [`CallContext`] to the request.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use http::{HeaderMap, Request, Response};
+use rebound_proto::{ACTOR_KEY, ENVIRONMENT_KEY, STALE_KEY};
+use rebound_service::{ApiError, CallContext, Claims, Service};
+use rebound_tls::Proof;
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service as HttpService};
+use tonic::server::NamedService;
+use tonic::{Extensions, Status};
+
+use crate::doors::authn::Authenticator;
+use crate::doors::conn_limits::{ConnHandle, Remote};
+use crate::drivers::status::to_status;
+
+/// Checks callers; see the module.
+#[derive(Clone)]
+pub struct Guard {
+    pub service: Arc<Service>,
+    pub authn: Authenticator,
+}
+
+impl Guard {
+    /// Puts the guard in front of a gRPC service.
+    pub fn protect<S>(&self, inner: S) -> Protected<S> {
+        let guard = self.clone();
+        Protected { guard, inner }
+    }
+
+    fn admit(&self, request: &Request<Body>) -> Result<CallContext, ApiError> {
+        let connection = request.extensions().get::<ConnHandle>();
+        let remote = connection.map(ConnHandle::remote).unwrap_or_default();
+        let name = request.uri().path().trim_start_matches("/rebound.v1.");
+        let principal = self.authn.principal(&remote, request.headers());
+        let principal = principal.inspect_err(|error| self.audit_stranger(&remote, name, error))?;
+        let call = CallContext::new(principal, remote.ip(), claims(request.headers()));
+        self.service.authorize(&call, name)?;
+        Ok(call.certified(matches!(*remote.proof, Proof::Certificate(_))))
+    }
+
+    /// Records a call whose credentials were refused.
+    fn audit_stranger(&self, remote: &Remote, name: &str, error: &ApiError) {
+        let who = match &*remote.proof {
+            Proof::Certificate(certificate) => Some(&certificate.name.who),
+            _ => None,
+        };
+        let is_known = rebound_service::rules().any(|(known, _)| known == name);
+        let name = if is_known { name } else { "an unknown call" };
+        let address = remote.ip().map(|ip| ip.to_string()).unwrap_or_default();
+        self.service
+            .audit_queue()
+            .refused(who, &address, name, &error.message);
+    }
+}
+
+/// Takes the context that the guard has attached to a request.
+pub(super) fn context(extensions: &mut Extensions) -> Result<CallContext, Status> {
+    extensions
+        .remove()
+        .ok_or_else(|| Status::internal("the caller was not checked"))
+}
+
+fn claims(headers: &HeaderMap) -> Claims {
+    let text = |key| headers.get(key).map(|value| value.to_str().unwrap_or_default());
+    // A name that is not visible ASCII becomes empty here. An empty environment is refused later.
+    Claims {
+        environment: text(ENVIRONMENT_KEY).map(str::to_owned),
+        actor: text(ACTOR_KEY).map(str::to_owned),
+        timeout: text("grpc-timeout")
+            .and_then(grpc_timeout)
+            .map(Duration::from_micros),
+        accepts_stale: headers.contains_key(STALE_KEY),
+    }
+}
+
+/// Parses gRPC's `grpc-timeout` header (up to 8 digits and a unit) into µs.
+fn grpc_timeout(text: &str) -> Option<u64> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let number: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
+    match unit {
+        "H" => Some(number * 3_600_000_000),
+        "M" => Some(number * 60_000_000),
+        "S" => Some(number * 1_000_000),
+        "m" => Some(number * 1_000),
+        "u" => Some(number),
+        "n" => Some(number / 1_000),
+        _ => None,
+    }
+}
+
+/// A gRPC service with a guard in front of it.
+#[derive(Clone)]
+pub struct Protected<S> {
+    guard: Guard,
+    inner: S,
+}
+
+impl<S: NamedService> NamedService for Protected<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> HttpService<Request<Body>> for Protected<S>
+where
+    S: HttpService<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        match self.guard.admit(&request) {
+            Ok(call) => {
+                request.extensions_mut().insert(call);
+                Box::pin(self.inner.call(request))
+            }
+            Err(error) => Box::pin(async move { Ok(to_status(error).into_http()) }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claims_of(key: &'static str, value: &str) -> Claims {
+        let mut headers = HeaderMap::new();
+        headers.insert(key, value.parse().unwrap());
+        claims(&headers)
+    }
+
+    #[test]
+    fn time_limits_are_read_in_every_unit() {
+        let limit = |text| claims_of("grpc-timeout", text).timeout;
+        assert_eq!(limit("200m"), Some(Duration::from_millis(200)));
+        assert_eq!(limit("1H"), Some(Duration::from_secs(3600)));
+        assert_eq!(limit("0n"), Some(Duration::ZERO));
+        for bad in ["", "m", "999999999S", "1x", "-1S", "é"] {
+            assert_eq!(limit(bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn an_unreadable_environment_is_not_the_default_one() {
+        let named = |text| claims_of(ENVIRONMENT_KEY, text).environment;
+        assert_eq!(named("shelves").as_deref(), Some("shelves"));
+        assert_eq!(named("é").as_deref(), Some(""));
+        assert_eq!(claims(&HeaderMap::new()).environment, None);
+    }
+}

@@ -1,0 +1,74 @@
+//! The codec of the service `Agents`, which works on raw bytes. A server that relays an agent's stream passes the messages on
+//! unchanged, including fields that this build does not know.
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use prost::Message as _;
+use rebound_proto::v1;
+use tonic::Status;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+
+/// Longest message from an agent to this server, in bytes.
+pub const AGENT_MESSAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Longest answer or message from this server to a client or an agent, in bytes. Only the `Access` service has no such
+/// limit.
+pub const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// A message from a server to an agent.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Word {
+    /// A message that this server made itself.
+    Own(v1::ServerMessage),
+    /// An encoded message from the leader, passed on unchanged.
+    Passed(Bytes),
+}
+
+/// The codec of the service `Agents`: incoming messages stay bytes, outgoing ones are [`Word`]s.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Raw;
+
+impl Codec for Raw {
+    type Encode = Word;
+    type Decode = Bytes;
+    type Encoder = Raw;
+    type Decoder = Raw;
+
+    fn encoder(&mut self) -> Raw {
+        Raw
+    }
+
+    fn decoder(&mut self) -> Raw {
+        Raw
+    }
+}
+
+impl Encoder for Raw {
+    type Item = Word;
+    type Error = Status;
+
+    fn encode(&mut self, word: Word, into: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        match word {
+            Word::Own(message) => message
+                .encode(into)
+                .map_err(|error| Status::internal(error.to_string())),
+            Word::Passed(bytes) => {
+                into.put(bytes);
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Decoder for Raw {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        let length = from.remaining();
+        Ok(Some(from.copy_to_bytes(length)))
+    }
+}
+
+/// Decodes a message from an agent.
+pub fn decoded(bytes: Bytes) -> Result<v1::AgentMessage, Status> {
+    v1::AgentMessage::decode(bytes).map_err(|_| Status::invalid_argument("message: not one of an agent"))
+}

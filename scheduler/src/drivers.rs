@@ -1,0 +1,12 @@
+//! The code that uses disks, other servers and the cloud. It knows neither the node nor the calls.
+
+pub mod backup;
+pub mod cloud;
+pub mod credentials;
+pub mod files;
+pub mod flight;
+pub mod peers;
+pub mod receivers;
+pub mod restore;
+pub mod status;
+pub mod store;

@@ -1,0 +1,307 @@
+//! The file store: pictures, galleries and other content that is too large for the log. Start with [`Files`].
+//!
+//! A file is named by its environment and the sha256 of its content, so it never changes, and every call can be
+//! repeated. Files are in S3, or else in a folder on each server. A file in folders counts as stored when two servers
+//! have synced it. The leader's [`sweep`] copies it to the others, and deletes files that nothing refers to.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use rebound_aws::Access;
+use rebound_aws::s3::Buckets;
+use rebound_core::state::Role;
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use rebound_service::backend::{ApiError, DIGESTS_MAX, Digest, FileError, FileStore, Name, Parts};
+use tokio::sync::Notify;
+use tonic::Status;
+
+use crate::config::{Config, parse_bucket};
+use crate::drivers::peers::roster::Roster;
+use crate::drivers::status::from_status;
+use crate::telemetry;
+
+mod folder;
+mod holder;
+mod parts;
+pub mod sweep;
+
+pub use folder::Folder;
+pub(crate) use holder::lists;
+use holder::{Bucket, Holder, Peer};
+
+/// How many servers must have a file before it counts as stored, unless the cluster has only one.
+const COPIES: usize = 2;
+/// Time limit for the leader's answer to a worker's question that this server passes on.
+const PASS_ON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+
+/// The file store as this server reaches it. Clones share all state.
+#[derive(Clone)]
+pub struct Files(Arc<Shared>);
+
+struct Shared {
+    folder: Arc<Folder>,
+    /// If set, files are there and not in folders.
+    bucket: Option<Arc<Bucket>>,
+    roster: Arc<Roster>,
+    peers: Mutex<BTreeMap<ReplicaId, Arc<Peer>>>,
+    /// Files that nothing refers to, each with the time from which it may be deleted. Held while files are deleted.
+    unused: tokio::sync::Mutex<BTreeMap<Name, Instant>>,
+    /// Asks for a sweep soon.
+    wake: Notify,
+    puts: AtomicU64,
+}
+
+impl Files {
+    /// Opens this server's folder. Blocks while it counts the files.
+    pub fn open(config: &Config, roster: Arc<Roster>) -> io::Result<Files> {
+        let folder = Arc::new(Folder::open(&config.data_dir, &config.files)?);
+        let bucket = config.files.bucket.as_deref().and_then(parse_bucket);
+        let bucket = bucket.map(|(name, prefix)| Bucket {
+            buckets: Buckets::new(config.cloud.home(), Access::or_local(config.cloud.socket())),
+            name,
+            prefix,
+            folder: folder.clone(),
+        });
+        Ok(Files(Arc::new(Shared {
+            folder,
+            bucket: bucket.map(Arc::new),
+            roster,
+            peers: Mutex::default(),
+            unused: Default::default(),
+            wake: Notify::new(),
+            puts: AtomicU64::new(0),
+        })))
+    }
+
+    /// This server's own copies.
+    pub fn folder(&self) -> &Arc<Folder> {
+        &self.0.folder
+    }
+
+    /// The holder that is asked first, and the others.
+    fn holders(&self) -> (Holder, Vec<Holder>) {
+        match &self.0.bucket {
+            Some(bucket) => (Holder::Bucket(bucket.clone()), Vec::new()),
+            None => (
+                Holder::Folder(self.0.folder.clone()),
+                self.peers().into_values().map(Holder::Peer).collect(),
+            ),
+        }
+    }
+
+    /// The cluster's other members.
+    fn peers(&self) -> BTreeMap<ReplicaId, Arc<Peer>> {
+        let (roster, members) = (&self.0.roster, self.0.roster.members());
+        let mut peers = self.0.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        peers.retain(|id, _| members.contains_key(id));
+        for id in members.into_keys().filter(|id| *id != roster.own()) {
+            peers
+                .entry(id)
+                .or_insert_with(|| Arc::new(Peer::new(id, roster.clone())));
+        }
+        peers.clone()
+    }
+
+    /// How many holders must have a file before it counts as stored. A server that is still joining does not raise it.
+    fn copies_needed(&self) -> usize {
+        let members = self.0.roster.members();
+        let voters = members
+            .values()
+            .filter(|member| member.role != Role::Learner)
+            .count();
+        if self.0.bucket.is_some() {
+            1
+        } else {
+            voters.clamp(1, COPIES)
+        }
+    }
+
+    async fn store(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let (first, others) = self.holders();
+        first.put(name, parts).await?;
+        // The copies go on when this call has returned.
+        let send = |other: Holder| {
+            let (files, first, name) = (self.clone(), first.clone(), name.clone());
+            tokio::spawn(async move {
+                let lost = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
+                let copied = async { other.put(&name, first.get(&name).await?.ok_or_else(lost)?).await };
+                copied.await.inspect_err(|_| files.0.wake.notify_one())
+            })
+        };
+        let mut copies: FuturesUnordered<_> = others.into_iter().map(send).collect();
+        let (mut needed, mut last) = (self.copies_needed() - 1, None);
+        while needed > 0 {
+            match copies.next().await {
+                Some(Ok(Ok(()))) => needed -= 1,
+                Some(Ok(Err(error))) => last = Some(error),
+                Some(Err(_)) | None => {
+                    return Err(
+                        last.unwrap_or(FileError::Unavailable("no second server has the file".to_owned()))
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn find(&self, name: &Name) -> Result<Parts, FileError> {
+        let (first, others) = self.holders();
+        let mut errors = Vec::new();
+        match first.get(name).await {
+            Ok(Some(parts)) => return Ok(parts),
+            Ok(None) => {}
+            Err(error) => errors.push(error),
+        }
+        let mut answers: FuturesUnordered<_> = others.iter().map(|other| other.get(name)).collect();
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(Some(parts)) => {
+                    self.0.wake.notify_one();
+                    return Ok(parts);
+                }
+                Ok(None) => {}
+                Err(error) => errors.push(error),
+            }
+        }
+        self.heard_enough(errors)?;
+        Err(FileError::Missing(name.digest))
+    }
+
+    /// Fails if [`Self::copies_needed`] or more holders gave no answer: they could have all copies of a stored file.
+    fn heard_enough(&self, mut errors: Vec<FileError>) -> Result<(), FileError> {
+        if errors.len() < self.copies_needed() {
+            Ok(())
+        } else {
+            Err(errors.swap_remove(0))
+        }
+    }
+
+    /// Those of the files that have fewer than this many copies.
+    async fn fewer_than(
+        &self,
+        copies: usize,
+        environment: &str,
+        digests: &[String],
+    ) -> Result<Vec<String>, FileError> {
+        let (first, mut holders) = self.holders();
+        holders.push(first);
+        let mut few = Vec::new();
+        for names in Name::all(environment, digests)?.chunks(DIGESTS_MAX) {
+            self.spare(names).await;
+            let mut found: BTreeMap<Digest, usize> = names.iter().map(|name| (name.digest, 0)).collect();
+            let mut answers: FuturesUnordered<_> = holders
+                .iter()
+                .map(|holder| holder.missing(names.to_vec()))
+                .collect();
+            let mut errors = Vec::new();
+            while !found.is_empty()
+                && let Some(answer) = answers.next().await
+            {
+                match answer {
+                    Ok(mut lacking) => {
+                        lacking.sort();
+                        found.retain(|digest, count| {
+                            *count += usize::from(
+                                lacking.binary_search_by_key(digest, |name| name.digest).is_err(),
+                            );
+                            *count < copies
+                        });
+                    }
+                    Err(error) => errors.push(error),
+                }
+            }
+            if !found.is_empty() {
+                self.heard_enough(errors)
+                    .inspect_err(|why| failed("missing", &names[0], why))?;
+            }
+            few.extend(found.keys().map(Digest::to_string));
+        }
+        Ok(few)
+    }
+
+    /// Keeps the sweep from deleting these files soon: somebody is about to refer to them.
+    async fn spare(&self, names: &[Name]) {
+        let mut unused = self.0.unused.lock().await;
+        for name in names {
+            unused.remove(name);
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl FileStore for Files {
+    fn puts(&self) -> u64 {
+        self.0.puts.load(Ordering::Relaxed)
+    }
+
+    async fn put(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        self.spare(std::slice::from_ref(name)).await;
+        let stored = self.store(name, parts).await;
+        self.0.puts.fetch_add(1, Ordering::Relaxed);
+        stored.inspect_err(|why| failed("put", name, why))
+    }
+
+    async fn put_for_client(&self, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let room = self.0.folder.has_room_for_clients(name);
+        room.inspect_err(|why| failed("put", name, why))?;
+        self.put(name, parts).await
+    }
+
+    async fn get(&self, name: &Name) -> Result<Parts, FileError> {
+        let found = self.find(name).await;
+        found.inspect_err(|why| failed("get", name, why))
+    }
+
+    async fn missing(&self, environment: &str, digests: &[String]) -> Result<Vec<String>, FileError> {
+        self.fewer_than(1, environment, digests).await
+    }
+
+    async fn unsafe_or_missing(
+        &self,
+        environment: &str,
+        digests: &[String],
+    ) -> Result<Vec<String>, FileError> {
+        self.fewer_than(self.copies_needed(), environment, digests).await
+    }
+
+    async fn retire(&self, name: Name) {
+        self.0.unused.lock().await.insert(name, Instant::now());
+        self.0.wake.notify_one();
+    }
+
+    async fn ask_leader(
+        &self,
+        leader: ReplicaId,
+        request: v1::GalleryRequest,
+    ) -> Result<v1::GalleryReply, ApiError> {
+        let peer = self.peers().remove(&leader);
+        let peer =
+            peer.ok_or_else(|| from_status(Status::unavailable("the leader's address is not known here")))?;
+        let passed = v1::PassedGalleryRequest {
+            hello: Some(self.0.roster.hello(leader)),
+            request: Some(request),
+        };
+        peer.call(
+            PASS_ON_TIMEOUT,
+            |mut client| async move { client.ask(passed).await },
+        )
+        .await
+        .map_err(from_status)
+    }
+}
+
+/// Logs and counts a failure of the store. A caller's own mistake is none.
+fn failed(call: &'static str, name: &Name, why: &FileError) {
+    telemetry::file_failure(match why {
+        FileError::Full(_) => "full",
+        FileError::Unavailable(_) => "unavailable",
+        FileError::Invalid(_) | FileError::Missing(_) | FileError::Damaged(_) => return,
+    });
+    tracing::warn!(call, environment = name.environment, digest = %name.digest, %why, "a call of the file store failed");
+}

@@ -1,0 +1,372 @@
+//! This server's copies of files: the folder `files` in its data directory. Start with [`Folder`].
+
+use std::collections::BTreeMap;
+use std::ffi::CString;
+use std::io::{self, ErrorKind};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use rebound_service::backend::{Digest, FileError, Name, Parts};
+use tokio::io::AsyncWriteExt as _;
+
+use super::parts;
+use crate::config::FilesConfig;
+use crate::telemetry;
+
+/// Name of the folder in the data directory.
+const FOLDER: &str = "files";
+/// The folder's subfolder for files that are still arriving. No environment's folder begins with a dot.
+const INCOMING: &str = ".incoming";
+/// No file is accepted while the disk has less free space than this, in bytes: a full disk ends the server.
+const FREE_BYTES_MIN: u64 = 512 * 1024 * 1024;
+/// Clients' files are refused once this share of a quota is used, in percent.
+const CLIENTS_PERCENT: u64 = 90;
+/// Every file counts as this many bytes more than it has, so that a quota also bounds the number of files.
+const FILE_OVERHEAD: u64 = 4 * 1024;
+
+/// The files on this server's disk.
+pub struct Folder {
+    root: PathBuf,
+    config: FilesConfig,
+    /// For each environment: the bytes of its files, with those that are still arriving. Held while a file is added or
+    /// deleted, so that each is counted once.
+    used: Mutex<BTreeMap<String, u64>>,
+}
+
+/// A whole and verified file that is not in the store yet. Dropping it deletes it.
+pub(super) struct Received {
+    folder: Arc<Folder>,
+    name: Name,
+    pub path: PathBuf,
+    /// The bytes that are counted for the file.
+    counted: u64,
+}
+
+impl Drop for Received {
+    fn drop(&mut self) {
+        // The file is gone if it was kept. If it cannot be deleted, the next start deletes it.
+        let _ = std::fs::remove_file(&self.path);
+        release(&mut self.folder.used(), &self.name, self.counted);
+    }
+}
+
+impl Folder {
+    /// Counts the files in a data directory, and deletes those that were still arriving. Blocks.
+    pub fn open(data_dir: &Path, config: &FilesConfig) -> io::Result<Folder> {
+        let root = data_dir.join(FOLDER);
+        absent(std::fs::remove_dir_all(root.join(INCOMING)))?;
+        let mut used = BTreeMap::new();
+        for name in list(&root)? {
+            let bytes = std::fs::metadata(root.join(name.path()))?.len();
+            *used.entry(name.environment).or_default() += bytes + FILE_OVERHEAD;
+        }
+        telemetry::files_bytes(used.values().sum());
+        Ok(Folder {
+            root,
+            config: config.clone(),
+            used: Mutex::new(used),
+        })
+    }
+
+    fn used(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts more bytes for an environment, if the quotas and the disk have room for them.
+    fn reserve(&self, name: &Name, bytes: u64) -> Result<(), FileError> {
+        disk_has(&self.root, FREE_BYTES_MIN + bytes)?;
+        let mut used = self.used();
+        self.fits(&used, name, bytes, 100)?;
+        *used.entry(name.environment.clone()).or_default() += bytes;
+        telemetry::files_bytes(used.values().sum());
+        Ok(())
+    }
+
+    /// Fails if the room that is left is needed for galleries: without them, no photo is read.
+    pub(super) fn has_room_for_clients(&self, name: &Name) -> Result<(), FileError> {
+        disk_has(
+            self.root
+                .parent()
+                .filter(|_| !self.root.exists())
+                .unwrap_or(&self.root),
+            2 * FREE_BYTES_MIN,
+        )?;
+        self.fits(&self.used(), name, 0, CLIENTS_PERCENT)
+    }
+
+    /// Fails if more bytes for an environment would exceed this share of a quota.
+    fn fits(
+        &self,
+        used: &BTreeMap<String, u64>,
+        name: &Name,
+        bytes: u64,
+        percent: u64,
+    ) -> Result<(), FileError> {
+        let (own, all) = (
+            *used.get(&name.environment).unwrap_or(&0),
+            used.values().sum::<u64>(),
+        );
+        for (what, used, mib) in [
+            ("environment_quota_mib", own, self.config.environment_quota_mib),
+            ("quota_mib", all, self.config.quota_mib),
+        ] {
+            if used + bytes > (mib << 20) * percent / 100 {
+                let why =
+                    format!("{percent} % of the {mib} MiB of files.{what} in the servers' settings are used");
+                return Err(FileError::Full(why));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes content to a temporary file, and verifies it.
+    pub(super) async fn receive(self: &Arc<Self>, name: &Name, parts: Parts) -> Result<Received, FileError> {
+        let incoming = self.root.join(INCOMING);
+        tokio::fs::create_dir_all(&incoming).await?;
+        self.reserve(name, FILE_OVERHEAD)?;
+        let mut received = Received {
+            folder: self.clone(),
+            name: name.clone(),
+            path: incoming.join(format!("{:032x}", rand::random::<u128>())),
+            counted: FILE_OVERHEAD,
+        };
+        let mut file = tokio::fs::File::create_new(&received.path).await?;
+        let mut parts = parts::verified(name.digest, parts);
+        while let Some(part) = parts.try_next().await? {
+            self.reserve(name, part.len() as u64)?;
+            received.counted += part.len() as u64;
+            file.write_all(&part).await?;
+        }
+        file.flush().await?;
+        Ok(received)
+    }
+
+    /// Stores a file, and returns when it is synced to the disk. If the folder has the file, `parts` is not read.
+    pub async fn put(self: &Arc<Self>, name: &Name, parts: Parts) -> Result<(), FileError> {
+        let path = self.root.join(name.path());
+        if !tokio::fs::try_exists(&path).await? {
+            let received = self.receive(name, parts).await?;
+            let path = path.clone();
+            blocking(move || {
+                // Move all of it here, so that it is dropped only when this has ended.
+                let mut received = received;
+                std::fs::File::open(&received.path)?.sync_all()?;
+                std::fs::create_dir_all(path.parent().unwrap_or(&path))?;
+                let _used = received.folder.used();
+                if !path.try_exists()? {
+                    std::fs::rename(&received.path, &path)?;
+                    received.counted = 0;
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        // Sync the environment's folder, the store's and the data directory: each may have a new entry. Do it for an
+        // existing file too, because another call may just have added it.
+        let sync = move || {
+            path.ancestors()
+                .skip(1)
+                .take(3)
+                .try_for_each(|dir| std::fs::File::open(dir)?.sync_all())
+        };
+        blocking(sync).await
+    }
+
+    /// A file's content; `None` if the folder lacks it. A damaged file is deleted when the stream ends, so that the
+    /// next call finds another server's copy.
+    pub async fn get(self: &Arc<Self>, name: &Name) -> Result<Option<Parts>, FileError> {
+        let Some(file) = absent(tokio::fs::File::open(self.root.join(name.path())).await)? else {
+            return Ok(None);
+        };
+        let (folder, name) = (self.clone(), name.clone());
+        let parts = parts::verified(name.digest, parts::of_reader(file)).map_err(move |error| {
+            let FileError::Damaged(digest) = error else {
+                return error;
+            };
+            telemetry::file_failure("damaged");
+            let deleted = folder.delete_one(&name);
+            tracing::error!(environment = name.environment, %digest, ?deleted, "a file on this disk is damaged");
+            FileError::Unavailable(format!("this server's copy of file {digest} was damaged"))
+        });
+        Ok(Some(parts.boxed()))
+    }
+
+    /// Those of the files that the folder lacks.
+    pub async fn missing(self: &Arc<Self>, mut names: Vec<Name>) -> Result<Vec<Name>, FileError> {
+        let root = self.root.clone();
+        blocking(move || {
+            names.retain(|name| !root.join(name.path()).is_file());
+            Ok(names)
+        })
+        .await
+    }
+
+    /// Deletes those of the files that the folder has.
+    pub async fn delete(self: &Arc<Self>, names: Vec<Name>) -> Result<(), FileError> {
+        let folder = self.clone();
+        blocking(move || names.iter().try_for_each(|name| folder.delete_one(name))).await
+    }
+
+    fn delete_one(&self, name: &Name) -> io::Result<()> {
+        let (path, mut used) = (self.root.join(name.path()), self.used());
+        if let Some(file) = absent(std::fs::metadata(&path))? {
+            std::fs::remove_file(&path)?;
+            release(&mut used, name, file.len() + FILE_OVERHEAD);
+        }
+        Ok(())
+    }
+
+    /// All files in the folder.
+    pub async fn list(&self) -> Result<Vec<Name>, FileError> {
+        let root = self.root.clone();
+        blocking(move || list(&root)).await
+    }
+}
+
+fn release(used: &mut BTreeMap<String, u64>, name: &Name, bytes: u64) {
+    if let Some(own) = used.get_mut(&name.environment) {
+        *own = own.saturating_sub(bytes);
+    }
+    used.retain(|_, bytes| *bytes > 0);
+    telemetry::files_bytes(used.values().sum());
+}
+
+fn list(root: &Path) -> io::Result<Vec<Name>> {
+    let mut names = Vec::new();
+    for environment in absent(std::fs::read_dir(root))?.into_iter().flatten() {
+        let environment = environment?;
+        // Other folders, such as `lost+found`, may not even be readable.
+        let example = format!("{}/{}", environment.file_name().display(), Digest::of(&[]));
+        if Name::at(&example).is_none() || !environment.file_type()?.is_dir() {
+            continue;
+        }
+        for file in std::fs::read_dir(environment.path())? {
+            let path = Path::new(&environment.file_name()).join(file?.file_name());
+            names.extend(path.to_str().and_then(Name::at));
+        }
+    }
+    Ok(names)
+}
+
+/// Turns "not found" into `None`.
+fn absent<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, FileError> {
+    Ok(tokio::task::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)??)
+}
+
+/// Fails unless the disk with this path has at least `bytes` free.
+fn disk_has(path: &Path, bytes: u64) -> Result<(), FileError> {
+    if free_bytes(path)? < bytes {
+        let mib = bytes >> 20;
+        return Err(FileError::Full(format!(
+            "the server's disk has less than {mib} MiB free"
+        )));
+    }
+    Ok(())
+}
+
+/// The free space of the disk with this path, in bytes.
+fn free_bytes(path: &Path) -> io::Result<u64> {
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    // SAFETY: the structure has only numbers, so zeros are valid. The path ends with a zero byte, and both outlive the
+    // call.
+    unsafe {
+        let mut disk: libc::statvfs = std::mem::zeroed();
+        if libc::statvfs(path.as_ptr(), &mut disk) != 0 {
+            return Err(io::Error::last_os_error());
+        }
+        Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn open(dir: &Path) -> Arc<Folder> {
+        let config = FilesConfig {
+            bucket: None,
+            quota_mib: 2,
+            environment_quota_mib: 1,
+        };
+        Arc::new(Folder::open(dir, &config).unwrap())
+    }
+
+    /// Stores a file of 700 KiB.
+    async fn put(folder: &Arc<Folder>, environment: &str, byte: u8) -> Result<Name, FileError> {
+        let content = Bytes::from(vec![byte; 700 * 1024]);
+        let name = Name::new(environment, Digest::of(&content))?;
+        folder.put(&name, parts::of_bytes(content)).await.map(|()| name)
+    }
+
+    #[tokio::test]
+    async fn quotas_hold_across_a_restart_and_deleting_makes_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = put(&open(dir.path()), "north", 1).await.unwrap();
+        let folder = open(dir.path());
+        let refusal = async |environment| put(&folder, environment, 2).await.unwrap_err().to_string();
+        assert!(refusal("north").await.contains("files.environment_quota_mib"));
+        assert_eq!(
+            put(&folder, "north", 1).await.unwrap(),
+            first,
+            "it is there already"
+        );
+        put(&folder, "south", 2).await.unwrap();
+        assert!(refusal("west").await.contains("files.quota_mib"));
+        folder.delete(vec![first]).await.unwrap();
+        put(&folder, "north", 2).await.unwrap();
+        assert_eq!(folder.list().await.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn the_last_tenth_of_a_quota_is_kept_for_galleries() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = open(dir.path());
+        let name = put(&folder, "north", 1).await.unwrap();
+        folder.has_room_for_clients(&name).unwrap();
+        folder.reserve(&name, 250 * 1024).unwrap();
+        assert!(matches!(
+            folder.has_room_for_clients(&name),
+            Err(FileError::Full(_))
+        ));
+        folder.reserve(&name, 50 * 1024).unwrap();
+    }
+
+    #[tokio::test]
+    async fn content_with_another_digest_leaves_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let (folder, name) = (
+            open(dir.path()),
+            Name::new("north", Digest::of(b"whole")).unwrap(),
+        );
+        let put = folder.put(&name, parts::of_bytes("who".into())).await;
+        assert!(matches!(put, Err(FileError::Damaged(_))), "{put:?}");
+        assert!(folder.list().await.unwrap().is_empty() && folder.used().is_empty());
+        assert_eq!(std::fs::read_dir(folder.root.join(INCOMING)).unwrap().count(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_damaged_file_is_an_error_once_and_then_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = open(dir.path());
+        let name = put(&folder, "north", 1).await.unwrap();
+        std::fs::write(folder.root.join(name.path()), "rot").unwrap();
+        let parts = folder.get(&name).await.unwrap().unwrap();
+        assert!(parts.try_collect::<Vec<_>>().await.is_err());
+        assert!(folder.get(&name).await.unwrap().is_none());
+    }
+}

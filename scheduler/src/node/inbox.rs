@@ -1,0 +1,350 @@
+//! The bounded queues in front of the replica's task. Doors and the service use them through [`Handle`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use rebound_core::limits::ASK_TIMEOUT_MAX;
+use rebound_core::replica::{Answer, Input, Request, WorkerReport};
+use rebound_core::reply::Refused;
+use rebound_core::state::State;
+use rebound_core::types::{Caller, ReplicaId, TraceId, WorkerId};
+use rebound_service::backend::{self, Backup, Loader, NodeStatus, Origin, overloaded};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::link::Link;
+use crate::drivers::store::aside::Aside;
+use crate::telemetry::{self, Sums};
+
+/// Maximum number of queued raft messages from other servers; when the queue is full, the servers' streams wait.
+pub const PEER_INPUTS_MAX: usize = 64;
+/// Maximum number of callers' requests that wait for the replica; further callers are told to retry.
+pub const ASKS_WAITING_MAX: usize = 512;
+/// Maximum total size of the callers' requests that wait for the replica, in bytes; further callers are told to retry.
+pub const ASK_BYTES_WAITING_MAX: u64 = 32 * 1024 * 1024;
+/// Maximum number of queued first messages of agents; agents beyond this are told to retry. The messages have a queue
+/// of their own, so that a crowd of clients cannot keep new workers out.
+pub const GREETS_WAITING_MAX: usize = 256;
+/// Maximum number of queued reports from workers; when the queue is full, the workers' streams wait.
+pub const REPORTS_MAX: usize = 64;
+/// Extra time that a caller waits after its request's time limit has expired. The replica itself answers when the limit
+/// expires, and that answer needs time to arrive.
+const ANSWER_GRACE: Duration = Duration::from_secs(2);
+
+/// A complete received snapshot. The replica decides whether to install it.
+pub struct Received {
+    /// The raft message that came with the snapshot.
+    pub message: Bytes,
+    /// The snapshot's state, loaded from the verified records.
+    pub state: Box<State>,
+    /// The snapshot's records, stored on disk beside the current ones.
+    pub aside: Aside,
+    /// Receives true once the replica has ordered the installation of the snapshot, else false.
+    pub installed: oneshot::Sender<bool>,
+}
+
+/// Where to send the answer to a question.
+pub type Answering<T> = oneshot::Sender<Result<T, Refused>>;
+
+/// The party that waits for an answer.
+pub enum Waiter {
+    /// A caller waits for the answer to its question.
+    Call(Answering<Answer>),
+    /// A caller waits until the records that the answer names are read from the disk.
+    Load(Loader, Answering<()>),
+    /// An agent waits for the replica to accept it. The agent's stream begins when the answer is sent.
+    Agent(Arc<Link>, Answering<()>),
+}
+
+/// A caller's question, queued for the replica.
+pub struct Ask {
+    pub(super) by: Caller,
+    pub(super) is_tenant: bool,
+    pub(super) trace: TraceId,
+    pub(super) timeout: u64,
+    pub(super) request: Request,
+    pub(super) waiter: Waiter,
+    pub(super) since: Instant,
+    pub(super) _weight: Weight,
+}
+
+/// A reservation of bytes in a queue's budget; dropping it gives them back.
+pub(super) struct Weight {
+    all: Arc<AtomicU64>,
+    bytes: u64,
+}
+
+impl Weight {
+    /// Reserves `bytes` of the queue's budget; `None` when they do not fit.
+    fn reserve(all: &Arc<AtomicU64>, bytes: u64, most: u64) -> Option<Weight> {
+        let weight = Weight {
+            all: all.clone(),
+            bytes,
+        };
+        (all.fetch_add(bytes, Ordering::Relaxed) + bytes <= most).then_some(weight)
+    }
+}
+
+impl Drop for Weight {
+    fn drop(&mut self) {
+        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// Passes clients' calls and agents' reports to the replica.
+#[derive(Clone)]
+pub struct Handle {
+    asks: mpsc::Sender<Ask>,
+    greets: mpsc::Sender<Ask>,
+    asks_bytes: Arc<AtomicU64>,
+    reports: mpsc::Sender<(WorkerId, Arc<Link>, WorkerReport)>,
+    standing: watch::Receiver<NodeStatus>,
+    leader: watch::Receiver<Option<ReplicaId>>,
+    control: mpsc::UnboundedSender<Control>,
+}
+
+#[tonic::async_trait]
+impl backend::Node for Handle {
+    async fn ask(&self, origin: Origin, request: Request) -> Result<Answer, Refused> {
+        self.put(origin, request, Waiter::Call).await
+    }
+
+    async fn ask_and_load(&self, origin: Origin, request: Request, loader: Loader) -> Result<(), Refused> {
+        self.put(origin, request, |answering| Waiter::Load(loader, answering))
+            .await
+    }
+
+    fn status(&self) -> NodeStatus {
+        self.standing.borrow().clone()
+    }
+
+    fn leader(&self) -> Option<ReplicaId> {
+        *self.leader.borrow()
+    }
+
+    async fn backup(&self) -> Option<Backup> {
+        let (answering, answer) = oneshot::channel();
+        self.control.send(Control::Backup(answering)).ok()?;
+        answer.await.ok()
+    }
+}
+
+impl Handle {
+    /// Asks the replica to accept an agent, with a new session or with the agent's previous one. Once this succeeds,
+    /// the session uses `link`.
+    pub async fn greet(&self, origin: Origin, request: Request, link: Arc<Link>) -> Result<(), Refused> {
+        self.put(origin, request, |answering| Waiter::Agent(link, answering))
+            .await
+    }
+
+    /// Queues a request for the replica, and waits for the answer.
+    async fn put<T>(
+        &self,
+        origin: Origin,
+        request: Request,
+        waiter: impl FnOnce(Answering<T>) -> Waiter,
+    ) -> Result<T, Refused> {
+        let (answering, answer) = oneshot::channel();
+        let (waiter, since) = (waiter(answering), Instant::now());
+        let (queue, bytes_max) = match waiter {
+            Waiter::Call(_) | Waiter::Load(..) => (&self.asks, ASK_BYTES_WAITING_MAX),
+            // Agents need no byte budget: their requests are short, and their queue limits how many can wait.
+            Waiter::Agent(..) => (&self.greets, u64::MAX),
+        };
+        let weight = Weight::reserve(&self.asks_bytes, request.bytes() as u64, bytes_max);
+        // At least 1 µs, because the replica takes 0 for its default.
+        let timeout = origin.timeout.as_micros().clamp(1, ASK_TIMEOUT_MAX.into()) as u64;
+        let ask = Ask {
+            by: origin.by,
+            is_tenant: origin.is_tenant,
+            trace: origin.trace,
+            timeout,
+            request,
+            waiter,
+            since,
+            _weight: weight.ok_or_else(|| overloaded("too many bytes of requests are waiting"))?,
+        };
+        queue.try_send(ask).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => overloaded("too many requests wait"),
+            // The question was never queued, so it is safe to try another server.
+            mpsc::error::TrySendError::Closed(_) => Refused::NotLeader { leader: None },
+        })?;
+        let answer = tokio::time::timeout(Duration::from_micros(timeout) + ANSWER_GRACE, answer)
+            .await
+            // The replica has the question and may still carry it out.
+            .map_err(|_| Refused::Unknown)?;
+        telemetry::answered(since.elapsed());
+        answer.map_err(|_| Refused::Unknown)?
+    }
+
+    /// Passes a worker's report to the replica, waiting for room in the queue. False when this server is stopping.
+    pub async fn report(&self, worker: WorkerId, link: &Arc<Link>, report: WorkerReport) -> bool {
+        self.reports.send((worker, link.clone(), report)).await.is_ok()
+    }
+
+    /// Asks the replica for the [`Sums`]; `None` when the server is stopping.
+    pub async fn sums(&self) -> Option<Sums> {
+        let (answering, answer) = oneshot::channel();
+        self.control.send(Control::Sums(answering)).ok()?;
+        answer.await.ok()
+    }
+
+    /// A channel that holds this server's latest status, and reports when the status has changed.
+    pub fn watch(&self) -> watch::Receiver<NodeStatus> {
+        self.standing.clone()
+    }
+
+    /// A channel that holds the leader that this server knows. It holds this server's own id only once this server is
+    /// ready to lead. Unlike [`Handle::watch`], it changes rarely, so thousands of streams can wait on it.
+    pub fn watch_leader(&self) -> watch::Receiver<Option<ReplicaId>> {
+        self.leader.clone()
+    }
+}
+
+/// True while this server leads and has applied everything that earlier leaders committed.
+pub fn leads(standing: &NodeStatus) -> bool {
+    standing.status.ready
+}
+
+/// Messages from the server's own parts to the replica's task. Their queue is unbounded.
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly every message is an input: a box would be one more allocation for each"
+)]
+pub enum Control {
+    /// An input that is passed to the replica unchanged.
+    Input(Input),
+    /// A caller wants a backup of this server. The caller waits until there is a state to back up.
+    Backup(oneshot::Sender<Backup>),
+    /// A caller wants the [`Sums`] of the current state.
+    Sums(oneshot::Sender<Sums>),
+    /// This server must stop.
+    Stop,
+}
+
+impl From<Input> for Control {
+    fn from(input: Input) -> Control {
+        Control::Input(input)
+    }
+}
+
+/// The receiving ends of the queues in front of the replica; the node reads them.
+pub struct Inbox {
+    pub(crate) control: mpsc::UnboundedReceiver<Control>,
+    pub(super) peers: mpsc::Receiver<Bytes>,
+    pub(super) asks: mpsc::Receiver<Ask>,
+    pub(super) greets: mpsc::Receiver<Ask>,
+    pub(super) asks_bytes: Arc<AtomicU64>,
+    pub(super) reports: mpsc::Receiver<(WorkerId, Arc<Link>, WorkerReport)>,
+    pub(super) snapshots: mpsc::Receiver<Received>,
+}
+
+/// The sending ends of [`Inbox`].
+pub struct Senders {
+    /// Queue for messages from the server's own parts.
+    pub control: mpsc::UnboundedSender<Control>,
+    /// Queue for raft messages from other servers.
+    pub peers: mpsc::Sender<Bytes>,
+    /// Queue for complete snapshots received from a leader.
+    pub snapshots: mpsc::Sender<Received>,
+    /// Queues for clients' calls and agents' streams.
+    pub handle: Handle,
+    pub(super) standing: watch::Sender<NodeStatus>,
+    pub(super) leader: watch::Sender<Option<ReplicaId>>,
+}
+
+/// Creates the queues in front of the replica.
+pub fn queues() -> (Senders, Inbox) {
+    let (control, control_in) = mpsc::unbounded_channel();
+    let (peers, peers_in) = mpsc::channel(PEER_INPUTS_MAX);
+    let (asks, asks_in) = mpsc::channel(ASKS_WAITING_MAX);
+    let (greets, greets_in) = mpsc::channel(GREETS_WAITING_MAX);
+    let (reports, reports_in) = mpsc::channel(REPORTS_MAX);
+    let (snapshots, snapshots_in) = mpsc::channel(1);
+    let (standing, standing_in) = watch::channel(NodeStatus::default());
+    let (leader, leader_in) = watch::channel(None);
+    let asks_bytes = Arc::<AtomicU64>::default();
+    let handle = Handle {
+        asks,
+        greets,
+        asks_bytes: asks_bytes.clone(),
+        reports,
+        standing: standing_in,
+        leader: leader_in,
+        control: control.clone(),
+    };
+    let inbox = Inbox {
+        control: control_in,
+        peers: peers_in,
+        asks: asks_in,
+        greets: greets_in,
+        asks_bytes,
+        reports: reports_in,
+        snapshots: snapshots_in,
+    };
+    (
+        Senders {
+            control,
+            peers,
+            snapshots,
+            handle,
+            standing,
+            leader,
+        },
+        inbox,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use rebound_service::backend::Node as _;
+
+    use super::*;
+
+    /// A question whose size is about `bytes`.
+    fn question(bytes: usize) -> Request {
+        let uri = "x".repeat(bytes);
+        Request::Append {
+            job: Default::default(),
+            offset: 0,
+            photos: [uri].into_iter().collect(),
+        }
+    }
+
+    #[tokio::test]
+    async fn questions_that_wait_are_bounded_in_bytes_and_not_in_number_alone() {
+        const EACH: usize = 1024 * 1024;
+        let (senders, mut inbox) = queues();
+        let handle = &senders.handle;
+        let ask = |bytes| handle.ask(Origin::internal("default", "test"), question(bytes));
+        let most = ASK_BYTES_WAITING_MAX as usize / EACH;
+        let mut waiting: Vec<_> = (0..2 * most).map(|_| Box::pin(ask(EACH))).collect();
+        let refused: Vec<Refused> = waiting
+            .iter_mut()
+            .filter_map(futures_util::FutureExt::now_or_never)
+            .filter_map(Result::err)
+            .collect();
+        assert_eq!(inbox.asks.len(), most - 1, "each has a head as well");
+        assert_eq!(refused.len(), 2 * most - inbox.asks.len());
+        for refusal in refused {
+            let Refused::Overloaded { what, retry_after } = refusal else {
+                panic!("{refusal:?}");
+            };
+            assert_eq!(what, "too many bytes of requests are waiting");
+            assert!(retry_after > 0);
+        }
+        while inbox.asks.try_recv().is_ok() {}
+        assert_eq!(
+            inbox.asks_bytes.load(Ordering::Relaxed),
+            0,
+            "what was taken weighs nothing"
+        );
+        let mut again = Box::pin(ask(EACH));
+        assert!(
+            futures_util::FutureExt::now_or_never(&mut again).is_none(),
+            "it waits for its answer"
+        );
+        assert_eq!(inbox.asks.len(), 1);
+    }
+}

@@ -1,0 +1,96 @@
+//! Shows the roster, the credentials and the configuration to the service as its [`Host`].
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rebound_core::state::Member;
+use rebound_core::types::ReplicaId;
+use rebound_proto::v1;
+use rebound_service::backend::{ApiError, Host};
+use rebound_tls::Authority;
+
+use crate::config::Config;
+use crate::drivers::credentials::{self, ServerCredentials};
+use crate::drivers::peers::roster::Roster;
+use crate::drivers::status::from_status;
+use crate::drivers::{flight, peers};
+
+pub(super) struct ThisServer {
+    pub config: Arc<Config>,
+    pub roster: Arc<Roster>,
+    pub credentials: ServerCredentials,
+}
+
+#[tonic::async_trait]
+impl Host for ThisServer {
+    fn id(&self) -> ReplicaId {
+        self.roster.own()
+    }
+
+    fn cluster(&self) -> &str {
+        self.roster.cluster()
+    }
+
+    fn build_name(&self) -> &str {
+        self.roster.build_name()
+    }
+
+    fn members(&self) -> BTreeMap<ReplicaId, Member> {
+        self.roster.members()
+    }
+
+    fn client_address(&self, id: ReplicaId) -> String {
+        self.roster.client_address(id)
+    }
+
+    fn differs_from(&self) -> Vec<ReplicaId> {
+        self.roster.digests().differ()
+    }
+
+    fn check_address(&self, address: &str) -> Result<(), String> {
+        self.config.tls.check_reached(address)
+    }
+
+    fn authority(&self) -> Option<Arc<Authority>> {
+        self.credentials.authority()
+    }
+
+    fn trusted_authorities(&self) -> Vec<Bytes> {
+        let trusted = self
+            .credentials
+            .live()
+            .into_iter()
+            .flat_map(|live| live.credentials().authorities);
+        trusted.map(|one| one.to_vec().into()).collect()
+    }
+
+    fn certificate_until_us(&self) -> u64 {
+        self.credentials.valid_until_us()
+    }
+
+    fn has_joined(&self, id: ReplicaId) -> bool {
+        credentials::has_joined(&self.config.tls.folder(&self.config.data_dir), id.0)
+    }
+
+    fn flights(&self) -> io::Result<Vec<PathBuf>> {
+        let files = flight::files(&self.config.data_dir.join(flight::FOLDER))?;
+        Ok(files.into_iter().map(|(path, _)| path).collect())
+    }
+
+    async fn write_at(
+        &self,
+        leader: ReplicaId,
+        mut request: v1::WriteRequest,
+    ) -> Result<v1::WriteReply, ApiError> {
+        let address = self.roster.peer_address(leader);
+        let address =
+            address.ok_or_else(|| ApiError::unavailable("the leader's address is not known here"))?;
+        let client = peers::client(&address, leader, self.roster.security()).await;
+        let mut client = client.map_err(|why| ApiError::unavailable(&why))?;
+        request.hello = Some(self.roster.hello(leader));
+        Ok(client.write(request).await.map_err(from_status)?.into_inner())
+    }
+}

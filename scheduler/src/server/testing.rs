@@ -1,0 +1,28 @@
+//! The parts of a server without a replica, for tests of the doors.
+
+use super::*;
+
+/// The configuration of server 1, without TLS.
+pub(crate) fn config() -> Config {
+    let text = "cluster = \"c\"\nserver = 1\ndata_dir = \"d\"\n[listen]\nclient = \"127.0.0.1:1\"\n\
+                peer = \"127.0.0.1:2\"\nhttp = \"127.0.0.1:3\"\n";
+    Config::parse(text, std::path::Path::new("c.toml")).expect("a configuration")
+}
+
+/// A file store whose folder is gone.
+pub(crate) fn files(roster: Arc<Roster>) -> Files {
+    let dir = tempfile::tempdir().expect("a folder");
+    let data_dir = dir.path().to_owned();
+    Files::open(&Config { data_dir, ..config() }, roster).expect("it is empty")
+}
+
+/// The door for agents, with the guard and the service behind it.
+pub(crate) fn agents(roster: Arc<Roster>, handle: &Handle) -> AgentStreams {
+    let files = files(roster.clone());
+    let host = ThisServer {
+        config: Arc::new(config()),
+        roster,
+        credentials: ServerCredentials::default(),
+    };
+    wire_service(host, handle, files, Users::default()).expect("nothing is configured that could fail")
+}

@@ -1,0 +1,5 @@
+//! Background work that feeds the node with news from the cloud, or exports what the node knows.
+
+pub mod cloudwatch;
+pub mod market;
+pub mod notices;

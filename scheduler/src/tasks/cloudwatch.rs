@@ -1,0 +1,129 @@
+//! Exports metrics to CloudWatch while this server leads: one set a second, sent in batches of ten seconds. A batch is
+//! dropped and counted if CloudWatch refuses it, or if CloudWatch has not answered the previous batch yet.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use rebound_aws::Access;
+use rebound_cloudwatch::{CloudWatch, Figure, SECONDS, Unit, monthly_usd};
+use rebound_core::types::SECOND;
+use rebound_service::backend::Node as _;
+use tokio::task::JoinHandle;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::config::CloudWatchConfig;
+use crate::node::{Handle, NodeStatus};
+use crate::telemetry::{self, Sums};
+
+/// What the exported metrics cost in a month, in USD.
+pub fn a_month() -> f64 {
+    monthly_usd(FIGURES)
+}
+
+/// Number of metrics that are exported to CloudWatch.
+pub const FIGURES: usize = 11;
+
+/// Exports metrics to CloudWatch whenever this server leads, until the server stops.
+pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
+    let access = Access::or_local(config.address);
+    let cloud = CloudWatch::new(&config.region, &config.namespace, &cluster, &access).await;
+    let cloud = Arc::new(cloud);
+    let a_month = format!("{:.2} USD", a_month());
+    tracing::info!(region = config.region, a_month, "CloudWatch is told figures");
+    let mut seconds = interval(Duration::from_secs(1));
+    seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let (standing, mut before) = (handle.watch(), None);
+    let (mut gathered, mut call): (Vec<_>, Option<JoinHandle<bool>>) = (Vec::new(), None);
+    let mut is_taken = true;
+    // The channel closes when the server has stopped.
+    while standing.has_changed().is_ok() {
+        seconds.tick().await;
+        let now = handle.status();
+        if !now.status.ready {
+            (gathered, before) = (Vec::new(), None);
+            continue;
+        }
+        let Some(sums) = handle.sums().await else {
+            return;
+        };
+        gathered.push((SystemTime::now(), figures(&now, sums, before.unwrap_or(sums))));
+        before = Some(sums);
+        if gathered.len() < SECONDS {
+            continue;
+        }
+        let told = std::mem::take(&mut gathered);
+        if let Some(last) = call.take() {
+            if !last.is_finished() {
+                telemetry::figures_told(false);
+                call = Some(last);
+                continue;
+            }
+            is_taken = last.await.unwrap_or(false);
+        }
+        let (cloud, is_news) = (cloud.clone(), is_taken);
+        call = Some(tokio::spawn(async move {
+            let done = cloud.put(&told).await;
+            telemetry::figures_told(done.is_ok());
+            match &done {
+                Err(why) if is_news => tracing::warn!(why, "CloudWatch did not accept the metrics"),
+                _ => {}
+            }
+            done.is_ok()
+        }));
+    }
+}
+
+/// The metrics of one second. `then` holds the totals at the start of that second, and `sums` those at its end.
+fn figures(now: &NodeStatus, sums: Sums, then: Sums) -> Vec<Figure> {
+    let seconds = sums.at.saturating_sub(then.at).max(1) as f64 / SECOND as f64;
+    let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;
+    let figures: [(_, _, f64); FIGURES] = [
+        ("PhotosWaiting", Unit::Count, now.tasks_waiting as f64),
+        ("PhotosWithWorkers", Unit::Count, now.tasks_given as f64),
+        (
+            "OldestJobWaits",
+            Unit::Seconds,
+            sums.oldest as f64 / SECOND as f64,
+        ),
+        ("PhotosComing", Unit::Rate, rate(sums.submitted, then.submitted)),
+        ("PhotosEnding", Unit::Rate, rate(sums.ended, then.ended)),
+        ("JobsOpen", Unit::Count, now.jobs_open as f64),
+        ("Workers", Unit::Count, now.workers as f64),
+        ("Machines", Unit::Count, sums.machines as f64),
+        ("MachinesCostAnHour", Unit::Usd, sums.cost as f64 / 1e6),
+        ("SpentToday", Unit::Usd, sums.spent.1 as f64 / 1e6),
+        ("SpotVcpuCostsAnHour", Unit::Usd, sums.vcpu.0 as f64 / 1e6),
+    ];
+    let figure = |(name, unit, value)| Figure { name, unit, value };
+    figures.into_iter().map(figure).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_those_of_the_last_second() {
+        let sums = |at, submitted, ended| Sums {
+            at: at * SECOND,
+            submitted,
+            ended,
+            ..Sums::default()
+        };
+        let figures = |now, before| figures(&NodeStatus::default(), now, before);
+        let of = |name: &str, figures: &[Figure]| {
+            let found = figures.iter().find(|figure| figure.name == name);
+            found.expect("it is told").value
+        };
+        let told = figures(sums(12, 10_100, 120), sums(10, 100, 20));
+        assert_eq!(
+            (of("PhotosComing", &told), of("PhotosEnding", &told)),
+            (5_000.0, 50.0)
+        );
+        // The totals can fall, for example after this server installed a snapshot. The rate is then 0, not negative.
+        assert_eq!(
+            of("PhotosComing", &figures(sums(12, 0, 0), sums(10, 100, 20))),
+            0.0
+        );
+    }
+}
