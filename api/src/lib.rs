@@ -16,4 +16,5 @@ pub mod policy;
 pub mod pools;
 pub mod settings;
 pub mod text;
+pub mod visits;
 pub mod workers;

@@ -69,27 +69,97 @@ impl Client {
         Ok(reply.await?.revisions)
     }
 
-    /// Lists visits in order of name, starting after the name `after`. Returns at most `limit` visits; a limit of 0
-    /// means as many as fit into one answer.
-    pub async fn visits(&self, after: &str, limit: u32) -> Result<Vec<v1::Visit>, ClientError> {
-        let make = |timeout_us| v1::VisitsRequest {
+    /// Opens a visit: nothing is missing in its report until it is closed. If the visit exists, returns it unchanged.
+    pub async fn open_visit(&self, open: v1::OpenVisitRequest) -> Result<v1::VisitReply, ClientError> {
+        let make = |timeout_us| v1::OpenVisitRequest {
             timeout_us,
-            after: after.to_owned(),
-            limit,
+            ..open.clone()
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
-            shelf(c).visits(r).await
-        });
-        Ok(reply.await?.visits)
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            shelf(c).open_visit(r).await
+        })
+        .await
     }
 
-    /// The report of a visit as JSON. Pass revision 0 to get an up-to-date report. That report is preliminary while
-    /// jobs of the visit are unfinished.
-    pub async fn report(&self, visit: &str, revision: u64) -> Result<v1::ReportReply, ClientError> {
-        let make = |timeout_us| v1::ReportRequest {
+    /// Adds photos to a visit, as one job. A request without an idempotency key gets a random one.
+    pub async fn add_photos(&self, mut add: v1::AddPhotosRequest) -> Result<v1::OpenReply, ClientError> {
+        if add.idempotency_key.is_empty() {
+            add.idempotency_key = crate::random_key().into();
+        }
+        let make = |timeout_us| v1::AddPhotosRequest {
             timeout_us,
+            ..add.clone()
+        };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            shelf(c).add_photos(r).await
+        })
+        .await
+    }
+
+    /// Says that the visit with this id has all its photos.
+    pub async fn close_visit(&self, id: &str) -> Result<v1::VisitReply, ClientError> {
+        let make = |timeout_us| v1::CloseVisitRequest {
+            timeout_us,
+            visit: id.to_owned(),
+            by_id: true,
+        };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            shelf(c).close_visit(r).await
+        })
+        .await
+    }
+
+    /// One visit, by its name, its id or one of its jobs.
+    pub async fn visit(&self, get: v1::GetVisitRequest) -> Result<v1::VisitReply, ClientError> {
+        let make = |timeout_us| v1::GetVisitRequest {
+            timeout_us,
+            ..get.clone()
+        };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            shelf(c).get_visit(r).await
+        })
+        .await
+    }
+
+    /// Lists visits in the order of their ids, starting after `after`. Returns at most `limit` visits; a limit of 0
+    /// means as many as fit into one answer.
+    pub async fn visits(&self, after: &str, limit: u32) -> Result<Vec<v1::Visit>, ClientError> {
+        let list = v1::VisitsRequest {
+            after: after.to_owned(),
+            limit,
+            ..Default::default()
+        };
+        Ok(self.visits_with(list).await?.visits)
+    }
+
+    /// One page of the visits that match the request's filters.
+    pub async fn visits_with(&self, list: v1::VisitsRequest) -> Result<v1::VisitsReply, ClientError> {
+        let make = |timeout_us| v1::VisitsRequest {
+            timeout_us,
+            ..list.clone()
+        };
+        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            shelf(c).visits(r).await
+        })
+        .await
+    }
+
+    /// The report of a visit as JSON. Pass revision 0 to get the current report. That report is preliminary while the
+    /// visit is open or its photos are being read.
+    pub async fn report(&self, visit: &str, revision: u64) -> Result<v1::ReportReply, ClientError> {
+        let read = v1::ReportRequest {
             visit: visit.to_owned(),
             revision,
+            ..Default::default()
+        };
+        self.report_with(read).await
+    }
+
+    /// The report of a visit, with all fields of the request, such as `refresh`.
+    pub async fn report_with(&self, read: v1::ReportRequest) -> Result<v1::ReportReply, ClientError> {
+        let make = |timeout_us| v1::ReportRequest {
+            timeout_us,
+            ..read.clone()
         };
         self.call(Repeat::Yes, self.limits(), make, |c, r| async {
             shelf(c).report(r).await

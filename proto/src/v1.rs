@@ -8284,23 +8284,117 @@ pub struct Revision {
     pub note: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OpenVisitRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// An id of the caller's choice, at most 64 bytes. The same id with another store is a conflict. Empty: the cluster
+    /// chooses one, unless it has a visit with this name, store and date already.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// At most 64 bytes; empty: the id.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// The store's number in the catalogue.
+    #[prost(string, tag = "4")]
+    pub store: ::prost::alloc::string::String,
+    /// Who visits the store; empty: the caller.
+    #[prost(string, tag = "5")]
+    pub rep: ::prost::alloc::string::String,
+    /// The date in the store, such as 2026-12-28; empty: today in UTC.
+    #[prost(string, tag = "6")]
+    pub date: ::prost::alloc::string::String,
+    /// The visit closes as partial after this time without a new photo; 0: two hours. At most a week.
+    #[prost(uint64, tag = "7")]
+    pub close_after_us: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AddPhotosRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// See `GetVisitRequest`.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub by_id: bool,
+    /// Makes the call safe to repeat, as in `OpenRequest`.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub idempotency_key: ::prost::bytes::Bytes,
+    /// The job that reads the photos. The server adds the labels of the visit.
+    #[prost(message, optional, tag = "5")]
+    pub spec: ::core::option::Option<JobSpec>,
+    #[prost(message, repeated, tag = "6")]
+    pub photos: ::prost::alloc::vec::Vec<Photo>,
+    /// The file name or the URI of an earlier photo that these photos replace; empty: none.
+    #[prost(string, tag = "7")]
+    pub replaces: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CloseVisitRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// See `GetVisitRequest`.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub by_id: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetVisitRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The visit's name, its id, or `Visit.visit`. A name that several visits have is refused.
+    #[prost(string, tag = "2")]
+    pub visit: ::prost::alloc::string::String,
+    /// True: `visit` is an id. Programs should set this: an id may also be the name of other visits.
+    #[prost(bool, tag = "3")]
+    pub by_id: bool,
+    /// If not 0, return the visit of this job instead.
+    #[prost(uint64, tag = "4")]
+    pub job: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VisitReply {
+    #[prost(message, optional, tag = "1")]
+    pub visit: ::core::option::Option<Visit>,
+    /// True if the newest catalogue tells stores apart, and lacks the visit's store.
+    #[prost(bool, tag = "2")]
+    pub unknown_store: bool,
+}
+/// A visit must match all filters that are set.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VisitsRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
-    /// List visits whose names come after this one.
+    /// List visits whose ids come after this one.
     #[prost(string, tag = "2")]
     pub after: ::prost::alloc::string::String,
     /// How many visits to return at most: 1 to 1000; 0 means 1000.
     #[prost(uint32, tag = "3")]
     pub limit: u32,
+    #[prost(string, tag = "4")]
+    pub store: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub rep: ::prost::alloc::string::String,
+    #[prost(enumeration = "VisitState", tag = "6")]
+    pub state: i32,
+    /// The first and the last date, such as 2026-12-28.
+    #[prost(string, tag = "7")]
+    pub from: ::prost::alloc::string::String,
+    #[prost(string, tag = "8")]
+    pub to: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VisitsReply {
     #[prost(message, repeated, tag = "1")]
     pub visits: ::prost::alloc::vec::Vec<Visit>,
+    /// Value of `after` for the next page; empty: there are no more. With filters, a page may have fewer visits than
+    /// `limit`, or none, and still not be the last.
+    #[prost(string, tag = "2")]
+    pub next: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Visit {
+    /// What calls accept for this visit: its id, or NAME@STORE if the id is also the name of other visits.
     #[prost(string, tag = "1")]
     pub visit: ::prost::alloc::string::String,
     /// How many jobs of the visit have not ended.
@@ -8309,17 +8403,43 @@ pub struct Visit {
     /// The number of the newest report; 0: there is none.
     #[prost(uint64, tag = "3")]
     pub report: u64,
+    /// Unique in the environment, and never changes. It is the name, unless another visit had that id first.
+    #[prost(string, tag = "4")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    /// Empty: not known.
+    #[prost(string, tag = "6")]
+    pub store: ::prost::alloc::string::String,
+    #[prost(string, tag = "7")]
+    pub rep: ::prost::alloc::string::String,
+    /// The date in the store, such as 2026-12-28.
+    #[prost(string, tag = "8")]
+    pub date: ::prost::alloc::string::String,
+    #[prost(enumeration = "VisitState", tag = "9")]
+    pub state: i32,
+    /// The perfect-store score of the newest stored report, 0 to 1.
+    #[prost(double, optional, tag = "10")]
+    pub score: ::core::option::Option<f64>,
+    /// When an open visit closes as partial, unless a photo comes first; 0: never.
+    #[prost(uint64, tag = "11")]
+    pub closes_at_us: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportRequest {
     #[prost(uint64, tag = "1")]
     pub timeout_us: u64,
+    /// See `GetVisitRequest`.
     #[prost(string, tag = "2")]
     pub visit: ::prost::alloc::string::String,
-    /// The revision of the report to return; 0: the current report. For 0, the server makes a new report if the newest
-    /// stored one is out of date.
+    /// The revision of the report to return; 0: the current report, with all photos and answers so far.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
+    #[prost(bool, tag = "4")]
+    pub by_id: bool,
+    /// Store the next revision now, if there is a newer catalogue or answer. Refused if the visit's results are deleted.
+    #[prost(bool, tag = "5")]
+    pub refresh: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportReply {
@@ -8355,6 +8475,9 @@ pub struct AnswerRequest {
     /// With `place`: that part of the photo as JPEG or PNG, at most 1 MiB. If empty, a worker cuts it out of the photo.
     #[prost(bytes = "bytes", tag = "8")]
     pub crop: ::prost::bytes::Bytes,
+    /// True: `visit` is an id; see `GetVisitRequest`.
+    #[prost(bool, tag = "9")]
+    pub by_id: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AnswerReply {
@@ -8435,7 +8558,7 @@ pub struct WebhookReply {
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
     /// Undelivered reports: each visit's newest report, if its delivery is pending or was given up because the receiver
-    /// did not accept it in time. At most 1000, in the order of the visits' names.
+    /// did not accept it in time. At most 1000, in the order of the visits' ids.
     #[prost(message, repeated, tag = "2")]
     pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
 }
@@ -8482,6 +8605,45 @@ pub struct TestWebhookReply {
     /// What the receiver answered, or why it could not be reached.
     #[prost(string, tag = "2")]
     pub answer: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum VisitState {
+    Unspecified = 0,
+    /// More photos may come.
+    Open = 1,
+    /// The visit is closed, and photos are still being read.
+    Working = 2,
+    /// The visit is closed, and all its photos were read or have failed.
+    Complete = 3,
+    /// Nobody closed the visit in time, so photos may be lacking.
+    Partial = 4,
+}
+impl VisitState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "VISIT_STATE_UNSPECIFIED",
+            Self::Open => "VISIT_STATE_OPEN",
+            Self::Working => "VISIT_STATE_WORKING",
+            Self::Complete => "VISIT_STATE_COMPLETE",
+            Self::Partial => "VISIT_STATE_PARTIAL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VISIT_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "VISIT_STATE_OPEN" => Some(Self::Open),
+            "VISIT_STATE_WORKING" => Some(Self::Working),
+            "VISIT_STATE_COMPLETE" => Some(Self::Complete),
+            "VISIT_STATE_PARTIAL" => Some(Self::Partial),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -8651,7 +8813,94 @@ pub mod shelf_client {
                 .insert(GrpcMethod::new("rebound.v1.Shelf", "Catalogues"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists visits in the order of their names.
+        /// Opens a visit: nothing is missing in its report until it is closed. Safe to repeat. Needs cluster version 8.
+        pub async fn open_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OpenVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/OpenVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "OpenVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Adds photos to a visit, as one job. A closed visit takes photos too, as long as its results are kept.
+        pub async fn add_photos(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddPhotosRequest>,
+        ) -> std::result::Result<tonic::Response<super::OpenReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/AddPhotos",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "AddPhotos"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Says that the visit has all its photos. This also makes a partial visit complete. Safe to repeat.
+        pub async fn close_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CloseVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/CloseVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "CloseVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns one visit.
+        pub async fn get_visit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/GetVisit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "GetVisit"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists visits in the order of their ids.
         pub async fn visits(
             &mut self,
             request: impl tonic::IntoRequest<super::VisitsRequest>,
@@ -8670,7 +8919,7 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "Visits"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the report of a visit. It is preliminary while jobs of the visit are unfinished.
+        /// Returns the report of a visit. It is preliminary while the visit is open or its photos are being read.
         pub async fn report(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportRequest>,
@@ -8860,12 +9109,32 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::CataloguesRequest>,
         ) -> std::result::Result<tonic::Response<super::CataloguesReply>, tonic::Status>;
-        /// Lists visits in the order of their names.
+        /// Opens a visit: nothing is missing in its report until it is closed. Safe to repeat. Needs cluster version 8.
+        async fn open_visit(
+            &self,
+            request: tonic::Request<super::OpenVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status>;
+        /// Adds photos to a visit, as one job. A closed visit takes photos too, as long as its results are kept.
+        async fn add_photos(
+            &self,
+            request: tonic::Request<super::AddPhotosRequest>,
+        ) -> std::result::Result<tonic::Response<super::OpenReply>, tonic::Status>;
+        /// Says that the visit has all its photos. This also makes a partial visit complete. Safe to repeat.
+        async fn close_visit(
+            &self,
+            request: tonic::Request<super::CloseVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status>;
+        /// Returns one visit.
+        async fn get_visit(
+            &self,
+            request: tonic::Request<super::GetVisitRequest>,
+        ) -> std::result::Result<tonic::Response<super::VisitReply>, tonic::Status>;
+        /// Lists visits in the order of their ids.
         async fn visits(
             &self,
             request: tonic::Request<super::VisitsRequest>,
         ) -> std::result::Result<tonic::Response<super::VisitsReply>, tonic::Status>;
-        /// Returns the report of a visit. It is preliminary while jobs of the visit are unfinished.
+        /// Returns the report of a visit. It is preliminary while the visit is open or its photos are being read.
         async fn report(
             &self,
             request: tonic::Request<super::ReportRequest>,
@@ -9102,6 +9371,178 @@ pub mod shelf_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CataloguesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/OpenVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct OpenVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::OpenVisitRequest>
+                    for OpenVisitSvc<T> {
+                        type Response = super::VisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OpenVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::open_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OpenVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/AddPhotos" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddPhotosSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::AddPhotosRequest>
+                    for AddPhotosSvc<T> {
+                        type Response = super::OpenReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddPhotosRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::add_photos(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddPhotosSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/CloseVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct CloseVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::CloseVisitRequest>
+                    for CloseVisitSvc<T> {
+                        type Response = super::VisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CloseVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::close_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CloseVisitSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/GetVisit" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetVisitSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::GetVisitRequest>
+                    for GetVisitSvc<T> {
+                        type Response = super::VisitReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetVisitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::get_visit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetVisitSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -9,3 +9,4 @@ mod relay;
 mod reports;
 mod support;
 mod upgrade;
+mod visits;

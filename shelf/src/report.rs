@@ -19,6 +19,7 @@ use crate::visit::{Answer, Outcome, Photo, Visit};
 mod abbreviations;
 mod actions;
 mod align;
+mod amend;
 mod compliance;
 mod coverage;
 mod displays;
@@ -48,7 +49,7 @@ mod warnings;
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
 pub use unchecked::{Cause, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
-pub use warnings::{Problem, Warning};
+pub use warnings::{Problem, Warning, is_unknown_store};
 
 /// The version of the report's format.
 pub const FORMAT: u32 = 1;
@@ -63,13 +64,23 @@ pub struct Report {
     /// Why the report says less than it should. Show these before everything else.
     #[serde(default)]
     pub warnings: Vec<Warning>,
+    /// The visit's id.
     pub visit: String,
+    /// The visit's name; empty in reports that older versions wrote, whose id is the name.
+    #[serde(default)]
+    pub name: String,
+    /// Who visited the store; empty if that is not known.
+    #[serde(default)]
+    pub rep: String,
     pub store: Store,
     pub day: Date,
-    /// The number of this report among the visit's reports, starting at 1. A revision never changes: later photos, a
-    /// new catalogue or an answer of the rep lead to the next one. The value 0 marks a preliminary report, made while a
-    /// job of the visit has not ended.
+    /// The number of this report among the visit's reports, starting at 1. A stored revision never changes: later
+    /// photos or answers of the rep lead to the next one. The value 0 marks a preliminary report, made while the visit
+    /// is open or its photos are being read.
     pub revision: u32,
+    /// True if the report also has answers that came after its revision was stored. The next revision will have them.
+    #[serde(default)]
+    pub newer_answers: bool,
     /// The version of the catalogue that was used; 0: there is none.
     pub catalogue: u64,
     /// True if no photo of the visit is waiting for its result and no more photos can arrive. Only then does the report
@@ -379,12 +390,22 @@ pub struct PhotoShelf {
 impl PhotoShelf {
     /// The name of the photo's file, by which the rep may know the photo.
     pub fn file(&self) -> Cow<'_, str> {
-        let name = self.uri.rsplit('/').next().unwrap_or_default();
-        match self.uri.starts_with("s3://") {
-            // Keys in S3 are not encoded.
-            true => name.into(),
-            false => percent_decode_str(name).decode_utf8_lossy(),
-        }
+        file_name(&self.uri)
+    }
+
+    /// True if the rep can mean this photo by `name`, when she replaces it.
+    pub fn is_named(&self, name: &str) -> bool {
+        retakes::is_named(&self.uri, name)
+    }
+}
+
+fn file_name(uri: &str) -> Cow<'_, str> {
+    let name = uri.rsplit('/').next().unwrap_or_default();
+    if uri.starts_with("s3://") {
+        // Keys in S3 are not encoded.
+        name.into()
+    } else {
+        percent_decode_str(name).decode_utf8_lossy()
     }
 }
 
@@ -404,9 +425,18 @@ impl Report {
     /// Makes the report of a visit. The order of photos makes no difference, and repeated photos change only
     /// [`Photos::repeated`].
     pub fn of(visit: &Visit, basis: Basis<'_>) -> Report {
-        let photos = photos::distinct(&visit.photos);
-        let (shelves, overlaps) = read::visit(visit, &photos, basis.index);
+        let mut photos = photos::distinct(&visit.photos);
+        retakes::drop_named(&mut photos, visit);
+        let (mut shelves, mut overlaps) = read::visit(visit, &photos, basis.index);
+        if retakes::drop_inferred(&mut photos, &shelves, &overlaps, visit) {
+            (shelves, overlaps) = read::visit(visit, &photos, basis.index);
+        }
         Report::compare(visit, &photos, shelves, overlaps, basis)
+    }
+
+    /// True if the visit has ended although photos may be lacking.
+    pub fn is_partial(&self) -> bool {
+        self.warnings.iter().any(|one| one.problem == Problem::Partial)
     }
 }
 

@@ -7,19 +7,30 @@ use crate::geometry::Area;
 use crate::seen::Seen;
 
 /// One visit of a rep to a store, with all photos that were submitted for it so far.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Visit {
-    /// The visit's name: the label `visit` of its jobs.
+    /// The visit's id, which is unique in its environment.
+    pub id: String,
+    /// The visit's name, which other visits may have too.
     pub name: String,
+    /// Who visited the store; empty if that is not known.
+    pub rep: String,
     /// The store's number in the customer's own records; empty if none was given.
     pub store: String,
-    /// The day on which the visit's first job was opened (UTC). Only catalogue rules that are valid on this day apply.
+    /// The date in the store. Only catalogue rules that are valid on this day apply.
     pub day: Date,
     /// The visit's photos, in any order. Duplicates count once: photos with the same URI, or with the same content
     /// where that was recorded.
     pub photos: Vec<Photo>,
-    /// True if all jobs of the visit are done or cancelled, so no more photos are expected.
+    /// True if no more photos are expected.
     pub closed: bool,
+    /// True if the visit has ended although photos may be lacking. Its report calls nothing missing.
+    pub partial: bool,
+    /// Jobs whose photos replace an earlier photo, each with that photo's file name or the end of its URI.
+    pub replacements: Vec<(u64, String)>,
+    /// When earlier revisions of the report were made, on the scale of job ids. A job with a greater id came after the
+    /// rep could read that revision.
+    pub reported: Vec<u64>,
     /// The rep's answers to actions, retakes and questions in earlier revisions of the report, oldest first. If one was
     /// answered several times, the latest answer counts.
     pub answers: Vec<Answer>,
@@ -116,12 +127,14 @@ impl Verdict {
     }
 }
 
-/// The day (UTC) of a time in µs since 1970. Times after 9999-12-30 count as that day.
-pub fn day(us: u64) -> Date {
-    let time = i64::try_from(us)
-        .ok()
-        .and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
-    time.unwrap_or(jiff::Timestamp::MAX)
-        .to_zoned(jiff::tz::TimeZone::UTC)
-        .date()
+/// Shortens a photo's URI for [`Visit::replacements`]: drops its query, and then folders from the front until at most
+/// `most` bytes are left. The file's name always stays whole.
+pub fn short_name(uri: &str, most: usize) -> &str {
+    let mut name = uri.split('?').next().unwrap_or_default();
+    while name.len() > most
+        && let Some((_, rest)) = name.split_once('/')
+    {
+        name = rest;
+    }
+    name
 }

@@ -18,6 +18,9 @@ use serde_json::Value;
 mod answer;
 mod images;
 mod print;
+mod visits;
+
+pub use visits::{VisitCommand, visit};
 
 /// Pause between two polls of a report that is being watched.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -25,31 +28,21 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Options of `rebound report`.
 #[derive(Debug, Args)]
 pub struct ReportArgs {
-    /// The visit's name: the label `visit` of its jobs
+    /// The visit's name or id
     #[arg(value_name = "VISIT")]
     visit: String,
     /// Show this revision instead of the newest one
     #[arg(long, value_name = "N")]
     revision: Option<u64>,
-    /// Show the report after each change until all jobs of the visit have ended
+    /// Show the report after each change until the visit is closed and all its photos are read
     #[arg(long, conflicts_with = "revision")]
     watch: bool,
+    /// Make the next revision now, with the newest catalogue and answers. The visit's results must still exist
+    #[arg(long, conflicts_with = "revision")]
+    refresh: bool,
     /// Write the report as a page for browsers and phones into this file; the same as `-o html >FILE`
     #[arg(long, value_name = "FILE")]
     page: Option<PathBuf>,
-}
-
-/// The subcommands of `rebound visit`.
-#[derive(Debug, Subcommand)]
-pub enum VisitCommand {
-    /// List up to 1000 visits, sorted by name
-    List {
-        /// Show visits whose names come after this one
-        #[arg(long, value_name = "VISIT", default_value = "")]
-        after: String,
-    },
-    /// Record what the rep says about an action, or answers to a question
-    Answer(answer::AnswerArgs),
 }
 
 /// The subcommands of `rebound webhook`.
@@ -76,8 +69,14 @@ pub enum WebhookCommand {
 pub async fn report(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure> {
     let client = ctx.client();
     let mut shown = None;
+    let request = v1::ReportRequest {
+        visit: args.visit.clone(),
+        revision: args.revision.unwrap_or(0),
+        refresh: args.refresh,
+        ..Default::default()
+    };
     loop {
-        let reply = client.report(&args.visit, args.revision.unwrap_or(0)).await?;
+        let reply = client.report_with(request.clone()).await?;
         if shown.as_ref() != Some(&reply.report) {
             show(ctx, &args, &reply).await?;
             // Whoever watches must see it now.
@@ -127,48 +126,6 @@ async fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> 
         Format::Table => print::report(&mut ctx.out, &report()?)?,
     }
     Ok(())
-}
-
-#[derive(Serialize)]
-struct VisitView {
-    visit: String,
-    live_jobs: u64,
-    /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
-    report: Option<u64>,
-}
-
-/// Runs a `rebound visit` command.
-pub async fn visit(ctx: &mut Context, command: VisitCommand) -> Result<Exit, Failure> {
-    match command {
-        VisitCommand::List { after } => {
-            let all = ctx.client().visits(&after, 0).await?;
-            let views: Vec<VisitView> = all
-                .into_iter()
-                .map(|one| VisitView {
-                    visit: one.visit,
-                    live_jobs: one.live_jobs,
-                    report: (one.report > 0).then_some(one.report),
-                })
-                .collect();
-            ctx.out.many(&views, |out, views| {
-                let mut table = Table::new(&[
-                    ("VISIT", Align::Left),
-                    ("PHOTOS", Align::Left),
-                    ("REPORT", Align::Right),
-                ]);
-                for view in views {
-                    let photos = if view.live_jobs > 0 { "being read" } else { "read" };
-                    let report = view
-                        .report
-                        .map_or("-".to_owned(), |revision| revision.to_string());
-                    table.row([view.visit.as_str(), photos, &report]);
-                }
-                out.table(&mut table)
-            })?;
-        }
-        VisitCommand::Answer(args) => answer::run(ctx, args).await?,
-    }
-    Ok(Exit::Ok)
 }
 
 #[derive(Serialize)]

@@ -2,6 +2,7 @@
 
 mod lack;
 mod sources;
+pub mod visit;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,7 +19,6 @@ use rebound_console::limits::JOBS_AT_ONCE;
 use rebound_console::output::{clean, counted, parse_duration, time, time_opt, to_the_second};
 use rebound_console::wait;
 use rebound_core::limits::{KEY_BYTES_MAX, PRIORITY_MAX, TASKS_PER_JOB_MAX};
-use rebound_core::state::visits::{STORE_LABEL, VISIT_LABEL};
 use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{JobSpec, Label};
 use serde::Serialize;
@@ -32,6 +32,15 @@ const PRIORITY_DEFAULT: u32 = 50;
 /// Options of `rebound submit`.
 #[derive(Debug, Args)]
 pub struct SubmitArgs {
+    #[command(flatten)]
+    job: JobArgs,
+    #[command(flatten)]
+    visit: visit::VisitArgs,
+}
+
+/// Which photos to submit, and how.
+#[derive(Debug, Args)]
+pub struct JobArgs {
     /// A job specification in YAML or JSON, or photos: files, directories, globs, lists, or -
     ///
     /// A list has one path or URI per line, is a table with a column `photo`, `path`, `file` or `url`, or is JSON. With
@@ -51,13 +60,6 @@ pub struct SubmitArgs {
     /// Give the job this label. May be repeated; `rebound job list --label` finds such jobs
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = super::select::label)]
     labels: Vec<Label>,
-    /// The store visit that the photos belong to: `rebound report` shows what is on its shelves. The same as --label
-    /// visit=NAME
-    #[arg(long, value_name = "NAME")]
-    visit: Option<String>,
-    /// The number of the visited store in the catalogue. The same as --label store=NUMBER
-    #[arg(long, value_name = "NUMBER", requires = "visit")]
-    store: Option<String>,
     /// When the whole job should be done: a duration from its acceptance such as 3m, or a time such as
     /// 2026-11-22T08:00:00Z
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
@@ -97,9 +99,14 @@ pub struct SubmitArgs {
 
 /// Runs `rebound submit`: submits the jobs, and waits for them if the user wants that.
 pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
+    submit(ctx, args.job, args.visit.labels()?).await
+}
+
+/// Submits photos in jobs that also have the labels of a `visit`.
+pub async fn submit(ctx: &mut Context, args: JobArgs, visit: Vec<Label>) -> Result<Exit, Failure> {
     let file = sources::read(&args)?;
     file.notes.iter().for_each(|note| ctx.out.note(note));
-    let (spec, photos, key) = settle(&args, file)?;
+    let (spec, photos, key) = settle(&args, file, &visit)?;
     warn_if_late(ctx, &spec);
     if !args.shared_files {
         can_be_read(&ctx.settings.servers.value, &photos)?;
@@ -140,6 +147,9 @@ pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
             ..failure
         }
     })?;
+    if let Some(first) = submitted.first() {
+        visit::tell(ctx, &spec.labels, first.job).await;
+    }
     if args.wait {
         return wait_for(ctx, &args, &spec.recogniser, &submitted).await;
     }
@@ -148,7 +158,11 @@ pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
 
 /// Merges options and specification; options win. Returns the job, the URIs of its photos, and the caller's idempotency
 /// key.
-fn settle(args: &SubmitArgs, file: JobFile) -> Result<(JobSpec, Vec<String>, Option<String>), Failure> {
+fn settle(
+    args: &JobArgs,
+    file: JobFile,
+    visit: &[Label],
+) -> Result<(JobSpec, Vec<String>, Option<String>), Failure> {
     let bad = |option: &str| {
         let option = option.to_string();
         move |Mistake(why)| Failure::usage(format!("{option}: {why}")).at(option)
@@ -179,13 +193,11 @@ fn settle(args: &SubmitArgs, file: JobFile) -> Result<(JobSpec, Vec<String>, Opt
         return Err(Failure::usage(how).at("recogniser"));
     };
     let mut labels: Vec<Label> = file.labels;
-    let named = [(VISIT_LABEL, &args.visit), (STORE_LABEL, &args.store)].into_iter();
-    let named = named.filter_map(|(key, value)| Some(spec::label(&format!("{key}={}", value.as_ref()?))));
-    let named: Vec<Label> = named.collect::<Result<_, _>>().map_err(bad("--visit"))?;
-    for label in args.labels.iter().chain(&named) {
+    for label in args.labels.iter().chain(visit) {
         labels.retain(|known| known.key != label.key);
         labels.push(label.clone());
     }
+    visit::add_local_date(&mut labels);
     let spec = JobSpec {
         name: name.unwrap_or_else(|| "photos".into()),
         recogniser,
@@ -378,7 +390,7 @@ fn tell_outlook(ctx: &mut Context, view: &SubmittedView) {
 
 async fn wait_for(
     ctx: &mut Context,
-    args: &SubmitArgs,
+    args: &JobArgs,
     recogniser: &str,
     submitted: &[Submitted],
 ) -> Result<Exit, Failure> {

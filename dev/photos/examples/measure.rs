@@ -57,12 +57,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
         }
         let submitted = rebound_shelf::visit::Visit {
-            name: visit.truth.visit.clone(),
+            id: visit.truth.visit.clone(),
             store: visit.truth.store.clone(),
             day: "2026-03-02".parse()?,
             photos,
             closed: true,
             answers: Vec::new(),
+            ..Default::default()
         };
         let basis = Basis {
             index: &Index::new(catalogue),

@@ -18,7 +18,7 @@ use rebound_shelf::import::{self, File, Import};
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Language, Report};
 use rebound_shelf::seen::Seen;
-use rebound_shelf::visit::{self, Outcome, Photo, Visit};
+use rebound_shelf::visit::{Outcome, Photo, Visit};
 
 use crate::boxes::{self, Boxes};
 use figures::ShelfScore;
@@ -154,9 +154,8 @@ impl Set {
 fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
     let outcome = Seen::parse(result.to_string().as_bytes());
     let visit = Visit {
-        name: photo.to_owned(),
+        id: photo.to_owned(),
         store: photo.to_owned(),
-        day: visit::day(0),
         photos: vec![Photo {
             job: 1,
             task: 0,
@@ -165,6 +164,7 @@ fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
         }],
         closed: true,
         answers: Vec::new(),
+        ..Default::default()
     };
     let basis = Basis {
         index,

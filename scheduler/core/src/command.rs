@@ -12,6 +12,7 @@ use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::{Setting, Settings};
 use crate::state::fleet::buying::Settled;
 use crate::state::fleet::sightings::Sighting;
+use crate::state::work::visits::VisitCommand;
 use crate::types::{
     Caller, ClusterId, EntryId, Given, Index, InstanceId, JobId, MicroUsd, Pool, Recogniser, ReplicaId,
     Resources, Time, TraceId, WorkerId,
@@ -87,7 +88,7 @@ pub enum Command {
     /// command so that the state's clock keeps advancing.
     AcceptClock { wall: Time },
     /// Deletes expired idempotency keys (`keys`: the jobs that were opened with them) and expired jobs (`jobs`). Also
-    /// deletes expired secrets, documents and records of workers' certificates.
+    /// deletes expired secrets, documents and records of workers' certificates, and handles the timers of visits.
     Expire { keys: Vec<JobId>, jobs: Vec<JobId> },
     /// Changes an environment's weight and limits. Creates the environment if it is new.
     Environment(Box<Allot>),
@@ -212,6 +213,8 @@ pub enum Command {
         revision: u64,
         sent: Sent,
     },
+    /// Opens, closes or summarises a visit.
+    Visit(Box<VisitCommand>),
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -326,6 +329,7 @@ impl Command {
             Command::AuditCalls(_) | Command::AuditFor { .. } => version::AUDIT,
             Command::MemberMove { .. } => version::MOVE,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
+            Command::Visit(_) => version::VISITS,
             Command::Steer { scaling, .. }
             | Command::Shadow {
                 scaling: Some(scaling),

@@ -126,7 +126,23 @@ pub const DOCUMENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
 pub const DOCUMENT_REVISIONS_MAX: u64 = 20;
 /// Once a cluster has this many revisions of documents, it accepts no new documents. It still accepts new revisions of
 /// existing documents.
-pub const DOCUMENTS_MAX: usize = 2_000_000;
+pub const DOCUMENTS_MAX: usize = 10_000_000;
+/// [`DOCUMENTS_MAX`] below cluster version [`VISITS`](crate::version::VISITS).
+pub const DOCUMENTS_MAX_BEFORE_VISITS: usize = 2_000_000;
+/// Maximum number of visits in a cluster.
+pub const VISITS_MAX: usize = 4_000_000;
+/// Maximum number of visits that one call for a list looks at.
+pub const VISITS_SCANNED_MAX: usize = 20_000;
+/// By default, an open visit closes as partial after this time without a new photo, in µs.
+pub const VISIT_IDLE: u64 = 2 * 3600 * SECOND;
+/// Longest time that a caller may choose instead of [`VISIT_IDLE`], in µs.
+pub const VISIT_IDLE_MAX: u64 = 7 * 24 * 3600 * SECOND;
+/// A rep's answers go into one revision of the report once she has given none for this time, in µs.
+pub const ANSWERS_QUIET: u64 = 10 * 60 * SECOND;
+/// How long a report is kept, in µs: 90 days.
+pub const REPORT_LASTS: u64 = 90 * 24 * 3600 * SECOND;
+/// How long a list of answers is kept, in µs: a day more than jobs by default. After that, the report has them.
+pub const ANSWERS_LAST: u64 = RETENTION + 24 * 3600 * SECOND;
 /// Longest lifetime that can be set for a revision, in µs: ten years. One without a lifetime never expires.
 pub const DOCUMENT_LASTS_MAX: u64 = 3_660 * 24 * 3600 * SECOND;
 /// How much longer an expired report is kept if the jobs of its visit are not deleted yet, in µs: 30 days.

@@ -59,6 +59,8 @@ pub enum Reply {
     /// One part of a document was written. After the last part, `revision` is the number of the new revision. Otherwise
     /// it is 0, and the remaining parts must be sent with this `upload` id.
     Written { upload: EntryId, revision: u64 },
+    /// The visit that a command has opened, found or changed.
+    Visit { id: String },
     /// Issuing a certificate with this serial number to `subject` was approved. `role`: the user's role; `None` for a
     /// worker.
     Enrolled {

@@ -90,6 +90,7 @@ mod number {
     pub const DOCUMENTS: u8 = 26;
     pub const UPLOADS: u8 = 27;
     pub const IDS: u8 = 28;
+    pub const VISITS: u8 = 29;
 }
 
 /// The error for a state whose cluster version this build does not know.
@@ -183,7 +184,7 @@ pub struct State {
     audit: Trail,
     /// Documents of environments, such as catalogues and reports.
     pub documents: Documents,
-    /// Which jobs belong to which visit.
+    /// Visits to stores, and which jobs belong to them.
     pub visits: Visits,
     /// The time from which ids are counted, in µs since 1970. While this table is empty, ids are log indexes. See
     /// [`State::id_of`].
@@ -252,7 +253,7 @@ impl State {
             access: Access::new(number::HOLDERS, number::SECRETS),
             audit: Trail::new(number::AUDIT),
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
-            visits: Visits::default(),
+            visits: Visits::new(number::VISITS),
             ids_from: Table::new(number::IDS),
         }
     }
@@ -409,6 +410,7 @@ impl State {
                 revision,
                 sent,
             } => self.document_sent(context, environment, name, *revision, *sent),
+            Command::Visit(command) => self.visit_command(context, command),
         }
     }
 

@@ -280,7 +280,7 @@ pub fn report(report: &Report) -> Result<(), Rejected> {
     }
 }
 
-fn name(field: &'static str, value: &str, may_be_empty: bool) -> Result<(), Rejected> {
+pub(crate) fn name(field: &'static str, value: &str, may_be_empty: bool) -> Result<(), Rejected> {
     if value.is_empty() && !may_be_empty {
         return Err(invalid(field, "must not be empty"));
     }

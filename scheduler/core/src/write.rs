@@ -11,6 +11,7 @@ use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::Setting;
 use crate::state::work::jobs::Phase;
+use crate::state::work::visits::VisitCommand;
 use crate::types::{EntryId, Index, JobId, Pool, ReplicaId, Time, TraceId, WorkerId};
 use crate::version::Build;
 
@@ -134,7 +135,7 @@ macro_rules! commands {
 
             fn try_from(command: Command) -> Result<ClientCommand, Rejected> {
                 match command {
-                    $(Command::$name { .. } |)* Command::AuditCalls(_) | Command::Document(_) => {
+                    $(Command::$name { .. } |)* Command::AuditCalls(_) | Command::Document(_) | Command::Visit(_) => {
                         Ok(ClientCommand(Box::new(command)))
                     }
                     _ => Err(Rejected::Invalid {
@@ -214,6 +215,11 @@ impl_write!(
     Part,
     |part| Request::Command(part.into()),
     Written: Reply::Written { upload, revision } => Written { upload, revision }
+);
+impl_write!(
+    VisitCommand,
+    |command| Request::Command(ClientCommand(Box::new(Command::Visit(Box::new(command))))),
+    String: Reply::Visit { id } => id
 );
 
 /// Proposes [`Command::AuditCalls`].

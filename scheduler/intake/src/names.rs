@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use rebound_core::limits::NAME_BYTES_MAX;
-use rebound_core::state::visits::{STORE_LABEL, VISIT_LABEL};
+use rebound_core::state::visits::{DATE_LABEL, REP_LABEL, STORE_LABEL, VISIT_LABEL};
 
 /// A pattern for the path of a visit's folder within its bucket, such as `visits/{store}/{visit}`. `*` matches any one
 /// folder name.
@@ -28,9 +28,13 @@ impl FromStr for Pattern {
         let part = |name: &str| match name {
             "{store}" => Ok(Part::Label(STORE_LABEL)),
             "{visit}" => Ok(Part::Label(VISIT_LABEL)),
+            "{rep}" => Ok(Part::Label(REP_LABEL)),
+            "{date}" => Ok(Part::Label(DATE_LABEL)),
             "*" => Ok(Part::Any),
             "" => Err("has an empty folder name".to_owned()),
-            plain if plain.contains(['{', '}']) => Err(format!("{plain} is neither {{store}} nor {{visit}}")),
+            plain if plain.contains(['{', '}']) => Err(format!(
+                "{plain} is neither {{store}}, {{visit}}, {{rep}} nor {{date}}"
+            )),
             plain => Ok(Part::Plain(plain.to_owned())),
         };
         let parts: Vec<Part> = text
@@ -106,6 +110,14 @@ mod tests {
         );
         assert_eq!(pattern.to_string(), "visits/*/{store}/{visit}");
         assert!(Pattern::default().labels("b/visits").is_empty());
+    }
+
+    #[test]
+    fn a_folder_may_name_the_rep_and_the_date() {
+        let pattern: Pattern = "{rep}/{date}/{visit}".parse().unwrap();
+        let labels = [("date", "2026-12-28"), ("rep", "r7"), ("visit", "noon")];
+        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        assert_eq!(pattern.labels("photos/r7/2026-12-28/noon"), labels);
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Makes shelf reports on a server. The core asks for a report ([`Order`]) when all jobs of a visit have ended. This
+//! Makes shelf reports on a server. The core asks for a report ([`Order`]) when a visit has finished. This
 //! module gathers the report's input, computes the report on a separate thread, and writes it as the next revision of
 //! the visit's document. After that, [`delivery`] sends the report to its receivers.
 //!
-//! Start with [`Reports::write`]. Each step is safe to repeat: if a leader dies before it has finished, the next
+//! Start with [`Reports::current`]. Each step is safe to repeat: if a leader dies before it has finished, the next
 //! leader's core asks for the same work again.
 
 use std::sync::Arc;
@@ -13,15 +13,13 @@ use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::query::{GetDocument, GetPhotos, GetResults, GetVisit, JobView, Query, VisitView};
 use rebound_core::replica::Order;
 use rebound_core::reply::{Refused, Rejected};
-use rebound_core::state::documents::Document;
-use rebound_core::state::visits::{CATALOGUE, REPORT, STORE_LABEL};
-use rebound_core::types::{JobId, SECOND};
+use rebound_core::state::visits::{CATALOGUE, REPLACES_LABEL, VisitRef, VisitState, label};
+use rebound_core::types::JobId;
 use rebound_core::write::DocumentSent;
 use rebound_shelf::read::Index;
-use rebound_shelf::report::{Basis, Report};
+use rebound_shelf::report::{Basis, Report, is_unknown_store};
 use rebound_shelf::seen::Seen;
-use rebound_shelf::visit::{self, Outcome, Photo, Visit};
-use serde::{Deserialize, Serialize};
+use rebound_shelf::visit::{Answer, Outcome, Photo, Visit};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
@@ -33,24 +31,13 @@ pub mod answers;
 pub mod delivery;
 mod indexes;
 pub mod learnt;
+mod revisions;
 
 use indexes::Indexes;
+pub use revisions::FULL_SCORE;
 
-/// How long reports and reps' answers are kept, in µs: 90 days.
-const REPORT_LASTS: u64 = 90 * 24 * 3600 * SECOND;
 /// zstd's level for reports: they are small, and speed counts.
 const LEVEL: i32 = 3;
-
-/// The revisions of the catalogue and of the rep's answers from which a report was made. They are stored in the `note`
-/// of the report's document.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-struct MadeFrom {
-    /// The revision of the catalogue.
-    catalogue: u64,
-    /// The sum of the revisions of the rep's answers to actions and to questions.
-    answers: u64,
-}
 
 /// Makes, stores and sends reports. Clones share all state.
 #[derive(Clone)]
@@ -114,128 +101,52 @@ impl Reports {
         }
     }
 
-    /// Makes the report that the core has ordered.
-    async fn make(&self, environment: &str, visit: &str) -> Result<(), Refused> {
-        let view = self.view(environment, visit).await?;
-        self.write(environment, visit, view).await.map(drop)
-    }
-
-    /// The newest report of a visit. If the visit, the catalogue or the rep's answers have changed since the last
-    /// report, makes a new one. The new report is stored as the next revision if all of the visit's jobs have ended;
-    /// otherwise it is preliminary.
-    pub async fn newest(&self, environment: &str, visit: &str) -> Result<Made, Refused> {
-        let view = self.view(environment, visit).await?;
-        let (answers, _) = self.answers(environment, visit).await?;
-        let now = MadeFrom {
-            catalogue: view.catalogue,
-            answers,
-        };
-        let changed = view.jobs.iter().map(|job| job.job.changed).max().unwrap_or(0);
-        let is_current = |report: &Document| {
-            let from: MadeFrom = serde_json::from_str(&report.note).unwrap_or_default();
-            report.basis >= changed && from == now
-        };
-        if let Some((revision, report)) = &view.report
-            && is_current(report)
-        {
-            return self.revision(environment, visit, *revision).await;
-        }
-        match view.jobs.iter().any(|job| job.job.phase.is_live()) {
-            true => self
-                .compute(environment, visit, view, 0)
-                .await
-                .map(|(made, _)| made),
-            false => self.write(environment, visit, view).await,
-        }
-    }
-
-    /// A stored revision of a visit's report; revision 0 means the newest.
-    pub async fn revision(&self, environment: &str, visit: &str, revision: u64) -> Result<Made, Refused> {
-        let name = format!("{REPORT}{visit}");
-        let found = self.open(environment, &name, revision).await?;
-        let found = found.ok_or_else(|| missing(format!("report {revision} of visit {visit}")))?;
-        let json = zstd::decode_all(&found.content[..]).map_err(|why| {
-            tracing::error!(environment, visit, revision, %why, "a report cannot be read");
-            Refused::Unknown
-        })?;
-        Ok(Made {
-            revision: found.revision,
-            json,
-        })
-    }
-
-    /// Makes the next revision of a visit's report, from the visit as it was in `view`. If another revision was written
-    /// meanwhile, returns that one.
-    async fn write(&self, environment: &str, visit: &str, view: VisitView) -> Result<Made, Refused> {
-        let basis = view.covers;
-        let after = view.report.as_ref().map_or(0, |(revision, _)| *revision);
-        let (made, from) = self.compute(environment, visit, view, after + 1).await?;
-        let content = zstd::encode_all(&made.json[..], LEVEL).map_err(|_| Refused::Unknown)?;
-        let finish = Finish {
-            basis,
-            note: serde_json::to_string(&from).unwrap_or_default(),
-            lasts: REPORT_LASTS,
-            send: self.receivers.has_bucket() || self.hook(environment).await?.is_some(),
-        };
-        let name = format!("{REPORT}{visit}");
-        let written = self.put(environment, &self.actor, &name, after, content, finish);
-        match written.await {
-            Ok(_) => Ok(made),
-            Err(Refused::Rejected(Rejected::Changed { .. })) => self.revision(environment, visit, 0).await,
-            Err(refused) => Err(refused),
-        }
-    }
-
+    /// Computes a preliminary report from the visit's results, with this revision of the catalogue.
     async fn compute(
         &self,
         environment: &str,
-        name: &str,
-        view: VisitView,
-        revision: u64,
-    ) -> Result<(Made, MadeFrom), Refused> {
+        view: &VisitView,
+        catalogue: u64,
+        answers: Vec<Answer>,
+    ) -> Result<Report, Refused> {
         let mut photos = Vec::new();
         for job in &view.jobs {
             self.add_photos(environment, job, &mut photos).await?;
         }
-        let (answers, list) = self.answers(environment, name).await?;
-        let index = self.index(environment, view.catalogue).await?;
-        let labels = view.jobs.iter().flat_map(|job| &job.job.labels);
-        let mut store = labels
-            .filter(|(key, _)| key == STORE_LABEL)
-            .map(|(_, store)| store.clone());
-        let opened = view
-            .jobs
-            .iter()
-            .map(|job| job.job.opened)
-            .min()
-            .unwrap_or(view.now);
+        let index = self.index(environment, catalogue).await?;
+        let replacement =
+            |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
+        let (record, state) = (&view.row.record, view.row.state);
         let visit = Visit {
-            name: name.to_owned(),
-            store: store.next_back().unwrap_or_default(),
-            day: visit::day(opened.0),
+            id: view.row.id.clone(),
+            name: record.name.clone(),
+            rep: record.rep.clone(),
+            store: record.store.clone(),
+            day: record.date,
             photos,
-            closed: view.jobs.iter().all(|job| !job.job.phase.is_live()),
-            answers: list,
-        };
-        let from = MadeFrom {
-            catalogue: view.catalogue,
+            closed: state.is_finished(),
+            partial: state == VisitState::Partial || record.archived,
+            replacements: view.jobs.iter().filter_map(replacement).collect(),
+            reported: view.reported.clone(),
             answers,
         };
         let _room = self.room.acquire().await.map_err(|_| Refused::Unknown)?;
-        let json = tokio::task::spawn_blocking(move || {
-            let report = Report::of(
-                &visit,
-                Basis {
-                    index: &index,
-                    version: from.catalogue,
-                    language: index.catalogue().language,
-                    revision: u32::try_from(revision).unwrap_or(u32::MAX),
-                },
-            );
-            serde_json::to_vec(&report)
+        let report = tokio::task::spawn_blocking(move || {
+            let basis = Basis {
+                index: &index,
+                version: catalogue,
+                language: index.catalogue().language,
+                revision: 0,
+            };
+            Report::of(&visit, basis)
         });
-        let json = json.await.ok().and_then(Result::ok).ok_or(Refused::Unknown)?;
-        Ok((Made { revision, json }, from))
+        report.await.map_err(|_| Refused::Unknown)
+    }
+
+    /// True if the newest catalogue tells stores apart, and lacks the visit's store.
+    pub async fn is_store_unknown(&self, environment: &str, view: &VisitView) -> Result<bool, Refused> {
+        let index = self.index(environment, view.catalogue()).await?;
+        Ok(is_unknown_store(&view.row.record.store, index.catalogue()))
     }
 
     /// Adds the photos of a job, each with its result if it has one.
@@ -325,8 +236,8 @@ impl Reports {
         }
     }
 
-    async fn view(&self, environment: &str, visit: &str) -> Result<VisitView, Refused> {
-        let visit = visit.to_owned();
+    /// A visit, with all that its report depends on.
+    pub async fn view(&self, environment: &str, visit: VisitRef) -> Result<VisitView, Refused> {
         self.read(environment, GetVisit { visit }).await
     }
 
@@ -344,8 +255,10 @@ impl Reports {
             part: None,
         };
         match self.load(environment, query).await {
-            // If the content is too short, the revision was deleted while it was read.
-            Ok(found) => Ok((found.content.len() as u64 == found.document.bytes).then_some(found)),
+            Ok(found) if found.content.len() as u64 == found.document.bytes => Ok(Some(found)),
+            // The revision was deleted while it was read. If it was the newest, another may have taken its place.
+            Ok(_) if revision == 0 => Err(Refused::Unknown),
+            Ok(_) => Ok(None),
             Err(Refused::Rejected(Rejected::Missing { .. })) => Ok(None),
             Err(refused) => Err(refused),
         }

@@ -1,11 +1,11 @@
-//! The calls about catalogues, reports, the rep's answers, learnt pictures and webhooks. `reports` does the work.
+//! The calls about catalogues, visits, reports, the rep's answers, learnt pictures and webhooks. `reports` does the work.
 
 use std::collections::BTreeMap;
 
 use futures_util::StreamExt as _;
 use rebound_core::command::{Finish, Part, Sent};
 use rebound_core::limits::LIST_MAX;
-use rebound_core::query::{GetDocument, GetUpload, ListDocuments, ListRevisions, ListVisits};
+use rebound_core::query::{GetDocument, GetUpload, ListDocuments, ListRevisions};
 use rebound_core::reply::{Refused, Rejected};
 use rebound_core::state::Document;
 use rebound_core::state::visits::{CATALOGUE, REPORT};
@@ -24,6 +24,10 @@ use crate::reports::delivery::Hook;
 use crate::reports::learnt::Learnt;
 use crate::service::Service;
 
+mod visits;
+
+use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits};
+
 /// Length of the keys that this server makes for signing calls to webhooks, in characters.
 const KEY_CHARACTERS: usize = 32;
 /// Longest key that a client may choose for signing calls to its webhook, in bytes.
@@ -39,6 +43,10 @@ calls! {
     "Shelf/WriteCatalogue", OPERATE => write_catalogue(v1::WriteCatalogueRequest) -> v1::WriteCatalogueReply;
     "Shelf/ReadCatalogue", READ => read_catalogue(v1::ReadCatalogueRequest) -> v1::ReadCatalogueReply;
     "Shelf/Catalogues", READ => catalogues(v1::CataloguesRequest) -> v1::CataloguesReply;
+    "Shelf/OpenVisit", SUBMIT => open_visit(v1::OpenVisitRequest) -> v1::VisitReply;
+    "Shelf/AddPhotos", SUBMIT => add_photos(v1::AddPhotosRequest) -> v1::OpenReply;
+    "Shelf/CloseVisit", SUBMIT => close_visit(v1::CloseVisitRequest) -> v1::VisitReply;
+    "Shelf/GetVisit", READ => get_visit(v1::GetVisitRequest) -> v1::VisitReply;
     "Shelf/Visits", READ => visits(v1::VisitsRequest) -> v1::VisitsReply;
     "Shelf/Report", READ => report(v1::ReportRequest) -> v1::ReportReply;
     "Shelf/Answer", SUBMIT => answer(v1::AnswerRequest) -> v1::AnswerReply;
@@ -173,34 +181,21 @@ async fn catalogues(
     Ok(v1::CataloguesReply { revisions })
 }
 
-async fn visits(
-    service: &Service,
-    call: &CallContext,
-    request: v1::VisitsRequest,
-) -> Result<v1::VisitsReply, ApiError> {
-    let query = ListVisits {
-        after: request.after,
-        limit: request.limit,
-    };
-    let all = service.view(call, request.timeout_us, query).await?;
-    let visit = |(visit, live_jobs, report)| v1::Visit {
-        visit,
-        live_jobs,
-        report,
-    };
-    let visits = all.into_iter().map(visit).collect();
-    Ok(v1::VisitsReply { visits })
-}
-
 async fn report(
     service: &Service,
     call: &CallContext,
     request: v1::ReportRequest,
 ) -> Result<v1::ReportReply, ApiError> {
     let (reports, environment) = (&service.reports, call.environment());
+    if request.refresh && request.revision > 0 {
+        return Err(ApiError::invalid("refresh", "cannot change a stored revision"));
+    }
+    let view = reports
+        .view(environment, reference(request.visit, request.by_id))
+        .await?;
     let Made { revision, json } = match request.revision {
-        0 => reports.newest(environment, &request.visit).await?,
-        revision => reports.revision(environment, &request.visit, revision).await?,
+        0 => reports.current(environment, &view, request.refresh).await?,
+        revision => reports.revision(environment, &view.row.id, revision).await?,
     };
     Ok(v1::ReportReply {
         report: json.into(),
@@ -213,7 +208,10 @@ async fn answer(
     call: &CallContext,
     request: v1::AnswerRequest,
 ) -> Result<v1::AnswerReply, ApiError> {
-    let (visit, crop) = (request.visit.clone(), request.crop.clone());
+    let (visit, crop) = (
+        reference(request.visit.clone(), request.by_id),
+        request.crop.clone(),
+    );
     let mut said = said(request)?;
     if !crop.is_empty() {
         let name = Name::new(call.environment(), Digest::of(&crop))?;
@@ -221,7 +219,7 @@ async fn answer(
         service.files.put_for_client(&name, content).await?;
         said.crop = Some(name.digest.to_string());
     }
-    let learnt = service.reports.answer(&call.caller(), &visit, said).await?;
+    let learnt = service.reports.answer(&call.caller(), visit, said).await?;
     Ok(v1::AnswerReply {
         learnt: learnt.unwrap_or_default(),
     })

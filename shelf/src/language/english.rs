@@ -27,7 +27,8 @@ pub static TEXTS: Texts = Texts {
     },
     retake: |number, reasons| format!("Take photo {number} again: {reasons}."),
     question: |name| format!("Is {name} here?"),
-    warning: |problem| match problem {
+    warning: |problem| {
+        match problem {
         Problem::TooFewRecognised { photos, named, found } => {
             let photos = match photos[..] {
                 [photo] => format!("photo {}", u64::from(photo) + 1),
@@ -48,11 +49,14 @@ pub static TEXTS: Texts = Texts {
         Problem::UpsideDown { planogram } => format!(
             "Planogram {planogram} seems to count shelves from the bottom, so it was not used. Shelf 1 must be the top one."
         ),
+        Problem::Partial => "The visit was not closed, so photos may be lacking. Nothing is reported as missing.".into(),
+        Problem::LatePhotos => "Photos that came after this visit's results were deleted are not in the report. Send them as a new visit.".into(),
         Problem::NoRules => {
             "The catalogue has no must-stock list, prices or planogram for this store and day, \
             so there was nothing to check."
                 .into()
         }
+    }
     },
     fault: |fault| match fault {
         Fault::Blurred => "blurred",

@@ -45,7 +45,8 @@ pub static TEXTS: Texts = Texts {
     },
     retake: |number, reasons| format!("Foto {number} bitte neu aufnehmen: {reasons}."),
     question: |name| format!("Ist {name} da?"),
-    warning: |problem| match problem {
+    warning: |problem| {
+        match problem {
         Problem::TooFewRecognised { photos, named, found } => {
             let photos = match photos[..] {
                 [photo] => format!("Foto {}", u64::from(photo) + 1),
@@ -66,11 +67,14 @@ pub static TEXTS: Texts = Texts {
         Problem::UpsideDown { planogram } => format!(
             "Planogramm {planogram} zählt die Böden wohl von unten und wurde nicht verwendet. Boden 1 muss der oberste sein."
         ),
+        Problem::Partial => "Der Besuch wurde nicht abgeschlossen, vielleicht fehlen Fotos. Deshalb gilt kein Produkt als fehlend.".into(),
+        Problem::LatePhotos => "Fotos, die nach dem Löschen der Ergebnisse kamen, fehlen im Bericht. Bitte als neuen Besuch senden.".into(),
         Problem::NoRules => {
             "Der Katalog hat für diesen Markt und Tag weder Pflichtsortiment noch Preise oder Planogramm. \
             Deshalb gab es nichts zu prüfen."
                 .into()
         }
+    }
     },
     fault: |fault| match fault {
         Fault::Blurred => "unscharf",

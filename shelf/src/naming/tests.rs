@@ -124,12 +124,13 @@ fn visit(store: &str, photos: Vec<Seen>) -> Vec<Shelf> {
         outcome: Outcome::Seen(seen),
     };
     let visit = Visit {
-        name: "visit".into(),
+        id: "visit".into(),
         store: store.into(),
         day: date(2027, 1, 4),
         photos: (0..).zip(photos).map(photo).collect(),
         closed: true,
         answers: Vec::new(),
+        ..Default::default()
     };
     let photos: Vec<&Photo> = visit.photos.iter().collect();
     let (shelves, _) = read::visit(&visit, &photos, &Index::new(catalogue()));

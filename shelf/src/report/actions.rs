@@ -81,12 +81,7 @@ pub fn actions(
         let name = product.map_or(draft.sku.as_str(), products::name);
         let id = draft.id();
         let answer = answer_to(&id, answers);
-        let verdict = match answer.as_ref().map(|answer| answer.verdict) {
-            None => 0,
-            Some(Verdict::NotPossible | Verdict::No) => 1,
-            Some(Verdict::Done | Verdict::Yes) => 2,
-            Some(Verdict::Wrong) => 3,
-        };
+        let verdict = answer_rank(answer.as_ref());
         let is_other = product.is_none_or(|product| !product.own);
         let rank = (
             verdict,
@@ -118,6 +113,16 @@ pub fn actions(
     actions
         .map(|(priority, (_, action))| Action { priority, ..action })
         .collect()
+}
+
+/// An action's first sort key: open actions come first, and those that the rep has called wrong last.
+pub fn answer_rank(answer: Option<&Answer>) -> u32 {
+    match answer.map(|answer| answer.verdict) {
+        None => 0,
+        Some(Verdict::NotPossible | Verdict::No) => 1,
+        Some(Verdict::Done | Verdict::Yes) => 2,
+        Some(Verdict::Wrong) => 3,
+    }
 }
 
 /// A product's sort key: must-stock products by priority, then must-stock products without one, then all others.

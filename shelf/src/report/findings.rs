@@ -33,7 +33,7 @@ impl Report {
     ) -> Report {
         let (catalogue, texts) = (basis.index.catalogue(), basis.language.texts());
         let counts = Photos::new(photos, visit.photos.len());
-        let complete = visit.closed && counts.waiting == 0;
+        let complete = visit.closed && !visit.partial && counts.waiting == 0;
         let store = store(visit, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
@@ -41,8 +41,11 @@ impl Report {
         let recognition = Recognition::new(photos, &shelves);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
+        if visit.partial {
+            warnings.insert(0, Warning::new(Problem::Partial, texts));
+        }
         questions::apply(&visit.answers, photos, &mut shelves, catalogue);
-        let retakes = retakes::retakes(photos, &shelves, &overlaps, &visit.answers, texts);
+        let retakes = retakes::retakes(photos, &shelves, &overlaps, visit, texts);
 
         let layout = Layout::new(&shelves);
         let planograms = store
@@ -81,10 +84,8 @@ impl Report {
         let shares = shares::shares(&scene, &catalogue.targets, &overlaps);
         let displays = displays::checks(photos, &shelves, &rules, &retakes, complete);
         let mut figures = Figures::new(&stock, &prices, &planograms, &shares, &displays, &scene);
-        if warnings
-            .iter()
-            .any(|one| matches!(one.problem, Problem::UnknownStore { .. }))
-        {
+        let is_unknown = |one: &Warning| matches!(one.problem, Problem::UnknownStore { .. });
+        if !complete || warnings.iter().any(is_unknown) {
             figures.perfect_store = None;
         }
 
@@ -98,10 +99,13 @@ impl Report {
             format: FORMAT,
             language: basis.language,
             warnings,
-            visit: visit.name.clone(),
+            visit: visit.id.clone(),
+            name: visit.name.clone(),
+            rep: visit.rep.clone(),
             store: Store::new(&store),
             day: visit.day,
             revision: basis.revision,
+            newer_answers: false,
             catalogue: basis.version,
             complete,
             all_checked: false,

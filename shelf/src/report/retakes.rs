@@ -1,11 +1,13 @@
-//! Photos that the rep should take again. Start with [`retakes`].
+//! Photos that the rep should take again, and photos that she has taken again. Start with [`retakes`].
+
+use std::collections::BTreeSet;
 
 use crate::language::Texts;
 use crate::shelf::{Fault, Shelf};
-use crate::visit::{Answer, Outcome, Photo};
+use crate::visit::{Outcome, Photo, Visit};
 
 use super::actions::answer_to;
-use super::{Overlap, Retake};
+use super::{Overlap, Retake, file_name};
 
 impl Retake {
     /// Whether the photo may show something that was not read. False for a clear photo without a shelf. Also false once
@@ -27,17 +29,15 @@ pub fn retakes(
     photos: &[&Photo],
     shelves: &[Option<Shelf>],
     overlaps: &[Overlap],
-    answers: &[Answer],
+    visit: &Visit,
     texts: &Texts,
 ) -> Vec<Retake> {
+    let series = Series::new(photos, shelves, overlaps, visit);
+    let retaken = series.retaken();
     let mut retakes = Vec::new();
-    for (index, (photo, shelf)) in photos.iter().zip(shelves).enumerate() {
-        let faults = match (&photo.outcome, shelf) {
-            (Outcome::Failed(_), _) => vec![Fault::Unreadable],
-            (_, Some(shelf)) => shelf.faults.clone(),
-            (_, None) => continue,
-        };
-        if faults.is_empty() || is_retaken(index, photos, shelves, overlaps) {
+    for (index, photo) in photos.iter().enumerate() {
+        let faults = series.faults(index);
+        if faults.is_empty() || retaken.contains(&index) {
             continue;
         }
         let reasons: Vec<_> = faults.iter().map(|fault| (texts.fault)(*fault)).collect();
@@ -45,8 +45,8 @@ pub fn retakes(
         retakes.push(Retake {
             photo: index as u32,
             text: (texts.retake)(index + 1, &reasons.join(", ")),
-            faults,
-            answer: answer_to(&id, answers),
+            faults: faults.to_vec(),
+            answer: answer_to(&id, &visit.answers),
             id,
         });
     }
@@ -54,24 +54,178 @@ pub fn retakes(
     retakes
 }
 
-/// True if a later photo has taken the place of this one: it is good, and joins the good photos that were submitted just
-/// before and just after it. At the end of a shelf nothing proves that, so the rep must answer.
-fn is_retaken(bad: usize, photos: &[&Photo], shelves: &[Option<Shelf>], overlaps: &[Overlap]) -> bool {
-    let mut order: Vec<usize> = (0..photos.len()).collect();
-    order.sort_by_key(|photo| (photos[*photo].job, photos[*photo].task));
-    let is_good = |photo: usize| {
-        shelves[photo]
-            .as_ref()
-            .is_some_and(|shelf| shelf.faults.is_empty())
+/// True if `name` is the photo's file name, or the end of its URI with at least one slash.
+pub fn is_named(uri: &str, name: &str) -> bool {
+    let file = uri.rsplit('/').next().unwrap_or_default();
+    name == file || name == file_name(uri) || (name.contains('/') && uri.ends_with(name))
+}
+
+/// Removes the photos that the rep has replaced by naming them. A photo stays until its replacement was read. If
+/// several earlier photos have the name, the latest is meant.
+pub fn drop_named(photos: &mut Vec<&Photo>, visit: &Visit) {
+    let is_read = |job| {
+        let mut all = photos.iter();
+        all.any(|photo| photo.job == job && matches!(photo.outcome, Outcome::Seen(_)))
     };
-    let joins = |one: usize, other: usize| {
-        let pair = [one.min(other) as u32, one.max(other) as u32];
-        is_good(one) && is_good(other) && overlaps.iter().any(|it| it.merged && it.photos == pair)
-    };
-    (1..order.len()).any(|at| match order[at - 1..] {
-        [before, photo, after, ref later @ ..] if photo == bad => {
-            later.iter().any(|new| joins(before, *new) && joins(after, *new))
+    let replacements = visit.replacements.iter().filter(|(job, _)| is_read(*job));
+    let replaced: BTreeSet<(u64, u64)> = replacements
+        .filter_map(|(job, name)| {
+            let earlier = visit.photos.iter().filter(|photo| photo.job < *job);
+            let named = earlier.filter(|photo| is_named(&photo.uri, name));
+            let latest = named.max_by_key(|photo| (photo.job, photo.task))?;
+            // A photo that was sent twice counts once, perhaps as its first copy.
+            let counted = photos
+                .iter()
+                .find(|photo| photo.uri == latest.uri && photo.job < *job)?;
+            Some((counted.job, counted.task))
+        })
+        .collect();
+    photos.retain(|photo| !replaced.contains(&(photo.job, photo.task)));
+}
+
+/// Removes the bad photos that a later one seems to replace, and returns true if there were any. A photo that is only
+/// cropped stays, because what it shows is right.
+pub fn drop_inferred(
+    photos: &mut Vec<&Photo>,
+    shelves: &[Option<Shelf>],
+    overlaps: &[Overlap],
+    visit: &Visit,
+) -> bool {
+    let series = Series::new(photos, shelves, overlaps, visit);
+    let mut dropped = series.retaken();
+    dropped.retain(|photo| series.faults(*photo) != [Fault::Cropped]);
+    for photo in dropped.iter().rev() {
+        photos.remove(*photo);
+    }
+    !dropped.is_empty()
+}
+
+/// The photos of a visit in the order in which they were submitted. Photos are indexes into `photos`.
+struct Series<'a> {
+    photos: &'a [&'a Photo],
+    shelves: &'a [Option<Shelf>],
+    overlaps: &'a [Overlap],
+    visit: &'a Visit,
+    order: Vec<usize>,
+}
+
+impl<'a> Series<'a> {
+    fn new(
+        photos: &'a [&'a Photo],
+        shelves: &'a [Option<Shelf>],
+        overlaps: &'a [Overlap],
+        visit: &'a Visit,
+    ) -> Series<'a> {
+        let mut order: Vec<usize> = (0..photos.len()).collect();
+        order.sort_by_key(|photo| (photos[*photo].job, photos[*photo].task));
+        Series {
+            photos,
+            shelves,
+            overlaps,
+            visit,
+            order,
         }
-        _ => false,
-    })
+    }
+
+    fn faults(&self, photo: usize) -> &'a [Fault] {
+        match (&self.photos[photo].outcome, &self.shelves[photo]) {
+            (Outcome::Failed(_), _) => &[Fault::Unreadable],
+            (_, Some(shelf)) => &shelf.faults,
+            (_, None) => &[],
+        }
+    }
+
+    fn is_good(&self, photo: usize) -> bool {
+        self.shelves[photo].is_some() && self.faults(photo).is_empty()
+    }
+
+    /// How many facings two photos both show; `None` unless they surely overlap.
+    fn shared(&self, one: usize, other: usize) -> Option<u32> {
+        let pair = [one.min(other) as u32, one.max(other) as u32];
+        let overlap = self.overlaps.iter().find(|it| it.merged && it.photos == pair);
+        overlap.map(|overlap| overlap.duplicates)
+    }
+
+    fn joins(&self, one: usize, other: usize) -> bool {
+        self.is_good(one) && self.is_good(other) && self.shared(one, other).is_some()
+    }
+
+    /// The bad photos whose place a later, good photo has taken.
+    fn retaken(&self) -> BTreeSet<usize> {
+        // A photo that the rep has sent for another one by name, or that stands in for one already, is spent.
+        let is_named = |photo: &usize| {
+            let mut replacements = self.visit.replacements.iter();
+            replacements.any(|(job, _)| *job == self.photos[*photo].job)
+        };
+        let mut spent: BTreeSet<usize> = self.order.iter().copied().filter(is_named).collect();
+        let mut retaken = BTreeSet::new();
+        for (at, &bad) in self.order.iter().enumerate() {
+            if self.faults(bad).is_empty() {
+                continue;
+            }
+            let later = || {
+                self.order[at + 1..]
+                    .iter()
+                    .copied()
+                    .filter(|new| self.is_good(*new))
+            };
+            let proven = later().find(|new| self.fills_place(at, *new) || self.shows_same(bad, *new));
+            let likely = || later().find(|new| !spent.contains(new) && self.answers_request(at, *new));
+            if let Some(new) = proven.or_else(likely) {
+                spent.insert(new);
+                retaken.insert(bad);
+            }
+        }
+        retaken
+    }
+
+    /// True if `new` joins the photos that were submitted just before and just after the one at `at`.
+    fn fills_place(&self, at: usize, new: usize) -> bool {
+        let neighbours = at.checked_sub(1).zip(self.order.get(at + 1));
+        neighbours
+            .is_some_and(|(before, after)| self.joins(self.order[before], new) && self.joins(*after, new))
+    }
+
+    /// True if `new` shows nearly all that was found on `bad`, and that is much of `new`. A photo of the next part of
+    /// the shelf shares less.
+    fn shows_same(&self, bad: usize, new: usize) -> bool {
+        let facings = |photo: usize| {
+            self.shelves[photo]
+                .as_ref()
+                .map_or(0, |shelf| shelf.facings.len())
+        };
+        self.shared(bad, new).is_some_and(|shared| {
+            let shared = shared as usize;
+            5 * shared >= 4 * facings(bad) && 2 * shared > facings(new)
+        })
+    }
+
+    /// True if `new` came after a report had asked to retake the photo at `at`, and nothing places it elsewhere.
+    fn answers_request(&self, at: usize, new: usize) -> bool {
+        let bad = self.order[at];
+        let job = |photo: usize| self.photos[photo].job;
+        let mut reported = self.visit.reported.iter();
+        let Some(&asked) = reported.find(|report| (job(bad)..job(new)).contains(*report)) else {
+            return false;
+        };
+        let known = |photo: &usize| job(*photo) <= asked && self.is_good(*photo);
+        let before = self.order[..at].iter().copied().rfind(known);
+        let after = self.order[at + 1..].iter().copied().find(known);
+        let is_beside = before
+            .into_iter()
+            .chain(after)
+            .any(|photo| self.joins(photo, new));
+        let is_elsewhere = self
+            .order
+            .iter()
+            .any(|photo| known(photo) && self.joins(*photo, new));
+        let brands = |photo: usize| -> BTreeSet<&str> {
+            let facings = self.shelves[photo].iter().flat_map(|shelf| &shelf.facings);
+            facings
+                .filter_map(|facing| facing.brand.as_deref().or(facing.sku.as_deref()))
+                .collect()
+        };
+        let is_alike = brands(bad).is_empty() || !brands(bad).is_disjoint(&brands(new));
+        is_beside || (!is_elsewhere && is_alike)
+    }
 }

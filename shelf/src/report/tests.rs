@@ -15,6 +15,7 @@ mod questions;
 mod schema;
 mod store;
 mod strange;
+mod visits;
 
 use store::{Visited, catalogue, price, shelf, texts};
 

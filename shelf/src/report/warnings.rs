@@ -38,6 +38,10 @@ pub enum Problem {
     NoRules,
     /// This planogram fits the photos only if its shelves count from the bottom. It was not used.
     UpsideDown { planogram: String },
+    /// The visit has ended although photos may be lacking.
+    Partial,
+    /// Photos came when the results of the earlier ones were deleted. They are not in the report.
+    LatePhotos,
 }
 
 impl Warning {
@@ -71,7 +75,7 @@ pub fn warnings(
     }
     if catalogue.products.is_empty() {
         problems.push(Problem::NoProducts);
-    } else if is_unknown(&store.store, catalogue) {
+    } else if is_unknown_store(&store.store, catalogue) {
         let store = store.store.clone();
         problems.push(Problem::UnknownStore { store });
     } else if rules.are_none() && store.planograms.is_empty() {
@@ -85,7 +89,7 @@ pub fn warnings(
 
 /// True if the catalogue names stores, in its list of stores or in rules, and this one is not among them. A visit needs
 /// no store if all rules are for all stores.
-fn is_unknown(store: &str, catalogue: &Catalogue) -> bool {
+pub fn is_unknown_store(store: &str, catalogue: &Catalogue) -> bool {
     if catalogue.store(store).is_some() {
         return false;
     }

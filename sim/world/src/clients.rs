@@ -3,6 +3,7 @@
 use rebound_core::command::{Deadline, Open, Spec};
 use rebound_core::records::Photos;
 use rebound_core::replica::Request;
+use rebound_core::state::visits::{STORE_LABEL, VISIT_LABEL};
 use rebound_core::types::{JobId, MILLISECOND, Resources, SECOND};
 use rebound_sim::rng::Rng;
 
@@ -75,6 +76,11 @@ const HURRY: u64 = 2 * SECOND;
 
 /// Maximum number of photos in one append.
 const CHUNK: u64 = 7;
+
+/// The name and the store of a visit. There are few of each, so that they repeat.
+pub fn visit_of(number: u64) -> (String, String) {
+    (format!("day {}", number % 5), format!("store {}", number % 3))
+}
 
 impl Client {
     /// Draws a client and its job.
@@ -158,9 +164,12 @@ impl Client {
             more if self.hurries => Deadline::In(HURRY * (1 + more)),
             _ => Deadline::None,
         };
+        let (visit, store) = visit_of(self.number);
+        let labels = vec![(STORE_LABEL.to_owned(), store), (VISIT_LABEL.to_owned(), visit)];
         Open {
             key: self.key(),
             name: format!("visit {}", self.number),
+            labels: if self.number % 4 == 3 { Vec::new() } else { labels },
             priority: (self.number % 3 * 10) as u8,
             deadline,
             spec: Spec {

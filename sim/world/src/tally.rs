@@ -187,6 +187,9 @@ pub const BRANCHES: &[&str] = &[
     "pieces dropped: the tasks do not wait",
     "catalogues written in two parts",
     "last parts written again",
+    "visits seen closed",
+    "visits seen timed out",
+    "visits seen with a namesake",
 ];
 
 /// The counters of everything that must happen in a run of many seeds.

@@ -57,6 +57,7 @@ mod storm;
 mod streams;
 mod tenants;
 mod versions;
+mod visits;
 
 pub use finish::Outcome;
 use serve::Asker;

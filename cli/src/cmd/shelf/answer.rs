@@ -14,7 +14,7 @@ use super::unreadable;
 /// Options of `rebound visit answer`.
 #[derive(Debug, Args)]
 pub struct AnswerArgs {
-    /// The visit's name
+    /// The visit's name or id
     visit: String,
     /// The id of the action or the question, which the report shows
     action: String,

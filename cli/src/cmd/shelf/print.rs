@@ -20,7 +20,7 @@ pub fn report(out: &mut Out, report: &Report) -> std::io::Result<()> {
     if !report.actions.is_empty() {
         out.line("")?;
         out.table(&mut actions(report))?;
-    } else if report.complete {
+    } else if report.complete || report.is_partial() {
         let texts = report.language.texts();
         out.line("")?;
         out.line(if report.all_checked {
@@ -53,6 +53,7 @@ fn head(report: &Report) -> String {
     };
     let state = match report.revision {
         0 => "preliminary".to_owned(),
+        revision if report.newer_answers => format!("revision {revision} with newer answers"),
         revision => format!("revision {revision}"),
     };
     clean(&format!(

@@ -6,7 +6,7 @@ use rebound_console::exit::Failure;
 use rebound_console::photo::ending;
 use rebound_core::limits::{NAME_BYTES_MAX, TASKS_PER_JOB_MAX};
 
-use super::SubmitArgs;
+use super::JobArgs;
 use crate::limits::SUBMIT_PHOTOS_MAX;
 use crate::spec::{self, Gather, JobFile, Photos, SpecError};
 
@@ -33,7 +33,7 @@ struct Text {
 }
 
 /// Reads the job specification, or gathers the photos, that the command line names.
-pub fn read(args: &SubmitArgs) -> Result<JobFile, Failure> {
+pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
     let here =
         std::env::current_dir().map_err(|error| Failure::failed(format!("no current directory: {error}")))?;
     let photos_max = if args.batch.is_some() {
@@ -91,7 +91,7 @@ fn photos_per_job() -> usize {
 
 /// Decides what a source is: a specification, a list or photos. Reads files that are not photos, because a name does
 /// not always tell what the file contains.
-fn look(source: &str, here: &Path, args: &SubmitArgs) -> Result<Source, Failure> {
+fn look(source: &str, here: &Path, args: &JobArgs) -> Result<Source, Failure> {
     if source == STDIN {
         let text = Text {
             name: spec::STDIN.to_owned(),

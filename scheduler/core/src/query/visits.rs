@@ -1,100 +1,181 @@
 //! Reads of visits to stores.
 
+use jiff::civil::Date;
+
 use super::jobs::JobView;
 use super::{Context, Query, page_size};
-use crate::limits::LIST_MAX;
+use crate::limits::{LIST_MAX, VISITS_SCANNED_MAX};
 use crate::reply::Rejected;
+use crate::state::State;
 use crate::state::work::documents::Document;
-use crate::state::work::visits::{CATALOGUE, REPORT};
-use crate::types::{EntryId, Time};
+use crate::state::work::visits::{CATALOGUE, REPORT, Visit, VisitRef, VisitState};
+use crate::types::{EntryId, EnvId, Time};
+use crate::version::VISITS;
 
-/// All jobs of a visit, its newest report, and the number of the catalogue's newest revision.
+/// A visit as lists show it.
 #[derive(Clone, Debug)]
-pub struct GetVisit {
-    /// The visit's name.
-    pub visit: String,
+pub struct VisitRow {
+    /// The visit's id.
+    pub id: String,
+    /// See [`State::visit_address`].
+    pub address: String,
+    /// The visit's record.
+    pub record: Visit,
+    /// How far the visit is.
+    pub state: VisitState,
+    /// How many of its jobs have not ended.
+    pub live_jobs: u64,
+    /// The number of its newest report; 0: there is none.
+    pub report: u64,
 }
 
-impl Query for GetVisit {
-    type Output = VisitView;
-
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
-        let (state, visit) = (cx.state, self.visit.as_str());
-        let missing = || Rejected::Missing {
-            what: format!("visit {visit}"),
-        };
-        let env = cx.env().ok_or_else(missing)?;
-        let view = |id| Some(JobView::new(cx, env, id, state.jobs.get_in(env, id)?));
-        let jobs: Vec<_> = state.visits.jobs(env, visit).filter_map(view).collect();
-        let report = state.documents.newest(env, &format!("{REPORT}{visit}"));
-        if jobs.is_empty() && report.is_none() {
-            return Err(missing());
+impl VisitRow {
+    fn new(state: &State, env: EnvId, id: &str, record: Visit) -> VisitRow {
+        let live = state.visit_jobs(env, id).filter(|job| job.phase.is_live());
+        VisitRow {
+            id: id.to_owned(),
+            address: state.visit_address(env, id, &record),
+            state: state.visit_state(env, id, &record),
+            live_jobs: live.count() as u64,
+            report: state.visit_report(env, id).map_or(0, |(number, _)| number),
+            record,
         }
-        Ok(VisitView {
-            covers: state.last_id(),
-            jobs,
-            report: report.map(|(number, one)| (number, one.clone())),
-            catalogue: state
-                .documents
-                .newest(env, CATALOGUE)
-                .map_or(0, |(number, _)| number),
-            now: state.now(),
-        })
     }
+}
+
+/// One visit, with all that its report depends on.
+#[derive(Clone, Debug)]
+pub struct GetVisit {
+    /// Which visit.
+    pub visit: VisitRef,
 }
 
 /// A visit as reports need it.
 #[derive(Clone, Debug)]
 pub struct VisitView {
+    /// The visit itself.
+    pub row: VisitRow,
+    /// False while the cluster runs below version [`VISITS`], and stores no records.
+    pub is_recorded: bool,
+    /// True if the core waits for the next revision of the report, or for the summary of the newest.
+    pub is_due: bool,
     /// The last entry that this view covers.
     pub covers: EntryId,
+    /// The last entry that the stored report must cover.
+    pub changed: EntryId,
+    /// The entry with the rep's last answer; 0: there is none.
+    pub answered: EntryId,
     /// The visit's jobs, the oldest first.
     pub jobs: Vec<JobView>,
-    /// The newest report and its number; `None`: there is none.
-    pub report: Option<(u64, Document)>,
-    /// The number of the catalogue's newest revision; 0: there is none.
-    pub catalogue: u64,
+    /// The newest report; `None`: there is none.
+    pub report: Option<Document>,
+    /// For each kept revision of the report, the last entry that it covers.
+    pub reported: Vec<EntryId>,
+    /// The numbers of the catalogue's kept revisions, the oldest first.
+    pub catalogues: Vec<u64>,
     /// What the cluster's clock showed at the last applied entry.
     pub now: Time,
 }
 
-/// Visits that still have jobs in the cluster: each with its name, the number of its jobs that have not ended, and the
-/// number of its newest report (0: none).
-#[derive(Clone, Debug)]
+impl VisitView {
+    /// The number of the catalogue's newest revision; 0: there is none.
+    pub fn catalogue(&self) -> u64 {
+        self.catalogues.last().copied().unwrap_or(0)
+    }
+}
+
+impl Query for GetVisit {
+    type Output = VisitView;
+
+    fn run(&self, cx: &Context<'_>) -> Result<VisitView, Rejected> {
+        let state = cx.state;
+        let env = cx.env().ok_or_else(|| self.visit.missing())?;
+        let id = state.find_visit(env, &self.visit)?;
+        let record = state.visit(env, &id).ok_or_else(|| self.visit.missing())?;
+        let job = |job| Some(JobView::new(cx, env, job, state.jobs.get_in(env, job)?));
+        let name = format!("{REPORT}{id}");
+        let reports = state.documents.revisions(env, &name);
+        let catalogues = state.documents.revisions(env, CATALOGUE);
+        Ok(VisitView {
+            is_recorded: state.version() >= VISITS,
+            is_due: state.visits.is_due(&(env, id.clone())),
+            covers: state.last_id(),
+            changed: state.visit_changed(env, &id, &record),
+            answered: state.visit_answered(env, &id),
+            jobs: state.visits.jobs(env, &id).filter_map(job).collect(),
+            report: state.visit_report(env, &id).map(|(_, report)| report.clone()),
+            reported: reports.map(|(_, report)| report.basis).collect(),
+            catalogues: catalogues.map(|(number, _)| number).collect(),
+            now: state.now(),
+            row: VisitRow::new(state, env, &id, record.into_owned()),
+        })
+    }
+}
+
+/// Visits in the order of their ids. A visit must match all filters that are set.
+#[derive(Clone, Debug, Default)]
 pub struct ListVisits {
-    /// Only names that sort after this.
+    /// Only visits whose ids sort after this id, or after that of the visit with this address.
     pub after: String,
     /// At most [`LIST_MAX`]; 0 means that maximum.
     pub limit: u32,
+    /// Only visits to this store.
+    pub store: Option<String>,
+    /// Only visits of this rep.
+    pub rep: Option<String>,
+    /// Only visits in this state.
+    pub state: Option<VisitState>,
+    /// Only visits on this date or later.
+    pub from: Option<Date>,
+    /// Only visits on this date or earlier.
+    pub to: Option<Date>,
+}
+
+/// A page of visits. With filters it may be short or empty, and still not be the last.
+#[derive(Clone, Debug, Default)]
+pub struct VisitPage {
+    /// The visits.
+    pub visits: Vec<VisitRow>,
+    /// [`ListVisits::after`] for the next page; `None`: there are no more.
+    pub next: Option<String>,
+}
+
+impl ListVisits {
+    fn matches(&self, state: &State, env: EnvId, id: &str, visit: &Visit) -> bool {
+        self.store.as_ref().is_none_or(|store| *store == visit.store)
+            && self.rep.as_ref().is_none_or(|rep| *rep == visit.rep)
+            && self.from.is_none_or(|from| from <= visit.date)
+            && self.to.is_none_or(|to| visit.date <= to)
+            && self
+                .state
+                .is_none_or(|wanted| wanted == state.visit_state(env, id, visit))
+    }
+
+    pub(crate) fn page(&self, state: &State, env: EnvId) -> VisitPage {
+        let after = state
+            .addressed(env, &self.after)
+            .map_or(self.after.as_str(), |(id, _)| id);
+        let size = page_size(self.limit, LIST_MAX) as usize;
+        let (mut page, mut last) = (VisitPage::default(), after);
+        for (scanned, (id, visit)) in state.visits_after(env, after).enumerate() {
+            if page.visits.len() == size || scanned == VISITS_SCANNED_MAX {
+                page.next = Some(last.to_owned());
+                break;
+            }
+            if self.matches(state, env, id, &visit) {
+                page.visits
+                    .push(VisitRow::new(state, env, id, visit.into_owned()));
+            }
+            last = id;
+        }
+        page
+    }
 }
 
 impl Query for ListVisits {
-    type Output = Vec<(String, u64, u64)>;
+    type Output = VisitPage;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
-        let state = cx.state;
-        let Some(env) = cx.env() else {
-            return Ok(Vec::new());
-        };
-        let view = |visit: &str| {
-            let jobs = state.visits.jobs(env, visit);
-            let live = jobs.filter(|job| {
-                state
-                    .jobs
-                    .get_in(env, *job)
-                    .is_some_and(|job| job.phase.is_live())
-            });
-            let report = state.documents.newest(env, &format!("{REPORT}{visit}"));
-            (
-                visit.to_owned(),
-                live.count() as u64,
-                report.map_or(0, |(number, _)| number),
-            )
-        };
-        let names = state.visits.of(env, &self.after);
-        Ok(names
-            .take(page_size(self.limit, LIST_MAX) as usize)
-            .map(view)
-            .collect())
+    fn run(&self, cx: &Context<'_>) -> Result<VisitPage, Rejected> {
+        Ok(cx.env().map(|env| self.page(cx.state, env)).unwrap_or_default())
     }
 }

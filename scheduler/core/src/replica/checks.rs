@@ -8,7 +8,7 @@ use crate::state::access::Subject;
 use crate::state::work::documents::check_part;
 use crate::types::WorkerId;
 use crate::validate;
-use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, RESUME};
+use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, RESUME, VISITS};
 
 /// Ends the sentence "the cluster runs at version 7, and …" for something that needs a newer version.
 const NEW_FIELD: &str = "it knows all fields of this request";
@@ -21,12 +21,14 @@ impl Replica {
             AUDIT => "it has an audit log",
             DOCUMENTS => "it keeps catalogues and reports",
             MINUTES => "a policy can say what time is worth",
+            VISITS => "visits can be opened and closed",
             _ => "it takes this request",
         };
         self.must_run_at(command.since(), feature)?;
         self.must_run_at(added::since(command), NEW_FIELD)?;
         match command {
             Command::Document(part) => check_part(part),
+            Command::Visit(command) => command.check(),
             _ if matches!(command.since(), ACCESS | AUDIT) => self.check_access(command),
             _ => Ok(()),
         }

@@ -165,8 +165,14 @@ pub(super) fn typed(request: Request) -> Request {
             unsent,
         }),
         Read::Revisions { name } => AnyQuery::new(ListRevisions { name }),
-        Read::Visit { visit } => AnyQuery::new(GetVisit { visit }),
-        Read::Visits { after, limit } => AnyQuery::new(ListVisits { after, limit }),
+        Read::Visit { visit } => AnyQuery::new(GetVisit {
+            visit: crate::state::visits::VisitRef::Name(visit),
+        }),
+        Read::Visits { after, limit } => AnyQuery::new(ListVisits {
+            after,
+            limit,
+            ..Default::default()
+        }),
         Read::Audit { first, limit } => AnyQuery::new(GetAudit { first, limit }),
     };
     Request::Query { query, stale }

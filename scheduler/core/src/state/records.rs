@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 28] {
+    fn tables(&mut self) -> [&mut dyn Settles; 29] {
         [
             &mut self.meta,
             &mut self.environments.table,
@@ -51,6 +51,7 @@ impl State {
             &mut self.documents.table,
             &mut self.documents.uploads,
             &mut self.ids_from,
+            &mut self.visits.table,
         ]
     }
 
@@ -86,6 +87,7 @@ impl State {
             self.documents.table.digest(),
             self.documents.uploads.digest(),
             self.ids_from.digest(),
+            self.visits.table.digest(),
         ];
         let mut sum = Digest::default();
         tables.iter().for_each(|digest| sum.add(digest.0));
@@ -119,8 +121,8 @@ impl State {
         let jobs: Vec<(EnvId, JobId)> = state.jobs.table.iter().map(|(key, _)| *key).collect();
         for (env, job) in jobs {
             state.requeue(env, job);
-            state.join_visit(env, job);
         }
+        state.reindex_visits();
         Ok(state)
     }
 
@@ -172,6 +174,7 @@ impl State {
             number::DOCUMENTS => self.documents.table.load(key, value),
             number::UPLOADS => self.documents.uploads.load(key, value),
             number::IDS => self.ids_from.load(key, value),
+            number::VISITS => self.visits.table.load(key, value),
             _ => Err(corrupt("unknown table")),
         }
     }
@@ -206,5 +209,6 @@ impl State {
         self.documents.table.dump(&mut each);
         self.documents.uploads.dump(&mut each);
         self.ids_from.dump(&mut each);
+        self.visits.table.dump(&mut each);
     }
 }

@@ -333,6 +333,7 @@ fn applied(names: &Names, reply: &Reply) -> String {
         | Reply::Clock { .. }
         | Reply::Expired { .. }
         | Reply::Overdue { .. }
+        | Reply::Visit { .. }
         | Reply::Written { .. } => format!("{reply:?}"),
     }
 }

@@ -1,20 +1,17 @@
 //! Stores what reps answer, and learns from the packs that they confirm. Start with [`Reports::answer`].
 
 use rebound_core::command::Finish;
-use rebound_core::query::GetPhotos;
+use rebound_core::limits::{ANSWERS_LAST, REPORT_LASTS};
+use rebound_core::query::{GetPhotos, VisitView};
 use rebound_core::reply::{Refused, Rejected};
-use rebound_core::state::visits::ANSWERS;
+use rebound_core::state::visits::{ANSWERS, ASKED, VisitRef};
 use rebound_core::types::{Caller, JobId};
 use rebound_shelf::report::{BadAnswer, Report};
 use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
+use super::Reports;
 use super::learnt::{Crop, Learnt};
-use super::{REPORT_LASTS, Reports};
 use crate::backend::PhotoList;
-
-/// The name prefix of documents with answers to questions; the visit's name follows it. They are apart from
-/// [`ANSWERS`], because a server of an earlier version would overwrite a list with verdicts that it does not know.
-const ASKED: &str = "asked/";
 
 /// What a rep says, before it is checked against the report.
 pub struct Said {
@@ -31,17 +28,14 @@ pub struct Said {
 }
 
 impl Reports {
-    /// Records a rep's answer. The next request for the newest report then makes a new report that includes it. Returns
-    /// the id of the picture that the answer teaches. Safe to repeat, also after it has failed half-way.
-    pub async fn answer(&self, by: &Caller, visit: &str, said: Said) -> Result<Option<String>, Refused> {
+    /// Records a rep's answer. The current report has it at once. Returns the id of the picture that the answer
+    /// teaches. Safe to repeat, also after it has failed half-way.
+    pub async fn answer(&self, by: &Caller, visit: VisitRef, said: Said) -> Result<Option<String>, Refused> {
         let environment = &by.environment;
         let view = self.view(environment, visit).await?;
+        let visit = view.row.id.as_str();
         let report = match said.verdict {
-            Verdict::Yes | Verdict::No => {
-                // While a job runs, the rep sees a preliminary report, and not the stored one.
-                let is_stored = view.report.is_some() && view.jobs.iter().all(|job| !job.job.phase.is_live());
-                Some(self.seen_report(environment, visit, &said, is_stored).await?)
-            }
+            Verdict::Yes | Verdict::No => Some(self.seen_report(environment, &view, &said).await?),
             _ => None,
         };
         let mut answer =
@@ -49,7 +43,7 @@ impl Reports {
         answer.note = said.note;
         let mut questions = report.iter().flat_map(|report| &report.questions);
         let Some(question) = questions.find(|question| question.id == said.id) else {
-            return self.add_answer(by, ANSWERS, visit, &answer).await.map(|_| None);
+            return self.add_answer(by, ANSWERS, &view, &answer).await.map(|_| None);
         };
         let mut new = None;
         if let Some(pack) = answer.confirmed.clone() {
@@ -60,7 +54,7 @@ impl Reports {
             new = Some(Learnt::new(by, view.now.0, visit, &said.id, pack, crop));
         }
         let _turn = self.answering.lock().await;
-        let all = self.add_answer(by, ASKED, visit, &answer).await?;
+        let all = self.add_answer(by, ASKED, &view, &answer).await?;
         self.learn(by, visit, &question.sku, new.as_ref()).await?;
         // A pack is one product only, so it no longer teaches what the rep called it before.
         for earlier in all.iter().filter_map(|one| one.confirmed.as_ref()) {
@@ -84,26 +78,20 @@ impl Reports {
     }
 
     /// The report in which the rep saw a question. The stored one comes first: a new one may have other places.
-    async fn seen_report(
-        &self,
-        environment: &str,
-        visit: &str,
-        said: &Said,
-        is_stored: bool,
-    ) -> Result<Report, Refused> {
-        let parse = |json: &[u8]| {
-            serde_json::from_slice::<Report>(json).map_err(|why| {
-                tracing::error!(environment, visit, %why, "a report cannot be read");
-                Refused::Unknown
-            })
-        };
-        if is_stored || said.revision > 0 {
-            let report = parse(&self.revision(environment, visit, said.revision).await?.json)?;
-            if said.revision > 0 || report.questions.iter().any(|question| question.id == said.id) {
+    async fn seen_report(&self, environment: &str, view: &VisitView, said: &Said) -> Result<Report, Refused> {
+        // Until the visit is finished, the rep sees a preliminary report, and not the stored one.
+        if said.revision > 0 || (view.report.is_some() && view.row.state.is_finished()) {
+            let report = self
+                .revision(environment, &view.row.id, said.revision)
+                .await?
+                .parse()?;
+            // Answers that the newest revision lacks may have made room for more questions.
+            let is_older = u64::from(report.revision) < view.row.report;
+            if is_older || report.questions.iter().any(|question| question.id == said.id) {
                 return Ok(report);
             }
         }
-        parse(&self.newest(environment, visit).await?.json)
+        self.current(environment, view, false).await?.parse()
     }
 
     /// The URI of a pack's photo as it was submitted. If the job has expired, only the part before the query is known.
@@ -127,9 +115,16 @@ impl Reports {
         &self,
         by: &Caller,
         prefix: &str,
-        visit: &str,
+        view: &VisitView,
         answer: &Answer,
     ) -> Result<Vec<Answer>, Refused> {
+        let visit = &view.row.id;
+        // Without a record, nothing makes sure that a revision of the report gets the answer.
+        let lasts = if view.is_recorded {
+            ANSWERS_LAST
+        } else {
+            REPORT_LASTS
+        };
         let name = format!("{prefix}{visit}");
         loop {
             let (after, mut all) = self.open_answers(&by.environment, prefix, visit).await?;
@@ -137,7 +132,7 @@ impl Reports {
             all.push(answer.clone());
             let content = serde_json::to_vec(&all).map_err(|_| Refused::Unknown)?;
             let finish = Finish {
-                lasts: REPORT_LASTS,
+                lasts,
                 ..Finish::default()
             };
             let written = self.put(&by.environment, &by.actor, &name, after, content, finish);

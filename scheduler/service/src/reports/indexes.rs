@@ -1,6 +1,6 @@
 //! A cache of the indexes with which products are matched against catalogues. Start with [`Indexes::get`].
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rebound_core::reply::Refused;
@@ -8,14 +8,17 @@ use rebound_shelf::read::Index;
 use tokio::sync::OnceCell;
 
 /// Maximum number of catalogues that are kept in memory. One of 50 000 products takes some tens of megabytes.
-const INDEXES_MAX: usize = 8;
+const INDEXES_MAX: usize = 16;
 
 /// A cache slot for a catalogue's index; empty until the index is built.
 type Place = Arc<OnceCell<Arc<Index>>>;
 
-/// For each environment, the revision and the cached index of its newest catalogue. Clones share the cache.
+/// An environment, and a revision of its catalogue.
+type Key = (String, u64);
+
+/// The cached indexes, the least recently used first. Clones share the cache.
 #[derive(Clone, Default)]
-pub struct Indexes(Arc<Mutex<BTreeMap<String, (u64, Place)>>>);
+pub struct Indexes(Arc<Mutex<VecDeque<(Key, Place)>>>);
 
 impl Indexes {
     /// Returns the index of a catalogue; calls `prepare` to build it if it is not cached. That takes seconds for a
@@ -39,17 +42,13 @@ impl Indexes {
 
     fn place(&self, environment: &str, revision: u64) -> Place {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match all.get(environment) {
-            Some((known, place)) if *known == revision => return place.clone(),
-            // The caller's report began before the newest catalogue arrived: do not cache the older index.
-            Some((known, _)) if *known > revision => return Place::default(),
-            _ => {}
+        let key = (environment.to_owned(), revision);
+        let known = all.iter().position(|(other, _)| *other == key);
+        let (_, place) = known.and_then(|at| all.remove(at)).unwrap_or_default();
+        if all.len() >= INDEXES_MAX {
+            all.pop_front();
         }
-        if all.len() >= INDEXES_MAX && !all.contains_key(environment) {
-            all.pop_first();
-        }
-        let place = Place::default();
-        all.insert(environment.to_owned(), (revision, place.clone()));
+        all.push_back((key, place.clone()));
         place
     }
 }
@@ -61,6 +60,17 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
+
+    #[test]
+    fn the_least_recently_used_index_goes_first() {
+        let indexes = Indexes::default();
+        let (used, unused) = (indexes.place("a", 1), indexes.place("z", 1));
+        for other in 0..INDEXES_MAX {
+            indexes.place(&format!("m{other}"), 1);
+            assert!(Arc::ptr_eq(&indexes.place("a", 1), &used));
+        }
+        assert!(!Arc::ptr_eq(&indexes.place("z", 1), &unused));
+    }
 
     #[tokio::test]
     async fn a_catalogue_is_prepared_once_even_if_the_first_caller_gives_up() {

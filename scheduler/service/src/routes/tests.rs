@@ -87,6 +87,7 @@ fn each_role_has_its_calls() {
         "Operator/Ping",
         "Operator/Workers",
         "Shelf/Catalogues",
+        "Shelf/GetVisit",
         "Shelf/Pictures",
         "Shelf/ReadCatalogue",
         "Shelf/Report",
@@ -99,7 +100,10 @@ fn each_role_has_its_calls() {
         "Jobs/Cancel",
         "Jobs/Close",
         "Jobs/Open",
+        "Shelf/AddPhotos",
         "Shelf/Answer",
+        "Shelf/CloseVisit",
+        "Shelf/OpenVisit",
     ];
     let operators = [
         "Shelf/RemovePictures",

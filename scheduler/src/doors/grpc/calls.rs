@@ -72,6 +72,10 @@ pass_on! {
     write_catalogue(WriteCatalogueRequest) -> WriteCatalogueReply;
     read_catalogue(ReadCatalogueRequest) -> ReadCatalogueReply;
     catalogues(CataloguesRequest) -> CataloguesReply;
+    open_visit(OpenVisitRequest) -> VisitReply;
+    add_photos(AddPhotosRequest) -> OpenReply;
+    close_visit(CloseVisitRequest) -> VisitReply;
+    get_visit(GetVisitRequest) -> VisitReply;
     visits(VisitsRequest) -> VisitsReply;
     report(ReportRequest) -> ReportReply;
     answer(AnswerRequest) -> AnswerReply;

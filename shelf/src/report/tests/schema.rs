@@ -191,6 +191,8 @@ fn everything() -> Report {
         Problem::NoProducts,
         Problem::UnknownStore { store: "21".into() },
         Problem::NoRules,
+        Problem::Partial,
+        Problem::LatePhotos,
         Problem::UpsideDown {
             planogram: "Plan".into(),
         },

@@ -238,12 +238,13 @@ impl Visited {
             .prices
             .sort_by(|a, b| (&a.scope, &a.sku).cmp(&(&b.scope, &b.sku)));
         let visit = Visit {
-            name: "monday".into(),
+            id: "monday".into(),
             store: "12".into(),
             day: DAY,
             photos: Vec::new(),
             closed: true,
             answers: Vec::new(),
+            ..Default::default()
         };
         let mut visited = Visited {
             visit,

@@ -150,7 +150,7 @@ impl World {
         if let Some(what) = self.unbought() {
             why.push(what);
         }
-        if let Some(what) = self.unreported() {
+        if let Some(what) = self.unreported().or_else(|| self.unclosed()) {
             why.push(what);
         }
         if let Some(what) = self.members_unsettled() {

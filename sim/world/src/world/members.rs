@@ -108,6 +108,7 @@ impl World {
         }
         self.allots();
         self.keeps_catalogue();
+        self.keeps_visits();
         self.changes_access();
         self.steers();
         self.back_up();

@@ -9,10 +9,12 @@ use rebound_core::command::{Command, Finish, Part, Sent};
 use rebound_core::replica::{Answer, Order, Request};
 use rebound_core::reply::Reply;
 use rebound_core::state::State;
-use rebound_core::state::visits::{CATALOGUE, REPORT};
+use rebound_core::state::visits::{CATALOGUE, REPORT, Summary, VisitCommand};
 use rebound_core::types::*;
-use rebound_core::version::DOCUMENTS;
+use rebound_core::version::{DOCUMENTS, VISITS};
+use rebound_core::write::Write;
 
+use super::visits::bad_order;
 use super::{Asker, Happening, World};
 
 /// Each time the operator acts after the first upload of a catalogue: the chance that it uploads a new one, in ppm.
@@ -140,36 +142,67 @@ impl World {
     /// order to make a report comes again, and a report is resent until the log records it as sent.
     pub(super) fn carries_out(&mut self, server: u64, orders: Vec<Order>) {
         for order in orders {
-            let Some(replica) = &self.server(server).replica else {
-                return;
-            };
-            let command = match order {
-                Order::Report { environment, visit } => {
-                    let (after, basis, content) = report(replica.state(), &environment, &visit);
-                    let finish = Finish {
-                        basis,
-                        send: self.people_rng.chance(SENT_PPM),
-                        ..Finish::default()
-                    };
-                    Command::Document(Box::new(Part {
-                        name: format!("{REPORT}{visit}"),
-                        after,
-                        upload: 0,
-                        number: 0,
-                        content: content.into(),
-                        finish: Some(finish),
-                    }))
-                }
+            match order {
+                Order::Report { environment, visit } => self.reports(server, &environment, visit),
                 Order::Send {
                     environment,
                     name,
                     revision,
-                } => {
-                    self.sends(server, environment, name, revision);
-                    continue;
-                }
+                } if self.server(server).replica.is_some() => self.sends(server, environment, name, revision),
+                Order::Send { .. } => {}
+            }
+        }
+    }
+
+    /// Writes the next report of a visit and its summary, or only the summary if the newest report lacks that.
+    fn reports(&mut self, server: u64, environment: &str, id: String) {
+        let send = self.people_rng.chance(SENT_PPM);
+        let Some(state) = self
+            .server(server)
+            .replica
+            .as_ref()
+            .map(|replica| replica.state())
+        else {
+            return;
+        };
+        let env = state.environments.find(environment).expect("the order names it");
+        let Some(visit) = state.visit(env, &id) else {
+            return;
+        };
+        let (after, basis, content) = report(state, environment, &id);
+        let has_records = state.version() >= VISITS;
+        let mut summary = Summary {
+            revision: after,
+            store: visit.store.clone(),
+            date: visit.date,
+            score: None,
+            archived: false,
+        };
+        let (mut requests, mut violation) = (Vec::new(), None);
+        if !has_records || visit.summarised == after {
+            violation = bad_order(state, env, &id);
+            summary.revision += 1;
+            let part = Part {
+                name: format!("{REPORT}{id}"),
+                after,
+                upload: 0,
+                number: 0,
+                content: content.into(),
+                finish: Some(Finish {
+                    basis,
+                    send,
+                    ..Finish::default()
+                }),
             };
-            let request = Request::command(command).expect("a client's command");
+            requests.push(part.into_request());
+        }
+        if has_records {
+            requests.push(VisitCommand::Summarise { id, summary }.into_request());
+        }
+        if let Some(violation) = violation {
+            self.checks.violated(violation);
+        }
+        for request in requests {
             self.question(server, Asker::Reporter, 0, SECOND, request);
         }
     }

@@ -7,7 +7,7 @@ use crate::event::Fact;
 use crate::reply::{Rejected, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, ReplicaId};
-use crate::version::{Build, FIRST};
+use crate::version::{Build, FIRST, VISITS};
 
 impl State {
     /// The version at which the cluster runs; [`FIRST`] until the cluster has begun.
@@ -47,6 +47,9 @@ impl State {
         if to > from {
             self.meta_mut().version = to;
             self.begin_ids(context.id);
+            if from < VISITS && to >= VISITS {
+                self.record_visits();
+            }
             context.tell(EnvId::default(), None, Fact::Upgraded { from, to });
         }
         Ok(Reply::Done)

@@ -13,13 +13,15 @@ use crate::command::{Part, Sent};
 use crate::event::Fact;
 use crate::limits::{
     DOCUMENT_BYTES_MAX, DOCUMENT_LASTS_MAX, DOCUMENT_NAME_BYTES_MAX, DOCUMENT_NOTE_BYTES_MAX,
-    DOCUMENT_PART_BYTES_MAX, DOCUMENT_REVISIONS_MAX, DOCUMENT_STAYS, DOCUMENTS_MAX, UPLOAD_LASTS,
+    DOCUMENT_PART_BYTES_MAX, DOCUMENT_REVISIONS_MAX, DOCUMENT_STAYS, DOCUMENTS_MAX,
+    DOCUMENTS_MAX_BEFORE_VISITS, UPLOAD_LASTS,
 };
 use crate::records::key::document_key;
 use crate::records::table::{Digest, Table, record_hash};
 use crate::reply::{Rejected, Reply};
 use crate::state::{Context, State};
 use crate::types::{EntryId, EnvId, Time};
+use crate::version::VISITS;
 
 /// Names a revision: the environment, the document's name and the number of the revision, from 1.
 pub type Revision = (EnvId, String, u64);
@@ -184,6 +186,15 @@ impl Documents {
         forget(context, document.id);
     }
 
+    /// Deletes the revisions of a document whose numbers are below `revision`.
+    pub(crate) fn remove_before(&mut self, context: &mut Context, env: EnvId, name: &str, revision: u64) {
+        let numbers = self.revisions(env, name).map(|(number, _)| number);
+        let older: Vec<u64> = numbers.filter(|number| *number < revision).collect();
+        for number in older {
+            self.remove(context, &(env, name.to_owned(), number));
+        }
+    }
+
     /// Extends an expired revision: it now expires `DOCUMENT_STAYS` after `now`.
     fn prolong(&mut self, key: &Revision, now: Time) {
         let until = Time(now.0.saturating_add(DOCUMENT_STAYS));
@@ -219,30 +230,35 @@ impl Documents {
 
     /// Deletes expired revisions and uploads. If `is_needed` is true for a document, its newest revision is kept for
     /// another [`DOCUMENT_STAYS`] instead. Otherwise a visit could lose its report, and the report would be made again.
-    /// Handles at most `rows` revisions and uploads, and subtracts their number from `rows`.
+    /// Handles at most `rows` revisions and uploads, and subtracts their number from `rows`. Returns the deleted
+    /// revisions.
     pub(crate) fn expire(
         &mut self,
         context: &mut Context,
         rows: &mut usize,
         is_needed: impl Fn(EnvId, &str) -> bool,
-    ) {
+    ) -> Vec<Revision> {
+        let mut deleted = Vec::new();
         while *rows > 0 {
             if let Some(key) = self.expired(context.at).cloned() {
                 let (env, name, number) = &key;
                 let is_newest = self
                     .newest(*env, name)
                     .is_some_and(|(newest, _)| newest == *number);
-                match is_newest && is_needed(*env, name) {
-                    true => self.prolong(&key, context.at),
-                    false => self.remove(context, &key),
+                if is_newest && is_needed(*env, name) {
+                    self.prolong(&key, context.at);
+                } else {
+                    self.remove(context, &key);
+                    deleted.push(key);
                 }
             } else if let Some(key) = self.given_up(context.at).cloned() {
                 self.drop_upload(context, &key);
             } else {
-                return;
+                break;
             }
             *rows -= 1;
         }
+        deleted
     }
 
     /// Builds the indexes of a loaded state.
@@ -335,10 +351,15 @@ impl State {
                 what: "bytes in a document",
             });
         }
-        if number == 0 && self.documents.table.len() >= DOCUMENTS_MAX {
+        let limit = if self.version() >= VISITS {
+            DOCUMENTS_MAX
+        } else {
+            DOCUMENTS_MAX_BEFORE_VISITS
+        };
+        if number == 0 && self.documents.table.len() >= limit {
             return Err(Rejected::TooMany {
                 field: "name",
-                limit: DOCUMENTS_MAX as u64,
+                limit: limit as u64,
                 what: "documents in a cluster",
             });
         }
@@ -378,7 +399,7 @@ impl State {
             let old = revision - DOCUMENT_REVISIONS_MAX;
             self.documents.remove(context, &(env, name.clone(), old));
         }
-        self.look_at_visit_of(env, &name, revision);
+        self.visit_document_written(context, env, &name, revision);
         context.tell(env, None, Fact::DocumentWritten { name, revision });
         Ok(Reply::Written { upload: id, revision })
     }

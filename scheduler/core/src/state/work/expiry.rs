@@ -7,7 +7,6 @@ use crate::event::Fact;
 use crate::limits::{EXPIRE_JOBS_MAX, EXPIRE_KEYS_MAX};
 use crate::records::key::kept_range;
 use crate::reply::{Rejected, Reply};
-use crate::state::work::visits::{ANSWERS, REPORT};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, Time};
 
@@ -23,9 +22,13 @@ impl State {
         }
         let keep = self.meta().settings.retention;
         let ended_before = Time(now.0.saturating_sub(keep));
-        let jobs: Vec<JobId> = self.jobs.ended_by(ended_before).take(EXPIRE_JOBS_MAX).collect();
+        let jobs = self.jobs.ended_by(ended_before);
+        let jobs = jobs.filter(|job| !self.is_needed_by_visit(*job));
+        let jobs: Vec<JobId> = jobs.take(EXPIRE_JOBS_MAX).collect();
         let nothing = keys.is_empty() && jobs.is_empty() && self.remains.is_empty();
-        let others = self.access.has_expired(now) || self.documents.has_expired(now);
+        let others = self.access.has_expired(now)
+            || self.documents.has_expired(now)
+            || self.visits.timed_out(now).is_some();
         (!nothing || others).then_some(Command::Expire { keys, jobs })
     }
 
@@ -63,21 +66,16 @@ impl State {
         }
         let mut rows = self.meta().settings.expire_rows as usize;
         self.access.expire(context.index, context.at, &mut rows);
-        let visits = &self.visits;
-        let is_needed = |env, document: &str| {
-            let visit = [REPORT, ANSWERS]
-                .iter()
-                .find_map(|kind| document.strip_prefix(kind));
-            visit.is_some_and(|visit| visits.jobs(env, visit).next().is_some())
-        };
-        self.documents.expire(context, &mut rows, is_needed);
+        self.expire_documents_and_visits(context, &mut rows);
         self.clear_remains(&mut rows);
         let mut deleted = Vec::new();
         for job in jobs.iter().take(EXPIRE_JOBS_MAX) {
             if rows == 0 {
                 break;
             }
-            if let Some(env) = self.is_over(*job, context.at) {
+            if let Some(env) = self.is_over(*job, context.at)
+                && !self.is_needed_by_visit(*job)
+            {
                 self.delete(context, env, *job, &mut rows);
                 deleted.push(*job);
             }

@@ -2,6 +2,7 @@
 
 use super::jobs::{AppendNote, Job, Phase, bytes_of, bytes_of_job};
 use super::keys::{Hash, hash};
+use super::visits::{DATE_LABEL, VISIT_LABEL, label};
 use crate::command::{Deadline, Open};
 use crate::event::Fact;
 use crate::limits::{APPENDS_PER_JOB_MAX, SPECS_MAX};
@@ -12,13 +13,15 @@ use crate::reply::{Rejected, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, Time};
 use crate::validate::sound;
+use crate::version::VISITS;
 
 impl State {
     pub(crate) fn open(&mut self, context: &mut Context, open: &Open) -> Result<Reply, Rejected> {
         sound(&open.photos)?;
         let env = self.environment(context)?;
         if let Some((job, asked)) = self.known_key(context, env, open) {
-            let same = asked == Hash::from(open_digest(open)) && self.began_with(env, job, open);
+            let digests = [self.key_digest(open), open_digest(open, &open.labels)];
+            let same = digests.map(Hash::from).contains(&asked) && self.began_with(env, job, open);
             return self.opened_before(env, job, same);
         }
         let settings = &self.meta().settings;
@@ -44,6 +47,7 @@ impl State {
                 why: "a job has at least one photo".into(),
             });
         }
+        let visit = self.visit_for(env, &open.labels)?;
         self.room_for_job(env)?;
         self.room_for_photos(env, open.photos.len())?;
         let bytes = bytes_of_job(open);
@@ -92,6 +96,7 @@ impl State {
         self.jobs.insert(env, id, job);
         self.jobs.keep_bytes(env, id, bytes);
         self.environments.count_job(env, true);
+        self.join_visit(context, env, id, visit);
         context.tell(
             env,
             Some(id),
@@ -100,7 +105,8 @@ impl State {
             },
         );
         if !open.key.is_empty() {
-            self.keys.insert(env, &open.key, id, open_digest(open));
+            let digest = self.key_digest(open);
+            self.keys.insert(env, &open.key, id, digest);
         }
         if !open.photos.is_empty() {
             self.add_photos(context, env, id, &open.photos);
@@ -109,7 +115,6 @@ impl State {
             self.close_now(context, env, id, false);
         }
         self.requeue(env, id);
-        self.join_visit(env, id);
         let job = self.jobs.get_in(env, id).expect("just made");
         let (phase, next_offset) = (job.phase, job.tasks);
         Ok(Reply::Opened {
@@ -119,6 +124,16 @@ impl State {
             trace: context.trace,
             repeated: false,
         })
+    }
+
+    /// The digest that is kept with a request's idempotency key. It leaves out the date of a visit, which clients take
+    /// from their clock: a retry after midnight is still the same request.
+    fn key_digest(&self, open: &Open) -> u128 {
+        if self.version() < VISITS || label(&open.labels, VISIT_LABEL).is_none() {
+            return open_digest(open, &open.labels);
+        }
+        let labels = open.labels.iter().filter(|(key, _)| key != DATE_LABEL);
+        open_digest(open, &labels.cloned().collect::<Vec<_>>())
     }
 
     /// Looks up the request's idempotency key. Returns the job that was opened with it and the digest of that first
@@ -328,6 +343,7 @@ impl State {
         job.phase = Phase::Closed;
         job.changed = context.id;
         context.tell(env, Some(id), Fact::JobClosed { by_itself });
+        self.visit_job_closed(env, id, by_itself);
         self.finish_if_ended(context, env, id);
         self.requeue(env, id);
     }
@@ -342,7 +358,7 @@ impl State {
             self.environments.count_job(env, false);
             self.jobs.end_bytes(env, id);
             context.tell(env, Some(id), Fact::JobDone { succeeded, failed });
-            self.visit_went_on(env, id);
+            self.visit_job_ended(env, id);
         }
     }
 
@@ -372,7 +388,7 @@ impl State {
         counts.cancelled += waiting + given;
         drop(counts);
         self.requeue(env, id);
-        self.visit_went_on(env, id);
+        self.visit_job_ended(env, id);
         context.tell(
             env,
             Some(id),
@@ -391,10 +407,10 @@ fn photos_digest(photos: &Photos) -> u128 {
 
 /// The digest of a request to open a job, computed from its canonical form without the idempotency key. The photos are
 /// included only if the request also closes the job, because then it contains all of the job's photos.
-fn open_digest(open: &Open) -> u128 {
+fn open_digest(open: &Open, labels: &[(String, String)]) -> u128 {
     let Open {
         name,
-        labels,
+        labels: _,
         priority,
         deadline,
         spec,

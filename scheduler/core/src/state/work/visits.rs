@@ -1,167 +1,418 @@
-//! Visits: all jobs of an environment with the same value of the label [`VISIT_LABEL`]. A visit is due for a report
-//! once all its jobs have ended, if the environment has a catalogue. Start with [`Visits`].
+//! Visits to stores. A visit has jobs, which read its photos, and a report. Its record outlives the jobs, and goes with
+//! the report. Start with [`Visit`].
 //!
-//! Nothing here is stored: the index follows from jobs and documents. So after a failover the new leader knows at once
-//! which reports are missing.
+//! - `naming`: ids, names, and which visit a new job belongs to.
+//! - `lifecycle`: how a visit opens, closes and ends.
+//!
+//! Which visits need a report follows from the records, so a new leader knows it at once. Below cluster version
+//! [`VISITS`] no records are stored: all jobs with the same label `visit` are one visit, and [`State::visit`] derives a
+//! record from them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
+use jiff::civil::Date;
+use serde::{Deserialize, Serialize};
+
+use super::documents::Document;
+use super::jobs::{Job, Phase};
+use crate::records::table::Table;
 use crate::state::State;
-use crate::types::{EnvId, JobId};
+use crate::types::{EntryId, EnvId, JobId, Time};
+use crate::version::VISITS;
+
+mod lifecycle;
+mod naming;
+#[cfg(test)]
+mod tests;
+
+pub use lifecycle::{OpenVisit, Summary, VisitCommand};
+pub use naming::VisitRef;
 
 /// The label whose value names the visit that a job's photos belong to.
 pub const VISIT_LABEL: &str = "visit";
+/// The label with the id of a job's visit. The cluster adds it if the id is not the name.
+pub const ID_LABEL: &str = "visit.id";
 /// The label with the number by which the customer knows the visited store.
 pub const STORE_LABEL: &str = "store";
+/// The label that says who visits the store. Without it, that is whoever opened the visit's first job.
+pub const REP_LABEL: &str = "rep";
+/// The label with the date in the store, such as `2026-12-28`. Without a valid one, the date in UTC counts.
+pub const DATE_LABEL: &str = "date";
+/// The label that names an earlier photo of the visit, which the job's photos replace.
+pub const REPLACES_LABEL: &str = "replaces";
 /// The name of the document with an environment's catalogue.
 pub const CATALOGUE: &str = "catalogue";
-/// The prefix of a report's name; the visit's name follows it.
+/// The prefix of a report's name; the visit's id follows it.
 pub const REPORT: &str = "report/";
-/// The name prefix of documents with a rep's answers; the visit's name follows it.
+/// The name prefix of documents with a rep's answers to actions; the visit's id follows it.
 pub const ANSWERS: &str = "answers/";
+/// The name prefix of documents with answers to questions. They are apart from [`ANSWERS`], because a server of an
+/// earlier version would overwrite a list with verdicts that it does not know.
+pub const ASKED: &str = "asked/";
 
-/// Which jobs belong to which visit, and which visits need a report.
-#[derive(Default)]
+/// Identifies a visit: its environment and its id.
+pub type VisitKey = (EnvId, String);
+
+/// The record of a visit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Visit {
+    /// What its creator called it. Several visits may have the same name.
+    pub name: String,
+    /// The store's number in the customer's records; empty: not known.
+    pub store: String,
+    /// Who visited the store; empty: not known.
+    pub rep: String,
+    /// The date in the store.
+    pub date: Date,
+    /// Whether more photos may come.
+    pub closing: Closing,
+    /// True once a job of the visit was deleted. The visit then takes no photos, and its report is not computed again.
+    pub archived: bool,
+    /// The perfect-store score of the revision `summarised`, in ten-thousandths.
+    pub score: Option<u16>,
+    /// The revision of the report whose [`Summary`] this record has; 0: none.
+    pub summarised: u64,
+    /// The last entry, apart from changes of jobs, that the stored report must cover.
+    pub changed: EntryId,
+    /// When the rep's latest answers go into a revision, or a visit without photos is deleted.
+    settles: Option<Time>,
+}
+
+/// How a visit closes, or has closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Closing {
+    /// A job made the visit. It is closed whenever its jobs are.
+    WithJobs,
+    /// A job made the visit, and its last job was left open until the cluster closed it.
+    JobTimedOut,
+    /// The visit is open until somebody closes it, or until `deadline`. Each job moves that to `idle` µs later.
+    Open { deadline: Time, idle: u64 },
+    /// Somebody has closed the visit.
+    Closed,
+    /// The visit was left open until the cluster closed it.
+    TimedOut,
+}
+
+/// How far a visit is, as users see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VisitState {
+    /// More photos may come.
+    Open,
+    /// The visit is closed, and photos are still being read.
+    Working,
+    /// The visit is closed, and all its jobs have ended.
+    Complete,
+    /// All jobs have ended, but nobody has said that the visit has all its photos.
+    Partial,
+}
+
+impl VisitState {
+    /// True if the visit waits for nothing, so that its report can be stored.
+    pub fn is_finished(self) -> bool {
+        matches!(self, VisitState::Complete | VisitState::Partial)
+    }
+}
+
+impl Visit {
+    /// A visit that closes with its jobs, of an unknown store and rep, on the day of `at` in UTC.
+    fn new(name: &str, at: Time) -> Visit {
+        let at = i64::try_from(at.0).ok();
+        let at = at.and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
+        Visit {
+            name: name.to_owned(),
+            store: String::new(),
+            rep: String::new(),
+            date: jiff::tz::Offset::UTC
+                .to_datetime(at.unwrap_or(jiff::Timestamp::MAX))
+                .date(),
+            closing: Closing::WithJobs,
+            archived: false,
+            score: None,
+            summarised: 0,
+            changed: 0,
+            settles: None,
+        }
+    }
+
+    /// The visit that a job begins.
+    fn of_job(job: &Job) -> Visit {
+        let label = |key| label(&job.labels, key);
+        let visit = Visit::new(label(VISIT_LABEL).unwrap_or_default(), job.opened);
+        let date = label(DATE_LABEL).and_then(parse_date);
+        Visit {
+            store: label(STORE_LABEL).unwrap_or_default().to_owned(),
+            rep: label(REP_LABEL).unwrap_or(&job.actor).to_owned(),
+            date: date.unwrap_or(visit.date),
+            ..visit
+        }
+    }
+
+    /// When the visit closes as partial; `None` unless somebody has opened it, and must close it.
+    pub fn deadline(&self) -> Option<Time> {
+        match self.closing {
+            Closing::Open { deadline, .. } => Some(deadline),
+            _ => None,
+        }
+    }
+
+    /// The next time at which the record changes by itself.
+    fn timer(&self) -> Option<Time> {
+        self.deadline().into_iter().chain(self.settles).min()
+    }
+}
+
+/// Parses a date of the form `2026-12-28`, and of no other: all builds must agree on which labels are dates.
+pub fn parse_date(text: &str) -> Option<Date> {
+    text.parse().ok().filter(|date: &Date| date.to_string() == text)
+}
+
+/// The value of a label, unless it is empty.
+pub fn label<'a>(labels: &'a [(String, String)], key: &str) -> Option<&'a str> {
+    let (_, value) = labels.iter().find(|(name, _)| name == key)?;
+    Some(value.as_str()).filter(|value| !value.is_empty())
+}
+
+/// All visits.
 pub struct Visits {
-    jobs: BTreeMap<(EnvId, String), BTreeSet<JobId>>,
-    due: BTreeSet<(EnvId, String)>,
+    pub(crate) table: Table<VisitKey, Visit>,
+    /// The jobs of each visit that has any.
+    jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
+    /// The visits whose id is not their name; see [`naming::name_key`].
+    by_name: BTreeSet<(EnvId, Box<str>)>,
+    /// Visits by their [`Visit::timer`].
+    timers: BTreeSet<(Time, VisitKey)>,
+    due: BTreeSet<VisitKey>,
 }
 
 impl Visits {
+    pub(crate) fn new(number: u8) -> Visits {
+        Visits {
+            table: Table::new(number),
+            jobs: BTreeMap::new(),
+            by_name: BTreeSet::new(),
+            timers: BTreeSet::new(),
+            due: BTreeSet::new(),
+        }
+    }
+
     /// The jobs of a visit, the oldest first.
-    pub fn jobs(&self, env: EnvId, visit: &str) -> impl Iterator<Item = JobId> + '_ {
-        let jobs = self.jobs.get(&(env, visit.to_owned()));
+    pub fn jobs(&self, env: EnvId, id: &str) -> impl Iterator<Item = JobId> + use<'_> {
+        let jobs = self.jobs.get(&(env, id.to_owned()));
         jobs.into_iter().flatten().copied()
     }
 
-    /// The visits of an environment whose names come after `after`, in the order of their names.
-    pub fn of(&self, env: EnvId, after: &str) -> impl Iterator<Item = &str> {
-        let after = (env, after.to_owned());
-        let later = self
-            .jobs
-            .range(after.clone()..)
-            .skip_while(move |(key, _)| **key == after);
-        later
-            .map(|((of, visit), _)| (*of, visit.as_str()))
-            .take_while(move |(of, _)| *of == env)
-            .map(|(_, visit)| visit)
-    }
-
-    /// The visits that need a report: their environment has a catalogue, all their jobs have ended, and the newest
-    /// report, if there is one, does not cover all of them.
-    pub fn due(&self) -> impl Iterator<Item = &(EnvId, String)> {
+    /// The visits that need a report, or the [`Summary`] of their newest one.
+    pub fn due(&self) -> impl Iterator<Item = &VisitKey> {
         self.due.iter()
     }
 
-    /// True if this visit needs a report.
-    pub fn is_due(&self, visit: &(EnvId, String)) -> bool {
+    /// True if this visit is among [`Visits::due`].
+    pub fn is_due(&self, visit: &VisitKey) -> bool {
         self.due.contains(visit)
+    }
+
+    /// A visit whose timer has run out at `now`.
+    pub(crate) fn timed_out(&self, now: Time) -> Option<&VisitKey> {
+        let (at, key) = self.timers.first()?;
+        (*at <= now).then_some(key)
+    }
+
+    fn insert(&mut self, key: VisitKey, visit: Visit) {
+        self.by_name.extend(naming::name_key(&key, &visit));
+        self.timers.extend(visit.timer().map(|at| (at, key.clone())));
+        self.table.insert(key, visit);
+    }
+
+    fn remove(&mut self, key: &VisitKey) -> Option<Visit> {
+        let visit = self.table.remove(key)?;
+        if let Some(name) = naming::name_key(key, &visit) {
+            self.by_name.remove(&name);
+        }
+        if let Some(at) = visit.timer() {
+            self.timers.remove(&(at, key.clone()));
+        }
+        Some(visit)
+    }
+
+    /// The indexes `by_name` and `timers`, as they follow from the records.
+    fn indexes(&self) -> (BTreeSet<(EnvId, Box<str>)>, BTreeSet<(Time, VisitKey)>) {
+        let all = || self.table.iter();
+        let names = all().filter_map(|(key, visit)| naming::name_key(key, visit));
+        let timers = all().filter_map(|(key, visit)| Some((visit.timer()?, key.clone())));
+        (names.collect(), timers.collect())
     }
 }
 
 impl State {
-    /// Adds a job to its visit, if it names one.
-    pub(crate) fn join_visit(&mut self, env: EnvId, id: JobId) {
-        if let Some(visit) = self.visit_of(env, id) {
-            self.visits
-                .jobs
-                .entry((env, visit.clone()))
-                .or_default()
-                .insert(id);
-            self.look_at_visit(env, visit);
+    /// The visit with this id.
+    pub fn visit(&self, env: EnvId, id: &str) -> Option<Cow<'_, Visit>> {
+        if self.version() >= VISITS {
+            self.visits.table.get(&(env, id.to_owned())).map(Cow::Borrowed)
+        } else {
+            self.derive_visit(env, id).map(Cow::Owned)
         }
     }
 
-    /// Takes a job that is about to be deleted out of its visit.
-    pub(crate) fn leave_visit(&mut self, env: EnvId, id: JobId) {
-        let Some(visit) = self.visit_of(env, id) else {
-            return;
+    /// The visits of an environment whose ids come after `after`, in the order of their ids.
+    pub fn visits_after(
+        &self,
+        env: EnvId,
+        after: &str,
+    ) -> Box<dyn Iterator<Item = (&str, Cow<'_, Visit>)> + '_> {
+        if self.version() < VISITS {
+            let ids = self.ids_without_records(env, after);
+            return Box::new(ids.filter_map(move |id| Some((id, self.visit(env, id)?))));
+        }
+        let later = (Bound::Excluded((env, after.to_owned())), Bound::Unbounded);
+        let own = self.visits.table.range(later);
+        let own = own.take_while(move |((of, _), _)| *of == env);
+        Box::new(own.map(|((_, id), visit)| (id.as_str(), Cow::Borrowed(visit))))
+    }
+
+    /// The jobs of a visit, the oldest first.
+    pub fn visit_jobs(&self, env: EnvId, id: &str) -> impl Iterator<Item = &Job> + use<'_> {
+        let jobs = self.visits.jobs(env, id);
+        jobs.filter_map(move |job| self.jobs.get_in(env, job))
+    }
+
+    /// The newest report of a visit, and its number.
+    pub fn visit_report(&self, env: EnvId, id: &str) -> Option<(u64, &Document)> {
+        self.documents.newest(env, &format!("{REPORT}{id}"))
+    }
+
+    /// How far the visit with this id and record is.
+    pub fn visit_state(&self, env: EnvId, id: &str, visit: &Visit) -> VisitState {
+        let has_job = |phase| self.visit_jobs(env, id).any(|job| job.phase == phase);
+        match visit.closing {
+            Closing::Open { .. } => VisitState::Open,
+            Closing::WithJobs | Closing::JobTimedOut if has_job(Phase::Open) => VisitState::Open,
+            _ if has_job(Phase::Open) || has_job(Phase::Closed) => VisitState::Working,
+            Closing::WithJobs | Closing::Closed => VisitState::Complete,
+            Closing::JobTimedOut | Closing::TimedOut => VisitState::Partial,
+        }
+    }
+
+    /// The last entry that the visit's stored report must cover.
+    pub fn visit_changed(&self, env: EnvId, id: &str, visit: &Visit) -> EntryId {
+        let jobs = self.visit_jobs(env, id).map(|job| job.changed);
+        jobs.fold(visit.changed, EntryId::max)
+    }
+
+    /// The entry that wrote the rep's last answer; 0: there is none.
+    pub fn visit_answered(&self, env: EnvId, id: &str) -> EntryId {
+        let newest = |kind| self.documents.newest(env, &format!("{kind}{id}"));
+        let lists = [ANSWERS, ASKED].into_iter().filter_map(newest);
+        lists.map(|(_, list)| list.id).max().unwrap_or(0)
+    }
+
+    /// The record that follows from a visit's jobs, or else from its report.
+    fn derive_visit(&self, env: EnvId, id: &str) -> Option<Visit> {
+        let Some(first) = self.visit_jobs(env, id).next() else {
+            let (_, report) = self.visit_report(env, id)?;
+            return Some(Visit {
+                archived: true,
+                ..Visit::new(id, report.at)
+            });
         };
-        let key = (env, visit);
-        if let Some(jobs) = self.visits.jobs.get_mut(&key) {
-            jobs.remove(&id);
-            if jobs.is_empty() {
-                self.visits.jobs.remove(&key);
-            }
-        }
-        self.look_at_visit(env, key.1);
+        let jobs = self.visit_jobs(env, id);
+        let store = jobs.filter_map(|job| label(&job.labels, STORE_LABEL)).last();
+        Some(Visit {
+            store: store.unwrap_or_default().to_owned(),
+            ..Visit::of_job(first)
+        })
     }
 
-    /// After a job has ended, checks again whether its visit is due for a report.
-    pub(crate) fn visit_went_on(&mut self, env: EnvId, id: JobId) {
-        if let Some(visit) = self.visit_of(env, id) {
-            self.look_at_visit(env, visit);
-        }
-    }
-
-    /// After a document was written, checks again which visits are due for a report. A report affects its own visit.
-    /// The first catalogue affects all visits; later catalogues change nothing.
-    pub(crate) fn look_at_visit_of(&mut self, env: EnvId, document: &str, revision: u64) {
-        if let Some(visit) = document.strip_prefix(REPORT) {
-            self.look_at_visit(env, visit.to_owned());
-        } else if document == CATALOGUE && revision == 1 {
-            let all: Vec<String> = self.visits.of(env, "").map(str::to_owned).collect();
-            all.into_iter().for_each(|visit| self.look_at_visit(env, visit));
-        }
-    }
-
-    fn visit_of(&self, env: EnvId, id: JobId) -> Option<String> {
-        let labels = &self.jobs.get_in(env, id)?.labels;
-        let visit = labels.iter().find(|(key, _)| key == VISIT_LABEL);
-        visit
-            .map(|(_, name)| name.clone())
-            .filter(|name| !name.is_empty())
-    }
-
-    fn look_at_visit(&mut self, env: EnvId, visit: String) {
-        let is_due = self.is_due(env, &visit);
-        let key = (env, visit);
-        match is_due {
-            true => self.visits.due.insert(key),
-            false => self.visits.due.remove(&key),
+    /// The ids after `after` that jobs or reports name, in order.
+    fn ids_without_records<'a>(&'a self, env: EnvId, after: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+        let next = move |after: &str| -> Option<&'a str> {
+            let later = (Bound::Excluded((env, after.to_owned())), Bound::Unbounded);
+            let with_jobs = self.visits.jobs.range(later).next();
+            let with_jobs = with_jobs.and_then(|((of, id), _)| (*of == env).then_some(id.as_str()));
+            let report = self.documents.of(env, &format!("{REPORT}{after}")).next();
+            let with_report = report.and_then(|(name, ..)| name.strip_prefix(REPORT));
+            with_jobs.into_iter().chain(with_report).min()
         };
+        std::iter::successors(next(after), move |id| next(id))
     }
 
-    fn is_due(&self, env: EnvId, visit: &str) -> bool {
-        if self.documents.newest(env, CATALOGUE).is_none() {
+    /// The visit that a job belongs to.
+    fn visit_of(&self, env: EnvId, job: JobId) -> Option<VisitKey> {
+        let labels = &self.jobs.get_in(env, job)?.labels;
+        let name = label(labels, VISIT_LABEL)?;
+        let id = label(labels, ID_LABEL).filter(|_| self.version() >= VISITS);
+        Some((env, id.unwrap_or(name).to_owned()))
+    }
+
+    /// Decides again whether a visit is among [`Visits::due`].
+    fn update_due(&mut self, key: &VisitKey) {
+        if self.needs_report(key) {
+            self.visits.due.insert(key.clone());
+        } else {
+            self.visits.due.remove(key);
+        }
+    }
+
+    fn needs_report(&self, (env, id): &VisitKey) -> bool {
+        let Some(visit) = self.visit(*env, id) else {
             return false;
-        }
-        let jobs = self.visits.jobs(env, visit);
-        let jobs: Vec<_> = jobs.filter_map(|job| self.jobs.get_in(env, job)).collect();
-        let Some(changed) = jobs.iter().map(|job| job.changed).max() else {
-            return false;
         };
-        let report = self.documents.newest(env, &format!("{REPORT}{visit}"));
+        let report = self.visit_report(*env, id);
+        if self.version() >= VISITS && report.is_some_and(|(revision, _)| revision > visit.summarised) {
+            return true;
+        }
         let covered = report.map_or(0, |(_, report)| report.basis);
-        covered < changed && jobs.iter().all(|job| !job.phase.is_live())
+        // Without a catalogue, only a reader makes a first report. It must then get the rep's answers too.
+        let is_wanted =
+            self.documents.newest(*env, CATALOGUE).is_some() || (report.is_some() && covered < visit.changed);
+        is_wanted
+            && covered < self.visit_changed(*env, id, &visit)
+            && self.visit_state(*env, id, &visit).is_finished()
     }
 
-    /// Asserts that the index of visits is consistent with the jobs and documents in the state.
-    pub(crate) fn check_visits(&self) {
-        let mut all = 0;
-        for (env, id) in self.jobs.table.iter().map(|(key, _)| *key) {
-            if let Some(visit) = self.visit_of(env, id) {
-                assert!(
-                    self.visits.jobs(env, &visit).any(|job| job == id),
-                    "job {id} of visit {visit}"
-                );
-                all += 1;
+    /// The indexes `jobs` and `due` need other tables. This is `jobs`, as it follows from the jobs' labels.
+    fn jobs_by_visit(&self) -> BTreeMap<VisitKey, BTreeSet<JobId>> {
+        let mut all: BTreeMap<VisitKey, BTreeSet<JobId>> = BTreeMap::new();
+        for (&(env, job), _) in self.jobs.table.iter() {
+            if let Some(key) = self.visit_of(env, job) {
+                all.entry(key).or_default().insert(job);
             }
         }
-        assert_eq!(
-            self.visits.jobs.values().map(BTreeSet::len).sum::<usize>(),
-            all,
-            "jobs of visits"
-        );
-        for (env, visit) in self.visits.jobs.keys() {
-            let noted = self.visits.due.contains(&(*env, visit.clone()));
-            assert_eq!(noted, self.is_due(*env, visit), "visit {visit}");
+        all
+    }
+
+    /// The index `due`, as it follows from the records and the index `jobs`.
+    fn due_visits(&self) -> BTreeSet<VisitKey> {
+        let recorded = self.visits.table.iter().map(|(key, _)| key);
+        let all = recorded.chain(self.visits.jobs.keys());
+        all.filter(|key| self.needs_report(key)).cloned().collect()
+    }
+
+    /// Builds all indexes of visits from the records.
+    pub(crate) fn reindex_visits(&mut self) {
+        (self.visits.by_name, self.visits.timers) = self.visits.indexes();
+        self.visits.jobs = self.jobs_by_visit();
+        self.visits.due = self.due_visits();
+    }
+
+    /// Asserts that the indexes follow from the records, and that a record lasts exactly as long as it is needed.
+    pub(crate) fn check_visits(&self) {
+        let visits = &self.visits;
+        visits.table.check();
+        let (by_name, timers) = visits.indexes();
+        assert_eq!(visits.by_name, by_name, "names of visits");
+        assert_eq!(visits.timers, timers, "timers of visits");
+        assert_eq!(visits.jobs, self.jobs_by_visit(), "jobs of visits");
+        assert_eq!(visits.due, self.due_visits(), "visits that need a report");
+        if self.version() < VISITS {
+            return assert!(visits.table.is_empty(), "records of visits before their version");
         }
-        assert!(
-            self.visits
-                .due
-                .iter()
-                .all(|key| self.visits.jobs.contains_key(key))
-        );
+        for key in visits.jobs.keys() {
+            assert!(visits.table.get(key).is_some(), "visit {key:?} has no record");
+        }
+        for (key, _) in visits.table.iter() {
+            assert!(!self.is_unused(key), "nothing needs the record of visit {key:?}");
+        }
     }
 }

@@ -1,0 +1,60 @@
+//! Visits to stores.
+
+use rebound_proto::v1;
+use serde::Serialize;
+
+use crate::text::time_opt;
+
+/// A visit to a store.
+#[derive(Clone, Debug, Serialize)]
+pub struct VisitView {
+    /// What commands accept for this visit: its id, or `NAME@STORE` if the id is also the name of other visits.
+    pub visit: String,
+    /// Unique in the environment. Reports, webhooks and copies in S3 have it.
+    pub id: String,
+    /// What its creator called it.
+    pub name: String,
+    /// The store's number; `None`: not known.
+    pub store: Option<String>,
+    /// Who visited the store; `None`: not known.
+    pub rep: Option<String>,
+    /// The date in the store; `None` from older servers.
+    pub date: Option<String>,
+    /// `open`, `working`, `complete` or `partial`.
+    pub state: &'static str,
+    /// The perfect-store score of the newest stored report, 0 to 1.
+    pub score: Option<f64>,
+    /// When an open visit closes as partial, unless a photo comes first, in RFC 3339.
+    pub closes_at: Option<String>,
+    /// How many of its jobs have not ended.
+    pub live_jobs: u64,
+    /// The newest revision of the visit's report; `None` if the visit has only preliminary reports so far.
+    pub report: Option<u64>,
+}
+
+impl From<v1::Visit> for VisitView {
+    fn from(visit: v1::Visit) -> VisitView {
+        let known = |text: String| Some(text).filter(|text| !text.is_empty());
+        // Older servers send only `visit`, `live_jobs` and `report`.
+        let state = match visit.state() {
+            v1::VisitState::Open => "open",
+            v1::VisitState::Working => "working",
+            v1::VisitState::Unspecified if visit.live_jobs > 0 => "working",
+            v1::VisitState::Complete | v1::VisitState::Unspecified => "complete",
+            v1::VisitState::Partial => "partial",
+        };
+        VisitView {
+            id: known(visit.id).unwrap_or_else(|| visit.visit.clone()),
+            name: known(visit.name).unwrap_or_else(|| visit.visit.clone()),
+            visit: visit.visit,
+            store: known(visit.store),
+            rep: known(visit.rep),
+            date: known(visit.date),
+            state,
+            score: visit.score,
+            closes_at: time_opt(visit.closes_at_us),
+            live_jobs: visit.live_jobs,
+            report: (visit.report > 0).then_some(visit.report),
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The calls that open, fill, close and list visits.
+
+use jiff::civil::Date;
+use rebound_core::codec::client;
+use rebound_core::limits::{NAME_BYTES_MAX, VISIT_IDLE};
+use rebound_core::query::{GetVisit, ListVisits, VisitRow};
+use rebound_core::state::visits::{
+    ID_LABEL, OpenVisit, REPLACES_LABEL, STORE_LABEL, VISIT_LABEL, VisitCommand, VisitRef, VisitState,
+    parse_date,
+};
+use rebound_core::types::JobId;
+use rebound_proto::v1;
+use rebound_shelf::visit::short_name;
+
+use crate::context::CallContext;
+use crate::error::ApiError;
+use crate::jobs::open_job;
+use crate::reports::FULL_SCORE;
+use crate::service::Service;
+
+pub(super) async fn open_visit(
+    service: &Service,
+    call: &CallContext,
+    request: v1::OpenVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let open = OpenVisit {
+        name: unless_empty(request.name).unwrap_or_else(|| request.id.clone()),
+        id: request.id,
+        store: request.store,
+        rep: request.rep,
+        date: date("date", &request.date)?,
+        idle: match request.close_after_us {
+            0 => VISIT_IDLE,
+            us => us,
+        },
+    };
+    change(service, call, request.timeout_us, VisitCommand::Open(open)).await
+}
+
+pub(super) async fn add_photos(
+    service: &Service,
+    call: &CallContext,
+    request: v1::AddPhotosRequest,
+) -> Result<v1::OpenReply, ApiError> {
+    let visit = reference(request.visit, request.by_id);
+    let VisitRow { id, record, .. } = service
+        .read(call, request.timeout_us, GetVisit { visit })
+        .await?
+        .row;
+    let (mut open, _) = client::open(v1::OpenRequest {
+        idempotency_key: request.idempotency_key,
+        spec: request.spec,
+        photos: request.photos,
+        close: true,
+        ..Default::default()
+    })?;
+    let labels = [
+        (VISIT_LABEL, record.name),
+        (ID_LABEL, id),
+        (STORE_LABEL, record.store),
+        (
+            REPLACES_LABEL,
+            short_name(&request.replaces, NAME_BYTES_MAX).to_owned(),
+        ),
+    ];
+    for (key, value) in labels.into_iter().filter(|(_, value)| !value.is_empty()) {
+        open.labels.retain(|(other, _)| other != key);
+        open.labels.push((key.to_owned(), value));
+    }
+    open.labels.sort();
+    let opened = open_job(service, call, request.timeout_us, None, open).await?;
+    Ok(client::opened(&opened))
+}
+
+pub(super) async fn close_visit(
+    service: &Service,
+    call: &CallContext,
+    request: v1::CloseVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let visit = reference(request.visit, request.by_id);
+    let id = service
+        .read(call, request.timeout_us, GetVisit { visit })
+        .await?
+        .row
+        .id;
+    change(service, call, request.timeout_us, VisitCommand::Close { id }).await
+}
+
+pub(super) async fn get_visit(
+    service: &Service,
+    call: &CallContext,
+    request: v1::GetVisitRequest,
+) -> Result<v1::VisitReply, ApiError> {
+    let visit = match request.job {
+        0 => reference(request.visit, request.by_id),
+        job => VisitRef::Job(JobId(job)),
+    };
+    describe(service, call, request.timeout_us, visit).await
+}
+
+pub(super) async fn visits(
+    service: &Service,
+    call: &CallContext,
+    request: v1::VisitsRequest,
+) -> Result<v1::VisitsReply, ApiError> {
+    let state = match v1::VisitState::try_from(request.state) {
+        Ok(v1::VisitState::Unspecified) => None,
+        Ok(v1::VisitState::Open) => Some(VisitState::Open),
+        Ok(v1::VisitState::Working) => Some(VisitState::Working),
+        Ok(v1::VisitState::Complete) => Some(VisitState::Complete),
+        Ok(v1::VisitState::Partial) => Some(VisitState::Partial),
+        Err(_) => {
+            return Err(ApiError::invalid(
+                "state",
+                "is not a state that this server knows",
+            ));
+        }
+    };
+    let query = ListVisits {
+        after: request.after,
+        limit: request.limit,
+        store: unless_empty(request.store),
+        rep: unless_empty(request.rep),
+        state,
+        from: date("from", &request.from)?,
+        to: date("to", &request.to)?,
+    };
+    let page = service.view(call, request.timeout_us, query).await?;
+    Ok(v1::VisitsReply {
+        visits: page.visits.into_iter().map(message).collect(),
+        next: page.next.unwrap_or_default(),
+    })
+}
+
+/// The visit that the fields `visit` and `by_id` of a request name.
+pub(super) fn reference(visit: String, by_id: bool) -> VisitRef {
+    if by_id {
+        VisitRef::Id(visit)
+    } else {
+        VisitRef::Name(visit)
+    }
+}
+
+/// Runs a command on a visit, and answers with the visit after it.
+async fn change(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    command: VisitCommand,
+) -> Result<v1::VisitReply, ApiError> {
+    let id = service.write(call, timeout_us, command).await?;
+    let reply = describe(service, call, timeout_us, VisitRef::Id(id)).await;
+    reply.map_err(ApiError::after_write)
+}
+
+async fn describe(
+    service: &Service,
+    call: &CallContext,
+    timeout_us: u64,
+    visit: VisitRef,
+) -> Result<v1::VisitReply, ApiError> {
+    let view = service.read(call, timeout_us, GetVisit { visit }).await?;
+    Ok(v1::VisitReply {
+        unknown_store: service
+            .reports
+            .is_store_unknown(call.environment(), &view)
+            .await?,
+        visit: Some(message(view.row)),
+    })
+}
+
+fn message(row: VisitRow) -> v1::Visit {
+    let state = match row.state {
+        VisitState::Open => v1::VisitState::Open,
+        VisitState::Working => v1::VisitState::Working,
+        VisitState::Complete => v1::VisitState::Complete,
+        VisitState::Partial => v1::VisitState::Partial,
+    };
+    v1::Visit {
+        visit: row.address,
+        id: row.id,
+        state: state.into(),
+        live_jobs: row.live_jobs,
+        report: row.report,
+        closes_at_us: row.record.deadline().map_or(0, |at| at.0),
+        date: row.record.date.to_string(),
+        score: row.record.score.map(|score| f64::from(score) / FULL_SCORE),
+        name: row.record.name,
+        store: row.record.store,
+        rep: row.record.rep,
+    }
+}
+
+fn unless_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn date(field: &'static str, text: &str) -> Result<Option<Date>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let date =
+        parse_date(text).ok_or_else(|| ApiError::invalid(field, "must be a date such as 2026-12-28"))?;
+    Ok(Some(date))
+}

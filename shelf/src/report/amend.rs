@@ -1,0 +1,43 @@
+//! Changes a stored report whose results are deleted, so that it cannot be computed again. Start with
+//! [`Report::note_answers`].
+
+use crate::visit::Answer;
+
+use super::actions::{answer_rank, answer_to};
+use super::{Problem, Report, Warning};
+
+impl Report {
+    /// Writes the rep's answers beside the actions, questions and retakes. Findings and figures stay as they are.
+    pub fn note_answers(&mut self, answers: &[Answer]) {
+        let note = |id: &str, answer: &mut Option<Answer>| {
+            if let Some(new) = answer_to(id, answers) {
+                *answer = Some(new);
+            }
+        };
+        for action in &mut self.actions {
+            note(&action.id, &mut action.answer);
+        }
+        for question in &mut self.questions {
+            note(&question.id, &mut question.answer);
+        }
+        for retake in &mut self.retakes {
+            note(&retake.id, &mut retake.answer);
+        }
+        self.actions
+            .sort_by_key(|action| answer_rank(action.answer.as_ref()));
+        for (priority, action) in (1..).zip(&mut self.actions) {
+            action.priority = priority;
+        }
+        self.questions.sort_by_key(|question| question.answer.is_some());
+        self.retakes.sort_by_key(|retake| retake.answer.is_some());
+    }
+
+    /// Warns that the visit has later photos, which the report leaves out.
+    pub fn note_late_photos(&mut self) {
+        if self.warnings.iter().all(|one| one.problem != Problem::LatePhotos) {
+            let warning = Warning::new(Problem::LatePhotos, self.language.texts());
+            self.warnings.insert(0, warning);
+            self.all_checked = false;
+        }
+    }
+}
