@@ -116,7 +116,7 @@ impl Transfers {
     ///
     /// # Errors
     ///
-    /// Which price is unknown.
+    /// If the price of sending data out of `from`, or that of the NAT gateway in `to`, is needed and not known.
     pub fn of_thousand(&self, from: &str, to: &str, photo_bytes: u64, nat: Nat) -> Result<Cost, Unpriced> {
         let away = from != to;
         let bytes = photo_bytes.saturating_mul(1_000);

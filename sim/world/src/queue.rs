@@ -129,7 +129,7 @@ impl Queue {
         }
     }
 
-    /// Notes that the message's reader no longer needs the message, so that another reader may get it.
+    /// Allows the reader to lose this message: it no longer needs it, so it is no fault if another reader gets it.
     pub fn may_lose(&mut self, receipt: &str) {
         if let Some((_, one)) = self.of(receipt) {
             one.reader = None;
