@@ -249,6 +249,21 @@ fn parse(text: &str) -> Result<PlayArgs, (usize, String)> {
     }
 }
 
+/// The failure for a scenario in `folder` that names a third-party recording which this machine lacks.
+fn lacking_recording(play: &PlayArgs, folder: &Path) -> Option<Failure> {
+    let markets = play.market.market.iter().map(|path| ("--market", path));
+    let capacities = play.market.capacity.iter().map(|path| ("--capacity", path));
+    let arrivals = play.arrivals.iter().map(|path| ("--arrivals", path));
+    let (option, path) = markets.chain(capacities).chain(arrivals).find(|(_, path)| {
+        path.ancestors().any(|above| above.ends_with("shared/data")) && !folder.join(path).exists()
+    })?;
+    let why = format!(
+        "{} is missing. This recording does not come with Rebound: docs/DATA.md says where it is from",
+        path.display()
+    );
+    Some(Failure::usage(why).at(option))
+}
+
 /// A scenario file and its content.
 #[derive(Clone, Debug)]
 pub struct File {
@@ -273,6 +288,7 @@ impl File {
         let mut play = parse(&text)
             .map_err(|(line, why)| Failure::usage(format!("{name}:{line}: {why}")).at("SCENARIO"))?;
         let folder = path.parent().unwrap_or(Path::new(""));
+        let lacking = lacking_recording(&play, folder);
         let beside = |path: &mut PathBuf| {
             // A generated market has a name such as `generated:modern`, not a path.
             if !path.to_string_lossy().starts_with("generated:") {
@@ -287,6 +303,9 @@ impl File {
         lists.for_each(|list| *list = folder.join(&*list).to_string_lossy().into_owned());
         let path = path.to_owned();
         let file = File { path, text, play };
+        if let Some(failure) = lacking {
+            return Err(file.explain(failure));
+        }
         match file.play.market.market {
             Some(_) => Ok(file),
             None => Err(file.explain(
