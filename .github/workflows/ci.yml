@@ -1,0 +1,34 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    # Debian 12 as root, so that .ci/run can install what it needs.
+    container: rust:1.95.0-bookworm
+    timeout-minutes: 120
+    env:
+      # The image's toolchain, in place of the newest `stable`. Keep both equal to `rust-version` in Cargo.toml.
+      RUSTUP_TOOLCHAIN: 1.95.0
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest@0.9.143
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
+      - run: .ci/run
