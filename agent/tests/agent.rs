@@ -517,9 +517,7 @@ async fn a_recogniser_gets_no_more_memory_than_it_may_have() {
 
 /// Real photos from the shared data folder, if it exists.
 fn real_photos() -> Option<Vec<String>> {
-    let beside = concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/data");
-    let data = std::env::var_os("REBOUND_SHARED_DATA").map_or_else(|| beside.into(), PathBuf::from);
-    let folder = std::fs::read_dir(data.join("photos/grocery-store")).ok()?;
+    let folder = std::fs::read_dir(rebound_needs::data("photos/grocery-store")?).unwrap();
     let mut uris: Vec<String> = folder
         .filter_map(|entry| entry.ok()?.path().canonicalize().ok())
         .filter(|path| path.extension().is_some_and(|end| end == "jpg"))
@@ -531,14 +529,9 @@ fn real_photos() -> Option<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_photos_are_recognised_by_a_real_model() {
-    let Some(uris) = real_photos() else {
-        println!("skipped: no photos in ../shared/data/photos/grocery-store");
+    let Some(uris) = real_photos().filter(|_| crate::support::recogniser::runtime_is_here()) else {
         return;
     };
-    if let Err(error) = rebound_agent::recognise::runtime::find() {
-        println!("skipped: {error}");
-        return;
-    }
     let place = Place::new();
     let cluster = Cluster::start(1).await;
     let photos = uris.len();

@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::support::recogniser::{
-    Child, command_recogniser, encoded_photo, recogniser, runtime_is_here, shared_data,
+    Child, can_read_words, command_recogniser, encoded_photo, recogniser, runtime_is_here,
 };
 use rebound_agent::recognise::frame::{FailureCause, Outcome};
 
 #[test]
 fn bad_photos_are_told_apart_and_the_process_lives_on() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let good = dir.path().join("good.jpg");
@@ -66,8 +66,6 @@ fn a_model_with_a_wrong_digest_is_fatal_and_named() {
             "{message}"
         );
         assert_eq!(code, Some(1));
-    } else {
-        eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
     }
 }
 
@@ -87,7 +85,7 @@ fn a_machine_without_onnx_runtime_is_told_how_to_get_it() {
 #[test]
 fn a_gpu_gives_the_processors_answer() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not here (`make runtime`)");
+        return;
     }
     if !Path::new("/dev/nvidiactl").exists() {
         eprintln!("there is no GPU here: the processor takes its place");
@@ -216,13 +214,11 @@ fn the_process_ends_with_the_one_that_started_it() {
 
 #[test]
 fn shelf_text_reads_real_photos() {
-    let Some(photos) = shared_data().map(|data| data.join("photos/grocery-store")) else {
-        return eprintln!("skipped: there are no real photos here ($REBOUND_SHARED_DATA)");
+    let Some(photos) = rebound_needs::data("photos/grocery-store") else {
+        return;
     };
-    if !runtime_is_here() || !recogniser("shelf-text").join("rec.onnx").exists() {
-        return eprintln!(
-            "skipped: ONNX Runtime or the models are not here (`make runtime models` installs them)"
-        );
+    if !can_read_words("shelf-text") {
+        return;
     }
     let mut child = Child::ready(&recogniser("shelf-text"), 2);
     let mut read = |name: &str| match child.ask(&photos.join(name)) {

@@ -9,7 +9,7 @@ use rebound_agent::recognise::frame::Outcome;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::support::recogniser::{Child, recogniser, runtime_is_here};
+use crate::support::recogniser::{Child, can_read_words, recogniser, runtime_is_here};
 
 /// Red with a brightness of 0.8. The test's models report the brightness as their confidence.
 const RED: Rgb<u8> = Rgb([204, 0, 0]);
@@ -88,7 +88,7 @@ fn check(result: &Value, expected: &[(&str, f64, [i64; 4])], pixel: i64) {
 #[test]
 fn every_export_format_gives_the_same_objects() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let photo = photo(
@@ -125,7 +125,7 @@ fn every_export_format_gives_the_same_objects() {
 #[test]
 fn a_result_says_whether_the_detector_knows_displays() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let photo = photo(dir.path(), (160, 120), &[]);
@@ -143,7 +143,7 @@ fn a_result_says_whether_the_detector_knows_displays() {
 #[test]
 fn a_wide_photo_is_searched_in_tiles_and_nothing_is_found_twice() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     // Three tiles of 100 pixels start at 0, 80 and 160, so neighbours share 20 pixels. The model finds one red object
@@ -164,7 +164,7 @@ fn a_wide_photo_is_searched_in_tiles_and_nothing_is_found_twice() {
 #[test]
 fn a_manifest_that_does_not_fit_the_model_is_refused_at_the_start() {
     if !runtime_is_here() {
-        return eprintln!("skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let folder = detector(dir.path(), "yolov5", "");
@@ -188,10 +188,8 @@ fn a_manifest_that_does_not_fit_the_model_is_refused_at_the_start() {
 #[test]
 fn a_detector_with_the_models_of_shelf_text_finds_words_too() {
     let words = recogniser("shelf-text");
-    if !runtime_is_here() || !words.join("rec.onnx").exists() {
-        return eprintln!(
-            "skipped: ONNX Runtime or the models are not here (`make runtime models` installs them)"
-        );
+    if !can_read_words("shelf-text") {
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let folder = detector(dir.path(), "yolov8", "");

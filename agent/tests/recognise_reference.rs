@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::recogniser::{Child, recogniser, runtime_is_here, shared_data};
+use crate::support::recogniser::{Child, recogniser, runtime_is_here};
 use rebound_agent::recognise::frame::Outcome;
+use rebound_needs::Need;
 
 /// How many of the [`PHOTOS`] must get the same top label from the classifier and its Python reference.
 const SAME_LABELS: usize = 191;
@@ -51,13 +52,11 @@ fn by_python(python: &Path, photos: &Path) -> BTreeMap<String, String> {
 
 #[test]
 fn the_top_label_is_the_references() {
-    let Some(photos) = shared_data().map(|data| data.join("photos/grocery-store")) else {
-        return eprintln!("skipped: there are no real photos here ($REBOUND_SHARED_DATA)");
+    let Some(photos) = rebound_needs::data("photos/grocery-store") else {
+        return;
     };
-    let Some(python) = python().filter(|_| runtime_is_here()) else {
-        return eprintln!(
-            "skipped: ONNX Runtime or Python is not set up (`deploy/setup.sh runtime`, `deploy/setup.sh python`)"
-        );
+    let Some(python) = Need::PYTHON.found(python()).filter(|_| runtime_is_here()) else {
+        return;
     };
     let expected = by_python(&python, &photos);
     assert_eq!(expected.len(), PHOTOS);

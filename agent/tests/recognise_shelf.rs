@@ -7,11 +7,10 @@ use rebound_agent::recognise::frame::{Action, Outcome};
 use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
 use serde_json::Value;
 
-use crate::support::recogniser::{Child, recogniser, runtime_is_here, shared_data};
+use crate::support::recogniser::{Child, can_read_words, recogniser};
 
 fn shelf() -> Option<Child> {
-    if !runtime_is_here() || !recogniser("shelf").join("rec.onnx").exists() {
-        eprintln!("skipped: ONNX Runtime or the models are not here (`make runtime models` installs them)");
+    if !can_read_words("shelf") {
         return None;
     }
     Some(Child::ready(&recogniser("shelf"), 1))
@@ -109,11 +108,8 @@ fn pictures_and_photos_of_odd_shapes_have_no_packs() {
 
 #[test]
 fn most_packs_on_a_real_shelf_are_found_and_have_a_likely_product() {
-    let Some(crisps) = shared_data()
-        .map(|data| data.join("shelves/crisps"))
-        .filter(|data| data.exists())
-    else {
-        return eprintln!("skipped: there are no real photos here ($REBOUND_SHARED_DATA)");
+    let Some(crisps) = rebound_needs::data("shelves/crisps") else {
+        return;
     };
     let Some(mut child) = shelf() else { return };
     let folder = tempfile::tempdir().unwrap();

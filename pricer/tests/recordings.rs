@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rebound_core::types::{MicroUsd, Time};
+use rebound_needs::data as recordings;
 use rebound_pricer::book::{Bounds, PriceBook};
 use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::feed::{self, Capacity, Format, Parsed, Prices};
@@ -19,19 +20,6 @@ use rebound_pricer::stats;
 
 /// A time after all recordings.
 const NOW: Time = Time(1_800_000_000_000_000);
-
-/// The folder with recordings, from `REBOUND_SHARED_DATA` or next to the checkout.
-fn recordings(folder: &str) -> Option<PathBuf> {
-    let named = std::env::var_os("REBOUND_SHARED_DATA").map(PathBuf::from);
-    let data = named
-        .unwrap_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../shared/data"))
-        .join(folder);
-    if !data.is_dir() {
-        eprintln!("skipped: there are no recordings here ($REBOUND_SHARED_DATA)");
-        return None;
-    }
-    Some(data)
-}
 
 fn read(path: PathBuf) -> (Format, Parsed) {
     let name = path.display().to_string();

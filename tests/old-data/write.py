@@ -19,7 +19,9 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
+
+Json: TypeAlias = Any
 
 DAY_S = 86_400
 # The programs live this long ago, so that the test meets expired jobs and certificates from its first day on.
@@ -89,7 +91,9 @@ class Cluster:
             "USER": "operator",
             "XDG_CONFIG_HOME": str(Path("config").resolve()),
             "REBOUND_SERVERS": client,
-            "LD_PRELOAD": subprocess.check_output(["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True).strip(),
+            "LD_PRELOAD": subprocess.check_output(
+                ["faketime", "-f", "+0", "printenv", "LD_PRELOAD"], text=True
+            ).strip(),
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         }
 
@@ -106,7 +110,7 @@ class Cluster:
             sys.exit(f"rebound {line}: exit code {done.returncode}\n{done.stdout}{done.stderr}")
         return done.stdout.strip()
 
-    def ask(self, line: str) -> Any:
+    def ask(self, line: str) -> Json:
         return json.loads(self.run(f"{line} -o json"))
 
     @contextmanager
@@ -169,14 +173,21 @@ def second_week(cluster: Cluster) -> None:
     cluster.run("submit full.jpg --recogniser echo --visit waiting --store S2 --idempotency-key once", code=3)
 
 
-def answers(cluster: Cluster) -> dict[str, Any]:
+def answers(cluster: Cluster) -> dict[str, Json]:
     """What the build answers, by the command that an admin gives for it."""
     tenant = ["job list", "visit list", "catalogue list", "catalogue pictures list", "report expired"]
     tenant += [f"job results {job['job']}" for job in cluster.ask("job list")]
     for visit in ("monday", "tuesday", "two-stores"):
         newest = cluster.ask(f"report {visit}")["revision"]
         tenant += [f"report {visit} --revision {revision}" for revision in range(1, newest)] + [f"report {visit}"]
-    lines = ["job list", "user list", "operator environment list", "operator settings show", "policy show", "audit list"]
+    lines = [
+        "job list",
+        "user list",
+        "operator environment list",
+        "operator settings show",
+        "policy show",
+        "audit list",
+    ]
     lines += [f"{line} --in-environment north" for line in tenant]
     return {line: cluster.ask(f"{line} {ADMIN}") for line in lines}
 

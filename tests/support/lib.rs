@@ -7,6 +7,7 @@ pub mod gate;
 pub mod links;
 pub mod load;
 pub mod moto;
+pub mod old_data;
 pub mod photo;
 pub mod port;
 pub mod process;

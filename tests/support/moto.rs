@@ -1,10 +1,11 @@
 //! An AWS account on this machine, simulated by [moto](https://docs.getmoto.org). If moto cannot be installed, the
-//! tests that need it print a message and are skipped.
+//! tests that need it are skipped.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use rebound_needs::Need;
 use serde_json::Value;
 
 use crate::cluster::without_ours;
@@ -24,7 +25,7 @@ pub fn python() -> Option<PathBuf> {
         Some(path) => Some(PathBuf::from(path)),
         None => {
             let why = String::from_utf8_lossy(&done.stderr);
-            eprintln!("skipped: moto cannot be installed here: {}", why.trim());
+            Need::MOTO.skip(why.lines().last().unwrap_or("cannot be installed"));
             None
         }
     }

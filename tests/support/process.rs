@@ -5,6 +5,8 @@ use std::io::{self, Read, Seek};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use rebound_needs::Need;
+
 use crate::wait::{Deadline, look_until};
 
 /// How long a dropped process has after SIGTERM to stop its own children, in seconds.
@@ -154,6 +156,8 @@ fn contents(file: &mut File) -> String {
 
 /// Takes a file lock that only one test at a time can hold, across all processes that use this target directory. Tests
 /// that start whole clusters take it: on a small machine, two clusters would starve each other.
+///
+/// Tests in nextest's groups of clusters share the lock, because `.config/nextest.toml` says which of them may meet.
 pub fn alone() -> File {
     let path = std::env::current_exe()
         .expect("a running test has a path")
@@ -163,8 +167,23 @@ pub fn alone() -> File {
         .append(true)
         .open(&path)
         .expect("the target directory can be written");
-    file.lock().expect("a file of ours can be locked");
+    let scheduled = std::env::var("NEXTEST_TEST_GROUP").is_ok_and(|group| group.ends_with("-clusters"));
+    let locked = if scheduled {
+        file.lock_shared()
+    } else {
+        file.lock()
+    };
+    locked.expect("a file of ours can be locked");
     file
+}
+
+/// Whether this process may make network namespaces, which give each process of a test a host of its own. If not,
+/// records a skip.
+pub fn can_make_hosts() -> bool {
+    let made = Command::new("unshare")
+        .args(["--mount", "--net", "ip", "link"])
+        .output();
+    Need::NAMESPACES.met(made.is_ok_and(|made| made.status.success()))
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rebound_needs::Need;
+
 use crate::tree;
 
 /// The folder of the recognisers that ship with the project.
@@ -38,7 +40,7 @@ pub fn copy_shipped(name: &str, all: &Path) -> PathBuf {
 }
 
 /// Whether ONNX Runtime's library exists at `ORT_DYLIB_PATH` or, if that is not set, where `make runtime` puts it. If
-/// it is missing, prints a message; the caller should then skip its test.
+/// it is missing, records a skip; the caller must then skip its test.
 pub fn runtime_is_here() -> bool {
     let cache = env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
@@ -48,9 +50,5 @@ pub fn runtime_is_here() -> bool {
         .filter(|path| !path.is_empty())
         .map(PathBuf::from);
     let file = named.or_else(|| Some(cache?.join("rebound/onnxruntime/libonnxruntime.so")));
-    let here = file.is_some_and(|file| file.is_file());
-    if !here {
-        eprintln!("skipped: ONNX Runtime is not here; `make runtime` brings it");
-    }
-    here
+    Need::ONNX_RUNTIME.met(file.is_some_and(|file| file.is_file()))
 }

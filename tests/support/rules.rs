@@ -27,6 +27,7 @@ const LINT_OFF: [&str; 2] = [
 /// For each package, which of the project's packages its Cargo.toml may list as dependencies. Names are written without
 /// the prefix `rebound-`. Every package must have a row here.
 const MAY_NAME: &[(&str, &str)] = &[
+    ("rebound-needs", ""),
     ("rebound-proto", ""),
     ("rebound-text", ""),
     ("rebound-shelf", "text"),
@@ -38,7 +39,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-pictures", "client shelf text"),
     ("rebound-aws", ""),
     ("rebound-cloudwatch", "aws"),
-    ("rebound-pricer", "core text"),
+    ("rebound-pricer", "core needs text"),
     (
         "rebound-pricer-program",
         "aws console core ec2-program pricer text",
@@ -48,7 +49,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-intake", "core"),
     ("rebound-service", "api core ec2 intake proto shelf tls"),
     ("rebound-sqs", "aws core intake"),
-    ("rebound-agent", "aws proto text tls"),
+    ("rebound-agent", "aws needs proto text tls"),
     (
         "rebound-scheduler",
         "api aws cloudwatch core ec2 intake pricer proto service shelf sqs text tls",
@@ -72,7 +73,10 @@ const MAY_NAME: &[(&str, &str)] = &[
         "rebound",
         "api aws client console core dev ec2 pictures pricer proto scheduler shelf text",
     ),
-    ("rebound-tests", "core pricer proto scheduler service sim world"),
+    (
+        "rebound-tests",
+        "core needs pricer proto scheduler service sim world",
+    ),
 ];
 
 /// The package that unifies the features of each dependency, so that crates are compiled only once.

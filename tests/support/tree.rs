@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rebound_needs::Need;
+
 /// The project's root folder.
 pub fn root() -> PathBuf {
     // Prefer the run-time value of `CARGO_MANIFEST_DIR` to the compiled-in one: if two clones share a target directory,
@@ -32,7 +34,7 @@ pub struct Source {
 pub const TEXT_BYTES: u64 = 1 << 20;
 
 /// All files that git tracks, and new files that it would add, so that a check fails before a bad file is committed.
-/// Prints a message and returns `None` if git or its directory is missing, as in a source archive.
+/// Records a skip and returns `None` if git or its directory is missing, as in a source archive.
 pub fn files() -> Option<Vec<Source>> {
     let root = root();
     let listed = Command::new("git")
@@ -50,14 +52,11 @@ pub fn files() -> Option<Vec<Source>> {
     let listed = match listed {
         Ok(output) if output.status.success() => output.stdout,
         Ok(output) => {
-            eprintln!(
-                "skipped: git cannot list the files: {}",
-                String::from_utf8_lossy(&output.stderr).trim()
-            );
+            Need::GIT.skip(&String::from_utf8_lossy(&output.stderr));
             return None;
         }
         Err(error) => {
-            eprintln!("skipped: git cannot be run: {error}");
+            Need::GIT.skip(&error.to_string());
             return None;
         }
     };

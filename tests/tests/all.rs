@@ -16,6 +16,7 @@ mod long;
 mod market;
 mod members;
 mod moto;
+mod old_data;
 mod photos;
 mod pictures;
 mod planning;

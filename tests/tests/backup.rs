@@ -8,6 +8,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
+use rebound_needs::Need;
 use rebound_tests::cluster::SERVERS;
 use rebound_tests::load::{StopOnDrop, submit_all};
 use rebound_tests::{Cluster, Finished, recogniser};
@@ -45,8 +46,7 @@ fn is_sealed(cluster: &Cluster) {
         let made = Command::new("age-keygen").arg("-o").arg(&file).output();
         made.is_ok_and(|made| made.status.success()).then_some(file)
     };
-    let (Some(own), Some(other)) = (key("own.key"), key("other.key")) else {
-        eprintln!("skipped: encrypted backups, because the program `age` is not installed");
+    let Some((own, other)) = Need::AGE.found(key("own.key").zip(key("other.key"))) else {
         return;
     };
     let text = fs::read_to_string(&own).expect("it was written");

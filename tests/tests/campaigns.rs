@@ -1,6 +1,7 @@
 //! Short runs of three fault campaigns on real processes, with all their checks: power-cut, network and disk-full. A
 //! campaign that lacks root or a tool skips itself and says why.
 
+use rebound_needs::Need;
 use rebound_tests::cluster::{PATIENCE_S, command};
 use rebound_tests::{Deadline, alone, run};
 use serde_json::Value;
@@ -15,7 +16,7 @@ pub fn campaign(args: &[&str]) -> Option<Value> {
     assert_eq!(done.code, Some(0), "{done:?}");
     let report: Value = serde_json::from_str(&done.stdout).expect("JSON was asked for");
     if let Some(why) = report["skipped"].as_str() {
-        println!("campaign {}: skipped: {why}", args[0]);
+        Need::CAMPAIGN_TOOLS.skip(why);
         return None;
     }
     assert_eq!(report["held"], true, "{done:?}");

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use rebound_needs::Need;
 use rebound_tests::moto::python;
 use rebound_tests::tree;
 use serde_json::{Value, json};
@@ -409,14 +410,13 @@ fn services_are_shut_in() {
             .arg(format!("--threshold={worst}"))
             .arg(&file)
             .output();
-        let Ok(done) = asked else {
-            eprintln!("skipped: there is no systemd-analyze here");
+        let Some(done) = Need::SYSTEMD.found(asked.ok()) else {
             return;
         };
         let said = String::from_utf8_lossy(&done.stdout);
         let why = String::from_utf8_lossy(&done.stderr);
         if why.contains("unrecognized option") {
-            eprintln!("skipped: this systemd-analyze reads no files: {}", why.trim());
+            Need::SYSTEMD.skip(&why);
             return;
         }
         assert!(

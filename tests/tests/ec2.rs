@@ -5,17 +5,14 @@ use std::process::Command;
 
 use rebound_tests::binary::binary;
 use rebound_tests::moto::python;
-use rebound_tests::process::alone;
+use rebound_tests::process::{alone, can_make_hosts};
 use rebound_tests::{Deadline, run, tree};
 
 #[test]
 fn a_machine_boots_joins_works_and_is_taken_back() {
     let mut namespaces = Command::new("unshare");
     namespaces.args(["--mount", "--net", "--pid", "--fork", "--kill-child"]);
-    let mut try_it = Command::new("unshare");
-    let made = try_it.args(["--mount", "--net", "ip", "link"]).output();
-    if !made.is_ok_and(|made| made.status.success()) {
-        eprintln!("skipped: only root, with unshare and ip, can give each machine a host of its own");
+    if !can_make_hosts() {
         return;
     }
     let Some(python) = python() else { return };

@@ -1,6 +1,7 @@
 //! Tests that take a minute or more each. `make test-long` runs them. The ordinary tests have shorter counterparts:
 //! [`planning`](crate::planning) replays a market, and [`campaigns`](crate::campaigns) runs other fault campaigns.
 
+use rebound_needs::Need;
 use rebound_tests::cluster::{PATIENCE_S, command};
 use rebound_tests::{Deadline, alone, run};
 use serde_json::Value;
@@ -176,7 +177,7 @@ fn ten_times_the_peak_is_refused_and_the_rest_is_done() {
     let done = run(&mut campaign, Deadline::seconds(6 * PATIENCE_S));
     let report: Value = serde_json::from_str(&done.stdout).unwrap_or_else(|_| panic!("{done:?}"));
     if let Some(why) = report["skipped"].as_str() {
-        println!("campaign overload: skipped: {why}");
+        Need::CAMPAIGN_TOOLS.skip(why);
         return;
     }
     let overload = &report["overload"];

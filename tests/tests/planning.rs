@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use rebound_needs::Need;
 use rebound_tests::cluster::command;
 use rebound_tests::process::Finished;
 use rebound_tests::{Deadline, alone, run, tree};
@@ -91,18 +92,33 @@ fn where_machines_cannot_be_bought_in_time_that_is_said() {
     assert!(said("1m") && !said("10m"));
 }
 
+/// The first piece of HTML or CSS with which a page may load another file. References to its own parts do not count.
+fn loads(page: &str) -> Option<&'static str> {
+    let page = page.to_lowercase().replace("href=\"#", "").replace("url(#", "");
+    let ways = ["src=", "srcset=", "href=", "<object", "url(", "@import"];
+    ways.into_iter().find(|way| page.contains(way))
+}
+
+#[test]
+fn a_page_that_loads_other_files_is_noticed() {
+    for page in [
+        "<script src=\"https://example.com/a.js\"></script>",
+        "<LINK rel=stylesheet HREF=a.css>",
+        "<style>p { background: url(//example.com/a.png) }</style>",
+    ] {
+        assert!(loads(page).is_some(), "{page}");
+    }
+    assert_eq!(loads("<a href=\"#costs\"><path fill=\"url(#dots)\"/></a>"), None);
+}
+
 #[test]
 fn reports_are_pages_that_show_something() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = scenario(folder.path(), SCENARIO);
     let page = rebound(folder.path(), &["sim", "run", &path, "--as-is", "-o", "html"]);
     assert_eq!(page.code, Some(0), "{page:?}");
-    assert!(
-        !page.stdout.contains("http://") || !page.stdout.contains("src="),
-        "nothing from elsewhere"
-    );
-    let Some(browser) = browser() else {
-        eprintln!("skipped: there is no chromium here to look at the page with");
+    assert_eq!(loads(&page.stdout), None, "the page must need no other file");
+    let Some(browser) = Need::CHROMIUM.found(browser()) else {
         return;
     };
     let (html, png) = (folder.path().join("page.html"), folder.path().join("page.png"));
@@ -208,6 +224,11 @@ fn mistakes_name_their_file_and_line() {
         "morning.toml:2: deadline:",
     );
     wrong("market = \"nowhere.csv\"\n", "morning.toml:1: market:");
+    wrong("market = \"../shared/data/prices.csv\"\n", "docs/DATA.md");
+    wrong(
+        "market = \"generated:modern\"\narrivals = \"../shared/data/load.csv\"\n",
+        "morning.toml:2: arrivals: ../shared/data/load.csv is missing",
+    );
     let prices = |text: &str, said: &str| {
         fs::write(&file, text).expect("a folder of ours");
         wrong(

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use rebound_needs::Need;
 use rebound_tests::cluster::Cluster;
 use rebound_tests::recogniser;
 use serde_json::{Value, json};
@@ -21,8 +22,7 @@ fn assert_at_least(score: &Value, figure: &str, least: f64) {
 #[test]
 fn shelf_finds_the_problems_of_a_rendered_visit() {
     let shipped = recogniser::shipped();
-    if !recogniser::runtime_is_here() || !shipped.join("shelf/rec.onnx").exists() {
-        eprintln!("skipped: the recogniser shelf cannot run; `make setup` brings what it needs");
+    if !recogniser::runtime_is_here() || !Need::MODELS.met(shipped.join("shelf/rec.onnx").exists()) {
         return;
     }
     let mut cluster = Cluster::start();

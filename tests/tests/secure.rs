@@ -4,9 +4,9 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::process::can_make_hosts;
 use rebound_tests::process::{Finished, alone, run};
 use rebound_tests::{Cluster, Deadline, tree};
 use serde_json::Value;
@@ -294,10 +294,7 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
 
 #[test]
 fn a_burst_on_separate_hosts_survives_its_leader() {
-    let mut namespaces = Command::new("unshare");
-    let made = namespaces.args(["--mount", "--net", "ip", "link"]).output();
-    if !made.is_ok_and(|made| made.status.success()) {
-        eprintln!("skipped: only root, with unshare and ip, can give each process a host of its own");
+    if !can_make_hosts() {
         return;
     }
     let _alone = alone();

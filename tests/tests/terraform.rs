@@ -36,7 +36,12 @@ mod long {
         apply.arg(cluster_id()).args(PEERS);
         let done = run(&mut apply, Deadline::seconds(300));
         assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
-        // If the script skipped the test, it printed the reason.
-        eprint!("{}", done.stdout);
+        if let Some(why) = done
+            .stdout
+            .lines()
+            .find_map(|line| line.strip_prefix("skipped: "))
+        {
+            rebound_needs::Need::TERRAFORM.skip(why);
+        }
     }
 }

@@ -7,7 +7,7 @@ use rebound_tests::tree::{self, Source};
 use rebound_tests::{links, rules};
 
 /// Runs `check` on the text of each file that `wanted` selects, and fails with all violations at once. If git is
-/// missing, checks nothing; `tree::files` then prints a message.
+/// missing, checks nothing; `tree::files` then records a skip.
 fn each_text(wanted: impl Fn(&str) -> bool, check: impl Fn(&str, &str) -> Vec<String>) {
     let Some(files) = tree::files() else { return };
     let texts: Vec<_> = files

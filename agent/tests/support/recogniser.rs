@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rebound_agent::recognise::frame::{self, FromChild, Outcome, Request};
 use rebound_agent::recognise::runtime;
+use rebound_needs::Need;
 
 /// Longest wait for one answer of the recogniser process.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -20,15 +21,14 @@ pub fn recogniser(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// The folder with real photos and other shared test data, if it exists.
-pub fn shared_data() -> Option<PathBuf> {
-    let named = std::env::var_os("REBOUND_SHARED_DATA").map(PathBuf::from);
-    let data = named.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data"));
-    data.is_dir().then_some(data)
+/// Whether ONNX Runtime is installed. If not, records that the test is skipped.
+pub fn runtime_is_here() -> bool {
+    Need::ONNX_RUNTIME.met(runtime::find().is_ok())
 }
 
-pub fn runtime_is_here() -> bool {
-    runtime::find().is_ok()
+/// Like [`runtime_is_here`], but this recogniser must also have the models that read words.
+pub fn can_read_words(name: &str) -> bool {
+    runtime_is_here() && Need::MODELS.met(recogniser(name).join("rec.onnx").exists())
 }
 
 /// A small picture, encoded in the given format.

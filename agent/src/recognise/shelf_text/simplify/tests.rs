@@ -87,8 +87,8 @@ fn a_simplified_model_has_fewer_operations_and_the_same_results() {
 
 /// Checks that the original and the simplified model give the same result for a 5 × 4 picture with two channels.
 fn assert_same_results(whole: &[u8], short: &[u8]) {
-    if runtime::find().is_err() {
-        return eprintln!("half skipped: ONNX Runtime is not on this machine (`make runtime` installs it)");
+    if !rebound_needs::Need::ONNX_RUNTIME.met(runtime::find().is_ok()) {
+        return;
     }
     let environment = ENVIRONMENT.get_or_init(|| session::environment().unwrap());
     let picture: Vec<f32> = (0..2 * 5 * 4).map(|i| (i * 5 % 13) as f32 / 4.0 - 1.5).collect();

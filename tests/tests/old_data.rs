@@ -1,0 +1,139 @@
+//! Today's programs open what earlier builds stored, and answer as those builds did. The data is in `tests/old-data`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rebound_core::version::Versions;
+use rebound_needs::Need;
+use rebound_tests::old_data::{OldCluster, folders};
+use serde_json::{Value, json};
+
+/// Fields that may differ, because they hold no stored data: a setting's description and its bounds.
+const NOT_STORED: [&str; 4] = ["what", "meaning", "min", "max"];
+
+/// The content of a folder's `answers.json`.
+fn kept(folder: &Path) -> Value {
+    let text = fs::read_to_string(folder.join("answers.json")).expect("it can be read");
+    serde_json::from_str(&text).expect("it is JSON")
+}
+
+/// Where `new` lacks or contradicts `old`. New fields are allowed, and so is a value in place of null.
+fn differences(old: &Value, new: &Value, path: &str) -> Vec<String> {
+    match (old, new) {
+        (Value::Object(fields), Value::Object(_)) => {
+            let is_setting = fields.contains_key("meaning");
+            let stored = fields
+                .iter()
+                .filter(|(name, _)| !(is_setting && NOT_STORED.contains(&name.as_str())));
+            stored
+                .flat_map(|(name, old)| differences(old, &new[name], &format!("{path}.{name}")))
+                .collect()
+        }
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => (0..old.len())
+            .flat_map(|at| differences(&old[at], &new[at], &format!("{path}[{at}]")))
+            .collect(),
+        _ if old == new || old.is_null() => Vec::new(),
+        _ => vec![format!("{path}: was {old}, is {new}")],
+    }
+}
+
+/// Like [`differences`], but a list may have more rows, and another order: the audit log grows, for example.
+fn answer_differences(old: &Value, new: &Value, path: &str) -> Vec<String> {
+    let (Value::Array(old), Value::Array(new)) = (old, new) else {
+        return differences(old, new, path);
+    };
+    let nearest = |(at, row)| {
+        let path = format!("{path}[{at}]");
+        let each = new.iter().map(|other| differences(row, other, &path));
+        each.min_by_key(Vec::len)
+            .unwrap_or_else(|| vec![format!("{path}: is gone")])
+    };
+    old.iter().enumerate().flat_map(nearest).collect()
+}
+
+#[track_caller]
+fn assert_answers_as_before(cluster: &OldCluster, folder: &Path) {
+    let kept = kept(folder);
+    let answers = kept["answers"].as_object().expect("answers by command");
+    let found: Vec<String> = answers
+        .iter()
+        .flat_map(|(line, old)| answer_differences(old, &cluster.json(line), &format!("`{line}`")))
+        .collect();
+    assert!(found.is_empty(), "{}:\n{}", folder.display(), found.join("\n"));
+    cluster.json("audit verify");
+}
+
+#[test]
+fn a_data_directory_answers_as_before_and_after_its_upgrade() {
+    for folder in folders() {
+        let mut cluster = OldCluster::unpack(&folder);
+        cluster.start();
+        assert_answers_as_before(&cluster, &folder);
+
+        let finalized = cluster.rebound("operator upgrade finalize");
+        let newest = format!("runs at version {}", Versions::OURS.newest);
+        assert!(finalized.stdout.contains(&newest), "{finalized:?}");
+        assert_answers_as_before(&cluster, &folder);
+        cluster.start();
+        assert_answers_as_before(&cluster, &folder);
+    }
+}
+
+#[test]
+fn a_backup_is_restored_and_answers_as_before() {
+    for folder in folders() {
+        let mut cluster = OldCluster::unpack(&folder);
+        let (data, lost) = (cluster.dir().join("data"), cluster.dir().join("lost"));
+        fs::rename(&data, &lost).expect("a folder can be moved");
+        cluster.json("operator snapshot restore backup --config server.toml");
+        // Backups hold no pictures.
+        fs::rename(lost.join("files"), data.join("files")).expect("a folder can be moved");
+        cluster.start();
+        assert_answers_as_before(&cluster, &folder);
+    }
+}
+
+#[test]
+fn a_login_still_works() {
+    let asked = Command::new("faketime")
+        .args(["-f", "+0", "printenv", "LD_PRELOAD"])
+        .output();
+    let Some(asked) = Need::FAKETIME.found(asked.ok()) else {
+        return;
+    };
+    for folder in folders() {
+        let kept = kept(&folder);
+        let mut cluster = OldCluster::unpack(&folder);
+        // Certificates expire by the wall clock, so the programs go back to the time of writing.
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .expect("it is after 1970");
+        let age = now.as_secs() - kept["written_at"].as_u64().expect("seconds since 1970");
+        cluster.set_variable("LD_PRELOAD", String::from_utf8_lossy(&asked.stdout).trim());
+        cluster.set_variable("FAKETIME", &format!("-{age}"));
+        cluster.set_variable("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        cluster.set_variable("XDG_CONFIG_HOME", &cluster.dir().join("config").to_string_lossy());
+        let config = cluster.dir().join("server.toml");
+        let text = fs::read_to_string(&config).expect("it was written");
+        fs::write(config, text + "[tls]\nmode = \"required\"\n").expect("it can be written");
+        cluster.start();
+
+        // Only the login says that the environment is `north`.
+        let old = &kept["answers"]["job list --in-environment north"];
+        assert!(old[0].is_object(), "{old}");
+        assert_eq!(differences(old, &cluster.json("job list"), "jobs"), [""; 0]);
+    }
+}
+
+#[test]
+fn lost_and_changed_values_are_noticed() {
+    let old = json!([{"job": 1, "ended": null, "photos": ["a", "b"], "what": "x"}]);
+    let count = |new: Value| answer_differences(&old, &new, "").len();
+    let row = json!({"job": 1, "ended": 5, "photos": ["a", "b"], "what": "x", "new": true});
+    assert_eq!(count(json!([{"job": 2}, row])), 0);
+    assert_eq!(count(json!([])), 1);
+    assert_eq!(count(json!([{"job": 1, "photos": ["a"], "what": "y"}])), 2);
+    assert_eq!(count(json!([{"photos": ["b", "a"], "what": "x"}])), 3);
+}
