@@ -26,6 +26,7 @@ BENCH_SECONDS ?= 120
 OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
 DEMO_FLAGS ?= --recogniser shelf --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
+# docs/DATA.md says where the files in ../shared/data come from.
 PHOTOS ?= ../shared/data/photos/grocery-store
 # Photos of real shelves and the pictures of their products, for benchmarks.
 SHELF_PHOTOS ?= ../shared/data/shelves/crisps/photos
@@ -94,24 +95,23 @@ demo: setup ## Photos through three servers and two workers, the leader and a wo
 	@$(ENV) cargo build $(CARGO_FLAGS) $(DEMO) --bins
 	@$(ENV) $(REBOUND) dev $(DEMO_FLAGS)
 
-.PHONY: test
-test: setup ## All tests but those that take minutes each, documentation's examples too; after the first demo about 10 minutes to compile, once, and 8 to run
-	@echo "test: unit, script, simulation and process tests. It compiles for about 10 minutes the first time; the tests take about 8. tests/README.md says what runs where."
+.PHONY: test-tools
+test-tools: setup
 	@bash deploy/setup.sh python
 	@bash deploy/setup.sh python --moto || echo "Tests of what moto answers for will be skipped."
 	@bash deploy/setup.sh programs
+
+.PHONY: test
+test: test-tools ## All tests but those that take minutes each, documentation's examples too; after the first demo about 10 minutes to compile, once, and 8 to run
+	@echo "test: unit, script, simulation and process tests. It compiles for about 10 minutes the first time; the tests take about 8. tests/README.md says what runs where."
 	@# Programs and tests in one go: while one core compiles the EC2 SDK for minutes, the other has the tests.
 	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins --tests
-	@$(ENV) if cargo nextest --version >/dev/null 2>&1; then \
-		cargo nextest run $(CARGO_FLAGS) --workspace && cargo test $(CARGO_FLAGS) --workspace --doc; \
-	else \
-		cargo test $(CARGO_FLAGS) --workspace; \
-	fi
+	@$(ENV) bash tests/run.sh $(CARGO_FLAGS) --workspace
 
 .PHONY: test-long
 test-long: build ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 8 minutes
 	@echo "test-long: markets on real processes, servers that stand still, clocks that jump, overload. About 8 minutes."
-	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all long:: -- --ignored --test-threads 1
+	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all long:: -- --ignored --test-threads 1 --nocapture
 
 .PHONY: package
 package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/package; built anew from scratch, so that it can be repeated
@@ -137,10 +137,12 @@ lint: setup ## Format, clippy (warnings are errors), shell syntax, ruff and mypy
 	@for script in .ci/run $$(find . -name '*.sh' -not -path './target/*' -not -path './.*'); do \
 		bash -n "$$script" || exit 1; \
 	done
-	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd train; \
-	"$$python" -m ruff format --check --quiet; "$$python" -m ruff check --quiet; "$$python" -m mypy .
 	@cargo fmt --all --check
 	@$(ENV) cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd train; for folder in . ../tests/old-data; do \
+		"$$python" -m ruff format --config pyproject.toml --check --quiet $$folder; \
+		"$$python" -m ruff check --config pyproject.toml --quiet $$folder; "$$python" -m mypy $$folder; \
+	done
 
 .PHONY: deny
 deny: rust ## Dependencies: licences, sources, doubles, each exception with its reason; 10 minutes once for cargo-deny, then seconds
@@ -189,7 +191,7 @@ CAMPAIGNS := kill-leader kill-any power-cut partitions pauses disk-full clock ov
 
 .PHONY: campaigns
 campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/CAMPAIGNS.md; about 4 hours
-	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test has each in short form."
+	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test and make test-long have short forms."
 	@for campaign in $(CAMPAIGNS); do $(MAKE) $$campaign || exit 1; done
 
 .PHONY: kill-leader
@@ -244,8 +246,8 @@ upgrade: setup ## From this build to the one ahead under load, back, up again an
 	@$(ENV) bash tests/upgrade.sh --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: bench
-bench: build ## Throughput, latency, a long queue and failover of real processes, see docs/BENCHMARKS.md; about 5 minutes
-	@echo "bench: rebound bench throughput, latency, queue and failover, one after another. About 5 minutes."
+bench: build ## Throughput, latency, a long queue and failover of real processes, see docs/BENCHMARKS.md; 5 to 10 minutes
+	@echo "bench: rebound bench throughput, latency, queue and failover, one after another. 5 to 10 minutes."
 	@$(ENV) for bench in throughput "throughput --command" latency queue failover; do \
 		echo; echo "rebound bench $$bench"; $(REBOUND) bench $$bench || exit 1; \
 	done

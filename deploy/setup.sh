@@ -3,7 +3,7 @@
 #
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
-#   deploy/setup.sh programs         Chromium and age, for the tests that need them; as root only
+#   deploy/setup.sh programs         Chromium, age, faketime and ip, for the tests that need them; as root only
 #   deploy/setup.sh runtime          ONNX Runtime's shared library, for the agent's recognisers
 #   deploy/setup.sh models           the models that read words, for the recognisers shelf and shelf-text
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
@@ -88,13 +88,15 @@ setup_campaigns() {
   install_packages "${missing[@]}"
 }
 
-# Installs programs that only some tests need: Chromium for reports, age for encrypted backups. Does nothing without
-# root or apt-get. Without the programs, these tests are skipped and say so.
+# Installs programs that only some tests need: Chromium for reports, age for encrypted backups, faketime for old
+# logins, ip for separate hosts. Does nothing without root or apt-get. Without the programs, these tests are skipped.
 setup_programs() {
   if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then return 0; fi
   local missing=()
   command -v chromium >/dev/null || missing+=(chromium)
   command -v age >/dev/null || missing+=(age)
+  command -v faketime >/dev/null || missing+=(faketime)
+  command -v ip >/dev/null || missing+=(iproute2)
   install_packages "${missing[@]}"
 }
 
