@@ -47,6 +47,8 @@ impl OldCluster {
              [listen]\n{addresses}http = \"{http}\"\n[[members]]\nid = 1\n{addresses}"
         );
         fs::write(dir.path().join("server.toml"), config).expect("a file can be written");
+        // A login counts only for the servers that it remembers, and the port is new.
+        fs::write(dir.path().join("config/rebound/login/servers"), &client).expect("a file can be written");
         OldCluster {
             server: None,
             address: client,

@@ -129,6 +129,9 @@ fn reports_are_pages_that_show_something() {
         "--no-sandbox",
         "--disable-gpu",
         "--disable-dev-shm-usage",
+        "--disable-background-networking",
+        "--disable-component-update",
+        "--no-first-run",
     ])
     .args(["--hide-scrollbars", "--window-size=1200,2400"])
     .arg(format!(
