@@ -14,7 +14,7 @@ use super::*;
 use crate::drivers::store::offline::OfflineStore;
 
 const CLUSTER: &str = "test-00000000";
-/// The name in the cluster id `CLUSTER`.
+/// The name of the test cluster. Its id, `CLUSTER`, begins with this name.
 const NAME: &str = "test";
 
 pub(super) fn config() -> StoreConfig {
