@@ -64,7 +64,7 @@ Package: rebound
 Version: $VERSION
 Architecture: $arch
 Maintainer: Rebound <rebound@localhost>
-Depends: libc6 (>= ${libc#GLIBC_}), libgcc-s1, libstdc++6
+Depends: libc6 (>= ${libc#GLIBC_}), libgcc-s1, libstdc++6, ca-certificates
 Recommends: age
 Section: admin
 Priority: optional

@@ -37,7 +37,11 @@ fn main() -> Outcome<()> {
         max_bytes: manifest.limits.max_photo_bytes,
         max_pixels: manifest.limits.max_pixels,
     };
-    let open = |path: &Path| photo::open(path, limits).map_err(|failure| failure.message);
+    let open = |path: &Path| {
+        photo::open(path, limits)
+            .map(|photo| photo.image)
+            .map_err(|failure| failure.message)
+    };
 
     let pictures = images(pictures)?;
     let count = count.first().map_or(Ok(pictures.len()), |count| count.parse())?;

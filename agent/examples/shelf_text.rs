@@ -41,7 +41,9 @@ fn main() -> Result<(), Box<dyn Error>> {
             continue;
         }
         lap("other");
-        let photo = photo::open(&path, limits).map_err(|failure| failure.message)?;
+        let photo = photo::open(&path, limits)
+            .map_err(|failure| failure.message)?
+            .image;
         lap("decode");
         Quality::of(&photo);
         lap("quality");

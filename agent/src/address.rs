@@ -1,7 +1,7 @@
 //! Addresses of servers: from the agent's settings, or named by a server that knows the leader.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use rebound_tls::Security;
 use thiserror::Error;
@@ -79,11 +79,18 @@ impl Address {
         if ip.is_err() && (host.is_empty() || !host.chars().all(fits)) {
             return Err(malformed());
         }
-        let is_here = ip.map_or(host == "localhost", |ip: IpAddr| ip.to_canonical().is_loopback());
-        match is_here || reach == Reach::Everywhere {
-            true => Ok(Address::new(host, port)),
-            false => Err(AddressError::NotLoopback(text.to_owned())),
-        }
+        let address = Some(Address::new(host, port)).filter(|address| address.is_within(reach));
+        address.ok_or_else(|| AddressError::NotLoopback(text.to_owned()))
+    }
+
+    /// True if an agent with this reach may connect to the address.
+    pub fn is_within(&self, reach: Reach) -> bool {
+        let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
+        reach == Reach::Everywhere
+            || self
+                .to_string()
+                .parse()
+                .map_or(self.host == "localhost", is_loopback)
     }
 
     /// The address's port.

@@ -1,6 +1,8 @@
 //! The agent's main loop: passes events to the state machine in [`machine`](crate::machine), and carries out the
 //! actions that it returns. Start at [`run`].
 
+mod health;
+mod host;
 mod int8;
 mod kept;
 mod report;
@@ -14,24 +16,27 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use rebound_proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
+use crate::alarms::Alarms;
 use crate::config::Config;
 use crate::credentials;
 use crate::fetch::{Fetcher, Photo};
 use crate::galleries::{Chosen, Galleries};
-use crate::imds::{Imds, Notice, WATCH_EVERY, watch};
-use crate::link::{Event, Link};
+use crate::imds::Notice;
+use crate::link::{Event, Link, Members};
 use crate::machine::limits::NOTICE_MARGIN_US;
 use crate::machine::{self, Action, Counts, Failure, Input, Machine, NOOP, Now, TaskKey, Uri};
 use crate::results::Results;
 use crate::runner::{self, Execution, Runner};
-use crate::spool::{Spool, SpoolError};
+use crate::spool::Spool;
+use health::Health;
+use host::{identity, machine_up_us, watch_machine};
 pub use int8::Int8;
 use report::Report;
-pub use start::{LOCK_FILE, StartError};
+pub use start::StartError;
 use start::{buckets, end_earlier, lock, open_fetcher, open_galleries, open_results, start_recognisers};
 
 /// Version that the agent reports to servers. `+next` marks a build of the next version, with which tests try upgrades.
@@ -48,23 +53,19 @@ const DONE_WAITING: usize = 64;
 /// Maximum number of inputs passed to the state machine in one call.
 const INPUTS_MAX: usize = 4096;
 
-/// How many times the agent asks EC2's metadata service for the machine's identity document. If all tries fail, it
-/// starts without the document.
-const IDENTITY_TRIES: u32 = 5;
-/// Pause between two such requests.
-const IDENTITY_RETRY: Duration = Duration::from_secs(1);
-
 /// Runs the agent until it has left the cluster. Call it on a runtime whose thread lives as long as the process:
 /// recogniser processes die with the thread that started them.
 pub async fn run(config: Config) -> Result<(), StartError> {
     let begun = Instant::now();
     let up_us = config.up_us.unwrap_or_else(machine_up_us);
+    let alarms = Alarms::default();
+    tokio::spawn(alarms.clone().repeat());
     let lock = lock(&config.data_dir)?;
     let mark = end_earlier(&lock)?;
     let (spool, spooled) = Spool::open(&config.data_dir)?;
     let buckets = buckets(&config);
-    let fetcher = open_fetcher(&config, buckets.clone())?;
-    let runner = start_recognisers(&config, mark).await?;
+    let fetcher = open_fetcher(&config, buckets.clone(), &alarms)?;
+    let runner = start_recognisers(&config, mark, &alarms).await?;
     let recognisers = runner.recognisers();
     let names: Vec<&str> = recognisers.iter().map(|one| one.name.as_str()).collect();
     info!(
@@ -99,8 +100,10 @@ pub async fn run(config: Config) -> Result<(), StartError> {
     };
     let (done, ended) = mpsc::channel(DONE_WAITING);
     let mut notices = watch_machine(&config)?;
-    let security = credentials::open(&config, identity).await?;
-    let link = Link::start(config.servers.clone(), security);
+    let members = Members::open(&config.data_dir, config.servers.clone());
+    let (tell_refused, refused) = watch::channel(None);
+    let security = credentials::open(&config, identity, &members, refused, &alarms).await?;
+    let link = Link::start(members, security, tell_refused, alarms.clone());
     let system = |error| StartError::System {
         what: "signals cannot be caught",
         error,
@@ -111,7 +114,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         machine,
         data_dir: config.data_dir.clone(),
         spool,
-        spool_fails: false,
+        health: Health::new(alarms.clone()),
         galleries: open_galleries(&config, buckets.clone(), &runner, &link)?,
         runner,
         link,
@@ -122,7 +125,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         fetches: BTreeMap::new(),
         photos: BTreeMap::new(),
         fetcher,
-        results: open_results(&config, buckets),
+        results: open_results(&config, buckets, &alarms),
         noop_bytes: config.noop_bytes,
         noop_us: config.noop_us,
         begun,
@@ -132,48 +135,9 @@ pub async fn run(config: Config) -> Result<(), StartError> {
     Ok(())
 }
 
-/// The machine's uptime in µs; 0 if the operating system does not report it.
-fn machine_up_us() -> u64 {
-    let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
-    let up = text.split(' ').next().and_then(|up| up.parse::<f64>().ok());
-    up.and_then(|up| Duration::try_from_secs_f64(up).ok())
-        .map_or(0, |up| u64::try_from(up.as_micros()).unwrap_or(0))
-}
-
-/// Gets the machine's identity document, signed by EC2. If it is unavailable, the agent starts anyway, because only the
-/// servers know whether the document is required.
-async fn identity(config: &Config) -> Result<Option<v1::Identity>, StartError> {
-    let Some(at) = &config.imds else {
-        return Ok(None);
-    };
-    let mut imds = Imds::new(at.clone()).map_err(StartError::Imds)?;
-    for _ in 1..IDENTITY_TRIES {
-        match imds.identity().await {
-            Ok(identity) => return Ok(identity),
-            Err(error) => info!(%error, "the metadata service has not returned the machine's identity yet"),
-        }
-        tokio::time::sleep(IDENTITY_RETRY).await;
-    }
-    Ok(imds.identity().await.unwrap_or_else(|error| {
-        warn!(%error, "the machine's identity is unavailable: servers that require it will refuse this agent");
-        None
-    }))
-}
-
-/// Watches for EC2's notices that this machine will or may be taken back. None arrive unless a metadata service is
-/// configured.
-fn watch_machine(config: &Config) -> Result<mpsc::Receiver<Notice>, StartError> {
-    let (tell, notices) = mpsc::channel(1);
-    if let Some(at) = &config.imds {
-        let imds = Imds::new(at.clone()).map_err(StartError::Imds)?;
-        let every = WATCH_EVERY / u32::try_from(config.clock_rate).unwrap_or(u32::MAX);
-        tokio::spawn(watch(imds, every, tell));
-    }
-    Ok(notices)
-}
-
-/// A fetch or an attempt that has ended: the task and the outcome.
+/// A fetch that is delayed, or a fetch or an attempt that has ended: the task and the outcome.
 enum Done {
+    Delayed(TaskKey),
     Fetched(TaskKey, Result<(Photo, Chosen), Failure>),
     Finished(TaskKey, Result<Bytes, Failure>),
 }
@@ -192,8 +156,7 @@ struct Agent {
     machine: Machine,
     data_dir: PathBuf,
     spool: Spool,
-    /// True if the last write to the spool failed.
-    spool_fails: bool,
+    health: Health,
     runner: Runner,
     link: Link,
     outgoing: Option<mpsc::Sender<v1::AgentMessage>>,
@@ -245,6 +208,7 @@ impl Agent {
                 self.act(action);
             }
             self.flush();
+            self.health.spool_is_full(self.machine.is_full());
             self.note();
         }
         self.say_farewell().await;
@@ -331,6 +295,7 @@ impl Agent {
 
     fn ended(&mut self, done: Done) -> Input {
         match done {
+            Done::Delayed(task) => Input::Delayed { task },
             Done::Fetched(task, outcome) => {
                 // Drop the photo if its fetch was cancelled meanwhile.
                 let wanted = self.fetches.remove(&task).is_some();
@@ -339,10 +304,14 @@ impl Agent {
                         self.photos.insert(task, photo);
                     }
                 });
+                self.health.fetched(&outcome);
                 Input::Fetched { task, outcome }
             }
             Done::Finished(task, outcome) => {
-                self.stops.remove(&task);
+                // An attempt that the agent has stopped says nothing about its recogniser.
+                if let (Some(_), Some(spec)) = (self.stops.remove(&task), self.machine.spec_of(task)) {
+                    self.health.finished(&spec.recogniser, &outcome);
+                }
                 Input::Finished { task, outcome }
             }
         }
@@ -374,7 +343,7 @@ impl Agent {
                 let removed = spool.remove(&ranges);
                 let kept =
                     removed.and_then(|()| spool.compact(machine.spooled_bytes(), machine.spooled_results()));
-                self.note_spool(kept);
+                self.health.spool_written(kept);
             }
             Action::Disconnect { why } => {
                 warn!(why, "closing the stream to the server");
@@ -393,7 +362,7 @@ impl Agent {
     fn flush(&mut self) {
         if !self.spool.is_flushed() {
             let kept = self.spool.flush();
-            self.note_spool(kept);
+            self.health.spool_written(kept);
         }
     }
 
@@ -417,7 +386,9 @@ impl Agent {
             self.machine.spec_of(task).unwrap_or_default(),
         );
         let fetching = tokio::spawn(async move {
-            let outcome = tokio::try_join!(fetcher.fetch(&uri, room), galleries.of(task, &spec.recogniser));
+            let delayed = async { drop(done.send(Done::Delayed(task)).await) };
+            let photo = fetcher.fetch(&uri, room, delayed);
+            let outcome = tokio::try_join!(photo, galleries.of(task, &spec.recogniser));
             // Sending fails only if the agent's loop has ended; then the outcome does not matter.
             let _ = done.send(Done::Fetched(task, outcome)).await;
         });
@@ -428,16 +399,10 @@ impl Agent {
         if spec.recogniser.split('@').next() == Some(NOOP) {
             return self.start_noop(task, uri);
         }
-        let unfetched = || Photo::unfetched(uri).map(|photo| (photo, Chosen::default()));
-        let (photo, gallery) = match self.photos.remove(&task).map_or_else(unfetched, Ok) {
-            Ok(fetched) => fetched,
-            Err(failure) => {
-                self.inputs.push_back(Input::Finished {
-                    task,
-                    outcome: Err(failure),
-                });
-                return;
-            }
+        let Some((photo, gallery)) = self.photos.remove(&task) else {
+            let why = "the photo was not fetched before its task started";
+            let outcome = Err(Failure::new(v1::Cause::Fetch, why));
+            return self.inputs.push_back(Input::Finished { task, outcome });
         };
         let (report, stopped) = self.begins(task);
         let label = format!("{task} trace {}", hex::encode(self.machine.trace_of(task)));
@@ -491,22 +456,6 @@ impl Agent {
             let _ = tokio::time::timeout(takes, stopped).await;
             report.finished(outcome).await;
         });
-    }
-
-    /// Logs when writes to the spool start to fail, and when they succeed again. The agent keeps working meanwhile, but
-    /// a result that is not on disk is lost if the process ends before the cluster has acknowledged it.
-    fn note_spool(&mut self, kept: Result<(), SpoolError>) {
-        match kept {
-            Ok(()) if self.spool_fails => {
-                self.spool_fails = false;
-                info!("the spool takes results again");
-            }
-            Err(error) if !self.spool_fails => {
-                self.spool_fails = true;
-                error!(%error, "results are kept only in memory: if the agent crashes now, they are lost and their photos are processed again");
-            }
-            _ => {}
-        }
     }
 
     /// Logs session changes and rare events. Saves the session to disk when the session has changed, or when the worker

@@ -1,10 +1,13 @@
 //! The agent's settings: flags, environment variables and a TOML file. Flags override environment variables, and these
 //! override the file. [`Options`] is what the user writes, [`Config`] the checked result.
 
+mod memory;
+mod values;
+
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use rebound_aws::s3;
 use rebound_proto::v1;
 use rebound_tls::{Credentials, Invitation};
 use reqwest::Url;
@@ -13,12 +16,15 @@ use thiserror::Error;
 
 use crate::address::{Address, AddressError, Reach};
 use crate::agent::Int8;
-use crate::fetch::web::{MAX_ALLOWED, parse_allowed};
-use crate::imds;
+use crate::data_dir::{SERVERS_FILE, TLS_FOLDER};
 use crate::link::MAX_SERVERS;
 use crate::machine::limits::{DEFAULT_RESULT_BYTES, MAX_SLOTS};
 use crate::recognise::child::MAX_THREADS;
 use crate::runner;
+use values::{
+    checked_folders, checked_name, in_range, parse_allow_url, parse_endpoint, parse_imds, parse_pool,
+    parse_results,
+};
 
 /// Longest name of a machine, in bytes.
 pub const MAX_NAME_BYTES: usize = 64;
@@ -30,10 +36,13 @@ pub const DEFAULT_SPOOL_RESULTS: usize = 10_000;
 pub const DEFAULT_SPOOL_MIB: usize = 64;
 
 /// Default size limit of a fetched photo, in MiB. Each recogniser has its own limit as well.
-pub const DEFAULT_PHOTO_MIB: u64 = 64;
+pub const DEFAULT_PHOTO_MIB: u64 = 128;
 
 /// Default limit for the disk space of downloaded photos, in MiB.
-pub const DEFAULT_LOADED_MIB: u64 = 1024;
+pub const DEFAULT_LOADED_MIB: u64 = 2048;
+
+/// For how long a photo is fetched again by default while its source has a passing fault, in seconds.
+pub const DEFAULT_RETRY_SOURCE_SECS: u64 = 300;
 
 /// Upper bound of the setting `clock_rate`, which says how many times faster than real time a simulated spot market
 /// runs.
@@ -115,7 +124,7 @@ pub struct Options {
     pub credentials: Option<PathBuf>,
 
     /// File with the invitation that `rebound worker token create` printed. With it this machine gets its first
-    /// certificate
+    /// certificate, and a new one whenever servers refuse its own
     #[arg(long, env = "REBOUND_INVITATION", value_name = "FILE")]
     pub invitation: Option<PathBuf>,
 
@@ -148,11 +157,11 @@ pub struct Options {
     #[arg(long)]
     pub threads_per_slot: Option<usize>,
 
-    /// CPU for recognisers, in thousandths of a CPU; default: all CPUs
+    /// CPU for recognisers, in thousandths of a CPU; default: all CPUs that the agent's cgroup allows
     #[arg(long)]
     pub milli_cpu: Option<u32>,
 
-    /// Memory for recognisers; default: all memory
+    /// Memory for recognisers; default: all memory that the agent's cgroup allows
     #[arg(long, value_name = "MIB")]
     pub memory_mib: Option<u32>,
 
@@ -168,7 +177,7 @@ pub struct Options {
     #[arg(long)]
     pub pool: Option<String>,
 
-    /// Maximum size of a fetched photo; default: 64
+    /// Maximum size of a fetched photo; default: 128
     #[arg(long, value_name = "MIB")]
     pub max_photo_mib: Option<u64>,
 
@@ -177,6 +186,22 @@ pub struct Options {
     #[arg(long, env = "REBOUND_ALLOW_URL", value_delimiter = ',', value_name = "URL,…")]
     #[serde(default)]
     pub allow_url: Vec<String>,
+
+    /// Allow file:// photos only from this folder and those below it; repeatable; default: any file except the agent's
+    /// own and the system's
+    #[arg(
+        long,
+        env = "REBOUND_ALLOW_FOLDER",
+        value_delimiter = ',',
+        value_name = "DIR,…"
+    )]
+    #[serde(default)]
+    pub allow_folder: Vec<PathBuf>,
+
+    /// For how long a photo is fetched again while its source is busy or unreachable, before an attempt fails; default:
+    /// 300
+    #[arg(long, value_name = "SECONDS")]
+    pub retry_source_secs: Option<u64>,
 
     /// Also store each result in S3 below this URL, which must end with /, as CLUSTER/JOB/TASK; this happens before the
     /// cluster records the result
@@ -187,7 +212,7 @@ pub struct Options {
     #[arg(long, env = "REBOUND_S3_ENDPOINT", value_name = "URL")]
     pub s3_endpoint: Option<String>,
 
-    /// Maximum disk space for downloaded photos at a time; default: 1024
+    /// Maximum disk space for downloaded photos at a time; default: 2048
     #[arg(long, value_name = "MIB")]
     pub max_loaded_mib: Option<u64>,
 
@@ -229,18 +254,24 @@ pub struct Options {
     /// Format of log lines
     #[arg(long, value_enum)]
     pub log_format: Option<LogFormat>,
+
+    /// The file from which settings were read.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub file: Option<PathBuf>,
 }
 
 /// The agent's settings after all checks.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Addresses of the cluster's servers, at least one.
+    /// Addresses of the cluster's servers; empty only if the data directory has some.
     pub servers: Vec<Address>,
     /// Folder with the machine's certificate, or where its first one will be stored.
     pub credentials: PathBuf,
-    /// The invitation with which the machine gets its first certificate. `None` if it already has a certificate, or
-    /// connects without TLS.
-    pub invitation: Option<Invitation>,
+    /// The file with the invitation. It is read whenever the machine needs one, so an operator can replace it.
+    pub invitation: Option<PathBuf>,
+    /// The file from which settings were read.
+    pub file: Option<PathBuf>,
     /// The machine's own name, 1 to [`MAX_NAME_BYTES`] bytes.
     pub name: String,
     /// How many photos recognisers work on at a time, 1 to [`MAX_SLOTS`].
@@ -265,8 +296,12 @@ pub struct Config {
     pub pool: Option<v1::Pool>,
     /// Largest photo that is fetched, in bytes.
     pub max_photo_bytes: u64,
-    /// Photos are downloaded only if their URL starts with one of these (at most [`MAX_ALLOWED`]).
+    /// Photos are downloaded only if their URL starts with one of these.
     pub allow_url: Vec<Url>,
+    /// Local photos must lie below one of these folders, unless there are none.
+    pub allow_folder: Vec<PathBuf>,
+    /// For how long a photo is fetched again while its source has a passing fault.
+    pub retry_source_for: Duration,
     /// S3 bucket and key prefix for copies of the results; `None`: no copies.
     pub results: Option<(String, String)>,
     /// S3 service to use instead of Amazon's.
@@ -327,7 +362,13 @@ impl Options {
         if self.allow_url.is_empty() {
             self.allow_url = file.allow_url;
         }
+        if self.allow_folder.is_empty() {
+            self.allow_folder = file.allow_folder;
+        }
         Ok(Options {
+            file: Some(path.to_owned()),
+            allow_folder: self.allow_folder,
+            retry_source_secs: self.retry_source_secs.or(file.retry_source_secs),
             allow_url: self.allow_url,
             server: self.server,
             recogniser: self.recogniser,
@@ -365,14 +406,18 @@ impl Options {
         let data_dir = self
             .data_dir
             .ok_or_else(|| wrong("data-dir", "give a folder of the agent's own"))?;
-        let invitation = self.invitation.as_deref().map(read_invitation).transpose()?;
-        let credentials = self.credentials.unwrap_or_else(|| data_dir.join("tls"));
+        let credentials = self.credentials.unwrap_or_else(|| data_dir.join(TLS_FOLDER));
+        let invitation = match self.invitation.as_deref().map(read_invitation).transpose() {
+            // A machine that has its certificate can work without the invitation.
+            Err(_) if Credentials::are_in(&credentials) => None,
+            read => read?,
+        };
         let reach = match invitation.is_some() || Credentials::are_in(&credentials) {
             true => Reach::Everywhere,
             false => Reach::ThisMachine,
         };
         let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get() as u32);
-        let memory_mib = self.memory_mib.unwrap_or_else(machine_memory_mib);
+        let memory_mib = self.memory_mib.unwrap_or_else(memory::available_mib);
         let named = match (&invitation, self.server.is_empty()) {
             (Some(invitation), true) => &invitation.servers,
             _ => &self.server,
@@ -382,7 +427,7 @@ impl Options {
             .map(|text| Address::parse(text, reach))
             .collect::<Result<Vec<_>, _>>()?;
         servers.dedup();
-        if servers.is_empty() {
+        if servers.is_empty() && !data_dir.join(SERVERS_FILE).is_file() {
             return Err(wrong(
                 "server",
                 "give the cluster's servers, for example 127.0.0.1:7401,127.0.0.1:7402",
@@ -409,7 +454,8 @@ impl Options {
             name: checked_name(self.name)?,
             slots: in_range("slots", self.slots.unwrap_or(cpus.min(MAX_SLOTS)), 1, MAX_SLOTS)?,
             credentials,
-            invitation,
+            invitation: self.invitation,
+            file: self.file,
             data_dir,
             recognisers: self.recognisers,
             wanted: self.recogniser,
@@ -434,6 +480,13 @@ impl Options {
                 1 << 20,
             )? << 20,
             allow_url: parse_allow_url(&self.allow_url)?,
+            allow_folder: checked_folders(self.allow_folder)?,
+            retry_source_for: Duration::from_secs(in_range(
+                "retry-source-secs",
+                self.retry_source_secs.unwrap_or(DEFAULT_RETRY_SOURCE_SECS),
+                0,
+                86_400,
+            )?),
             results: self.results.as_deref().map(parse_results).transpose()?,
             s3_endpoint: self.s3_endpoint.as_deref().map(parse_endpoint).transpose()?,
             max_loaded_bytes: in_range(
@@ -468,120 +521,14 @@ impl Options {
     }
 }
 
-fn read_invitation(path: &Path) -> Result<Invitation, ConfigError> {
+/// Reads the invitation in a file.
+pub fn read_invitation(path: &Path) -> Result<Invitation, ConfigError> {
     let text = std::fs::read_to_string(path).map_err(|error| ConfigError::Read {
         path: path.into(),
         error,
     })?;
     text.parse()
         .map_err(|error: rebound_tls::InvitationError| wrong("invitation", error.to_string()))
-}
-
-fn in_range<T: PartialOrd + std::fmt::Display>(
-    flag: &'static str,
-    value: T,
-    least: T,
-    most: T,
-) -> Result<T, ConfigError> {
-    if value < least || value > most {
-        return Err(wrong(
-            flag,
-            format!("{value} is out of range; give {least} to {most}"),
-        ));
-    }
-    Ok(value)
-}
-
-fn checked_name(name: Option<String>) -> Result<String, ConfigError> {
-    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let name = name.unwrap_or_else(host).trim().to_string();
-    if name.is_empty() || name.len() > MAX_NAME_BYTES || name.chars().any(char::is_control) {
-        let problem =
-            format!("{name:?} is not a name; give 1 to {MAX_NAME_BYTES} bytes without control characters");
-        return Err(wrong("name", problem));
-    }
-    Ok(name)
-}
-
-fn parse_allow_url(texts: &[String]) -> Result<Vec<Url>, ConfigError> {
-    if texts.len() > MAX_ALLOWED {
-        let problem = format!("{} URLs; at most {MAX_ALLOWED} are taken", texts.len());
-        return Err(wrong("allow-url", problem));
-    }
-    let parsed = texts.iter().map(|text| parse_allowed(text));
-    parsed
-        .collect::<Result<_, _>>()
-        .map_err(|problem| wrong("allow-url", problem))
-}
-
-fn parse_results(text: &str) -> Result<(String, String), ConfigError> {
-    let place = s3::parse(text).filter(|_| text.ends_with('/'));
-    let place = place.map(|(bucket, prefix)| (bucket.to_owned(), prefix.to_owned()));
-    place.ok_or_else(|| {
-        let problem = format!("{text:?} is not a place in S3; give a URL, for example s3://shelf-results/");
-        wrong("results", problem)
-    })
-}
-
-fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
-    let url = Url::parse(text).ok();
-    let fits = |url: &Url| matches!(url.scheme(), "http" | "https") && url.has_host();
-    url.filter(fits).ok_or_else(|| {
-        let problem = format!(
-            "{text:?} is not the address of an S3 service; give a URL, for example http://127.0.0.1:5000"
-        );
-        wrong("s3-endpoint", problem)
-    })
-}
-
-fn parse_imds(text: &str) -> Result<Url, ConfigError> {
-    let text = if text == "ec2" { imds::ENDPOINT } else { text };
-    let url = Url::parse(text).ok();
-    let fits = |url: &Url| url.scheme() == "http" && url.has_host() && url.path().ends_with('/');
-    url.filter(fits).ok_or_else(|| {
-        let problem =
-            format!("{text:?} is not a metadata service; give ec2, or http://HOST/ with a / at its end");
-        wrong("imds", problem)
-    })
-}
-
-fn parse_pool(text: &str) -> Result<v1::Pool, ConfigError> {
-    let problem = || {
-        wrong(
-            "pool",
-            format!("{text:?} is not a pool; give REGION/ZONE-ID/INSTANCE-TYPE/spot or …/on-demand"),
-        )
-    };
-    let parts: Vec<&str> = text.split('/').collect();
-    let [region, zone_id, instance_type, market] = parts[..] else {
-        return Err(problem());
-    };
-    if [region, zone_id, instance_type]
-        .iter()
-        .any(|part| part.is_empty())
-    {
-        return Err(problem());
-    }
-    let market = match market {
-        "spot" => v1::Market::Spot,
-        "on-demand" => v1::Market::OnDemand,
-        _ => return Err(problem()),
-    };
-    let [region, zone_id, instance_type] = [region, zone_id, instance_type].map(str::to_string);
-    Ok(v1::Pool {
-        region,
-        zone_id,
-        instance_type,
-        market: market.into(),
-    })
-}
-
-/// Total memory of the machine, in MiB; 1024 if unknown.
-fn machine_memory_mib() -> u32 {
-    let info = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let total = info.lines().find_map(|line| line.strip_prefix("MemTotal:"));
-    let kib = total.and_then(|rest| rest.trim().trim_end_matches("kB").trim().parse::<u64>().ok());
-    kib.and_then(|kib| u32::try_from(kib / 1024).ok()).unwrap_or(1024)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 use super::*;
+use crate::fetch::web::MAX_ALLOWED;
 
 fn options() -> Options {
     let server = vec!["127.0.0.1:7101".to_string(), "localhost:7102".to_string()];
@@ -41,6 +42,7 @@ fn each_wrong_value_names_its_flag_and_the_fix() {
             .starts_with("--allow-url: \"ftp://b/\"")
     );
     assert!(refused(|o| o.allow_url = vec!["http://a/".into(); MAX_ALLOWED + 1]).contains("at most 64"));
+    assert!(refused(|o| o.allow_folder = vec!["photos".into()]).starts_with("--allow-folder:"));
     assert!(refused(|o| o.max_loaded_mib = Some(0)).starts_with("--max-loaded-mib:"));
 }
 

@@ -1,7 +1,9 @@
 //! Fetches photos to this machine: [`file`] checks local files and leaves them in place, [`web`] downloads to the
-//! agent's own folder. [`Fetcher`] chooses between them.
+//! agent's own folder, and [`retry`] waits for sources that have a passing fault. [`Fetcher`] chooses between them.
 
 pub mod file;
+mod folders;
+pub mod retry;
 pub mod web;
 
 use std::path::{Path, PathBuf};
@@ -10,20 +12,27 @@ use std::time::Duration;
 
 use rebound_aws::s3::Buckets;
 use rebound_proto::v1::Cause;
-use reqwest::Url;
 
+use crate::alarms::Alarms;
+use crate::config::Config;
+use crate::data_dir;
 use crate::machine::Failure;
+use file::{Files, Local};
+use folders::Folders;
+use retry::Sources;
 use web::{Loaded, Room, Web, WebError};
 
-/// Time limit for fetching one photo, in case a disk, a network or a server hangs. It starts after any wait for disk
-/// space.
+/// Time limit for one try to fetch a photo, in case a disk, a network or a server hangs. It starts after any wait for
+/// disk space.
 pub const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A photo that can be opened. A downloaded file is deleted when this is dropped.
 #[derive(Debug)]
 pub enum Photo {
-    /// A photo in a local file, used in place.
+    /// A file that the agent or its operator has chosen, used in place.
     Here(PathBuf),
+    /// A local file that a job names, used in place.
+    Local(Local),
     /// A photo in a downloaded file.
     Loaded(Loaded),
 }
@@ -33,19 +42,16 @@ impl Photo {
     pub fn path(&self) -> &Path {
         match self {
             Photo::Here(path) => path,
+            Photo::Local(local) => local.path(),
             Photo::Loaded(loaded) => loaded.path(),
         }
     }
 
-    /// Returns the photo of a task that starts although its photo was not fetched. A local file is used in place; a
-    /// photo that needs a download is an error.
-    pub fn unfetched(uri: &str) -> Result<Photo, Failure> {
-        match web::is_web(uri) {
-            true => Err(Failure::new(
-                Cause::Fetch,
-                "the photo was not fetched before its task started",
-            )),
-            false => file::path_of(uri).map(Photo::Here),
+    /// Fails if the path no longer leads to the file that was checked.
+    pub async fn check_unchanged(&self) -> Result<(), Failure> {
+        match self {
+            Photo::Local(local) => local.check_unchanged().await,
+            Photo::Here(_) | Photo::Loaded(_) => Ok(()),
         }
     }
 }
@@ -53,61 +59,60 @@ impl Photo {
 /// Fetches photos. Downloads wait in a queue until there is disk space for them. All clones share this queue.
 #[derive(Clone)]
 pub struct Fetcher {
-    max_photo_bytes: u64,
-    web: Option<Arc<Web>>,
+    files: Arc<Files>,
+    sources: Option<Arc<Sources>>,
 }
 
 impl Fetcher {
-    /// Creates a fetcher that downloads into `folder`. It accepts only URLs that lie under one of the `allowed` URLs.
-    /// Empties `folder` first, unless `allowed` is empty.
+    /// Creates a fetcher that downloads into `folder`, which it empties first.
     pub fn open(
         folder: PathBuf,
-        allowed: Vec<Url>,
+        config: &Config,
         buckets: Arc<Buckets>,
-        max_photo_bytes: u64,
-        max_loaded_bytes: u64,
+        alarms: Alarms,
     ) -> Result<Fetcher, WebError> {
-        let web = match allowed.is_empty() {
-            true => None,
-            false => Some(Arc::new(Web::open(
-                folder,
-                allowed,
-                buckets,
-                max_photo_bytes,
-                max_loaded_bytes,
-            )?)),
+        // Recognisers have working directories of their own, so they need whole paths.
+        let emptied = data_dir::empty(&folder).and_then(|()| std::path::absolute(&folder));
+        let folder = emptied.map_err(|error| WebError::Folder { path: folder, error })?;
+        let mut sources = None;
+        if !config.allow_url.is_empty() {
+            let (allowed, most) = (config.allow_url.clone(), config.max_photo_bytes);
+            let web = Web::open(folder.clone(), allowed, buckets, most, config.max_loaded_bytes)?;
+            sources = Some(Arc::new(Sources::new(web, config.retry_source_for, alarms)));
+        }
+        let files = Files {
+            folders: Folders::of(config),
+            max_photo_bytes: config.max_photo_bytes,
+            links: folder,
         };
-        Ok(Fetcher { max_photo_bytes, web })
+        Ok(Fetcher {
+            files: Arc::new(files),
+            sources,
+        })
     }
 
     /// Requests disk space for a photo that must be downloaded, and returns its place in the queue for that space.
     /// `None` for a local file, or if `--allow-url` is not set.
     pub fn ask(&self, uri: &str) -> Option<Room> {
-        self.web
-            .as_ref()
-            .filter(|_| web::is_web(uri))
-            .map(|web| web.ask_for_room())
+        let sources = self.sources.as_ref().filter(|_| web::is_web(uri))?;
+        Some(sources.web.ask_for_room())
     }
 
-    /// Downloads a photo, or checks a local file. `asked` is the photo's place in the queue for disk space. A photo
-    /// over the size limit fails with [`Cause::Input`].
-    pub async fn fetch(&self, uri: &str, asked: Option<Room>) -> Result<Photo, Failure> {
+    /// Downloads a photo, or checks a local file. `asked` is the photo's place in the queue for disk space. Awaits
+    /// `delayed` if the photo must wait for its source. A photo over the size limit fails with [`Cause::Input`].
+    pub async fn fetch(
+        &self,
+        uri: &str,
+        asked: Option<Room>,
+        delayed: impl Future<Output = ()>,
+    ) -> Result<Photo, Failure> {
         if !web::is_web(uri) {
-            return file::look(uri, self.max_photo_bytes).await.map(Photo::Here);
+            return self.files.clone().look(uri).await.map(Photo::Local);
         }
-        let (Some(web), Some(asked)) = (&self.web, asked) else {
+        let (Some(sources), Some(asked)) = (&self.sources, asked) else {
             let why = "this worker loads no photos from http(s) or s3; start it with --allow-url";
             return Err(Failure::new(Cause::Fetch, why));
         };
-        // Waiting for disk space does not count towards `FETCH_TIMEOUT`: the space is freed by recognisers that finish
-        // other photos.
-        let room = web.room(asked).await?;
-        match tokio::time::timeout(FETCH_TIMEOUT, web.load(uri, room)).await {
-            Ok(loaded) => loaded.map(Photo::Loaded),
-            Err(_) => Err(Failure::new(
-                Cause::Fetch,
-                format!("{} was not loaded within {FETCH_TIMEOUT:?}", web::shown(uri)),
-            )),
-        }
+        sources.load(uri, asked, delayed).await.map(Photo::Loaded)
     }
 }

@@ -92,6 +92,8 @@ impl Imds {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = Client::builder()
             .no_proxy()
+            // The service speaks no TLS, so the system need not have any certificates.
+            .tls_certs_only([])
             .redirect(redirect::Policy::none())
             .timeout(TIMEOUT)
             .build();

@@ -9,13 +9,16 @@
 //! - [`imds`]: the identity of the EC2 machine, and notices that it will be taken back · [`results`]: copies of results
 //!   in S3
 //! - [`config`]: flags, environment variables and the TOML file · [`credentials`]: the machine's certificate
+//! - [`data_dir`]: the agent's own files · [`alarms`]: warnings that are repeated
 //! - [`bench`]: measures how fast a machine recognises photos
 
 pub mod address;
 pub mod agent;
+pub mod alarms;
 pub mod bench;
 pub mod config;
 pub mod credentials;
+pub mod data_dir;
 pub mod fetch;
 pub mod galleries;
 pub mod imds;

@@ -8,6 +8,8 @@
 //! Meanwhile it tries the leader from time to time, and switches to it as soon as it can be reached.
 
 mod connections;
+mod members;
+mod trouble;
 
 use std::time::Duration;
 
@@ -22,10 +24,14 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use crate::address::{Address, AddressError, Reach};
+use crate::alarms::Alarms;
 use connections::{Connection, Idle, connect};
+pub use members::Members;
+pub use trouble::Refused;
+use trouble::Trouble;
 
 /// Longest wait for a server to accept the stream. During an election, a server holds the stream for almost a second.
 /// The wait grows up to [`MAX_GREETING_TIMEOUT`] while no server accepts the stream.
@@ -93,13 +99,20 @@ pub struct Link {
 }
 
 impl Link {
-    /// Starts the search for the leader. `servers` must not be empty.
-    pub fn start(servers: Vec<Address>, security: Security) -> Link {
+    /// Starts the search for the leader. `refused` gets to know when the machine's certificate does not work.
+    pub fn start(
+        members: Members,
+        security: Security,
+        refused: watch::Sender<Option<Refused>>,
+        alarms: Alarms,
+    ) -> Link {
         let (sender, events) = mpsc::channel(INCOMING_MESSAGES);
         let (give_up, given_up) = watch::channel(0);
         let (tell_channel, channel) = watch::channel(None);
         tokio::spawn(run(
-            Search::new(servers, security),
+            Search::new(members.all(), security),
+            members,
+            Trouble::new(alarms, refused),
             sender,
             given_up,
             tell_channel,
@@ -157,8 +170,6 @@ struct Search {
     unreached: Option<Address>,
     /// How long to wait before trying the unreachable leader again, while another server relays the stream.
     direct_after: Duration,
-    /// Reason of the last denial of access. The agent does not warn again while the reason stays the same.
-    denied: String,
 }
 
 impl Search {
@@ -175,7 +186,6 @@ impl Search {
             named_by: None,
             unreached: None,
             direct_after: DIRECT_AFTER,
-            denied: String::new(),
         }
     }
 
@@ -253,16 +263,6 @@ impl Search {
             self.reached(server);
         }
         if refusal.kind() != v1::refusal::Kind::NotLeader {
-            let (code, message) = (status.code(), status.message());
-            // Access stays denied until a person fixes the cause, so warn only once about the same message.
-            let denied = matches!(code, tonic::Code::PermissionDenied | tonic::Code::Unauthenticated);
-            match denied && self.denied != message {
-                true => warn!(%server, message, "the server refuses agents from this machine"),
-                false => debug!(%server, ?code, message, "the server did not keep the stream"),
-            }
-            if denied {
-                message.clone_into(&mut self.denied);
-            }
             return;
         }
         match Address::parse(&refusal.leader, Reach::of(&self.security)) {
@@ -287,6 +287,8 @@ fn refusal(status: &tonic::Status) -> v1::Refusal {
 
 async fn run(
     mut search: Search,
+    members: Members,
+    mut trouble: Trouble,
     events: mpsc::Sender<Event>,
     mut given_up: watch::Receiver<u64>,
     channel: watch::Sender<Option<Channel>>,
@@ -296,11 +298,23 @@ async fn run(
     while !events.is_closed() {
         sleep_until(next_attempt).await;
         next_attempt = Instant::now() + search.spacing();
+        search.servers = members.all();
+        search
+            .servers
+            .retain(|server| server.is_within(Reach::of(&search.security)));
+        if search.servers.is_empty() {
+            trouble.no_address();
+            continue;
+        }
         let server = search.next();
         let past = search.relay_past(&server);
-        let Ok(mut connection) = search.idle.take(&server, &search.security).await else {
-            search.failures = search.failures.saturating_add(1);
-            continue;
+        let mut connection = match search.idle.take(&server, &search.security).await {
+            Ok(connection) => connection,
+            Err(error) => {
+                trouble.unconnected(&server, &error, connections::certificate(&search.security));
+                search.failures = search.failures.saturating_add(1);
+                continue;
+            }
         };
         stream += 1;
         let (outgoing, messages) = mpsc::channel(OUTGOING_MESSAGES);
@@ -310,9 +324,19 @@ async fn run(
         let relay = past.as_ref().map(|_| search.named.as_str());
         let (tell_relayed, relayed) = watch::channel(false);
         let patience = search.patience();
+        let welcomed = |servers: &[String]| {
+            trouble.ended();
+            members.replace(servers);
+            members.add(&server);
+        };
+        let listeners = Listeners {
+            events: &events,
+            relayed: &tell_relayed,
+            channel: &channel,
+        };
         let heard = tokio::select! {
-            ended = converse(&mut connection, patience, messages, &events, relay, &tell_relayed, &channel) => ended,
-            never = search.idle.stand_by(&search.servers, &server, &search.security) => never,
+            ended = converse(&mut connection, patience, messages, relay, listeners, welcomed) => ended,
+            never = search.idle.stand_by(&members, &server, &search.security) => never,
             leader = direct(past.clone(), &search.security, relayed, search.direct_after) => {
                 search.try_direct(leader);
                 Ended { heard: true, status: None }
@@ -328,6 +352,7 @@ async fn run(
         if spoke || heard.heard {
             search.lost(&server);
         }
+        trouble.closed(&server, heard.status.as_ref(), connection.certificate.clone());
         // Only a server's own refusals have details. After any other error, the connection may be broken, or its
         // certificate may have expired.
         if heard
@@ -376,18 +401,29 @@ struct Ended {
     status: Option<tonic::Status>,
 }
 
+/// Who gets to know what happens on a stream.
+struct Listeners<'a> {
+    events: &'a mpsc::Sender<Event>,
+    /// Whether the server relays the stream.
+    relayed: &'a watch::Sender<bool>,
+    /// Gets the connection at the first message. So other calls can use it, and whoever cancels [`converse`] knows that
+    /// a leader has spoken.
+    channel: &'a watch::Sender<Option<Channel>>,
+}
+
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
-/// leader's address, asks the server to relay the stream there, and reports on `tell_relayed` whether the server does
-/// so. Puts the connection into `channel` at the first message. So other calls can use it, and a caller who cancels
-/// this function knows that a leader has spoken.
+/// leader's address, asks the server to relay the stream there. Calls `welcomed` with the servers that the leader names.
 async fn converse(
     connection: &mut Connection,
     patience: Duration,
     messages: mpsc::Receiver<v1::AgentMessage>,
-    events: &mpsc::Sender<Event>,
     relay: Option<&str>,
-    tell_relayed: &watch::Sender<bool>,
-    channel: &watch::Sender<Option<Channel>>,
+    Listeners {
+        events,
+        relayed,
+        channel,
+    }: Listeners<'_>,
+    mut welcomed: impl FnMut(&[String]),
 ) -> Ended {
     let heard = || channel.borrow().is_some();
     let ended = |status| Ended {
@@ -402,7 +438,7 @@ async fn converse(
     let session = timeout(patience, connection.client.session(request)).await;
     let mut incoming = match session {
         Ok(Ok(response)) => {
-            tell_relayed.send_replace(response.metadata().contains_key(RELAY_KEY));
+            relayed.send_replace(response.metadata().contains_key(RELAY_KEY));
             response.into_inner()
         }
         Ok(Err(status)) => return ended(Some(status)),
@@ -412,8 +448,11 @@ async fn converse(
         match incoming.next().await {
             Some(Ok(message)) => {
                 if !heard() {
-                    info!(relayed = *tell_relayed.borrow(), "a leader answers");
+                    info!(relayed = *relayed.borrow(), "a leader answers");
                     channel.send_replace(Some(connection.channel.clone()));
+                }
+                if let Some(v1::server_message::Body::Welcome(welcome)) = &message.body {
+                    welcomed(&welcome.servers);
                 }
                 if events.send(Event::Message(message)).await.is_err() {
                     return ended(None);
@@ -426,111 +465,4 @@ async fn converse(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn search(servers: u16) -> Search {
-        let servers = (1..=servers)
-            .map(|port| Address::new("127.0.0.1", port))
-            .collect();
-        Search::new(servers, Security::Plain)
-    }
-
-    fn not_leader(leader: &str) -> tonic::Status {
-        let refusal = v1::Refusal {
-            kind: v1::refusal::Kind::NotLeader.into(),
-            leader: leader.into(),
-            ..Default::default()
-        };
-        tonic::Status::with_details(
-            tonic::Code::FailedPrecondition,
-            "not leader",
-            refusal.encode_to_vec().into(),
-        )
-    }
-
-    #[test]
-    fn hints_are_followed_but_not_for_ever() {
-        let mut search = search(3);
-        let first = search.next();
-        search.refused(&first, &not_leader("127.0.0.1:3"));
-        let hinted = search.next();
-        assert_eq!(hinted.port(), 3);
-        search.refused(&hinted, &not_leader("127.0.0.1:1"));
-        let again = search.next();
-        assert_eq!(again.port(), 1);
-        search.refused(&again, &not_leader("127.0.0.1:3"));
-        assert_eq!(search.next().port(), 2, "two that name each other are left");
-        search.refused(&first, &not_leader("127.0.0.1:1"));
-        assert_eq!(
-            search.next().port(),
-            3,
-            "a server that names itself is not believed"
-        );
-        search.refused(&first, &not_leader("10.0.0.1:9"));
-        assert_eq!(search.next().port(), 1);
-    }
-
-    #[test]
-    fn another_server_is_asked_to_relay_only_past_a_leader_that_was_named_and_not_reached() {
-        let mut search = search(3);
-        let first = search.next();
-        assert_eq!(search.relay_past(&first), None, "no leader was named yet");
-        search.refused(&first, &not_leader("127.0.0.1:3"));
-        let leader = search.next();
-        assert_eq!(
-            search.relay_past(&leader),
-            None,
-            "the leader itself relays nothing"
-        );
-        // The leader was unreachable. The search goes back to the server that named it, and then on to the others.
-        assert_eq!(search.next(), first);
-        assert_eq!(search.relay_past(&first), Some(leader.clone()));
-        let second = search.next();
-        assert_eq!((second.port(), search.relay_past(&second)), (2, Some(leader)));
-        assert_eq!(search.named, "127.0.0.1:3", "as it was given");
-        // The second server refuses and names another leader, which answers.
-        search.refused(&second, &not_leader("127.0.0.1:1"));
-        let other = search.next();
-        assert_eq!((other.port(), search.relay_past(&other)), (1, None));
-        search.reached(&other);
-        assert_eq!(search.relay_past(&second), None);
-    }
-
-    #[test]
-    fn agents_that_lose_their_leader_spread_over_the_other_servers() {
-        let next = |_| {
-            let mut search = search(3);
-            search.lost(&Address::new("127.0.0.1", 2));
-            search.next().port()
-        };
-        let ports: std::collections::BTreeSet<u16> = (0..100).map(next).collect();
-        assert_eq!(ports, [1, 3].into());
-    }
-
-    #[test]
-    fn the_leader_is_tried_again_less_and_less_often_while_it_takes_no_stream() {
-        let mut search = search(3);
-        let leader = Address::new("127.0.0.1", 3);
-        for _ in 0..20 {
-            search.try_direct(leader.clone());
-            assert_eq!(search.next(), leader);
-        }
-        assert_eq!(search.direct_after, MAX_DIRECT_AFTER);
-        search.reached(&leader);
-        assert_eq!(search.direct_after, DIRECT_AFTER);
-    }
-
-    #[test]
-    fn the_rate_of_attempts_is_bounded_and_a_round_of_three_takes_less_than_a_second() {
-        let mut search = search(3);
-        for failures in [0, 1, 10, 1000, u32::MAX] {
-            search.failures = failures;
-            for _ in 0..100 {
-                let spacing = search.spacing();
-                assert!(spacing >= ATTEMPT_SPACING.mul_f64(0.7), "{spacing:?}");
-                assert!(spacing * 3 < Duration::from_secs(1), "{spacing:?}");
-            }
-        }
-    }
-}
+mod tests;

@@ -20,6 +20,8 @@
 //!                    │                 └ failed ────────────────────────▶ │
 //!                    └ leaving: released ────────────────────────────────▶┘
 //! ```
+//!
+//! A fetch whose source has a passing fault leaves this order: Fetching ─▶ Delayed ─▶ Arrived ─Start─▶ Running.
 
 mod check;
 pub(crate) mod columns;
@@ -224,6 +226,11 @@ pub enum Input {
     Disconnected,
     /// A message arrived on the stream.
     Server(v1::ServerMessage),
+    /// The photo's source has a passing fault. The fetch goes on, perhaps for minutes, and other photos go first.
+    Delayed {
+        /// The task whose photo is delayed.
+        task: TaskKey,
+    },
     /// The fetch of a photo ended.
     Fetched {
         /// The task whose photo was fetched.
@@ -418,6 +425,7 @@ impl Machine {
             Input::Connected => self.connected(now, out),
             Input::Disconnected => self.link = Link::Down,
             Input::Server(message) => self.server(now, message, out),
+            Input::Delayed { task } => self.delayed(now, task),
             Input::Fetched { task, outcome } => self.fetched(now, task, outcome, out),
             Input::Finished { task, outcome } => self.finished(now, task, outcome, out),
             Input::Tick => {}

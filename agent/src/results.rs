@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rebound_aws::s3::Buckets;
 
+use crate::alarms::Alarms;
 use crate::machine::TaskKey;
 
 /// Backoff after the first failed attempt to store a result in S3. It doubles with each failure, up to [`RETRY_MAX`].
@@ -21,15 +22,17 @@ pub struct Results {
     bucket: String,
     prefix: String,
     buckets: Arc<Buckets>,
+    alarms: Alarms,
 }
 
 impl Results {
     /// Stores results in a bucket, under keys that start with the given prefix.
-    pub fn new((bucket, prefix): (String, String), buckets: Arc<Buckets>) -> Results {
+    pub fn new((bucket, prefix): (String, String), buckets: Arc<Buckets>, alarms: Alarms) -> Results {
         Results {
             bucket,
             prefix,
             buckets,
+            alarms,
         }
     }
 
@@ -38,20 +41,20 @@ impl Results {
     /// attempt at the task has already stored a result, returns that result.
     pub async fn keep(&self, cluster: &str, task: TaskKey, output: &Bytes) -> Bytes {
         let key = format!("{}{cluster}/{}/{}", self.prefix, task.job, task.task);
-        let (mut wait, mut said) = (RETRY, String::new());
+        let mut wait = RETRY;
         loop {
             match self.buckets.put_once(&self.bucket, &key, output).await {
-                Ok(None) => return output.clone(),
-                Ok(Some(first)) => return first,
-                Err(why) if why == said => {}
+                Ok(first) => {
+                    self.alarms.clear("results in S3");
+                    return first.unwrap_or_else(|| output.clone());
+                }
                 Err(why) => {
-                    tracing::warn!(
-                        bucket = self.bucket,
-                        key,
-                        why,
-                        "a result cannot be stored in S3; it is tried again"
+                    let message = "a result cannot be stored in S3; it is tried again";
+                    self.alarms.raise(
+                        "results in S3",
+                        message,
+                        &format!("s3://{}/{key}: {why}", self.bucket),
                     );
-                    said = why;
                 }
             }
             tokio::time::sleep(wait).await;

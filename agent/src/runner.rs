@@ -213,6 +213,10 @@ impl Runner {
             };
             return Err(Failure::new(cause, message));
         }
+        if let Err(changed) = execution.photo.check_unchanged().await {
+            self.put_back(name, child);
+            return Err(changed);
+        }
         let limit = photo_timeout(&execution.spec, manifest);
         let request = request(&execution, manifest, limit);
         let watch = if manifest.kind == Kind::Command {
@@ -230,6 +234,7 @@ impl Runner {
                     true => child.kill().await,
                     false => self.put_back(name, child),
                 }
+                execution.photo.check_unchanged().await?;
                 outcome_of(outcome)
             }
             Some(Ok(Err(ended))) => Err(ended_while_it_held(child, ended, &execution.label).await),
@@ -264,6 +269,18 @@ impl Runner {
         photo: &Path,
         action: Action,
     ) -> Result<Bytes, Failure> {
+        self.run_on(recogniser, gpus, Photo::Here(photo.to_owned()), action)
+            .await
+    }
+
+    /// Like [`Runner::run`], for a photo that was fetched.
+    pub async fn run_on(
+        &self,
+        recogniser: &str,
+        gpus: u32,
+        photo: Photo,
+        action: Action,
+    ) -> Result<Bytes, Failure> {
         let resources = v1::Resources {
             gpus,
             ..v1::Resources::default()
@@ -275,10 +292,10 @@ impl Runner {
                 ..v1::Spec::default()
             }),
             alone: false,
-            photo: Photo::Here(photo.to_owned()),
+            label: photo.path().display().to_string(),
+            photo,
             action,
             max_result_bytes: MAX_RESULT_BYTES,
-            label: photo.display().to_string(),
         };
         // This call is never cancelled. Keep the sender until the photo is done, because dropping it would cancel it.
         let (_go_on, stop) = oneshot::channel();

@@ -22,11 +22,9 @@ use thiserror::Error;
 use tracing::{debug, warn};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::data_dir::{self, SPOOL_FILE};
 use crate::machine::limits::{MAX_BATCH_BYTES, MAX_CLUSTER_BYTES, MAX_RESULT_BYTES, RESULT_OVERHEAD_BYTES};
 use crate::machine::{Attempt, Spooled, TaskKey, TaskRange, columns};
-
-/// Name of the spool's file in the data directory.
-pub const SPOOL_FILE: &str = "spool";
 
 /// First bytes of the spool's file: name and version of its format.
 const MAGIC: &[u8; 8] = b"RBSPOOL1";
@@ -58,7 +56,7 @@ pub enum SpoolError {
         error: io::Error,
     },
     /// The spool's file belongs to another program or to a later version of this one.
-    #[error("the spool {path} has a format this version does not know; move it away to start without it")]
+    #[error("the spool {path} has a format this version does not know")]
     Format {
         /// Path of the spool's file.
         path: PathBuf,
@@ -77,9 +75,19 @@ pub struct Spool {
 
 impl Spool {
     /// Opens the spool in `dir` and returns its results in the order of the file. Cuts off the file at the first torn
-    /// or damaged record.
+    /// or damaged record. Keeps a file aside that cannot be used at all, and begins a new one.
     pub fn open(dir: &Path) -> Result<(Spool, Vec<Spooled>), SpoolError> {
         let path = dir.join(SPOOL_FILE);
+        match Spool::open_file(path.clone()) {
+            Err(error) if path.exists() => {
+                data_dir::keep_aside(&path, &error);
+                Spool::open_file(path)
+            }
+            opened => opened,
+        }
+    }
+
+    fn open_file(path: PathBuf) -> Result<(Spool, Vec<Spooled>), SpoolError> {
         let of = |error| SpoolError::Io {
             path: path.clone(),
             error,
@@ -139,7 +147,14 @@ impl Spool {
             self.end += (HEADER_BYTES + body.len()) as u64;
         }
         if self.end < len {
-            warn!(bytes = len - self.end, file = %self.path.display(), "removed an incomplete record from the end of the spool");
+            let kept = data_dir::aside(&self.path);
+            let copied = std::fs::copy(&self.path, &kept).is_ok();
+            warn!(
+                bytes = len - self.end,
+                file = %self.path.display(),
+                kept = copied.then(|| kept.display().to_string()),
+                "the spool is cut off at a damaged or incomplete record; the photos of later results are done again"
+            );
             self.file.set_len(self.end).map_err(|error| self.error(error))?;
         }
         let mut results: Vec<(u64, Spooled)> = results.into_values().collect();

@@ -165,11 +165,10 @@ fn results_that_could_not_be_written_are_written_once_the_disk_takes_them() {
 }
 
 #[test]
-fn a_foreign_file_is_refused_and_left_as_it_is() {
+fn a_foreign_file_is_kept_aside() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(SPOOL_FILE);
     fs::write(&path, b"RBSPOOL2 and more").unwrap();
-    let error = Spool::open(dir.path()).err().unwrap();
-    assert!(matches!(error, SpoolError::Format { .. }), "{error}");
-    assert_eq!(fs::read(&path).unwrap(), b"RBSPOOL2 and more");
+    assert_eq!(Spool::open(dir.path()).unwrap().1, []);
+    assert_eq!(fs::read(data_dir::aside(&path)).unwrap(), b"RBSPOOL2 and more");
 }

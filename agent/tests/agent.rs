@@ -11,6 +11,7 @@ use rebound_proto::v1::Cause;
 use tempfile::TempDir;
 
 mod int8;
+mod recovery;
 
 const LONG: Duration = Duration::from_secs(30);
 

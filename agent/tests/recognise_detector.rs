@@ -97,7 +97,14 @@ fn every_export_format_gives_the_same_objects() {
         &[(RED, [20, 10, 60, 50]), (BLUE, [80, 60, 150, 110])],
     );
     for export in [
-        "yolov5", "yolov8", "yolov10", "yolox", "rt-detr", "rf-detr", "detr",
+        "yolov5",
+        "yolov8",
+        "yolov10",
+        "yolox",
+        "rt-detr",
+        "ultralytics-rt-detr",
+        "rf-detr",
+        "detr",
     ] {
         let mut child = Child::ready(&detector(dir.path(), export, ""), 1);
         let found = result(&mut child, &photo);
@@ -205,4 +212,71 @@ fn a_detector_with_the_models_of_shelf_text_finds_words_too() {
     let found = result(&mut Child::ready(&folder, 1), &photo);
     check(&found, &[("4711", 0.8, [20, 10, 60, 50])], 4);
     assert!(found["words"].is_array(), "{found}");
+}
+
+/// Replaces a text in the manifest of a recogniser.
+fn edit(folder: &Path, from: &str, to: &str) {
+    let file = folder.join("manifest.toml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(from, to)).unwrap();
+}
+
+#[test]
+fn the_unused_column_of_rf_detr_may_be_any() {
+    if !runtime_is_here() {
+        return;
+    }
+    // The model is certain of its last column for each box, and of the second one for the blue box.
+    for (classes, of_red, confidence) in [
+        (r#""", "4711", "last""#, "last", 1.0),
+        (r#""4711", "tag", """#, "4711", 0.8),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let photo = photo(
+            dir.path(),
+            (64, 64),
+            &[(RED, [8, 8, 24, 24]), (BLUE, [40, 40, 60, 60])],
+        );
+        let folder = detector(dir.path(), "rf-detr", "");
+        edit(&folder, r#""4711", "price-tag""#, classes);
+        let found = result(&mut Child::ready(&folder, 1), &photo);
+        let of_blue = if of_red == "last" { "4711" } else { "tag" };
+        check(
+            &found,
+            &[
+                (of_red, confidence, [8, 8, 24, 24]),
+                (of_blue, 1.0, [40, 40, 60, 60]),
+            ],
+            2,
+        );
+    }
+}
+
+#[test]
+fn a_model_that_was_exported_in_another_way_is_refused_with_the_remedy() {
+    if !runtime_is_here() {
+        return;
+    }
+    for (model, export, remedy) in [
+        (
+            "ultralytics-rt-detr",
+            "yolov10",
+            r#"export = "ultralytics-rt-detr""#,
+        ),
+        (
+            "ultralytics-rt-detr",
+            "rt-detr",
+            r#"export = "ultralytics-rt-detr""#,
+        ),
+        ("two-files", "yolov10", "external_data=False"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = detector(dir.path(), model, "");
+        edit(
+            &folder,
+            &format!("export = \"{model}\""),
+            &format!("export = \"{export}\""),
+        );
+        let (message, _) = Child::fatal(&folder, &[]);
+        assert!(message.contains(remedy), "{model} as {export}: {message}");
+    }
 }

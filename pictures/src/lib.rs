@@ -28,7 +28,7 @@ mod prepare;
 use alike::Signature;
 pub use find::{Found, Source, find};
 pub use load::{Web, read};
-pub use prepare::{crop, decode, jpeg, prepare, shrink};
+pub use prepare::{crop, decode, jpeg, prepare, shrink, upright};
 
 /// How many pictures are loaded at once.
 const LOADS_AT_ONCE: usize = 32;

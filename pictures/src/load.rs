@@ -13,7 +13,7 @@ use reqwest::{Client, Response, StatusCode, Url};
 use crate::Unusable;
 
 /// Largest picture that is read, in bytes.
-const BYTES_MAX: u64 = 32 << 20;
+const BYTES_MAX: u64 = 128 << 20;
 /// Time limit of one download.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(60);
 /// Longest wait for the beginning of an answer, and for each further piece.
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// host delays an import little, and each of its URLs is still tried.
 const SILENCES_MAX: u32 = 16;
 
-/// Reads a regular file of at most 32 MiB.
+/// Reads a regular file of at most 128 MiB.
 ///
 /// # Errors
 ///
@@ -84,7 +84,7 @@ impl Web {
         })
     }
 
-    /// Downloads at most 32 MiB. A server that says that it is busy is asked once more.
+    /// Downloads at most 128 MiB. A server that says that it is busy is asked once more.
     ///
     /// # Errors
     ///
@@ -179,7 +179,7 @@ mod tests {
         let answer = match String::from_utf8_lossy(&request).split(' ').nth(1) {
             Some("/good") => "200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nok",
             Some("/moved") => "302 Found\r\nlocation: /good\r\nconnection: close\r\n\r\n",
-            Some("/huge") => "200 OK\r\ncontent-length: 99999999\r\n\r\n",
+            Some("/huge") => "200 OK\r\ncontent-length: 999999999\r\n\r\n",
             Some("/short") => "200 OK\r\ncontent-length: 9\r\n\r\nok",
             Some("/silent") => return drop(stream.read_buf(&mut request).await),
             _ => "404 Not Found\r\nconnection: close\r\n\r\n",
@@ -207,7 +207,7 @@ mod tests {
                 "gone?key=secret",
                 "cannot be loaded: the server says 404 Not Found",
             ),
-            ("huge", "has more than 32 MiB"),
+            ("huge", "has more than 128 MiB"),
             ("short", "cannot be loaded: end of file"),
         ] {
             let why = web.get(&format!("{server}/{path}")).await.unwrap_err().0;
@@ -254,6 +254,6 @@ mod tests {
             .unwrap()
             .set_len(BYTES_MAX + 1)
             .unwrap();
-        assert!(read(&path).unwrap_err().0.starts_with("has more than 32 MiB"));
+        assert!(read(&path).unwrap_err().0.starts_with("has more than 128 MiB"));
     }
 }

@@ -6,6 +6,7 @@ use image::codecs::jpeg::JpegEncoder;
 use image::imageops::FilterType;
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Rgb, RgbImage};
+use rebound_jpeg::{FULL_SIZE_PIXELS_MAX, Jpeg, Upright};
 
 use crate::Unusable;
 
@@ -13,8 +14,8 @@ use crate::Unusable;
 const SIDE_MAX: u32 = 640;
 /// A picture with a shorter side than this, in pixels, shows no pack. Shops serve such pictures in place of none.
 const SIDE_MIN: u32 = 8;
-/// Maximum number of pixels that are decoded.
-const PIXELS_MAX: u64 = 64_000_000;
+/// Maximum number of pixels of a JPEG. Other formats cannot be reduced while they are decoded, and may have fewer.
+const JPEG_PIXELS_MAX: u64 = 256_000_000;
 /// A picture that needs no change is stored as it is if it has at most this many bytes.
 const UNCHANGED_BYTES_MAX: usize = 256 << 10;
 /// Quality of the JPEGs that we write, from 1 to 100.
@@ -26,7 +27,7 @@ const QUALITY: u8 = 90;
 ///
 /// If the picture cannot be [decoded](decode), or is too small to show a pack.
 pub fn prepare(bytes: Vec<u8>) -> Result<(Vec<u8>, RgbImage), Unusable> {
-    let (image, is_plain) = open(&bytes)?;
+    let (Upright { image, .. }, is_plain) = open(&bytes)?;
     let (width, height) = image.dimensions();
     if width.min(height) < SIDE_MIN {
         return Err(Unusable(format!("has only {width} × {height} pixels")));
@@ -38,13 +39,23 @@ pub fn prepare(bytes: Vec<u8>) -> Result<(Vec<u8>, RgbImage), Unusable> {
     Ok((jpeg(&image), image))
 }
 
-/// Decodes a JPEG, PNG or WebP. Turns it as its EXIF data say, and makes transparent parts white.
+/// Decodes a JPEG, PNG or WebP. Turns it as its EXIF data say, and makes transparent parts white. Reduces a JPEG
+/// of more than 64 million pixels.
 ///
 /// # Errors
 ///
-/// If it is none of these, is damaged, or has more than 64 million pixels.
+/// If it is none of these, is damaged, or has too many pixels.
 pub fn decode(bytes: &[u8]) -> Result<RgbImage, Unusable> {
-    open(bytes).map(|(image, _)| image)
+    upright(bytes).map(|picture| picture.image)
+}
+
+/// Like [`decode`], and tells the size of the picture before it was reduced.
+///
+/// # Errors
+///
+/// Those of [`decode`].
+pub fn upright(bytes: &[u8]) -> Result<Upright, Unusable> {
+    open(bytes).map(|(picture, _)| picture)
 }
 
 /// Cuts the box `[left, top, right, bottom]` out of a photo, as a JPEG to store.
@@ -53,8 +64,9 @@ pub fn decode(bytes: &[u8]) -> Result<RgbImage, Unusable> {
 ///
 /// If the photo cannot be decoded, or the box is not on it.
 pub fn crop(photo: &[u8], area: [i32; 4]) -> Result<Vec<u8>, Unusable> {
-    let [left, top, right, bottom] = area.map(|side| side.max(0).unsigned_abs());
-    let photo = DynamicImage::from(decode(photo)?);
+    let photo = upright(photo)?;
+    let [left, top, right, bottom] = area.map(|side| side.max(0).unsigned_abs() / photo.reduction);
+    let photo = DynamicImage::from(photo.image);
     let part = photo.crop_imm(left, top, right.saturating_sub(left), bottom.saturating_sub(top));
     if part.width() == 0 || part.height() == 0 {
         return Err(Unusable(format!("has nothing at {area:?}")));
@@ -81,7 +93,7 @@ pub fn jpeg(image: &RgbImage) -> Vec<u8> {
 }
 
 /// Decodes a picture. Also says whether every program shows these bytes alike: a JPEG or PNG, upright and opaque.
-fn open(bytes: &[u8]) -> Result<(RgbImage, bool), Unusable> {
+fn open(bytes: &[u8]) -> Result<(Upright, bool), Unusable> {
     let format = match image::guess_format(bytes) {
         Ok(format @ (ImageFormat::Jpeg | ImageFormat::Png | ImageFormat::WebP)) => format,
         Ok(format) => {
@@ -91,40 +103,53 @@ fn open(bytes: &[u8]) -> Result<(RgbImage, bool), Unusable> {
             )));
         }
         Err(_) if bytes.is_empty() => return Err(Unusable("is empty".into())),
+        Err(_) if matches!(bytes.get(4..9), Some(b"ftyph" | b"ftypm")) => {
+            return Err(Unusable(
+                "has the format HEIC: convert it to JPEG, PNG or WebP".into(),
+            ));
+        }
         Err(_) => return Err(Unusable("is not a JPEG, PNG or WebP picture".into())),
     };
-    if format == ImageFormat::Jpeg && !has_end(bytes) {
-        return Err(Unusable("is cut short".into()));
+    if format != ImageFormat::Jpeg {
+        return open_full_size(bytes, format);
     }
+    let unreadable = |error: rebound_jpeg::Error| Unusable(error.to_string());
+    let jpeg = Jpeg::read(bytes).map_err(unreadable)?;
+    if check_size(jpeg.size(), JPEG_PIXELS_MAX)? > FULL_SIZE_PIXELS_MAX
+        && let Some(reduced) = jpeg.decode().map_err(unreadable)?
+    {
+        return Ok((reduced, false));
+    }
+    let whole = jpeg.whole().map_err(unreadable)?;
+    let (picture, is_plain) = open_full_size(&whole, format)?;
+    Ok((picture, is_plain && bytes.starts_with(&whole)))
+}
+
+fn open_full_size(bytes: &[u8], format: ImageFormat) -> Result<(Upright, bool), Unusable> {
     let damaged = |error: ImageError| Unusable(format!("is damaged: {}", error.to_string().trim()));
     let reader = ImageReader::with_format(Cursor::new(bytes), format);
     let mut decoder = reader.into_decoder().map_err(damaged)?;
-    let (width, height) = decoder.dimensions();
-    if u64::from(width) * u64::from(height) > PIXELS_MAX {
-        let most = PIXELS_MAX / 1_000_000;
-        return Err(Unusable(format!(
-            "has {width} × {height} pixels: scale it down to {most} million or fewer"
-        )));
-    }
+    check_size(decoder.dimensions(), FULL_SIZE_PIXELS_MAX)?;
     let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
     let mut image = DynamicImage::from_decoder(decoder).map_err(damaged)?;
     image.apply_orientation(orientation);
     if image.color().has_alpha() {
-        return Ok((on_white(image), false));
+        return Ok((Upright::full_size(on_white(image)), false));
     }
     let is_plain = format != ImageFormat::WebP && orientation == Orientation::NoTransforms;
-    Ok((image.into_rgb8(), is_plain))
+    Ok((Upright::full_size(image.into_rgb8()), is_plain))
 }
 
-/// True if a JPEG has its end marker. The decoder does not mind a missing one, and fills the rest with grey.
-fn has_end(bytes: &[u8]) -> bool {
-    // Skip the segments before the pixels: a thumbnail in them has an end marker of its own.
-    let mut rest = &bytes[2..];
-    while let [0xff, 0xc0..=0xcf | 0xdb..=0xfe, high, low, ..] = rest {
-        let length = usize::from(u16::from_be_bytes([*high, *low]));
-        rest = rest.get(2 + length..).unwrap_or_default();
+/// The number of pixels, unless there are more than `most`.
+fn check_size((width, height): (u32, u32), most: u64) -> Result<u64, Unusable> {
+    let pixels = u64::from(width) * u64::from(height);
+    if pixels > most {
+        let millions = most / 1_000_000;
+        return Err(Unusable(format!(
+            "has {width} × {height} pixels: scale it down to {millions} million or fewer"
+        )));
     }
-    rest.windows(2).any(|marker| marker == [0xff, 0xd9])
+    Ok(pixels)
 }
 
 fn on_white(image: DynamicImage) -> RgbImage {
@@ -186,19 +211,28 @@ mod tests {
         let with_thumbnail = with_exif(&good, &good);
         let mut huge = good.clone();
         let frame = huge.windows(2).position(|marker| marker == [0xff, 0xc0]).unwrap();
-        huge[frame + 5..frame + 9].copy_from_slice(&[0x30, 0, 0x30, 0]);
+        huge[frame + 5..frame + 9].copy_from_slice(&[0x40, 0, 0x40, 0]);
         for (bytes, wanted) in [
             (&b""[..], "is empty"),
             (b"<html>", "is not a JPEG, PNG or WebP picture"),
+            (b"\0\0\0\x18ftypheic", "has the format HEIC"),
             (b"GIF89a", "has the format GIF"),
             (b"\x89PNG\r\n\x1a\n\0\0", "is damaged"),
             (&with_thumbnail[..with_thumbnail.len() - 20], "is cut short"),
-            (&huge, "has 12288 × 12288 pixels"),
+            (&huge, "has 16384 × 16384 pixels"),
             (&jpeg(&halves(1, 1)), "has only 1 × 1 pixels"),
         ] {
             let why = prepare(bytes.to_vec()).unwrap_err().0;
             assert!(why.starts_with(wanted), "{why}");
         }
+    }
+
+    #[test]
+    fn a_jpeg_without_its_end_marker_is_stored_with_one() {
+        let whole = jpeg(&halves(64, 32));
+        let (bytes, image) = prepare(whole[..whole.len() - 2].to_vec()).unwrap();
+        assert_eq!(image, decode(&whole).unwrap());
+        assert!(bytes.ends_with(&[0xff, 0xd9]));
     }
 
     #[test]

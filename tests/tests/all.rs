@@ -22,6 +22,7 @@ mod pictures;
 mod planning;
 mod planted;
 mod proto;
+mod rejoin;
 mod relay;
 mod rendered;
 mod secure;

@@ -13,7 +13,9 @@ pub mod error;
 mod name;
 mod number;
 mod table;
+mod uri;
 
 pub use decode::{Undecodable, decode, text};
 pub use name::{loose_name, plain_name};
 pub use table::{Row, Table};
+pub use uri::hide_signature;

@@ -63,6 +63,11 @@ impl Authority {
         certificate: CertificateDer<'static>,
         key: &PrivateKeyDer<'_>,
     ) -> Result<Authority, SignError> {
+        if !matches!(key, PrivateKeyDer::Pkcs8(_)) {
+            let why =
+                "its key is not in PKCS #8; convert it with `openssl pkcs8 -topk8 -nocrypt -in issuer.key`";
+            return Err(SignError::Authority(why.to_owned()));
+        }
         let key = KeyPair::try_from(key.secret_der()).map_err(broken)?;
         let parsed = x509_parser::parse_x509_certificate(&certificate);
         let (_, parsed) = parsed.map_err(|error| SignError::Authority(error.to_string()))?;

@@ -25,6 +25,9 @@ pub struct Certificate {
     pub until: SystemTime,
 }
 
+/// What a server says to the holder of a certificate when it has given a later one to the same name.
+pub const REPLACED: &str = "the certificate was replaced by a newer one";
+
 /// Why a certificate is not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {

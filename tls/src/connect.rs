@@ -1,19 +1,25 @@
 //! The calling end of a connection: [`connect`].
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
 use tokio_rustls::{TlsConnector, TlsStream};
 use tonic::codegen::{Service, http::Uri};
 use tonic::transport::{Channel, Endpoint, Error};
 
 use crate::live::Live;
 use crate::stream::Stream;
+
+/// If a name has several addresses, the next one is tried when the others have been silent for this long.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// How a process calls servers.
 #[derive(Clone, Debug, Default)]
@@ -45,15 +51,17 @@ pub async fn connect(
     security: &Security,
     server: Option<u64>,
 ) -> Result<Channel, Error> {
-    match security {
-        Security::Plain => endpoint.connect().await,
-        Security::Prefer(_) | Security::Tls(_) => {
-            let security = security.clone();
-            endpoint
-                .connect_with_connector(Connector { security, server })
-                .await
-        }
-    }
+    let security = security.clone();
+    endpoint
+        .connect_with_connector(Connector { security, server })
+        .await
+}
+
+/// True if [`connect`] failed because this process does not accept the server's certificate.
+pub fn is_distrust(error: &(dyn std::error::Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
+        .any(|error| matches!(error, rustls::Error::Other(_)))
 }
 
 struct Connector {
@@ -83,7 +91,7 @@ async fn dial(uri: &Uri, security: &Security, server: Option<u64>) -> io::Result
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let port = uri.port_u16().ok_or_else(no_address)?;
     let tcp = async || {
-        let stream = TcpStream::connect((host, port)).await?;
+        let stream = first_to_answer(lookup_host((host, port)).await?.collect()).await?;
         stream.set_nodelay(true)?;
         io::Result::Ok(stream)
     };
@@ -104,6 +112,40 @@ async fn dial(uri: &Uri, security: &Security, server: Option<u64>) -> io::Result
     }
 }
 
+/// Connects to one of a name's addresses, as RFC 8305 describes: IPv6 and IPv4 take turns, and a try goes on while the
+/// next ones begin.
+async fn first_to_answer(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let mut waiting = families_in_turns(addresses).into_iter();
+    let mut tries = JoinSet::new();
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    loop {
+        if let Some(address) = waiting.next() {
+            tries.spawn(TcpStream::connect(address));
+        }
+        tokio::select! {
+            ended = tries.join_next() => match ended.transpose()? {
+                Some(Ok(stream)) => return Ok(stream),
+                Some(Err(error)) => failure = error,
+                None => return Err(failure),
+            },
+            () = tokio::time::sleep(NEXT_ADDRESS_AFTER), if waiting.len() > 0 => {}
+        }
+    }
+}
+
+/// Alternates between IPv6 and IPv4, and otherwise keeps the resolver's order.
+fn families_in_turns(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let mut seen = [0, 0];
+    let mut ranked = Vec::new();
+    for address in addresses {
+        let rank = &mut seen[usize::from(address.is_ipv6())];
+        ranked.push((*rank, address));
+        *rank += 1;
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, address)| address).collect()
+}
+
 /// True if the other end did not answer the handshake with anything like TLS.
 fn speaks_no_tls(error: &io::Error) -> bool {
     let inner = error
@@ -115,5 +157,43 @@ fn speaks_no_tls(error: &io::Error) -> bool {
             error.kind(),
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpSocket};
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_silent_address_delays_the_next_one_by_a_quarter_of_a_second() {
+        // A listener whose queue is full answers nothing, like a dead address.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let full = socket.listen(0).unwrap();
+        let silent = full.local_addr().unwrap();
+        let _queued = TcpStream::connect(silent).await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let working = listener.local_addr().unwrap();
+
+        let begun = Instant::now();
+        let connected = timeout(Duration::from_secs(20), first_to_answer(vec![silent, working])).await;
+        assert_eq!(connected.unwrap().unwrap().peer_addr().unwrap(), working);
+        assert!(begun.elapsed() >= NEXT_ADDRESS_AFTER);
+
+        drop(listener);
+        let refused = first_to_answer(vec![working, working]).await.unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+    }
+
+    #[test]
+    fn many_addresses_of_one_family_do_not_delay_the_other() {
+        let parsed = |all: [&str; 4]| all.map(|one| one.parse().unwrap()).to_vec();
+        assert_eq!(
+            families_in_turns(parsed(["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4"])),
+            parsed(["[::1]:1", "127.0.0.1:4", "[::1]:2", "[::1]:3"])
+        );
     }
 }

@@ -81,6 +81,11 @@ impl Credentials {
         folder.join(CHAIN).exists()
     }
 
+    /// The files in `folder` that hold credentials.
+    pub fn files(folder: &Path) -> [PathBuf; 3] {
+        [AUTHORITIES, CHAIN, KEY].map(|name| folder.join(name))
+    }
+
     /// Reads the credentials in a folder. If the folder has no certificate, the credentials contain only the trusted
     /// authorities.
     pub fn load(folder: &Path) -> Result<Credentials, CredentialsError> {

@@ -28,7 +28,11 @@ pub fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let size = fs::metadata(path).map_err(|error| error.to_string())?.len();
+    let found = fs::metadata(path).map_err(|error| error.to_string())?;
+    if !found.is_file() {
+        return Err("it is not a regular file".to_owned());
+    }
+    let size = found.len();
     match size <= FILE_BYTES_MAX {
         true => fs::read(path).map_err(|error| error.to_string()),
         false => Err(format!("it has {size} bytes; at most {FILE_BYTES_MAX} are read")),

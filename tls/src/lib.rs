@@ -24,9 +24,9 @@ mod stream;
 
 pub use accept::{Proof, accept};
 pub use authority::{Authority, Request, SignError};
-pub use certificate::{Certificate, Refusal, fingerprint};
+pub use certificate::{Certificate, REPLACED, Refusal, fingerprint};
 #[cfg(feature = "grpc")]
-pub use connect::{Security, connect};
+pub use connect::{Security, connect, is_distrust};
 pub use credentials::{Credentials, CredentialsError, Trust};
 #[cfg(feature = "grpc")]
 pub use enrol::{Asks, EnrolError, Enrolled, enrol, renew, root_cause};

@@ -278,3 +278,16 @@ async fn credentials_in_a_folder_are_private_and_taken_in_when_they_change() {
     let read = Authority::read(&folder).unwrap().unwrap();
     assert_eq!(read.certificate(), authority.certificate());
 }
+
+#[test]
+fn an_authoritys_key_in_an_older_format_is_refused_with_the_remedy() {
+    let authority = Authority::create(CLUSTER).unwrap();
+    let key = rustls_pki_types::PrivateSec1KeyDer::from(vec![0x30, 0]).into();
+    let error = Authority::load(authority.certificate().clone(), &key)
+        .err()
+        .unwrap();
+    assert!(
+        error.to_string().contains("openssl pkcs8 -topk8 -nocrypt"),
+        "{error}"
+    );
+}

@@ -6,25 +6,14 @@ use std::path::Path;
 use rebound_tls::write_private;
 use tracing::warn;
 
+use crate::data_dir::{self, SESSION_FILE};
 use crate::machine::Kept;
-
-/// Name of the session's file in the data directory.
-pub const SESSION_FILE: &str = "session";
 
 /// Reads the session of the previous process. `None` if the file is missing or cannot be used.
 pub(super) fn read(dir: &Path) -> Option<Kept> {
-    let path = dir.join(SESSION_FILE);
-    let text = match std::fs::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-        Err(error) => {
-            warn!(%error, file = %path.display(), "the last session cannot be read; the worker joins again");
-            return None;
-        }
-        Ok(text) => text,
-    };
-    // Do not log a parse error: another version of the agent may have written the file. The worker just starts a new
-    // session.
-    serde_json::from_slice(&text).ok()
+    data_dir::read(&dir.join(SESSION_FILE), |text| {
+        serde_json::from_str(text).map_err(|_| "it holds no session")
+    })
 }
 
 /// Saves the session to disk. A write error is only logged, because it matters only if the agent then crashes: the next

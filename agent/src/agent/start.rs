@@ -6,15 +6,18 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
 use reqwest::Url;
 use thiserror::Error;
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::int8;
+use crate::alarms::Alarms;
 use crate::config::Config;
+use crate::data_dir::{self, CROP_FOLDER, GALLERY_FOLDER, LOCK_FILE, PHOTO_FOLDER};
 use crate::fetch::Fetcher;
 use crate::fetch::web::WebError;
 use crate::galleries::Galleries;
@@ -28,20 +31,8 @@ use crate::results::Results;
 use crate::runner::{Runner, RunnerConfig};
 use crate::spool::SpoolError;
 
-/// Name of the lock file in the data directory.
-pub const LOCK_FILE: &str = "lock";
-
 /// AWS region in which buckets are assumed to be if `--pool` does not name the machine's region.
 const S3_HOME: &str = "us-east-1";
-
-/// Name of the folder for downloaded photos in the data directory.
-pub const PHOTO_FOLDER: &str = "photos";
-
-/// Name of the folder for galleries in the data directory.
-const GALLERY_FOLDER: &str = ".galleries";
-
-/// Name of the folder in the data directory for downloaded photos from which crops are cut.
-const CROP_FOLDER: &str = ".crops";
 
 /// Why the agent cannot start.
 #[derive(Debug, Error)]
@@ -98,6 +89,7 @@ pub(super) fn lock(dir: &Path) -> Result<File, StartError> {
         .mode(0o700)
         .create(dir)
         .map_err(failed)?;
+    data_dir::repair(dir);
     let file = OpenOptions::new()
         .write(true)
         .create(true)
@@ -144,19 +136,22 @@ pub(super) fn end_earlier(lock: &File) -> Result<String, StartError> {
 }
 
 /// Prepares the copying of results to S3; `None` if `--results` is not set.
-pub(super) fn open_results(config: &Config, buckets: Arc<Buckets>) -> Option<Results> {
+pub(super) fn open_results(config: &Config, buckets: Arc<Buckets>, alarms: &Alarms) -> Option<Results> {
     let to = config.results.clone()?;
-    Some(Results::new(to, buckets))
+    Some(Results::new(to, buckets, alarms.clone()))
 }
 
 /// Creates the fetcher of photos, which keeps downloaded ones in the data directory.
-pub(super) fn open_fetcher(config: &Config, buckets: Arc<Buckets>) -> Result<Fetcher, StartError> {
+pub(super) fn open_fetcher(
+    config: &Config,
+    buckets: Arc<Buckets>,
+    alarms: &Alarms,
+) -> Result<Fetcher, StartError> {
     Ok(Fetcher::open(
         config.data_dir.join(PHOTO_FOLDER),
-        config.allow_url.clone(),
+        config,
         buckets,
-        config.max_photo_bytes,
-        config.max_loaded_bytes,
+        alarms.clone(),
     )?)
 }
 
@@ -169,7 +164,13 @@ pub(super) fn open_galleries(
 ) -> Result<Galleries, StartError> {
     let (crops, bytes) = (config.data_dir.join(CROP_FOLDER), config.max_photo_bytes);
     let room = bytes.saturating_mul(CUTS_AT_ONCE as u64);
-    let fetcher = Fetcher::open(crops, config.allow_url.clone(), buckets, bytes, room)?;
+    // Photos wait for the gallery, so a crop's photo is not waited for.
+    let config = &Config {
+        max_loaded_bytes: room,
+        retry_source_for: Duration::ZERO,
+        ..config.clone()
+    };
+    let fetcher = Fetcher::open(crops, config, buckets, Alarms::default())?;
     let path = config.data_dir.join(GALLERY_FOLDER);
     let opened = Galleries::open(
         path.clone(),
@@ -183,7 +184,11 @@ pub(super) fn open_galleries(
 
 /// Loads the recognisers that `--recogniser` names, and fails if one does not load. Without that option, tries all
 /// installed ones and offers those that load.
-pub(super) async fn start_recognisers(config: &Config, mark: String) -> Result<Runner, StartError> {
+pub(super) async fn start_recognisers(
+    config: &Config,
+    mark: String,
+    alarms: &Alarms,
+) -> Result<Runner, StartError> {
     let found = config
         .recognisers
         .as_deref()
@@ -199,7 +204,11 @@ pub(super) async fn start_recognisers(config: &Config, mark: String) -> Result<R
                 manifests.insert(manifest.name.clone(), manifest);
             }
             Err(problem) => {
-                error!(%problem, "a recogniser cannot be used");
+                alarms.raise(
+                    &format!("manifest {}", problems.len()),
+                    "a recogniser cannot be used",
+                    &problem,
+                );
                 problems.push(problem.to_string());
             }
         }
@@ -239,9 +248,10 @@ pub(super) async fn start_recognisers(config: &Config, mark: String) -> Result<R
         if asked.contains(&name) {
             return Err(StartError::Recogniser { name, why });
         }
-        error!(
-            recogniser = name,
-            why, "a recogniser does not load and is not offered"
+        alarms.raise(
+            &name,
+            "a recogniser does not load and is not offered",
+            &format!("{name}: {why}"),
         );
     }
     Ok(runner)

@@ -3,8 +3,8 @@
 //!
 //! Security: whoever submits a job chooses the URLs, and the agent can reach services that this person cannot reach,
 //! for example the machine's metadata service. Therefore only URLs below those of `--allow-url` are loaded, redirects
-//! are not followed, and proxies from the environment are ignored. A URL's query may contain a signature, so no message
-//! shows the query.
+//! are not followed, and only calls to S3 use the environment's proxy. A URL's query may contain a signature, so no
+//! message shows the query.
 
 use std::future::{Future, ready};
 use std::io::Write;
@@ -12,18 +12,20 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use percent_encoding::percent_decode_str;
-use rebound_aws::chain;
 use rebound_aws::places::{self, Refusal};
 use rebound_aws::s3::{self, Buckets};
+use rebound_aws::{Proxy, chain};
 use rebound_proto::v1::Cause;
-use reqwest::{Client, RequestBuilder, Response, StatusCode, Url, redirect};
+use reqwest::{Client, NoProxy, RequestBuilder, Response, StatusCode, Url, redirect};
 use tempfile::{NamedTempFile, TempPath};
 use thiserror::Error;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
+use tracing::warn;
 
+use super::retry::{Fault, Outlook};
 use crate::machine::Failure;
 
 /// Time limit for connecting to a server that has photos.
@@ -37,6 +39,9 @@ pub const MAX_ALLOWED: usize = 64;
 
 /// Longest URL shown in an error message, in bytes; longer ones are truncated.
 const SHOWN_BYTES: usize = 200;
+
+/// How much of an error's body is read for S3's code, in bytes.
+const ERROR_BYTES: usize = 4096;
 
 /// Error text for a photo's URL that no `--allow-url` covers.
 const ELSEWHERE: &str = "is not below a URL of this worker's --allow-url";
@@ -90,10 +95,10 @@ pub fn parse_allowed(text: &str) -> Result<Url, String> {
     Ok(url)
 }
 
-/// The URL as messages show it: without its query, and truncated.
-pub fn shown(uri: &str) -> &str {
-    let plain = uri.split(['?', '#']).next().unwrap_or_default();
-    &plain[..plain.floor_char_boundary(SHOWN_BYTES)]
+/// The URL as messages show it: without its signature, and truncated.
+pub fn shown(uri: &str) -> String {
+    let plain = rebound_text::hide_signature(uri);
+    plain[..plain.floor_char_boundary(SHOWN_BYTES)].to_owned()
 }
 
 /// A downloaded photo. Its file is deleted when this is dropped.
@@ -114,9 +119,13 @@ impl Loaded {
 /// the largest size allowed.
 pub struct Room(Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>);
 
+/// The request for a photo, and for S3 the region that it is signed for.
+type Request = (RequestBuilder, Option<String>);
+
 /// Downloads photos into the agent's own folder.
 pub struct Web {
     client: Client,
+    s3_client: Client,
     buckets: Arc<Buckets>,
     allowed: Vec<Url>,
     folder: PathBuf,
@@ -126,9 +135,8 @@ pub struct Web {
 }
 
 impl Web {
-    /// Creates a downloader for URLs below `allowed`. Creates `folder`, or deletes the files that a killed agent left
-    /// there. The downloaded photos take at most `max_loaded_bytes` at a time, but one photo of `max_photo_bytes`
-    /// always fits.
+    /// Creates a downloader for URLs below `allowed`. The photos in `folder` take at most `max_loaded_bytes` at a time,
+    /// but one photo of `max_photo_bytes` always fits.
     pub fn open(
         folder: PathBuf,
         allowed: Vec<Url>,
@@ -138,22 +146,16 @@ impl Web {
     ) -> Result<Web, WebError> {
         // Ignore the error: it means that a TLS provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        empty(&folder).map_err(|error| WebError::Folder {
-            path: folder.clone(),
-            error,
-        })?;
-        let client = Client::builder()
-            .user_agent(concat!("rebound-agent/", env!("CARGO_PKG_VERSION")))
-            .redirect(redirect::Policy::none())
-            .no_proxy()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(READ_TIMEOUT)
-            .build()
-            .map_err(|error| WebError::Tls(chain(&error)))?;
+        let client = client(None)?;
+        let s3_client = match Proxy::from_env() {
+            Some(proxy) => self::client(Some(&proxy))?,
+            None => client.clone(),
+        };
         let units = units(max_loaded_bytes.max(max_photo_bytes)) as usize;
         let room = Arc::new(Semaphore::new(units.min(Semaphore::MAX_PERMITS)));
         Ok(Web {
             client,
+            s3_client,
             buckets,
             allowed,
             folder,
@@ -186,28 +188,8 @@ impl Web {
     }
 
     /// Downloads one photo into the disk space reserved for it. The caller must apply a timeout.
-    pub async fn load(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Loaded, Failure> {
-        let failed = |error: reqwest::Error| {
-            let why = chain(&error.without_url());
-            Failure::new(Cause::Fetch, format!("{} cannot be loaded: {why}", shown(uri)))
-        };
-        let ask = async || self.request(uri).await?.send().await.map_err(failed);
-        let mut response = ask().await?;
-        if self.is_elsewhere(uri, &response) {
-            response = ask().await?;
-        }
-        // If the agent may not list the bucket, S3 answers "forbidden" for a missing object too. The object may be
-        // uploaded later, so report a retryable failure.
-        let denied = matches!(response.status(), StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN);
-        if denied && s3::parse(uri).is_some() {
-            let why = format!(
-                "{} answered {}: is it there, and may this worker read it?",
-                shown(uri),
-                response.status()
-            );
-            return Err(Failure::new(Cause::Fetch, why));
-        }
-        check_status(uri, response.status())?;
+    pub async fn load(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Loaded, Fault> {
+        let mut response = self.get(uri).await?;
         if let Some(bytes) = response.content_length() {
             self.check_size(uri, bytes)?;
             shrink(&mut room, bytes);
@@ -218,7 +200,7 @@ impl Web {
         });
         let mut file = NamedTempFile::with_prefix_in("photo-", &self.folder).map_err(disk)?;
         let mut bytes = 0;
-        while let Some(piece) = response.chunk().await.map_err(failed)? {
+        while let Some(piece) = response.chunk().await.map_err(|error| broken(uri, error))? {
             bytes += piece.len() as u64;
             self.check_size(uri, bytes)?;
             if let Some(sum) = &mut sum {
@@ -229,11 +211,11 @@ impl Web {
             file.write_all(&piece).map_err(disk)?;
         }
         if bytes == 0 {
-            return Err(Failure::new(Cause::Input, format!("{} is empty", shown(uri))));
+            return Err(Failure::new(Cause::Input, format!("{} is empty", shown(uri))).into());
         }
         if sum.is_some_and(|sum| !sum.is_right()) {
             let why = "came damaged: its checksum is not the one that S3 has";
-            return Err(Failure::new(Cause::Fetch, format!("{} {why}", shown(uri))));
+            return Err(Failure::new(Cause::Fetch, format!("{} {why}", shown(uri))).into());
         }
         shrink(&mut room, bytes);
         Ok(Loaded {
@@ -242,20 +224,29 @@ impl Web {
         })
     }
 
-    /// True if S3's response says that the bucket is in another region than the agent assumed. Also stores that region,
-    /// so that the next request goes there.
-    fn is_elsewhere(&self, uri: &str, response: &Response) -> bool {
-        let region = response.headers().get(s3::REGION_HEADER);
-        let region = region.and_then(|region| region.to_str().ok());
-        let bucket = s3::parse(uri).filter(|_| !response.status().is_success());
-        bucket
-            .zip(region)
-            .is_some_and(|((bucket, _), region)| self.buckets.is_in(bucket, region))
+    /// Sends the request for a photo. Repeats it in the bucket's region, if S3 names another than it was signed for.
+    async fn get(&self, uri: &str) -> Result<Response, Fault> {
+        let mut may_repeat = true;
+        loop {
+            let (request, signed_for) = self.request(uri).await?;
+            let response = request.send().await.map_err(|error| broken(uri, error))?;
+            if response.status() == StatusCode::OK {
+                return Ok(response);
+            }
+            let refused = Refused::read(response, signed_for.is_some()).await;
+            match (s3::parse(uri), &refused.region) {
+                (Some((bucket, _)), Some(region)) if may_repeat && refused.region != signed_for => {
+                    self.buckets.set_region(bucket, region);
+                    may_repeat = false;
+                }
+                _ => return Err(refused.fault(uri)),
+            }
+        }
     }
 
     /// A signed request for an S3 object, if its key starts with an allowed prefix. Keys are compared literally,
     /// because S3 has no folders.
-    async fn signed(&self, uri: &str, bucket: &str, key: &str) -> Result<RequestBuilder, Failure> {
+    async fn signed(&self, uri: &str, bucket: &str, key: &str) -> Result<Request, Failure> {
         // Refuse keys with the segments `.` or `..`: HTTP clients remove them, so the URL would name another object.
         if key.split('/').any(|part| matches!(part, "." | "..")) {
             let why = "has a path segment . or .., which a URL cannot contain";
@@ -275,18 +266,20 @@ impl Web {
                 format!("no signed URL can be made for {}: {why}", shown(uri)),
             )
         })?;
-        let request = self.client.get(signed.url);
+        let request = self.s3_client.get(signed.url);
         let headers = signed.headers.into_iter();
-        Ok(headers.fold(request, |request, (name, value)| request.header(name, value)))
+        let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+        Ok((request, Some(signed.region)))
     }
 
     /// The request for a photo, if its URL is below an allowed one.
-    async fn request(&self, uri: &str) -> Result<RequestBuilder, Failure> {
+    async fn request(&self, uri: &str) -> Result<Request, Failure> {
         if let Some((bucket, key)) = s3::parse(uri) {
             return self.signed(uri, bucket, key).await;
         }
-        let url = Url::parse(uri)
-            .map_err(|error| Failure::new(Cause::Input, format!("{:?} is not a URL: {error}", shown(uri))))?;
+        let url = Url::parse(uri).map_err(|error| {
+            Failure::new(Cause::Input, format!("\"{}\" is not a URL: {error}", shown(uri)))
+        })?;
         places::check(&url, &self.allowed).map_err(|refusal| match refusal {
             // The user name in the URL may be a secret, so the message shows only the host.
             Refusal::UserName => {
@@ -296,7 +289,7 @@ impl Web {
             Refusal::Dots => Failure::new(Cause::Input, format!("{} {refusal}", shown(uri))),
             Refusal::Elsewhere => Failure::new(Cause::Fetch, format!("{} {ELSEWHERE}", shown(uri))),
         })?;
-        Ok(self.client.get(url))
+        Ok((self.client.get(url), None))
     }
 
     fn check_size(&self, uri: &str, bytes: u64) -> Result<(), Failure> {
@@ -326,30 +319,132 @@ fn units(bytes: u64) -> u32 {
         .max(1)
 }
 
-/// Turns an HTTP status other than 200 into a failure. A status that may be temporary counts as a fetch error, which is
-/// retried. Any other status counts as bad input.
-fn check_status(uri: &str, status: StatusCode) -> Result<(), Failure> {
-    if status == StatusCode::OK {
-        return Ok(());
-    }
-    let later = status.is_server_error()
-        || matches!(
-            status,
-            StatusCode::NOT_FOUND
-                | StatusCode::REQUEST_TIMEOUT
-                | StatusCode::TOO_EARLY
-                | StatusCode::TOO_MANY_REQUESTS
-        );
-    let cause = if later { Cause::Fetch } else { Cause::Input };
-    let hint = if status.is_redirection() {
-        "; redirects are not followed"
+/// The fault of a request or a download that broke off.
+fn broken(uri: &str, error: reqwest::Error) -> Fault {
+    let outlook = if error.is_timeout() {
+        Outlook::Hanging
+    } else if error.is_builder() || is_of_tls(&error) {
+        Outlook::Lasting
     } else {
-        ""
+        Outlook::Passing(Duration::ZERO)
     };
-    Err(Failure::new(
-        cause,
-        format!("{} answered {status}{hint}", shown(uri)),
-    ))
+    let why = format!("{} cannot be loaded: {}", shown(uri), chain(&error.without_url()));
+    let failure = Failure::new(Cause::Fetch, why);
+    Fault { failure, outlook }
+}
+
+/// True if TLS itself has failed, for example because the server's certificate is not accepted.
+fn is_of_tls(error: &(dyn std::error::Error + 'static)) -> bool {
+    // An I/O error does not name the error that it wraps as its source.
+    let inner = match error.downcast_ref::<std::io::Error>() {
+        Some(error) => error
+            .get_ref()
+            .map(|inner| inner as &(dyn std::error::Error + 'static)),
+        None => error.source(),
+    };
+    error.is::<rustls::Error>() || inner.is_some_and(is_of_tls)
+}
+
+/// An answer other than 200.
+struct Refused {
+    status: StatusCode,
+    retry_after: Duration,
+    /// S3's name for the error, such as `NoSuchKey`.
+    code: Option<String>,
+    /// The bucket's region, if S3 names it.
+    region: Option<String>,
+}
+
+impl Refused {
+    async fn read(mut response: Response, is_s3: bool) -> Refused {
+        let header = |name: &str| Some(response.headers().get(name)?.to_str().ok()?.to_owned());
+        let (retry_after, region) = (header("retry-after"), header(s3::REGION_HEADER));
+        let mut body = Vec::new();
+        while is_s3
+            && body.len() < ERROR_BYTES
+            && let Ok(Some(piece)) = response.chunk().await
+        {
+            body.extend_from_slice(&piece);
+        }
+        let body = String::from_utf8_lossy(&body);
+        let element = |tag: &str| Some(body.split_once(tag)?.1.split_once('<')?.0.to_owned());
+        let is_word = |text: &String| {
+            (1..=64).contains(&text.len())
+                && text
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c))
+        };
+        Refused {
+            status: response.status(),
+            retry_after: retry_after.as_deref().and_then(wait_of).unwrap_or_default(),
+            code: element("<Code>").filter(is_word),
+            region: region.or_else(|| element("<Region>")).filter(is_word),
+        }
+    }
+
+    fn fault(self, uri: &str) -> Fault {
+        let (is_s3, passing) = (s3::parse(uri).is_some(), Outlook::Passing(self.retry_after));
+        let is_slow = self.code.as_deref() == Some("RequestTimeout");
+        let (cause, outlook, hint) = match self.status.as_u16() {
+            501 | 505 => (Cause::Fetch, Outlook::Lasting, ""),
+            408 | 425 | 429 | 500..=599 => (Cause::Fetch, passing, ""),
+            400 if is_slow => (Cause::Fetch, passing, ""),
+            // S3 redirects for a while after a bucket was made.
+            300..=399 if is_s3 => (Cause::Fetch, passing, ""),
+            300..=399 => (Cause::Input, Outlook::Lasting, "; redirects are not followed"),
+            // If the agent may not list the bucket, S3 answers "forbidden" for a missing object too. A missing photo
+            // may be uploaded before its next attempt.
+            400 | 403 if is_s3 => (
+                Cause::Fetch,
+                Outlook::Lasting,
+                ": is it there, and may this worker read it?",
+            ),
+            404 => (Cause::Fetch, Outlook::Lasting, ""),
+            _ => (Cause::Input, Outlook::Lasting, ""),
+        };
+        let code = self.code.map(|code| format!(" ({code})")).unwrap_or_default();
+        let failure = Failure::new(
+            cause,
+            format!("{} answered {}{code}{hint}", shown(uri), self.status),
+        );
+        Fault { failure, outlook }
+    }
+}
+
+/// The wait that a header `Retry-After` asks for, in seconds or as a date.
+fn wait_of(header: &str) -> Option<Duration> {
+    let until_date = || {
+        httpdate::parse_http_date(header)
+            .ok()?
+            .duration_since(SystemTime::now())
+            .ok()
+    };
+    header.parse().ok().map(Duration::from_secs).or_else(until_date)
+}
+
+/// A client for photos. It still loads from `http://` if the system has no certificates of authorities.
+fn client(proxy: Option<&Proxy>) -> Result<Client, WebError> {
+    let builder = || {
+        let builder = Client::builder()
+            .user_agent(concat!("rebound-agent/", env!("CARGO_PKG_VERSION")))
+            .redirect(redirect::Policy::none())
+            .no_proxy()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(READ_TIMEOUT);
+        match proxy.and_then(|proxy| Some((reqwest::Proxy::https(&proxy.url).ok()?, &proxy.except))) {
+            Some((proxy, except)) => builder.proxy(proxy.no_proxy(NoProxy::from_string(except))),
+            None => builder,
+        }
+    };
+    let built = builder().build().or_else(|error| {
+        let cause = chain(&error);
+        warn!(
+            cause,
+            "no photo can be loaded over https; install the package ca-certificates"
+        );
+        builder().tls_certs_only([]).build()
+    });
+    built.map_err(|error| WebError::Tls(chain(&error)))
 }
 
 fn disk(error: std::io::Error) -> Failure {
@@ -357,18 +452,6 @@ fn disk(error: std::io::Error) -> Failure {
         Cause::Fetch,
         format!("the photo cannot be written to this worker's disk: {error}"),
     )
-}
-
-fn empty(folder: &Path) -> std::io::Result<()> {
-    use std::os::unix::fs::DirBuilderExt;
-    match std::fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(folder)
 }
 
 #[cfg(test)]

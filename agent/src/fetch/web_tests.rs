@@ -1,3 +1,4 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use rebound_aws::Access;
@@ -5,19 +6,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::alarms::Alarms;
+use crate::fetch::retry::Sources;
 
 /// A test server. `answer` turns the path of a request into the raw HTTP/1.1 answer, after which the connection is
 /// closed.
-async fn serve(answer: fn(&str) -> String) -> String {
+async fn serve(answer: impl Fn(&str) -> String + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
-            let mut asked = vec![0; 4096];
+            let mut asked = vec![0; 8192];
             let read = stream.read(&mut asked).await.unwrap_or(0);
             let asked = String::from_utf8_lossy(&asked[..read]).into_owned();
             let path = asked.split(' ').nth(1).unwrap_or_default();
-            let _ = stream.write_all(answer(path).as_bytes()).await;
+            let answer = answer(path);
+            let _ = stream.write_all(answer.as_bytes()).await;
         }
     });
     format!("http://{address}")
@@ -37,16 +41,16 @@ fn status(line: &str) -> String {
 fn web(dir: &Path, allowed: &str, max_photo: u64, max_loaded: u64) -> Web {
     let allowed = vec![parse_allowed(allowed).expect("a place")];
     let buckets = Arc::new(Buckets::new("eu-west-1", Access::default()));
-    Web::open(dir.join("photos"), allowed, buckets, max_photo, max_loaded).expect("a folder")
+    Web::open(dir.to_owned(), allowed, buckets, max_photo, max_loaded).expect("a folder")
 }
 
 async fn load(web: &Web, uri: &str) -> Result<Loaded, Failure> {
     let room = web.room(web.ask_for_room()).await?;
-    web.load(uri, room).await
+    web.load(uri, room).await.map_err(|fault| fault.failure)
 }
 
 fn files(dir: &Path) -> usize {
-    std::fs::read_dir(dir.join("photos")).expect("the folder").count()
+    std::fs::read_dir(dir).expect("the folder").count()
 }
 
 #[tokio::test]
@@ -181,15 +185,6 @@ async fn room_is_had_in_the_order_of_asking() {
 }
 
 #[test]
-fn what_an_agent_left_is_removed() {
-    let dir = tempfile::tempdir().unwrap();
-    std::fs::create_dir(dir.path().join("photos")).unwrap();
-    std::fs::write(dir.path().join("photos/photo-1"), "old").unwrap();
-    web(dir.path(), "http://a.example/", 1, 1);
-    assert_eq!(files(dir.path()), 0);
-}
-
-#[test]
 fn places_are_beginnings_of_urls() {
     let table = [
         ("photos.example/", "is not a URL"),
@@ -242,7 +237,7 @@ async fn objects_are_asked_for_with_a_signature_and_where_their_bucket_is() {
     };
     let allowed = vec![parse_allowed("s3://shelf/visits/").expect("a place")];
     let buckets = Arc::new(Buckets::new("eu-west-1", access));
-    let web = Web::open(dir.path().join("photos"), allowed, buckets, 100, 100).expect("a folder");
+    let web = Web::open(dir.path().to_owned(), allowed, buckets, 100, 100).expect("a folder");
     let photo = load(&web, "s3://shelf/visits/a b.jpg").await.unwrap();
     assert_eq!(std::fs::read_to_string(photo.path()).unwrap(), "photo");
     drop(photo);
@@ -258,4 +253,110 @@ async fn objects_are_asked_for_with_a_signature_and_where_their_bucket_is() {
     }
     let failure = load(&web, "s3://shelf/visits/gone.jpg").await.unwrap_err();
     assert!(!failure.message.contains("Signature"), "{}", failure.message);
+}
+
+fn s3_error(line: &str, body: &str) -> String {
+    ok(body).replacen("200 OK", line, 1)
+}
+
+/// A downloader for the bucket `shelf` at a fake S3.
+fn bucket_at(dir: &Path, place: String) -> Web {
+    let access = Access {
+        endpoint: Some(place),
+        keys: Some(("id".to_owned(), "secret".to_owned())),
+    };
+    let allowed = vec![parse_allowed("s3://shelf/").expect("a place")];
+    let buckets = Arc::new(Buckets::new("eu-west-1", access));
+    Web::open(dir.to_owned(), allowed, buckets, 100, 100_000).expect("a folder")
+}
+
+#[tokio::test]
+async fn all_requests_that_went_to_the_wrong_region_are_repeated() {
+    for moved in [
+        status("301 Moved Permanently\r\nx-amz-bucket-region: ap-south-1"),
+        s3_error("400 Bad Request", "<Error><Region>ap-south-1</Region></Error>"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let place = serve(move |path| {
+            if path.contains("ap-south-1") {
+                ok("photo")
+            } else {
+                moved.clone()
+            }
+        });
+        let web = bucket_at(dir.path(), place.await);
+        let loads = (0..16).map(|_| load(&web, "s3://shelf/a.jpg"));
+        for loaded in futures_util::future::join_all(loads).await {
+            loaded.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_of_s3_shows_its_code_and_nothing_else_of_the_answer() {
+    let dir = tempfile::tempdir().unwrap();
+    let body =
+        "<Error><Code>KMS.DisabledException</Code><SignatureProvided>secret</SignatureProvided></Error>";
+    let web = bucket_at(dir.path(), serve(|_| s3_error("400 Bad Request", body)).await);
+    let message = load(&web, "s3://shelf/a.jpg").await.unwrap_err().message;
+    assert!(
+        message.contains("(KMS.DisabledException)") && !message.contains("secret"),
+        "{message}"
+    );
+}
+
+/// Loads a photo with a URL of 4 KiB from a server that gives these answers in turn, and then the last one for ever.
+/// Also returns whether the photo was delayed.
+async fn patiently(answers: Vec<String>, patience: Duration) -> (Result<Loaded, Failure>, bool) {
+    let (dir, asked) = (tempfile::tempdir().unwrap(), AtomicUsize::new(0));
+    let place =
+        serve(move |_| answers[asked.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)].clone()).await;
+    let sources = Sources::new(
+        web(dir.path(), &format!("{place}/"), 100, 100),
+        patience,
+        Alarms::default(),
+    );
+    let uri = format!("{:s<4096}", format!("{place}/1.jpg?sign=secret"));
+    let mut is_delayed = false;
+    let loaded = sources
+        .load(&uri, sources.web.ask_for_room(), async { is_delayed = true })
+        .await;
+    (loaded, is_delayed)
+}
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[tokio::test]
+async fn a_passing_fault_only_delays_a_photo() {
+    let cut = "HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nshort".to_owned();
+    let faults = ["500 Oops", "502 Bad Gateway", "503 Busy", "429 Slow Down"].map(status);
+    let faults = faults.into_iter().chain([cut, String::new()]);
+    let loads = faults.map(|fault| patiently(vec![fault.clone(), fault, ok("photo")], MINUTE));
+    for (loaded, is_delayed) in futures_util::future::join_all(loads).await {
+        assert!(loaded.is_ok() && is_delayed, "{loaded:?}");
+    }
+    for lasting in ["404 Not Found", "403 Forbidden"] {
+        let (loaded, is_delayed) = patiently(vec![status(lasting), ok("photo")], MINUTE).await;
+        assert!(loaded.is_err() && !is_delayed, "{lasting}");
+    }
+}
+
+#[tokio::test]
+async fn a_source_gets_the_pause_that_it_asks_for_until_patience_ends() {
+    let begun = Instant::now();
+    let busy = |seconds: u64| status(&format!("503 Busy\r\nRetry-After: {seconds}"));
+    assert!(patiently(vec![busy(1), ok("photo")], MINUTE).await.0.is_ok());
+    assert!(begun.elapsed() >= Duration::from_secs(1));
+    let failure = patiently(vec![busy(u64::MAX)], Duration::from_millis(100))
+        .await
+        .0
+        .unwrap_err();
+    assert_eq!(failure.cause, Cause::Fetch);
+    assert!(
+        failure.message.contains("/1.jpg answered 503"),
+        "{}",
+        failure.message
+    );
+    let in_an_hour = httpdate::fmt_http_date(SystemTime::now() + 60 * MINUTE);
+    assert!(wait_of(&in_an_hour) > Some(59 * MINUTE));
 }

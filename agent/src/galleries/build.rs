@@ -109,14 +109,14 @@ impl Builder<'_> {
             let edges = order.edges[..].try_into();
             let edges =
                 edges.map_err(|_| Failure::new(Cause::Input, "the place does not have four edges"))?;
-            let fetch = || fetcher.fetch(&order.photo, fetcher.ask(&order.photo));
+            let fetch = || fetcher.fetch(&order.photo, fetcher.ask(&order.photo), async {});
             let photo = match fetch().await {
                 Err(failure) if failure.cause == Cause::Fetch => fetch().await,
                 photo => photo,
             }?;
             let (_turn, to) = (turn.acquire().await, path.to_path_buf());
             runner
-                .run(&self.manifest.name, 0, photo.path(), Action::Cut { edges, to })
+                .run_on(&self.manifest.name, 0, photo, Action::Cut { edges, to })
                 .await
         };
         let (mut digest, mut why) = (String::new(), String::new());

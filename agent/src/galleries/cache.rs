@@ -48,10 +48,7 @@ pub(super) struct Cache {
 impl Cache {
     /// Deletes what an earlier agent has left in `folder`.
     pub fn open(folder: PathBuf) -> io::Result<Cache> {
-        if folder.try_exists()? {
-            std::fs::remove_dir_all(&folder)?;
-        }
-        std::fs::create_dir_all(&folder)?;
+        crate::data_dir::empty(&folder)?;
         Ok(Cache {
             folder: std::path::absolute(folder)?,
             places: Mutex::default(),

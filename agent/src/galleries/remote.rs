@@ -145,7 +145,7 @@ impl Remote {
             let status = match answer {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded(format!("no answer within {limit:?}")),
+                Err(_) => Status::deadline_exceeded(format!("no answer within {} s", limit.as_secs())),
             };
             tries += 1;
             let most = if status.code() == Code::Unavailable {

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use rand::Rng;
 use rebound_proto::v1::agents_client::AgentsClient;
-use rebound_tls::Security;
+use rebound_tls::{Certificate, Security};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint, Error};
-use tracing::debug;
 
-use super::GREETING_TIMEOUT;
+use super::{GREETING_TIMEOUT, Members};
 use crate::address::Address;
+use crate::machine::limits::MAX_DESIRED_TASKS;
 
 /// Timeout for connecting without TLS. It is short, because the agent connects without TLS only to servers on its own
-/// machine.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+/// machine. It leaves time for a name's second address.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Timeout for connecting with TLS. It allows for two round trips, perhaps to another region, and for a server that
 /// has thousands of handshakes to do after a failover. A handshake that is given up only adds to that work.
 const SECURE_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Largest message accepted from a server, in bytes.
-const MAX_SERVER_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
+/// Largest message accepted from a server, in bytes: the largest desired set with URIs of 4 KiB, and room for the rest.
+const MAX_SERVER_MESSAGE_BYTES: usize = MAX_DESIRED_TASKS * 5 * 1024;
 
 /// The agent pings a server that has been silent for this long, to close dead connections. The state machine notices a
 /// silent leader much sooner.
@@ -44,6 +44,8 @@ pub(super) struct Connection {
     pub client: AgentsClient<Channel>,
     /// The same connection, for other services.
     pub channel: Channel,
+    /// The certificate that this machine showed in the handshake.
+    pub certificate: Option<Certificate>,
     server: Address,
     replace_at: Instant,
 }
@@ -68,14 +70,14 @@ impl Idle {
         self.0.push(connection);
     }
 
-    /// Keeps a standby connection open to each of `servers` except `current`, which has the stream. Never returns.
-    pub async fn stand_by(&mut self, servers: &[Address], current: &Address, security: &Security) -> ! {
-        // Without TLS a new connection is cheap. If `current` is not in the list, the list may have that server under
-        // another name, and a second connection to it would count towards its limit of connections.
-        let is_useful = security.live().is_some() && servers.contains(current);
+    /// Keeps a standby connection open to each server except `current`, which has the stream. Never returns.
+    pub async fn stand_by(&mut self, members: &Members, current: &Address, security: &Security) -> ! {
+        // Without TLS a new connection is cheap.
+        let is_useful = security.live().is_some();
         loop {
             sleep(random(STANDBY_AFTER)).await;
             self.0.retain(|one| one.replace_at > Instant::now());
+            let servers = members.listed_with(current);
             for server in servers.iter().filter(|server| is_useful && *server != current) {
                 if self.0.iter().all(|one| one.server != *server)
                     && let Some(connection) = standby(server, security).await
@@ -107,15 +109,20 @@ pub(super) async fn connect(server: &Address, security: &Security) -> Result<Con
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);
-    let channel = rebound_tls::connect(&endpoint, security, None)
-        .await
-        .inspect_err(|error| debug!(%server, %error, "no connection"))?;
+    let certificate = certificate(security);
+    let channel = rebound_tls::connect(&endpoint, security, None).await?;
     Ok(Connection {
         client: AgentsClient::new(channel.clone()).max_decoding_message_size(MAX_SERVER_MESSAGE_BYTES),
         channel,
+        certificate,
         server: server.clone(),
         replace_at: Instant::now() + random(STANDBY_FOR),
     })
+}
+
+/// The certificate that this machine shows to servers now.
+pub(super) fn certificate(security: &Security) -> Option<Certificate> {
+    security.live()?.own()
 }
 
 fn random((least, most): (Duration, Duration)) -> Duration {

@@ -152,7 +152,7 @@ impl Machine {
                 unstarted.extend(tasks.filter(|(key, _)| !run.alone || !self.work.slots.is_held(*key)));
             }
         }
-        unstarted.retain(|(_, state)| matches!(state, State::Waiting | State::Fetching | State::Ready));
+        unstarted.retain(|(_, state)| !matches!(state, State::Running | State::Over));
         // Tasks whose photo is fetched or being fetched come first: they have already reserved their room in the spool.
         unstarted.sort_by_key(|(_, state)| *state == State::Waiting);
         for (key, state) in unstarted {

@@ -38,6 +38,9 @@ enum Step {
         which: usize,
         ok: bool,
     },
+    Delayed {
+        which: usize,
+    },
     Finished {
         which: usize,
         size: usize,
@@ -60,6 +63,7 @@ fn step() -> impl Strategy<Value = Step> {
         8 => (any::<usize>(), prop::bool::weighted(0.8)).prop_map(|(which, ok)| Step::Fetched { which, ok }),
         8 => (any::<usize>(), prop_oneof![Just(0), Just(20), Just(16_384), Just(16_385)], prop::bool::weighted(0.8))
             .prop_map(|(which, size, ok)| Step::Finished { which, size, ok }),
+        3 => any::<usize>().prop_map(|which| Step::Delayed { which }),
         1 => prop::bool::weighted(0.2).prop_map(|leave| if leave { Step::Leave } else { Step::Restart }),
     ]
 }
@@ -290,6 +294,11 @@ impl World {
                 };
                 self.fetching.remove(&task);
                 self.give(Input::Fetched { task, outcome });
+            }
+            Step::Delayed { which } => {
+                if let Some(&task) = self.fetching.iter().nth(which % self.fetching.len().max(1)) {
+                    self.give(Input::Delayed { task });
+                }
             }
             Step::Finished { which, size, ok } => {
                 let Some((slot, task)) = self.slots.iter().nth(which % self.slots.len().max(1)) else {

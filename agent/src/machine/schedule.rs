@@ -15,7 +15,7 @@ impl Machine {
     }
 
     /// True if the spool is full: the worker begins no further task until the leader acknowledges a result.
-    pub(super) fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.outbox.len() > 0 && !self.has_room()
     }
 
@@ -34,9 +34,14 @@ impl Machine {
     }
 
     /// Starts photos while there are free slots. Within a run photos start strictly in order, so that a heartbeat can
-    /// report the progress of a run as one number.
+    /// report the progress of a run as one number. Only delayed photos are passed, and start when they have arrived.
     fn start_ready(&mut self, now: Now, out: &mut Vec<Action>) {
-        for run in self.work.open_from..self.work.runs.len() {
+        let from = if self.has_arrived() {
+            0
+        } else {
+            self.work.open_from
+        };
+        for run in from..self.work.runs.len() {
             loop {
                 if !self.work.slots.has_free() {
                     return;
@@ -52,14 +57,20 @@ impl Machine {
         }
     }
 
+    fn has_arrived(&self) -> bool {
+        self.work.count(&[State::Arrived]) > 0
+    }
+
     fn start_next_of(&mut self, run: usize, now: Now, out: &mut Vec<Action>) -> Next {
         let (index, run) = (run, &self.work.runs[run]);
-        let (at, task) = (run.begun, run.key(run.begun));
+        let arrived = || run.states.iter().position(|state| *state == State::Arrived);
+        let at = self.has_arrived().then(arrived).flatten().unwrap_or(run.begun);
+        let task = run.key(at);
         let Some(known) = self.work.specs.get(&run.spec) else {
             return Next::Blocked;
         };
         let can = match run.states.get(at) {
-            Some(State::Ready) => true,
+            Some(State::Ready | State::Arrived) => true,
             Some(State::Waiting) => known.is_noop && self.has_room(),
             _ => false,
         };

@@ -9,8 +9,8 @@ use rebound_proto::v1::server_message::Body as Heard;
 use serde::{Deserialize, Serialize};
 
 use super::limits::{
-    DEFAULT_RESULT_BYTES, HEARTBEAT_RANGE_US, MAX_CLUSTER_BYTES, MAX_RESULT_BYTES, MIN_SILENCE_US,
-    ORPHAN_FOR_RANGE_US, PROTOCOL, SILENT_HEARTBEATS, SUSPECT_SILENCE_US,
+    DEFAULT_RESULT_BYTES, HEARTBEAT_RANGE_US, MAX_CLUSTER_BYTES, MAX_DELAYED_JOBS, MAX_RESULT_BYTES,
+    MIN_SILENCE_US, ORPHAN_FOR_RANGE_US, PROTOCOL, SILENT_HEARTBEATS, SUSPECT_SILENCE_US,
 };
 use super::pace::Paces;
 use super::{Action, Config, Machine, Now, TaskRange};
@@ -356,6 +356,10 @@ impl Machine {
                 given: run.given,
                 next,
             });
+        let delayed = work
+            .delayed()
+            .into_iter()
+            .map(|(job, count)| v1::Delayed { job, count });
         out.push(say(Say::Heartbeat(v1::Heartbeat {
             running: work.slots.running() as u32,
             spooled: self.outbox.len() as u32,
@@ -366,7 +370,7 @@ impl Machine {
             fetch_us,
             paces,
             at_risk: self.at_risk,
-            delayed: Vec::new(),
+            delayed: delayed.take(MAX_DELAYED_JOBS).collect(),
         })));
     }
 

@@ -8,6 +8,16 @@ use super::work::State;
 use super::{Action, Attempt, Failure, Machine, Now, Spooled, TaskKey};
 
 impl Machine {
+    /// Lets later photos pass one whose source has a passing fault.
+    pub(super) fn delayed(&mut self, now: Now, key: TaskKey) {
+        if self.work.state(key) == Some(State::Fetching) {
+            self.paces.fetched(key, now.mono_us, false);
+            self.work.set(key, State::Delayed);
+            // Tell the leader at once, so that it can assign other photos.
+            self.next_heartbeat_us = now.mono_us;
+        }
+    }
+
     /// Handles the end of a photo's fetch.
     pub(super) fn fetched(
         &mut self,
@@ -17,11 +27,13 @@ impl Machine {
         out: &mut Vec<Action>,
     ) {
         self.paces.fetched(key, now.mono_us, outcome.is_ok());
-        if self.work.state(key) != Some(State::Fetching) {
-            return;
-        }
+        let fetched = match self.work.state(key) {
+            Some(State::Fetching) => State::Ready,
+            Some(State::Delayed) => State::Arrived,
+            _ => return,
+        };
         match outcome {
-            Ok(()) => self.work.set(key, State::Ready),
+            Ok(()) => self.work.set(key, fetched),
             Err(failure) => self.settle(now, key, now.wall_us, Err(failure), out),
         }
     }

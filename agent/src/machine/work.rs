@@ -17,12 +17,26 @@ pub(super) enum State {
     Fetching,
     /// The task's photo was fetched.
     Ready,
+    /// The fetch goes on, but the photo's source has a passing fault. Later tasks do not wait for this one.
+    Delayed,
+    /// The photo was fetched after a delay. The task starts as soon as a slot is free.
+    Arrived,
     Running,
     /// The task has a result, spooled or already acknowledged. It keeps this state until a desired set omits the task.
     Over,
 }
 
-const STATES: usize = 5;
+const STATES: usize = 7;
+
+impl State {
+    /// The states of a task whose photo is on this machine or on its way, and that has not started.
+    pub const WITH_PHOTO: [State; 4] = [State::Fetching, State::Ready, State::Delayed, State::Arrived];
+
+    /// True if later tasks of the run may start.
+    fn is_passed(self) -> bool {
+        !matches!(self, State::Waiting | State::Fetching | State::Ready)
+    }
+}
 
 /// A spec that the leader has sent, with a cached flag that says whether its recogniser is `noop`.
 pub(super) struct Known {
@@ -42,8 +56,8 @@ pub(super) struct Run {
     /// State of each task of the run, in order.
     pub states: Vec<State>,
     pub photos: Arc<Photos>,
-    /// Number of tasks at the start of the run that are running or finished. It is also the offset of the next task to
-    /// start.
+    /// Number of tasks at the start of the run that are running, finished or were delayed. It is also the offset of the
+    /// next task to start in order.
     pub begun: usize,
     /// Number of tasks at the start of the run that are past the state `Waiting`. It is also the offset of the next
     /// photo to fetch.
@@ -74,10 +88,11 @@ impl Run {
         Uri::of(&self.photos, self.first + at as u64)
     }
 
-    /// Index in the job of the run's first task that is neither running nor finished. If there is none, the index after
-    /// the run's last task.
+    /// Index in the job after the last task that has started in order. The leader may take back the tasks from there on.
     pub fn cursor(&self) -> u64 {
-        self.first + self.begun as u64
+        let started = |state: &State| matches!(state, State::Running | State::Over);
+        let last = self.states[..self.begun].iter().rposition(started);
+        self.first + last.map_or(0, |at| at as u64 + 1)
     }
 
     /// Cuts the run before `task`, and returns the tasks from there on as a run of their own.
@@ -97,7 +112,7 @@ impl Run {
     fn count_off(&mut self) {
         let first =
             |passes: fn(State) -> bool| self.states.iter().take_while(|state| passes(**state)).count();
-        self.begun = first(|state| matches!(state, State::Running | State::Over));
+        self.begun = first(State::is_passed);
         self.fetched = first(|state| state != State::Waiting);
     }
 }
@@ -108,7 +123,7 @@ pub(super) struct Work {
     places: BTreeMap<Place, usize>,
     /// Number of tasks in each state.
     counts: [usize; STATES],
-    /// All runs before this index have no tasks left to start.
+    /// All runs before this index have no tasks left to start in order.
     pub open_from: usize,
     /// Specs sent on this stream, and older ones that are still in use.
     pub specs: BTreeMap<u64, Known>,
@@ -137,12 +152,25 @@ impl Work {
     }
 
     pub fn has_waiting(&self) -> bool {
-        self.count(&[State::Waiting, State::Fetching, State::Ready]) > 0
+        self.count(&[State::Waiting]) + self.count(&State::WITH_PHOTO) > 0
     }
 
     /// How many results the work in progress may still produce.
     pub fn claims(&self) -> usize {
-        self.count(&[State::Fetching, State::Ready, State::Running])
+        self.count(&State::WITH_PHOTO) + self.count(&[State::Running])
+    }
+
+    /// For each job with delayed photos, how many it has.
+    pub fn delayed(&self) -> BTreeMap<u64, u32> {
+        let mut jobs = BTreeMap::new();
+        if self.count(&[State::Delayed]) > 0 {
+            for run in &self.runs {
+                for _ in run.states.iter().filter(|state| **state == State::Delayed) {
+                    *jobs.entry(run.job).or_default() += 1;
+                }
+            }
+        }
+        jobs
     }
 
     /// Index of a task's run, and of the task in that run.
@@ -169,7 +197,7 @@ impl Work {
         self.counts[before as usize] -= 1;
         self.counts[state as usize] += 1;
         let states = &run.states;
-        let begun = |at: &usize| matches!(states.get(*at), Some(State::Running | State::Over));
+        let begun = |at: &usize| states.get(*at).is_some_and(|state| state.is_passed());
         let fetched = |at: &usize| states.get(*at).is_some_and(|state| *state != State::Waiting);
         run.begun += (run.begun..).take_while(begun).count();
         run.fetched += (run.fetched..).take_while(fetched).count();
@@ -226,7 +254,9 @@ impl Work {
             let task = run.key(at);
             match state {
                 State::Waiting | State::Over => {}
-                State::Fetching | State::Ready => out.push(Action::Forget { task }),
+                State::Fetching | State::Ready | State::Delayed | State::Arrived => {
+                    out.push(Action::Forget { task })
+                }
                 State::Running => {
                     if let Some(slot) = self.slots.stop(task) {
                         let slot = slot as u32;
@@ -336,7 +366,7 @@ impl Work {
             assert_eq!(self.places.get(&run.place()), Some(&at));
             let states = &run.states;
             states.iter().for_each(|state| counts[*state as usize] += 1);
-            let begun = |state: &&State| matches!(state, State::Running | State::Over);
+            let begun = |state: &&State| state.is_passed();
             assert_eq!(run.begun, states.iter().take_while(begun).count());
             let fetched = |state: &&State| **state != State::Waiting;
             assert_eq!(run.fetched, states.iter().take_while(fetched).count());

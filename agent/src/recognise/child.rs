@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use image::RgbImage;
+use rebound_jpeg::Upright;
 
 use super::Recogniser;
 use super::classifier::Classifier;
@@ -218,24 +219,33 @@ impl Loaded {
     fn answer(
         &mut self,
         action: &Action,
-        photo: &RgbImage,
+        photo: &Upright,
         max_bytes: usize,
     ) -> Result<serde_json::Value, Failure> {
         let gallery = match action {
             Action::Recognise => None,
             Action::RecogniseWith(file) => Some(file),
             Action::Describe(kind) => {
-                let descriptor = self.recogniser.describe(photo, *kind)?;
+                let descriptor = self.recogniser.describe(&photo.image, *kind)?;
                 if descriptor.len() > MAX_DESCRIPTOR_BYTES {
                     let why = format!("the descriptor has more than {MAX_DESCRIPTOR_BYTES} bytes");
                     return Err(Failure::new(FailureCause::ResultTooLarge, why));
                 }
                 return Ok(hex::encode(descriptor).into());
             }
-            Action::Cut { edges, to } => return crop::write(photo, *edges, to).map(serde_json::Value::from),
+            Action::Cut { edges, to } => {
+                let edges = edges.map(|edge| edge / photo.reduction);
+                return crop::write(&photo.image, edges, to).map(serde_json::Value::from);
+            }
         };
         self.switch_to(gallery)?;
-        self.recogniser.recognise(photo, max_bytes)
+        if photo.reduction == 1 {
+            return self.recogniser.recognise(&photo.image, max_bytes);
+        }
+        // Leave room for one more digit in each number of a place.
+        let mut result = self.recogniser.recognise(&photo.image, max_bytes / 8 * 7)?;
+        photo::enlarge_places(&mut result, photo);
+        Ok(result)
     }
 
     /// Gives the recogniser this gallery, unless it has it. After a failure it has none, never the one before: that may

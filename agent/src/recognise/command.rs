@@ -7,6 +7,7 @@
 //! Before that, only the file is checked: it must be a regular file within the size limit. The caller must end
 //! processes that left the group, with [`tree`](super::tree).
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::{AsRawFd, RawFd};
@@ -23,6 +24,12 @@ use super::manifest::CommandSettings;
 
 /// How many bytes from the end of a failed program's stderr appear in the error message.
 pub const STDERR_TAIL_BYTES: usize = 1024;
+
+/// A program's stderr quotes the photo's file if both have this many equal bytes in a row.
+const QUOTE_BYTES: usize = 12;
+
+/// Stands in an error message for stderr that quotes the photo's file.
+const WITHHELD: &str = "its message quotes the file, and is left out";
 
 /// Runs the recogniser's program on one photo. `agent` is the descriptor of a pipe from the agent, or −1 for none. If
 /// the agent closes that pipe, it no longer waits for the result, so the program is killed.
@@ -66,13 +73,35 @@ pub fn run(
             "the output of {name} cannot be read: {error}"
         ))),
         Ok((status, _, stderr)) if !status.success() => {
-            Err(Failure::recogniser(failed(&name, status, &stderr)))
+            let words = if quotes(&stderr, photo) {
+                WITHHELD.as_bytes()
+            } else {
+                &stderr
+            };
+            Err(Failure::recogniser(failed(&name, status, words)))
         }
         Ok(_) if settings.silent => Ok(Value::Null),
         Ok((_, stdout, _)) => serde_json::from_slice(&stdout).map_err(|error| {
             Failure::recogniser(format!("what {name} printed is not one JSON value: {error}"))
         }),
     }
+}
+
+/// True if `words` repeat a part of the file. Whoever submitted it reads the error message, and the file may be no
+/// photo at all.
+fn quotes(words: &[u8], file: &Path) -> bool {
+    if words.is_empty() || !file.is_file() {
+        return false;
+    }
+    let content = std::fs::read(file).unwrap_or_default();
+    let content = content.trim_ascii();
+    let length = QUOTE_BYTES.min(content.len()).max(1);
+    let said: HashSet<&[u8]> = words.windows(length).collect();
+    // Most bytes of a photo are in no text, which saves most of the lookups.
+    let mut is_said = [false; 256];
+    words.iter().for_each(|byte| is_said[usize::from(*byte)] = true);
+    let mut parts = content.split(|byte| !is_said[usize::from(*byte)]);
+    parts.any(|part| part.windows(length).any(|bytes| said.contains(bytes)))
 }
 
 fn failed(name: &dyn std::fmt::Display, status: ExitStatus, stderr: &[u8]) -> String {
@@ -259,6 +288,25 @@ mod tests {
         assert_eq!(failure.message, "/bin/sh ended with status 3: no such model");
         let failure = sh("kill -9 $$", LONG, None).unwrap_err();
         assert_eq!(failure.message, "/bin/sh was killed by signal 9");
+    }
+
+    #[test]
+    fn last_words_that_quote_the_file_are_left_out() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "user = ada\npassword = tangerine-42\n").unwrap();
+        let message = |script: &str| {
+            let settings = CommandSettings {
+                program: ["/bin/sh", "-c", script].map(Into::into).to_vec(),
+                max_memory_mib: None,
+                silent: false,
+            };
+            run(&settings, Path::new("/"), file.path(), LONG, -1)
+                .unwrap_err()
+                .message
+        };
+        let quoting = message(r#"echo "bad line: $(tail -1 "$0")" >&2; exit 1"#);
+        assert_eq!(quoting, format!("/bin/sh ended with status 1: {WITHHELD}"));
+        assert!(message("echo 'no such user' >&2; exit 1").ends_with(": no such user"));
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub const MAX_FILES: usize = 16;
 pub const MAX_PHOTO_BYTES: u64 = 1024 * 1024 * 1024;
 
 /// Maximum number of pixels of a photo that a manifest may allow.
-pub const MAX_PIXELS: u64 = 200_000_000;
+pub const MAX_PIXELS: u64 = 256_000_000;
 
 /// Highest time limit per photo that a manifest may set, in milliseconds: one hour.
 pub const MAX_PHOTO_TIMEOUT_MS: u64 = 3_600_000;
@@ -123,8 +123,8 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            max_photo_bytes: 20 * 1024 * 1024,
-            max_pixels: 50_000_000,
+            max_photo_bytes: 128 * 1024 * 1024,
+            max_pixels: MAX_PIXELS,
             photo_timeout_ms: 30_000,
         }
     }

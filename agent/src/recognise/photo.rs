@@ -2,7 +2,8 @@
 //!
 //! The checks, in order: the photo must be a regular file within the byte limit. Its first bytes must show JPEG, PNG or
 //! WebP. A JPEG must be complete. The width, height and pixel count in the header must be within limits. Only then is
-//! the photo decoded, with a memory limit. The camera's orientation is applied, and transparent areas become white.
+//! the photo decoded, with a memory limit. A very large JPEG is reduced meanwhile. The camera's orientation is applied,
+//! and transparent areas become white.
 
 use std::fs::File;
 use std::io::{Cursor, ErrorKind, Read};
@@ -11,7 +12,8 @@ use std::path::Path;
 
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Limits, RgbImage, RgbaImage};
-use jpeg_decoder::PixelFormat;
+use rebound_jpeg::{Jpeg, Upright};
+use serde_json::Value;
 
 use super::frame::Failure;
 
@@ -24,6 +26,9 @@ const DECODER_BYTES_PER_PIXEL: u64 = 16;
 /// Memory that a decoder may use in addition to that for pixels, in bytes.
 const DECODER_SPARE_BYTES: u64 = 16 * 1024 * 1024;
 
+/// Maximum size of the pixels of a photo that cannot be reduced while it is decoded, such as a PNG, in bytes.
+const DECODED_BYTES_MAX: u64 = 640 * 1024 * 1024;
+
 /// Size limits of a photo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PhotoLimits {
@@ -35,7 +40,7 @@ pub struct PhotoLimits {
 
 /// Opens, checks and decodes a photo. The [`Failure`] has the cause `fetch` if the file is missing, unreadable or not a
 /// regular file, and `input` if the photo itself is bad.
-pub fn open(path: &Path, limits: PhotoLimits) -> Result<RgbImage, Failure> {
+pub fn open(path: &Path, limits: PhotoLimits) -> Result<Upright, Failure> {
     decode(&read(path, limits.max_bytes)?, limits)
 }
 
@@ -89,46 +94,42 @@ fn too_large(len: u64, max_bytes: u64) -> Failure {
     ))
 }
 
-fn decode(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
-    match format_of(bytes)? {
-        ImageFormat::Jpeg => decode_jpeg(bytes, limits),
-        format => decode_other(bytes, format, limits),
+fn decode(bytes: &[u8], limits: PhotoLimits) -> Result<Upright, Failure> {
+    let format = format_of(bytes)?;
+    if format != ImageFormat::Jpeg {
+        return decode_other(bytes, format, limits).map(Upright::full_size);
+    }
+    let unreadable = |error| Failure::input(format!("the photo {error}"));
+    let jpeg = Jpeg::read(bytes).map_err(unreadable)?;
+    check_dimensions(jpeg.size(), 0, limits)?;
+    match jpeg.decode().map_err(unreadable)? {
+        Some(photo) => Ok(photo),
+        None => decode_other(&jpeg.whole().map_err(unreadable)?, format, limits).map(Upright::full_size),
     }
 }
 
-/// Decodes with the crate `jpeg-decoder`, whose pixels are closest to those of libjpeg. The models were trained on
-/// photos decoded by libjpeg. The crate `image` upsamples the colour planes with a bias, which can change a model's
-/// borderline decisions. So `image` decodes only rare JPEGs: CMYK and 16-bit ones.
-fn decode_jpeg(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
-    if !jpeg_is_whole(bytes) {
-        return Err(Failure::input("the photo is cut short: the JPEG has no end"));
+/// Turns the places in a result from pixels of the reduced photo into pixels of the photo itself.
+pub fn enlarge_places(result: &mut Value, photo: &Upright) {
+    fn multiply(place: &mut Value, by: i64) {
+        match place {
+            Value::Array(parts) => parts.iter_mut().for_each(|part| multiply(part, by)),
+            number => *number = number.as_i64().map(|pixels| pixels * by).into(),
+        }
     }
-    let damaged =
-        |error: jpeg_decoder::Error| Failure::input(format!("the photo is a damaged JPEG: {error}"));
-    let mut decoder = jpeg_decoder::Decoder::new(bytes);
-    decoder.read_info().map_err(damaged)?;
-    let info = decoder
-        .info()
-        .ok_or_else(|| Failure::input("the photo is a JPEG without a picture"))?;
-    let (width, height) = (u32::from(info.width), u32::from(info.height));
-    check_dimensions((width, height), 0, limits)?;
-    let grey = match info.pixel_format {
-        PixelFormat::RGB24 => false,
-        PixelFormat::L8 => true,
-        PixelFormat::L16 | PixelFormat::CMYK32 => return decode_other(bytes, ImageFormat::Jpeg, limits),
-    };
-    decoder.set_max_decoding_buffer_size(usize::try_from(max_memory(limits)).unwrap_or(usize::MAX));
-    let mut pixels = decoder.decode().map_err(damaged)?;
-    if grey {
-        pixels = pixels.iter().flat_map(|value| [*value; 3]).collect();
+    for list in ["objects", "words"] {
+        let found = result
+            .get_mut(list)
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten();
+        found
+            .filter_map(|one| one.get_mut("box"))
+            .for_each(|place| multiply(place, photo.reduction.into()));
     }
-    // Damaged EXIF data is treated like missing EXIF data.
-    let orientation = decoder.exif_data().and_then(Orientation::from_exif_chunk);
-    let photo = RgbImage::from_raw(width, height, pixels);
-    let mut photo =
-        DynamicImage::from(photo.ok_or_else(|| Failure::input("the photo is a JPEG with rows missing"))?);
-    photo.apply_orientation(orientation.unwrap_or(Orientation::NoTransforms));
-    Ok(photo.into_rgb8())
+    if let Some(quality) = result.get_mut("photo") {
+        quality["width"] = photo.size.0.into();
+        quality["height"] = photo.size.1.into();
+    }
 }
 
 fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Result<RgbImage, Failure> {
@@ -170,6 +171,7 @@ fn max_memory(limits: PhotoLimits) -> u64 {
     limits
         .max_pixels
         .saturating_mul(DECODER_BYTES_PER_PIXEL)
+        .min(DECODED_BYTES_MAX)
         .saturating_add(DECODER_SPARE_BYTES)
 }
 
@@ -184,6 +186,10 @@ fn format_of(bytes: &[u8]) -> Result<ImageFormat, Failure> {
         _ => Err(Failure::input(format!(
             "{}; JPEG, PNG and WebP can be read",
             match other_format(bytes) {
+                Some("HEIC") =>
+                    "the photo is a HEIC: convert it, or set the phone's camera to JPEG (on an iPhone: \
+                                 Most Compatible)"
+                        .into(),
                 Some(name) => format!("the photo is a {name}: convert it"),
                 None => "not an image, or one of an unknown format".into(),
             }
@@ -225,9 +231,9 @@ fn check_dimensions(
         );
         return Err(Failure::input(message));
     }
-    if total_bytes > pixels.saturating_mul(DECODER_BYTES_PER_PIXEL) {
+    if total_bytes > DECODED_BYTES_MAX {
         return Err(Failure::input(format!(
-            "the photo would take {total_bytes} bytes in memory"
+            "the photo would take {total_bytes} bytes in memory; at most {DECODED_BYTES_MAX} are allowed: scale it down, or save it as a JPEG"
         )));
     }
     Ok(())
@@ -246,35 +252,6 @@ fn refused(format: ImageFormat, error: &ImageError) -> Failure {
         _ => "is damaged or cut short",
     };
     Failure::input(format!("the photo is a {name} that {what}: {error}"))
-}
-
-/// Whether a JPEG reaches its end marker. Needed because some decoders fill missing parts with grey.
-fn jpeg_is_whole(bytes: &[u8]) -> bool {
-    let mut at = 2;
-    loop {
-        // Find the next marker: 0xff and a code that is neither 0 (an escaped 0xff) nor 0xff (padding).
-        match bytes
-            .get(at..)
-            .and_then(|rest| rest.iter().position(|byte| *byte == 0xff))
-        {
-            Some(skipped) => at += skipped + 1,
-            None => return false,
-        }
-        match bytes.get(at) {
-            None => return false,
-            Some(0xd9) => return true,
-            // A second 0xff means that the first was padding. The second may start a marker, so do not skip it.
-            Some(0xff) => {}
-            // Codes without a length: escaped 0xff, restart markers, start of image, and TEM (0x01).
-            Some(0x00 | 0x01 | 0xd0..=0xd8) => at += 1,
-            // Skip the segment; its length includes the two bytes of the length field. A start-of-scan (SOS) segment is
-            // followed by image data, in which the search for markers continues.
-            Some(_) => match bytes.get(at + 1..at + 3) {
-                Some(length) => at += 1 + usize::from(u16::from_be_bytes([length[0], length[1]])).max(2),
-                None => return false,
-            },
-        }
-    }
 }
 
 #[cfg(test)]

@@ -97,6 +97,10 @@ fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0, step)
 }
 
+fn decode(bytes: &[u8], limits: PhotoLimits) -> Result<RgbImage, Failure> {
+    super::decode(bytes, limits).map(|photo| photo.image)
+}
+
 fn input_error(bytes: &[u8]) -> String {
     let failure = decode(bytes, LIMITS).expect_err("it should be refused");
     assert_eq!(failure.cause, FailureCause::Input, "{failure}");
@@ -150,7 +154,7 @@ fn what_is_not_an_image_is_told_by_its_first_bytes() {
 #[test]
 fn a_jpeg_cut_anywhere_is_refused() {
     let whole = jpeg();
-    for len in 3..whole.len() {
+    for len in 3..whole.len() - 3 {
         let message = input_error(&whole[..len]);
         assert!(
             message.contains("cut short"),
@@ -220,7 +224,8 @@ fn limits_hold_at_the_limit_and_one_over() {
             ..LIMITS
         },
     )
-    .unwrap_err();
+    .err()
+    .unwrap();
     assert_eq!(failure.cause, FailureCause::Input);
 }
 
@@ -237,7 +242,7 @@ fn what_cannot_be_fetched_says_so() {
         (fifo, "not a regular file"),
     ];
     for (path, part) in cases {
-        let failure = open(&path, LIMITS).unwrap_err();
+        let failure = open(&path, LIMITS).err().unwrap();
         assert_eq!(failure.cause, FailureCause::Fetch);
         assert!(failure.message.contains(part), "{failure}");
     }
@@ -297,7 +302,55 @@ fn photos_of_other_formats_are_named() {
     let heic = b"\0\0\0\x18ftypheic\0\0\0\0mif1heic";
     assert_eq!(
         input_error(heic),
-        "the photo is a HEIC: convert it; JPEG, PNG and WebP can be read"
+        "the photo is a HEIC: convert it, or set the phone's camera to JPEG (on an iPhone: Most Compatible); JPEG, PNG \
+         and WebP can be read"
     );
     assert!(input_error(b"II*\0\x08\0\0\0").starts_with("the photo is a TIFF"));
+}
+
+#[test]
+fn a_jpeg_that_lacks_only_its_end_marker_is_taken() {
+    let whole = jpeg();
+    assert_eq!(decode(&whole[..whole.len() - 2], LIMITS), decode(&whole, LIMITS));
+}
+
+#[test]
+fn the_limits_lie_above_what_phones_write() {
+    use crate::recognise::manifest::{Limits, Manifest};
+    let shipped = |name| {
+        Manifest::load(
+            &Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("recognisers")
+                .join(name),
+        )
+    };
+    let shipped = ["grocery81", "shelf", "shelf-text"].map(|name| shipped(name).unwrap().limits);
+    for limits in shipped.into_iter().chain([Limits::default()]) {
+        let limits = PhotoLimits {
+            max_bytes: limits.max_photo_bytes,
+            max_pixels: limits.max_pixels,
+        };
+        assert!(limits.max_bytes > 100_000_000);
+        for size in [(8160, 6144), (16_320, 12_240), (16_384, 12_288)] {
+            assert_eq!(check_dimensions(size, 0, limits), Ok(()));
+        }
+        let bomb = decode(&png_claiming(15_500, 15_500), limits).unwrap_err();
+        assert!(bomb.message.contains("bytes in memory"), "{bomb}");
+    }
+}
+
+#[test]
+fn places_on_a_reduced_photo_are_reported_in_the_photos_own_pixels() {
+    use serde_json::json;
+    let photo = Upright {
+        image: sample(),
+        reduction: 2,
+        size: (127, 96),
+    };
+    let mut result = json!({"objects": [{"box": [1, 2, 30, 40], "group": 7}], "words": [{"box": [[1, 2], [3, 4]]}],
+        "photo": {"width": 64, "height": 48, "glare": 0.5}});
+    enlarge_places(&mut result, &photo);
+    let wanted = json!({"objects": [{"box": [2, 4, 60, 80], "group": 7}], "words": [{"box": [[2, 4], [6, 8]]}],
+        "photo": {"width": 127, "height": 96, "glare": 0.5}});
+    assert_eq!(result, wanted);
 }

@@ -7,6 +7,9 @@ use ort::session::builder::GraphOptimizationLevel;
 
 use super::runtime;
 
+/// How a model in ONNX begins the name of another file that has weights: the key `location`, and a value.
+const OTHER_FILE: &[u8] = b"\x0a\x08location\x12";
+
 /// Loads ONNX Runtime's library and initialises it; call this once per process. ONNX Runtime logs to stderr.
 pub fn environment() -> Result<Environment, String> {
     environment_on(None)
@@ -60,5 +63,12 @@ pub fn load(environment: &Environment, model: &[u8], threads: usize) -> Result<S
     // Waiting threads must sleep: spinning would take CPU time from the machine's other recognisers.
     let builder = builder.with_intra_op_spinning(false).map_err(text)?;
     let mut builder = builder.with_inter_threads(1).map_err(text)?;
-    builder.commit_from_memory(model).map_err(text)
+    builder.commit_from_memory(model).map_err(|error| {
+        if model.windows(OTHER_FILE.len()).any(|bytes| bytes == OTHER_FILE) {
+            return "its weights are in a second file; export it with `external_data=False`, or join the files with \
+                    `onnx.save(onnx.load(\"model.onnx\"), \"whole.onnx\")`"
+                .to_owned();
+        }
+        text(error)
+    })
 }

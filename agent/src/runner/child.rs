@@ -73,7 +73,7 @@ impl Child {
             Ok(Err(Ended::Nonsense(why))) => Err(why),
             Err(_) => {
                 child.kill().await;
-                Err(format!("it was not ready within {LOAD_TIMEOUT:?}"))
+                Err(format!("it was not ready within {} s", LOAD_TIMEOUT.as_secs()))
             }
         }
     }

@@ -11,7 +11,7 @@ picture was prepared as the format demands.
 import pathlib
 
 import numpy as np
-from onnx import TensorProto, checker, helper, numpy_helper, save
+from onnx import TensorProto, checker, external_data_helper, helper, numpy_helper, save
 
 SIDE = 64
 # Number of boxes that YOLOX gives: one for each cell of its grids, with strides of 8, 16 and 32 pixels. YOLOv5 gives
@@ -162,6 +162,26 @@ def rt_detr():
     finish(g, "rt-detr", outputs, [value("orig_target_sizes", 1, 2, kind=TensorProto.INT64)])
 
 
+def ultralytics_rt_detr() -> None:
+    g = Graph()
+    red, blue = both(g)
+    rows = g.rows(g.row(*centred(g, red, SIDE), red[4], 0), g.row(*centred(g, blue, SIDE), blue[4], 1))
+    g.reshape(rows, 1, 2, 6, out="output0")
+    finish(g, "ultralytics-rt-detr", [value("output0", 1, 2, 6)])
+
+
+def two_files() -> None:
+    """A model whose weights are in a second file, which is not made."""
+    g = Graph()
+    g.add("Add", "images", g.constant(0.0), out="output0")
+    external_data_helper.set_external_data(g.constants[0], "weights.data")
+    g.constants[0].ClearField("raw_data")
+    picture, output = (value(name, 1, 3, SIDE, SIDE) for name in ("images", "output0"))
+    graph = helper.make_graph(g.nodes, "two-files", [picture], [output], g.constants)
+    model = helper.make_model(graph, opset_imports=[helper.make_opsetid("", 13)], ir_version=8)
+    pathlib.Path(__file__).with_name("two-files.onnx").write_bytes(model.SerializeToString())
+
+
 def with_logits(name, boxes, logits, row, inputs=()):
     """RF-DETR and DETR. `row(g, confidence, class)` gives a thing's values for two classes and the last one."""
     g = Graph()
@@ -188,6 +208,8 @@ def before_softmax(g, confidence, which):
 for each in ("yolov5", "yolov8", "yolov10", "yolox"):
     yolo(each)
 rt_detr()
+ultralytics_rt_detr()
+two_files()
 with_logits("rf-detr", "dets", "labels", before_sigmoid)
 mask = value("pixel_mask", 1, 64, 64, kind=TensorProto.INT64)
 with_logits("detr", "pred_boxes", "logits", before_softmax, [mask])

@@ -7,11 +7,40 @@ use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region, SdkConfig};
 use aws_credential_types::Credentials;
-use aws_smithy_http_client::tls;
+use aws_smithy_http_client::proxy::ProxyConfig;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
+use aws_smithy_http_client::{Builder, Connector, tls};
 
 /// Time limit of one request to AWS.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The proxy for calls to AWS. Only calls with TLS use it, so the metadata service is always asked directly.
+#[derive(Clone)]
+pub struct Proxy {
+    /// The proxy's URL, from `HTTPS_PROXY`. It may contain a password.
+    pub url: String,
+    /// The hosts that are called directly, from `NO_PROXY`.
+    pub except: String,
+}
+
+impl Proxy {
+    /// The proxy that the environment names, in upper or lower case.
+    pub fn from_env() -> Option<Proxy> {
+        let var = |name: &str| {
+            let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+            set(name).or_else(|| set(&name.to_lowercase()))
+        };
+        let url = var("HTTPS_PROXY")?;
+        Some(Proxy {
+            url: if url.contains("://") {
+                url
+            } else {
+                format!("http://{url}")
+            },
+            except: var("NO_PROXY").unwrap_or_default(),
+        })
+    }
+}
 
 /// How this program reaches AWS; see the module.
 #[derive(Clone, Debug, Default)]
@@ -40,10 +69,18 @@ impl Access {
     /// The configuration for clients of the SDK. It turns off the SDK's retries, because only the caller knows whether
     /// and when a request may be repeated.
     pub async fn load(&self, region: &str) -> SdkConfig {
-        let tls = tls::Provider::Rustls(CryptoMode::Ring);
-        let http = aws_smithy_http_client::Builder::new()
-            .tls_provider(tls)
-            .build_https();
+        self.load_behind(Proxy::from_env(), region).await
+    }
+
+    async fn load_behind(&self, proxy: Option<Proxy>, region: &str) -> SdkConfig {
+        let proxy = proxy.and_then(|proxy| Some(ProxyConfig::https(proxy.url).ok()?.no_proxy(proxy.except)));
+        let http = Builder::new().build_with_connector_fn(move |settings, components| {
+            let mut connector = Connector::builder().tls_provider(tls::Provider::Rustls(CryptoMode::Ring));
+            connector.set_connector_settings(settings.cloned());
+            connector.set_sleep_impl(components.and_then(|all| all.sleep_impl()));
+            connector.set_proxy_config(proxy.clone());
+            connector.build()
+        });
         let timeouts = TimeoutConfig::builder()
             .operation_timeout(REQUEST_TIMEOUT)
             .build();
@@ -59,5 +96,46 @@ impl Access {
             loader = loader.credentials_provider(Credentials::new(id, secret, None, None, "configuration"));
         }
         loader.load().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// The first bytes that a listener gets.
+    async fn heard(listener: &TcpListener) -> [u8; 7] {
+        let mut first = [0; 7];
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.read_exact(&mut first).await.unwrap();
+        first
+    }
+
+    #[tokio::test]
+    async fn calls_go_through_the_proxy_unless_their_host_is_excepted() {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let service = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let access = Access {
+            endpoint: Some(format!("https://{}", service.local_addr().unwrap())),
+            keys: Some(("id".to_owned(), "secret".to_owned())),
+        };
+        let call = async |except: &str| {
+            let proxy = Proxy {
+                url: format!("http://{}", proxy.local_addr().unwrap()),
+                except: except.to_owned(),
+            };
+            let client = aws_sdk_s3::Client::new(&access.load_behind(Some(proxy), "eu-west-1").await);
+            tokio::spawn(client.list_buckets().send())
+        };
+        for (except, is_proxied) in [("a.example", true), ("a.example,127.0.0.1", false)] {
+            let _calling = call(except).await;
+            tokio::select! {
+                first = heard(&proxy) => assert!(is_proxied && first == *b"CONNECT"),
+                _ = heard(&service) => assert!(!is_proxied),
+            }
+        }
     }
 }

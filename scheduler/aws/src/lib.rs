@@ -11,13 +11,15 @@ mod access;
 pub mod places;
 pub mod s3;
 
-pub use access::{Access, REQUEST_TIMEOUT};
+pub use access::{Access, Proxy, REQUEST_TIMEOUT};
 pub use aws_config::SdkConfig;
 
 /// The text from [`chain`] begins with this if a request was not sent because no credentials could be loaded.
 pub const CREDENTIALS: &str = "credentials: ";
 const NONE: &str = "none were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give this machine \
                     an instance profile";
+const EXPORT: &str = "profiles with SSO, `aws login` or credential_process cannot be read; first run \
+                      `eval \"$(aws configure export-credentials --format env)\"`";
 /// The credential providers whose errors are worth showing. The other providers that the SDK tries merely report that
 /// they are not configured.
 const TELLING: [&str; 2] = ["Profile", "Ec2InstanceMetadata"];
@@ -27,7 +29,16 @@ pub fn chain(error: &dyn Error) -> String {
     let mut behind = successors(error.source(), |&error| error.source());
     match behind.find_map(|error| error.downcast_ref::<CredentialsError>()) {
         // The errors that wrap this one only say that a request could not be sent, so leave them out.
-        Some(error) => format!("{CREDENTIALS}{}", none(error).unwrap_or_else(|| line(error))),
+        Some(error) => {
+            let why = none(error).unwrap_or_else(|| line(error));
+            // The SDK names the feature of its own build that such a profile needs, which helps no user.
+            let why = if why.contains("cargo feature") {
+                EXPORT
+            } else {
+                &why
+            };
+            format!("{CREDENTIALS}{why}")
+        }
         None => line(error),
     }
 }
@@ -94,6 +105,26 @@ mod tests {
             said,
             format!("{CREDENTIALS}{NONE} (Profile: profile `night` was not defined)")
         );
+    }
+
+    #[tokio::test]
+    async fn who_has_a_profile_that_we_cannot_read_is_told_how_to_export_it() {
+        #[allow(deprecated, reason = "the newer name is in a package that we do not name")]
+        let files = aws_config::profile::profile_file::ProfileFiles::builder()
+            .with_contents(
+                aws_config::profile::profile_file::ProfileFileKind::Config,
+                "[profile work]\ncredential_process = true",
+            )
+            .build();
+        let config = Access::local(([127, 0, 0, 1], 1).into()).load("eu-west-1").await;
+        let parts = aws_config::provider_config::ProviderConfig::without_region();
+        let profile = aws_config::profile::ProfileFileCredentialsProvider::builder()
+            .configure(&parts.with_http_client(config.http_client().unwrap()))
+            .profile_files(files)
+            .profile_name("work")
+            .build();
+        let said = chain(&NotSent(profile.provide_credentials().await.unwrap_err()));
+        assert_eq!(said, format!("{CREDENTIALS}{EXPORT}"));
     }
 
     #[test]

@@ -44,10 +44,8 @@ const ETAG: &str = "?etag=";
 
 /// Separates an S3 key from the version id that follows it, if there is one; drops an ETag.
 fn key_and_version(named: &str) -> (&str, Option<&str>) {
-    let plain = |text: &str| {
-        text.bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-    };
+    // A version id is opaque: it may contain `+`, `/` and `=`, for example.
+    let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?');
     let behind = |mark: &str| {
         named
             .rsplit_once(mark)
@@ -67,6 +65,8 @@ pub struct Signed {
     pub url: String,
     /// Headers that must be sent with the request, because the signature covers them.
     pub headers: Vec<(String, String)>,
+    /// The AWS region that the request goes to.
+    pub region: String,
 }
 
 /// Compares S3's checksum of an object with that of the received bytes.
@@ -127,8 +127,8 @@ impl Buckets {
     ///
     /// An error message that says why the request cannot be signed. Usually there are no credentials.
     pub async fn url(&self, bucket: &str, key: &str) -> Result<Signed, String> {
-        let region = lock(&self.regions).get(bucket).cloned();
-        let client = self.client(region.as_deref().unwrap_or(&self.home)).await;
+        let region = self.region(bucket);
+        let client = self.client(&region).await;
         let good = PresigningConfig::expires_in(GOOD_FOR).map_err(|error| error.to_string())?;
         let (key, version) = key_and_version(key);
         let request = client.get_object().bucket(bucket).key(key);
@@ -140,6 +140,7 @@ impl Buckets {
         Ok(Signed {
             url: request.uri().to_owned(),
             headers: request.headers().map(owned).collect(),
+            region,
         })
     }
 
@@ -167,18 +168,17 @@ impl Buckets {
         }
     }
 
-    /// Stores the region that S3 named for a bucket. True if the region is new: then repeat the request there.
-    pub fn is_in(&self, bucket: &str, region: &str) -> bool {
+    /// Stores the region that S3 named for a bucket, so that later requests go there.
+    pub fn set_region(&self, bucket: &str, region: &str) {
         let mut regions = lock(&self.regions);
-        let before = regions.get(bucket).unwrap_or(&self.home);
-        if before == region {
-            return false;
-        }
         if regions.len() >= BUCKETS_MAX && !regions.contains_key(bucket) {
             regions.pop_first();
         }
         regions.insert(bucket.to_owned(), region.to_owned());
-        true
+    }
+
+    fn region(&self, bucket: &str) -> String {
+        lock(&self.regions).get(bucket).unwrap_or(&self.home).clone()
     }
 
     async fn client(&self, region: &str) -> Client {
@@ -227,6 +227,7 @@ mod tests {
             ("a?b.jpg", "a?b.jpg", None),
             ("a?b.jpg?etag=0a1b-2", "a?b.jpg", None),
             ("a?b.jpg?versionId=IY.v3_-", "a?b.jpg", Some("IY.v3_-")),
+            ("a.jpg?versionId=3/L4+rmS=", "a.jpg", Some("3/L4+rmS=")),
             ("a?etag=b c", "a?etag=b c", None),
         ] {
             assert_eq!(key_and_version(named), (key, version));
@@ -242,8 +243,7 @@ mod tests {
             url.starts_with("https://shelf.s3.eu-west-1.amazonaws.com/a%20b.jpg?"),
             "{url}"
         );
-        assert!(buckets.is_in("shelf", "us-east-1"));
-        assert!(!buckets.is_in("shelf", "us-east-1"), "it was known");
+        buckets.set_region("shelf", "us-east-1");
         let url = buckets.url("shelf", "a b.jpg").await.expect("it has keys").url;
         assert!(url.contains("us-east-1"), "{url}");
     }

@@ -221,3 +221,25 @@ fn results_may_be_as_long_as_the_cluster_says() {
         agent.does(too_long, &["spool 1/1@9 resulttoolarge"]);
     }
 }
+
+#[test]
+fn a_delayed_photo_is_passed_and_starts_when_it_has_arrived() {
+    let mut agent = Agent::joined(1);
+    let runs = vec![run(1, 0, 2, 9, 2), run(2, 0, 1, 9, 2)];
+    agent.does(
+        desired(5, 10, runs, vec![spec(2, "shelf", 1000)]),
+        &["fetch 1/0@9"],
+    );
+    agent.does(
+        Input::Delayed { task: key(1, 0, 9) },
+        &["fetch 1/1@9", "beat g10 run 0 spool 0"],
+    );
+    assert_eq!(agent.machine.work.delayed(), [(1, 1)].into());
+    assert_eq!(agent.fetched(key(1, 1, 9)), ["start 1/1@9 in 0", "fetch 2/0@9"]);
+    assert_eq!(agent.fetched(key(2, 0, 9)), [""; 0]);
+    assert_eq!(agent.fetched(key(1, 0, 9)), [""; 0]);
+    assert_eq!(
+        agent.finished(key(1, 1, 9)),
+        ["spool 1/1@9 ok", "start 1/0@9 in 0", "report 1/1@9"]
+    );
+}

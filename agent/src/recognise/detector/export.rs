@@ -38,8 +38,12 @@ pub enum Export {
     /// Three outputs give each box's class, corners and confidence: `labels[boxes]`, `boxes[boxes, 4]`,
     /// `scores[boxes]`.
     RtDetr,
+    /// RT-DETR as Ultralytics exports it. Output of shape `[boxes, 6]`. Each box has its centre and size, as fractions
+    /// of the input's size, a confidence and a class.
+    UltralyticsRtDetr,
     /// Two outputs. `dets[boxes, 4]` has each box's centre and size, as fractions of the input's size. `labels[boxes,
-    /// classes + 1]` has the class scores before the sigmoid function; its last column is unused.
+    /// classes + 1]` has the class scores before the sigmoid function; its last column is unused. If another
+    /// column is the unused one, the manifest names a class for each column, and `""` for that one.
     RfDetr,
     /// Two outputs. `pred_boxes[boxes, 4]` has each box's centre and size, as fractions of the input's size.
     /// `logits[boxes, classes + 1]` has the class scores before softmax; its last column means "no object".
@@ -62,7 +66,7 @@ impl Export {
     /// many columns and rows the picture fills, from the top left corner.
     pub fn model_input(self, picture: &RgbImage, (width, height): (u32, u32)) -> (Vec<f32>, (u32, u32)) {
         let filled = match self {
-            Self::RtDetr | Self::RfDetr | Self::Detr => (width, height),
+            Self::RtDetr | Self::UltralyticsRtDetr | Self::RfDetr | Self::Detr => (width, height),
             Self::Yolov5 | Self::Yolov8 | Self::Yolov10 | Self::Yolox => {
                 let (old_width, old_height) = (f64::from(picture.width()), f64::from(picture.height()));
                 let scale = (f64::from(width) / old_width).min(f64::from(height) / old_height);
@@ -119,9 +123,21 @@ impl Export {
             }
             Self::Yolov10 => {
                 let rows = Table::first(outputs, 6)?;
+                if rows.has_fractions() {
+                    return Err(Failure::recogniser(
+                        "the model's boxes are fractions, not pixels; for Ultralytics' RT-DETR, write \
+                         export = \"ultralytics-rt-detr\" in the manifest",
+                    ));
+                }
                 let corners = |row: &[f32]| [row[0], row[1], row[2], row[3]];
                 rows.iter()
                     .map(|row| candidate((row[5] as usize, row[4]), 1.0, corners(row)))
+                    .collect()
+            }
+            Self::UltralyticsRtDetr => {
+                let rows = Table::first(outputs, 6)?;
+                rows.iter()
+                    .map(|row| candidate((row[5] as usize, row[4]), 1.0, fractions(row)))
                     .collect()
             }
             Self::Yolox => {
@@ -160,9 +176,19 @@ impl Export {
             }
             Self::RfDetr => {
                 let boxes = Table::named(outputs, "dets", 4)?;
-                let scores = Table::named(outputs, "labels", classes + 1)?;
+                let names_unused = settings.classes.iter().any(String::is_empty)
+                    && tensor(outputs, "labels")?.0.last() == Some(&(classes as i64));
+                let scores = Table::named(outputs, "labels", classes + usize::from(!names_unused))?;
                 let surest = |row: &[f32]| {
-                    let (class, score) = best(&row[..classes]);
+                    let used = |(score, class): (&f32, &String)| {
+                        if names_unused && class.is_empty() {
+                            f32::NEG_INFINITY
+                        } else {
+                            *score
+                        }
+                    };
+                    let scores: Vec<f32> = row.iter().zip(&settings.classes).map(used).collect();
+                    let (class, score) = best(&scores);
                     (class, 1.0 / (1.0 + (-score).exp()))
                 };
                 boxes
@@ -243,6 +269,15 @@ struct Table {
 impl Table {
     fn iter(&self) -> std::slice::ChunksExact<'_, f32> {
         self.values.chunks_exact(self.columns)
+    }
+
+    /// True if the first four columns have values, and all of them are too small to be pixels.
+    fn has_fractions(&self) -> bool {
+        let largest = self
+            .iter()
+            .flat_map(|row| &row[..4])
+            .fold(0.0, |a: f32, b| a.max(*b));
+        largest > 0.0 && largest <= 1.0
     }
 
     /// The model's first output. Its name differs between versions of the exporters.

@@ -56,6 +56,12 @@ impl Detector {
         let session = session::load(environment, &model, threads)
             .map_err(|error| format!("the model of {} cannot be loaded: {error}", manifest.name))?;
         let inputs = session.inputs();
+        if settings.export == Export::RtDetr && inputs.iter().all(|input| input.name() != SIZES_INPUT) {
+            return Err(format!(
+                "the model has no input {SIZES_INPUT:?}; for Ultralytics' RT-DETR, write export = \
+                 \"ultralytics-rt-detr\" in the manifest"
+            ));
+        }
         let picture = inputs
             .iter()
             .find(|input| ![SIZES_INPUT, MASK_INPUT].contains(&input.name()));

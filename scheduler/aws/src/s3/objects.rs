@@ -9,7 +9,7 @@ use aws_sdk_s3::error::SdkError;
 use aws_sdk_s3::primitives::ByteStream;
 use tokio::io::AsyncRead;
 
-use super::{Buckets, REGION_HEADER, lock};
+use super::{Buckets, REGION_HEADER};
 use crate::chain;
 
 /// The content of an object, which arrives as it is read.
@@ -109,7 +109,7 @@ impl Buckets {
     where
         Sent: Future<Output = Result<A, SdkError<E>>>,
     {
-        let region = lock(&self.regions).get(bucket).unwrap_or(&self.home).clone();
+        let region = self.region(bucket);
         let answer = request(self.client(&region).await).await;
         let refusal = answer.as_ref().err().and_then(SdkError::raw_response);
         let named = refusal.and_then(|refusal| refusal.headers().get(REGION_HEADER));
@@ -117,7 +117,7 @@ impl Buckets {
             return answer;
         };
         drop(answer);
-        self.is_in(bucket, &elsewhere);
+        self.set_region(bucket, &elsewhere);
         request(self.client(&elsewhere).await).await
     }
 }

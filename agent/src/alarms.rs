@@ -1,0 +1,105 @@
+//! Warnings that are repeated for as long as their cause lasts. Start with [`Alarms::raise`].
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tracing::{info, warn};
+
+/// How often a warning is repeated.
+pub const REPEAT_EVERY: Duration = Duration::from_secs(30);
+
+/// How often [`Alarms::repeat`] looks for warnings that are due.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// What keeps the agent from its work at present, by topic. Clones share all state.
+#[derive(Clone, Default)]
+pub struct Alarms(Arc<Mutex<BTreeMap<String, Alarm>>>);
+
+struct Alarm {
+    message: &'static str,
+    cause: String,
+    since: Instant,
+    due: Instant,
+    was_logged: bool,
+}
+
+impl Alarms {
+    /// Logs a warning now, and again until its topic is cleared. A later call only updates the text.
+    pub fn raise(&self, topic: &str, message: &'static str, cause: &dyn Display) {
+        self.raise_after(Duration::ZERO, topic, message, cause);
+    }
+
+    /// Like [`Alarms::raise`], for what is normal if it ends within `grace`.
+    pub fn raise_after(&self, grace: Duration, topic: &str, message: &'static str, cause: &dyn Display) {
+        let now = Instant::now();
+        let mut all = self.lock();
+        let alarm = all.entry(topic.to_owned()).or_insert(Alarm {
+            message,
+            cause: String::new(),
+            since: now,
+            due: now + grace,
+            was_logged: false,
+        });
+        (alarm.message, alarm.cause) = (message, cause.to_string());
+        alarm.log_if_due(now);
+    }
+
+    /// Ends the warnings of a topic.
+    pub fn clear(&self, topic: &str) {
+        if let Some(alarm) = self.lock().remove(topic).filter(|alarm| alarm.was_logged) {
+            let seconds = alarm.since.elapsed().as_secs();
+            info!(warning = alarm.message, seconds, "a warning has ended");
+        }
+    }
+
+    /// Repeats the warnings for as long as the process runs.
+    pub async fn repeat(self) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            self.log_due(Instant::now());
+        }
+    }
+
+    /// Logs the warnings that are due, and returns how many.
+    fn log_due(&self, now: Instant) -> usize {
+        let mut all = self.lock();
+        all.values_mut()
+            .map(|alarm| usize::from(alarm.log_if_due(now)))
+            .sum()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Alarm>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Alarm {
+    fn log_if_due(&mut self, now: Instant) -> bool {
+        let is_due = now >= self.due;
+        if is_due {
+            let seconds = (now - self.since).as_secs();
+            warn!(cause = self.cause, seconds, "{}", self.message);
+            (self.due, self.was_logged) = (now + REPEAT_EVERY, true);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_comes_after_its_grace_and_is_repeated_until_it_is_cleared() {
+        let alarms = Alarms::default();
+        alarms.raise_after(Duration::from_secs(100), "disk", "the disk is full", &"no space");
+        let begun = Instant::now();
+        let logged_at = |seconds| alarms.log_due(begun + Duration::from_secs(seconds));
+        assert_eq!([0, 100, 129, 130, 131, 160].map(logged_at), [0, 1, 0, 1, 0, 1]);
+        alarms.clear("disk");
+        assert_eq!(logged_at(1000), 0);
+    }
+}

@@ -1,0 +1,120 @@
+//! Checks and parses single settings.
+
+use std::path::PathBuf;
+
+use rebound_aws::s3;
+use rebound_proto::v1;
+use reqwest::Url;
+
+use super::{ConfigError, MAX_NAME_BYTES, wrong};
+use crate::fetch::web::{MAX_ALLOWED, parse_allowed};
+use crate::imds;
+
+pub(super) fn in_range<T: PartialOrd + std::fmt::Display>(
+    flag: &'static str,
+    value: T,
+    least: T,
+    most: T,
+) -> Result<T, ConfigError> {
+    if value < least || value > most {
+        return Err(wrong(
+            flag,
+            format!("{value} is out of range; give {least} to {most}"),
+        ));
+    }
+    Ok(value)
+}
+
+pub(super) fn checked_name(name: Option<String>) -> Result<String, ConfigError> {
+    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = name.unwrap_or_else(host).trim().to_string();
+    if name.is_empty() || name.len() > MAX_NAME_BYTES || name.chars().any(char::is_control) {
+        let problem =
+            format!("{name:?} is not a name; give 1 to {MAX_NAME_BYTES} bytes without control characters");
+        return Err(wrong("name", problem));
+    }
+    Ok(name)
+}
+
+pub(super) fn parse_allow_url(texts: &[String]) -> Result<Vec<Url>, ConfigError> {
+    if texts.len() > MAX_ALLOWED {
+        let problem = format!("{} URLs; at most {MAX_ALLOWED} are taken", texts.len());
+        return Err(wrong("allow-url", problem));
+    }
+    let parsed = texts.iter().map(|text| parse_allowed(text));
+    parsed
+        .collect::<Result<_, _>>()
+        .map_err(|problem| wrong("allow-url", problem))
+}
+
+pub(super) fn parse_results(text: &str) -> Result<(String, String), ConfigError> {
+    let place = s3::parse(text).filter(|_| text.ends_with('/'));
+    let place = place.map(|(bucket, prefix)| (bucket.to_owned(), prefix.to_owned()));
+    place.ok_or_else(|| {
+        let problem = format!("{text:?} is not a place in S3; give a URL, for example s3://shelf-results/");
+        wrong("results", problem)
+    })
+}
+
+pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
+    let url = Url::parse(text).ok();
+    let fits = |url: &Url| matches!(url.scheme(), "http" | "https") && url.has_host();
+    url.filter(fits).ok_or_else(|| {
+        let problem = format!(
+            "{text:?} is not the address of an S3 service; give a URL, for example http://127.0.0.1:5000"
+        );
+        wrong("s3-endpoint", problem)
+    })
+}
+
+pub(super) fn parse_imds(text: &str) -> Result<Url, ConfigError> {
+    let text = if text == "ec2" { imds::ENDPOINT } else { text };
+    let url = Url::parse(text).ok();
+    let fits = |url: &Url| url.scheme() == "http" && url.has_host() && url.path().ends_with('/');
+    url.filter(fits).ok_or_else(|| {
+        let problem =
+            format!("{text:?} is not a metadata service; give ec2, or http://HOST/ with a / at its end");
+        wrong("imds", problem)
+    })
+}
+
+pub(super) fn parse_pool(text: &str) -> Result<v1::Pool, ConfigError> {
+    let problem = || {
+        wrong(
+            "pool",
+            format!("{text:?} is not a pool; give REGION/ZONE-ID/INSTANCE-TYPE/spot or …/on-demand"),
+        )
+    };
+    let parts: Vec<&str> = text.split('/').collect();
+    let [region, zone_id, instance_type, market] = parts[..] else {
+        return Err(problem());
+    };
+    if [region, zone_id, instance_type]
+        .iter()
+        .any(|part| part.is_empty())
+    {
+        return Err(problem());
+    }
+    let market = match market {
+        "spot" => v1::Market::Spot,
+        "on-demand" => v1::Market::OnDemand,
+        _ => return Err(problem()),
+    };
+    let [region, zone_id, instance_type] = [region, zone_id, instance_type].map(str::to_string);
+    Ok(v1::Pool {
+        region,
+        zone_id,
+        instance_type,
+        market: market.into(),
+    })
+}
+
+pub(super) fn checked_folders(folders: Vec<PathBuf>) -> Result<Vec<PathBuf>, ConfigError> {
+    match folders.iter().find(|folder| !folder.is_absolute()) {
+        Some(folder) => {
+            let problem = format!("{} does not begin with /; give the whole path", folder.display());
+            Err(wrong("allow-folder", problem))
+        }
+        None => Ok(folders),
+    }
+}
