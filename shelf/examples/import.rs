@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use rebound_shelf::catalogue::Catalogue;
-use rebound_shelf::import::{self, File};
+use rebound_shelf::import::{self, File, Options};
 use rebound_shelf::pack::{pack, unpack};
 
 fn main() -> ExitCode {
@@ -20,13 +20,18 @@ fn main() -> ExitCode {
         }
     }
     let start = Instant::now();
-    let import = match import::read(&files) {
+    let import = match import::read_into(&Catalogue::default(), &files, Options::default()) {
         Ok(import) => import,
         Err(errors) => {
             errors.iter().for_each(|error| eprintln!("{error}"));
             return ExitCode::FAILURE;
         }
     };
+    import
+        .bad_rows
+        .errors
+        .iter()
+        .for_each(|error| eprintln!("skipped: {error}"));
     for table in &import.tables {
         eprintln!(
             "{}: {} rows of {}",

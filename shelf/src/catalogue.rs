@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::language::Language;
 use crate::price::Price;
 
+pub mod export;
+
 /// Maximum number of products in a catalogue.
 pub const PRODUCTS_MAX: usize = 200_000;
 /// Maximum number of stores in a catalogue.
@@ -63,6 +65,10 @@ pub struct Product {
     /// [`crate::pack`] stores them apart from the other fields, so that earlier versions can read those.
     #[serde(skip)]
     pub pictures: Vec<String>,
+    /// Further numbers under which the customer lists this product, with the same barcode. Sorted, and stored apart like
+    /// the pictures.
+    #[serde(skip)]
+    pub other_skus: Vec<String>,
 }
 
 /// A store.
@@ -77,6 +83,26 @@ pub struct Store {
     pub channel: String,
     /// Names of the planograms (shelf layouts) that this store uses. A name may have no planogram in the catalogue.
     pub planograms: Vec<String>,
+    /// The sales region; empty: not known. [`crate::pack`] stores it apart, so that earlier versions can read the rest.
+    #[serde(skip)]
+    pub sales_region: String,
+    /// The group of similar stores, which customers also call a cluster; empty: none. Stored apart too.
+    #[serde(skip)]
+    pub store_group: String,
+}
+
+impl Store {
+    /// The scopes that include this store. If several rules apply, the one whose scope comes first here wins.
+    pub fn scopes(&self) -> [Scope; 6] {
+        [
+            Scope::Store(self.store.clone()),
+            Scope::Group(self.store_group.clone()),
+            Scope::Chain(self.chain.clone()),
+            Scope::Channel(self.channel.clone()),
+            Scope::Region(self.sales_region.clone()),
+            Scope::AllStores,
+        ]
+    }
 }
 
 /// The stores that a rule is for.
@@ -87,6 +113,22 @@ pub enum Scope {
     Channel(String),
     Chain(String),
     Store(String),
+    Group(String),
+    Region(String),
+}
+
+impl Scope {
+    /// The store's number, or the name of the chain, group and so on. Empty for all stores.
+    pub fn name(&self) -> &str {
+        match self {
+            Scope::AllStores => "",
+            Scope::Channel(name)
+            | Scope::Chain(name)
+            | Scope::Store(name)
+            | Scope::Group(name)
+            | Scope::Region(name) => name,
+        }
+    }
 }
 
 /// The first and the last day on which a rule applies; `None`: no limit.
@@ -117,8 +159,8 @@ pub struct MustStock {
 /// What a product should cost.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PriceRule {
-    /// The stores that the rule applies to. If several rules apply, the narrowest scope wins: store, then chain, then
-    /// channel, then all stores. Among equal scopes, the rule with the latest start date wins.
+    /// The stores that the rule applies to. If several rules apply, [`Store::scopes`] says which wins. Among equal
+    /// scopes, the rule with the latest start date wins.
     pub scope: Scope,
     pub sku: String,
     pub price: Price,
@@ -165,8 +207,7 @@ pub struct Target {
 /// How many displays, posters and the like each store of a scope has agreed to put up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct DisplayRule {
-    /// The stores that the rule applies to. If several rules apply, the narrowest scope wins: store, then chain, then
-    /// channel, then all stores.
+    /// The stores that the rule applies to. If several rules apply, [`Store::scopes`] says which wins.
     pub scope: Scope,
     /// The brand that the displays are for; empty: all brands without agreed displays of their own.
     pub brand: String,

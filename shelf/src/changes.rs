@@ -1,11 +1,13 @@
 //! What is different between two catalogues, so that people see what an import does. Start with [`between`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::catalogue::{Catalogue, Scope};
-use crate::import::Kind;
+use crate::catalogue::{
+    Catalogue, DisplayRule, MustStock, Period, Planogram, PriceRule, Product, Scope, Store, Target,
+};
+use crate::import::{Field, Kind, Warning};
 
 /// Maximum number of examples in a [`Found`].
 const EXAMPLES_MAX: usize = 5;
@@ -20,6 +22,8 @@ pub struct Change {
     pub added: Found,
     pub removed: Found,
     pub changed: Found,
+    /// For each field: the changed items that had a value in it, and have none now.
+    pub emptied: BTreeMap<Field, Found>,
 }
 
 /// The number of added, removed or changed items, and the first few as examples.
@@ -35,7 +39,99 @@ impl Change {
     pub fn drops_most(&self) -> bool {
         self.removed.count > self.before / 2
     }
+
+    /// One warning for each field that items lose. The file may lack a column, or be another kind of list.
+    pub fn losses(&self) -> impl Iterator<Item = Warning> {
+        self.emptied.iter().map(|(field, found)| Warning {
+            problem: format!("{} lose their `{}`", self.list.name(), field.name()),
+            count: found.count,
+            examples: found.examples.clone(),
+        })
+    }
 }
+
+/// An item of a list with fields that may be empty.
+pub(crate) trait Filled {
+    /// The optional fields that have a value.
+    fn filled(&self) -> Vec<Field> {
+        Vec::new()
+    }
+}
+
+fn those(fields: impl IntoIterator<Item = (Field, bool)>) -> Vec<Field> {
+    let filled = fields.into_iter().filter(|(_, is_filled)| *is_filled);
+    filled.map(|(field, _)| field).collect()
+}
+
+fn days(period: Period) -> [(Field, bool); 2] {
+    [
+        (Field::From, period.from.is_some()),
+        (Field::To, period.to.is_some()),
+    ]
+}
+
+impl Filled for Product {
+    fn filled(&self) -> Vec<Field> {
+        those([
+            (Field::Gtin, !self.gtin.is_empty()),
+            (Field::Brand, !self.brand.is_empty()),
+            (Field::Manufacturer, !self.manufacturer.is_empty()),
+            (Field::Category, !self.category.is_empty()),
+            (Field::Size, !self.size.is_empty()),
+            (Field::Width, self.width_mm > 0),
+            (Field::Height, self.height_mm > 0),
+            // Without the column, each product is the customer's own.
+            (Field::Own, !self.own),
+            (Field::Aliases, !self.aliases.is_empty()),
+        ])
+    }
+}
+
+impl Filled for Store {
+    fn filled(&self) -> Vec<Field> {
+        those([
+            (Field::Name, !self.name.is_empty()),
+            (Field::Chain, !self.chain.is_empty()),
+            (Field::Channel, !self.channel.is_empty()),
+            (Field::SalesRegion, !self.sales_region.is_empty()),
+            (Field::StoreGroup, !self.store_group.is_empty()),
+        ])
+    }
+}
+
+impl Filled for MustStock {
+    fn filled(&self) -> Vec<Field> {
+        let own = [
+            (Field::MinFacings, self.min_facings > 1),
+            (Field::Priority, self.priority > 0),
+        ];
+        those([own, days(self.period)].concat())
+    }
+}
+
+impl Filled for PriceRule {
+    fn filled(&self) -> Vec<Field> {
+        let own = [
+            (Field::Tolerance, self.tolerance.0 > 0),
+            (Field::Currency, !self.currency.is_empty()),
+        ];
+        those([own, days(self.period)].concat())
+    }
+}
+
+impl Filled for DisplayRule {
+    fn filled(&self) -> Vec<Field> {
+        those(days(self.period))
+    }
+}
+
+impl Filled for Target {
+    fn filled(&self) -> Vec<Field> {
+        those([(Field::Weight, self.weight > 1)])
+    }
+}
+
+impl Filled for Planogram {}
 
 /// Compares two catalogues list by list. Returns one change for each list that differs.
 pub fn between(old: &Catalogue, new: &Catalogue) -> Vec<Change> {
@@ -75,14 +171,14 @@ pub fn between(old: &Catalogue, new: &Catalogue) -> Vec<Change> {
 fn rule_name(what: &str, scope: &Scope) -> String {
     match scope {
         Scope::AllStores => format!("{what} in all stores"),
-        Scope::Channel(name) | Scope::Chain(name) => format!("{what} in {name}"),
         Scope::Store(number) => format!("{what} in store {number}"),
+        _ => format!("{what} in {}", scope.name()),
     }
 }
 
 /// Compares the old and the new version of one list; `None` if they are equal. `name` returns an item's key, and its
 /// name for people.
-fn compare<'a, T: PartialEq, K: Ord>(
+fn compare<'a, T: PartialEq + Filled, K: Ord>(
     list: Kind,
     old: &'a [T],
     new: &'a [T],
@@ -109,8 +205,20 @@ fn compare<'a, T: PartialEq, K: Ord>(
         found(items.map(|(_, items)| items).collect())
     };
     let differs = |(key, items): &(&K, &Vec<&T>)| old.get(key).is_some_and(|old| old != *items);
+    let mut emptied: BTreeMap<Field, Vec<&Vec<&T>>> = BTreeMap::new();
+    for (key, items) in new.iter().filter(differs) {
+        let filled =
+            |items: &[&T]| -> BTreeSet<Field> { items.iter().flat_map(|item| item.filled()).collect() };
+        for field in filled(&old[key]).difference(&filled(items)) {
+            emptied.entry(*field).or_default().push(items);
+        }
+    }
     let change = Change {
         list,
+        emptied: emptied
+            .into_iter()
+            .map(|(field, items)| (field, found(items)))
+            .collect(),
         before: old.len(),
         added: only(&new, &old),
         removed: only(&old, &new),
@@ -123,7 +231,6 @@ fn compare<'a, T: PartialEq, K: Ord>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::{MustStock, Period, Product};
 
     fn product(sku: &str, name: &str) -> Product {
         Product {
@@ -164,6 +271,7 @@ mod tests {
             added: found(&["5 Skyr"]),
             removed: found(&["3 Milk", "4 Tofu"]),
             changed: found(&["1 Kefir 500 g"]),
+            emptied: BTreeMap::new(),
         };
         assert!(!change.drops_most());
         assert_eq!(between(&old, &new), [change]);

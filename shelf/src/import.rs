@@ -1,13 +1,18 @@
-//! Imports customers' files into a catalogue. Start with [`read`], then [`Catalogue::with`].
+//! Imports customers' files into a catalogue. Start with [`read_into`], then [`Catalogue::with`].
 //!
-//! A file may be a CSV or other text table, a workbook (XLSX) or a planogram (`.psa`). It passes these modules:
+//! A file may be a CSV or other text table, a workbook (XLSX, XLS, ODS) or planograms (`.psa`). `reader` takes it through
+//! these steps:
 //!
-//! 1. `file` turns its bytes into tables of text.
-//! 2. `columns` finds out what a table is about, and which column is which field. `words` has the names that customers
-//!    use, and `names` those that one customer has added.
-//! 3. `cells` reads numbers, days and so on, and `lists` makes products, stores and rules of them.
-//! 4. `reader` runs these steps on each table.
-//! 5. `update` puts the lists into a catalogue, and `checks` finds references to things that it lacks.
+//! | step | modules |
+//! |---|---|
+//! | bytes become rows of text | `file`, `encoding`, `workbook`, `psa` |
+//! | which list is it, and which column is which field? | `table`, `columns`, `matrix`; their names are in `words`, `vocabulary` and the customer's `names` |
+//! | what does the table as a whole say? | `scope`, `pivot`, `conventions` |
+//! | rows become products, stores and rules | `rows`, `noise`, `cells`, `date`, `money`, `known`, `lists`, `duplicates` |
+//! | the lists go into a catalogue | `update`, `checks` |
+//!
+//! The import never guesses in silence. What a file shows clearly gets a remark. What is only likely gets a doubt, which a
+//! person should confirm. The rest is an error.
 //!
 //! [`pictures`] says which files and URLs show which product.
 
@@ -17,25 +22,65 @@ use rebound_text::error::FileError;
 use serde::Serialize;
 
 use crate::catalogue::{Catalogue, Scope};
-use reader::Reader;
 
 mod cells;
 mod checks;
 mod columns;
+mod conventions;
 mod date;
+mod duplicates;
+mod encoding;
 mod file;
+mod known;
 mod lists;
+mod matrix;
+mod money;
 mod names;
+mod noise;
 pub mod pictures;
+mod pivot;
 mod psa;
 mod reader;
+mod rows;
+mod scope;
+mod table;
 #[cfg(test)]
 mod tests;
 mod update;
+mod vocabulary;
 mod words;
+mod workbook;
 
-pub use checks::Warning;
+pub use checks::{Warning, check};
+pub use date::DateOrder;
+pub use encoding_rs::Encoding;
+pub(crate) use words::SCOPE_FIELDS;
 pub use words::{Field, Kind};
+
+/// Maximum number of bad rows that an import lists. It counts all.
+pub const BAD_ROWS_MAX: usize = 10_000;
+
+/// What the user says about all files of an import. The import finds out what is not given.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The list that each table is.
+    pub kind: Option<Kind>,
+    /// The encoding of text that is not Unicode.
+    pub encoding: Option<&'static Encoding>,
+    pub dates: Option<DateOrder>,
+    pub empty_cells: Option<EmptyCells>,
+    /// True if shelf 1 is the lowest in tables of planograms.
+    pub shelves_from_bottom: bool,
+}
+
+/// What an empty cell means in a column that groups rows, such as that of the stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptyCells {
+    /// The same as the cell above, as in a pivot table.
+    Above,
+    /// Nothing, so a rule is for all stores.
+    Empty,
+}
 
 /// A file that a customer has given us.
 #[derive(Clone, Debug)]
@@ -57,6 +102,10 @@ pub struct Import {
     pub tables: Vec<TableReport>,
     /// The files and URLs that the lists of products name, in the order of their rows. The caller reads them.
     pub pictures: Vec<pictures::Named>,
+    /// The rows that were left out. The lists are only complete if there are none.
+    pub bad_rows: BadRows,
+    /// What a person should look at before the import is written. [`Catalogue::with`] passes them on.
+    pub warnings: Vec<Warning>,
     /// Which stores use which planograms; empty: no file says it.
     users: BTreeSet<(Scope, String)>,
     /// Maps the barcode numbers in `.psa` planogram files to the customer's product numbers.
@@ -85,25 +134,58 @@ pub struct ColumnReport {
     pub field: Option<Field>,
 }
 
-/// Reads customers' files, in any order.
+/// Rows that cannot be read, or that contradict each other.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct BadRows {
+    /// What is wrong with the first [`BAD_ROWS_MAX`].
+    pub errors: Vec<FileError>,
+    pub count: usize,
+}
+
+impl BadRows {
+    fn add(&mut self, error: FileError) {
+        self.count += 1;
+        if self.errors.len() < BAD_ROWS_MAX {
+            self.errors.push(error);
+        }
+    }
+}
+
+/// What the import has to say about a table, in whole sentences.
+#[derive(Clone, Debug, Default)]
+struct Notes {
+    remarks: Vec<String>,
+    doubts: Vec<String>,
+}
+
+impl Notes {
+    fn remark(&mut self, text: impl Into<String>) {
+        self.remarks.push(text.into());
+    }
+
+    fn doubt(&mut self, text: impl Into<String>) {
+        self.doubts.push(text.into());
+    }
+}
+
+/// Reads customers' files, in any order. They may refer to the products and stores of `catalogue`.
 ///
 /// # Errors
 ///
-/// What is wrong, where, and how to fix it: at most the first 20 errors.
+/// If a whole file or table cannot be read: what is wrong, where, and how to fix it. Any bad rows follow.
+pub fn read_into(catalogue: &Catalogue, files: &[File], options: Options) -> Result<Import, Vec<FileError>> {
+    reader::read(catalogue, files, options)
+}
+
+/// Reads the files of a new catalogue, all of whose rows must be right.
+///
+/// # Errors
+///
+/// What is wrong, where, and how to fix it.
 pub fn read(files: &[File]) -> Result<Import, Vec<FileError>> {
-    let mut reader = Reader::default();
-    let mut tables = Vec::new();
-    for file in files {
-        match file::sheets(file) {
-            Ok(sheets) => tables.push((file, sheets)),
-            Err(error) => reader.errors.push(error),
-        }
+    let import = read_into(&Catalogue::default(), files, Options::default())?;
+    if import.bad_rows.count > 0 {
+        return Err(import.bad_rows.errors);
     }
-    for (_, sheets) in &tables {
-        sheets.iter().for_each(|sheet| reader.read_names(sheet));
-    }
-    for (file, sheets) in &tables {
-        reader.read_file(&file.name, sheets);
-    }
-    reader.finish()
+    Ok(import)
 }

@@ -5,7 +5,8 @@
 //!
 //! 1. a tuple of the language and the lists that all versions know;
 //! 2. the list of displays;
-//! 3. the products' pictures: one list of digests for each product, in the order of the products.
+//! 3. the products' pictures: one list of digests for each product, in the order of the products;
+//! 4. the stores' regions and groups, the rules that name one, and the products' other numbers.
 //!
 //! Frames at the end are left out if they say nothing.
 //!
@@ -27,7 +28,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::catalogue::{
-    Catalogue, PICTURES_MAX, PLACES_MAX, PRODUCTS_MAX, RULES_MAX, STORES_MAX, TARGETS_MAX,
+    Catalogue, DisplayRule, MustStock, PICTURES_MAX, PLACES_MAX, PRODUCTS_MAX, PriceRule, RULES_MAX,
+    STORES_MAX, Scope, TARGETS_MAX,
 };
 
 /// The format that [`pack`] writes.
@@ -60,19 +62,42 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
         targets,
         displays,
     } = catalogue;
+    let (must_stock, group_must_stock) = split(must_stock, |rule| &rule.scope);
+    let (prices, group_prices) = split(prices, |rule| &rule.scope);
+    let (displays, group_displays) = split(displays, |rule| &rule.scope);
+    let groups = stores
+        .iter()
+        .map(|store| [&store.sales_region, &store.store_group]);
+    let groups: Vec<_> = groups.collect();
+    let other_skus: Vec<_> = products.iter().map(|product| &product.other_skus).collect();
+    let has_fourth = groups.iter().flatten().any(|name| !name.is_empty())
+        || other_skus.iter().any(|skus| !skus.is_empty())
+        || group_must_stock.len() + group_prices.len() + group_displays.len() > 0;
+    let has_third = has_fourth || catalogue.picture_count() > 0;
+
     let first = (
         language, products, stores, must_stock, prices, planograms, targets,
     );
     let mut packed = add_frame(vec![FORMAT], &first);
-    let has_pictures = catalogue.picture_count() > 0;
-    if has_pictures || !displays.is_empty() {
-        packed = add_frame(packed, displays);
+    if has_third || !displays.is_empty() {
+        packed = add_frame(packed, &displays);
     }
-    if has_pictures {
+    if has_third {
         let pictures: Vec<_> = products.iter().map(|product| &product.pictures).collect();
         packed = add_frame(packed, &pictures);
     }
+    if has_fourth {
+        let fourth = (groups, group_must_stock, group_prices, group_displays, other_skus);
+        packed = add_frame(packed, &fourth);
+    }
     packed
+}
+
+/// The rules that all versions can read, and those for a group or region. The latter come last in a sorted list.
+fn split<R>(rules: &[R], scope: fn(&R) -> &Scope) -> (Vec<&R>, Vec<&R>) {
+    rules
+        .iter()
+        .partition(|rule| !matches!(scope(rule), Scope::Group(_) | Scope::Region(_)))
 }
 
 fn add_frame(packed: Vec<u8>, content: &impl Serialize) -> Vec<u8> {
@@ -103,18 +128,49 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
         prices,
         planograms,
         targets,
-        displays: match rest.is_empty() {
-            true => Vec::new(),
-            false => take_frame(&mut rest)?,
+        displays: if rest.is_empty() {
+            Vec::new()
+        } else {
+            take_frame(&mut rest)?
         },
     };
     if !rest.is_empty() {
         add_pictures(&mut catalogue, take_frame(&mut rest)?)?;
     }
-    match is_valid(&catalogue) {
-        true => Ok(catalogue),
-        false => Err(Unpackable::Damaged("its lists are too long or not sorted".into())),
+    if !rest.is_empty() {
+        add_fourth(&mut catalogue, take_frame(&mut rest)?)?;
     }
+    if !is_valid(&catalogue) {
+        return Err(Unpackable::Damaged("its lists are too long or not sorted".into()));
+    }
+    Ok(catalogue)
+}
+
+/// Each store's region and group, the three lists of rules that name one, and each product's other numbers.
+type FourthFrame = (
+    Vec<[String; 2]>,
+    Vec<MustStock>,
+    Vec<PriceRule>,
+    Vec<DisplayRule>,
+    Vec<Vec<String>>,
+);
+
+fn add_fourth(catalogue: &mut Catalogue, frame: FourthFrame) -> Result<(), Unpackable> {
+    let (groups, must_stock, prices, displays, other_skus) = frame;
+    if groups.len() != catalogue.stores.len() || other_skus.len() != catalogue.products.len() {
+        let why = "its groups or other numbers do not fit its stores or products";
+        return Err(Unpackable::Damaged(why.into()));
+    }
+    for (store, names) in catalogue.stores.iter_mut().zip(groups) {
+        [store.sales_region, store.store_group] = names;
+    }
+    for (product, skus) in catalogue.products.iter_mut().zip(other_skus) {
+        product.other_skus = skus;
+    }
+    catalogue.must_stock.extend(must_stock);
+    catalogue.prices.extend(prices);
+    catalogue.displays.extend(displays);
+    Ok(())
 }
 
 /// Gives each product its list of pictures.
@@ -182,13 +238,11 @@ mod tests {
     use jiff::civil::date;
 
     use super::*;
-    use crate::catalogue::{
-        DisplayRule, MustStock, Period, Place, Planogram, PriceRule, Product, Scope, Store, Target,
-    };
+    use crate::catalogue::{Period, Place, Planogram, Product, Store, Target};
     use crate::language::Language;
     use crate::price::Price;
 
-    /// A catalogue with a value in every field, but without pictures.
+    /// A catalogue with a value in every field of the first two frames.
     fn catalogue() -> Catalogue {
         let period = Period {
             from: Some(date(2026, 3, 1)),
@@ -208,7 +262,7 @@ mod tests {
                 height_mm: 230,
                 own: true,
                 aliases: vec!["Muesli".into()],
-                pictures: Vec::new(),
+                ..Product::default()
             }],
             stores: vec![Store {
                 store: "7".into(),
@@ -216,6 +270,7 @@ mod tests {
                 chain: "Acme".into(),
                 channel: "supermarket".into(),
                 planograms: vec!["Breakfast".into()],
+                ..Store::default()
             }],
             must_stock: vec![MustStock {
                 scope: Scope::Channel("supermarket".into()),
@@ -263,6 +318,27 @@ mod tests {
         catalogue
     }
 
+    /// A catalogue with a value in every field.
+    fn with_groups() -> Catalogue {
+        let mut catalogue = with_pictures(1);
+        catalogue.products[0].other_skus = vec!["13".into()];
+        catalogue.stores[0].sales_region = "North".into();
+        catalogue.stores[0].store_group = "Large".into();
+        catalogue.must_stock.push(MustStock {
+            scope: Scope::Group("Large".into()),
+            ..catalogue.must_stock[0].clone()
+        });
+        catalogue.prices.push(PriceRule {
+            scope: Scope::Region("North".into()),
+            ..catalogue.prices[0].clone()
+        });
+        catalogue.displays.push(DisplayRule {
+            scope: Scope::Group("Large".into()),
+            ..catalogue.displays[0].clone()
+        });
+        catalogue
+    }
+
     fn bytes(hex: &str) -> Vec<u8> {
         (0..hex.len())
             .step_by(2)
@@ -291,6 +367,10 @@ mod tests {
         );
         let displays = "789c636462714cce4d65f33ebc2d27278f8991cbc8c0c84cd7c058d7c090010066060683";
         let pictures = "789c63647430a010000097170c43";
+        let groups = concat!(
+            "789c6364f5cb2f2ac960f5492c4a4f656481d02c060686464c8c8c5c46064666ba06c6ba06860c8c",
+            "ac109560b9d54c5cccaea141a80aa09ad9bc0f6fcbc9c9634295646432340600fda4168c"
+        );
         let without_displays = Catalogue {
             displays: Vec::new(),
             ..catalogue()
@@ -299,6 +379,11 @@ mod tests {
             (bytes(lists), without_displays),
             (bytes(&[lists, displays].concat()), catalogue()),
             (bytes(&[lists, displays, pictures].concat()), with_pictures(1)),
+            // The first three frames are the same, so versions that know only those read the rest of the catalogue.
+            (
+                bytes(&[lists, displays, pictures, groups].concat()),
+                with_groups(),
+            ),
         ] {
             assert_eq!(unpack(&stored).unwrap(), catalogue);
             // The current code must produce the same content as the stored bytes. Only the compression may differ.
@@ -308,8 +393,8 @@ mod tests {
 
     #[test]
     fn lists_of_a_later_version_are_skipped() {
-        let packed = add_frame(pack(&with_pictures(2)), &"a list that nobody knows yet");
-        assert_eq!(unpack(&packed).unwrap(), with_pictures(2));
+        let packed = add_frame(pack(&with_groups()), &"a list that nobody knows yet");
+        assert_eq!(unpack(&packed).unwrap(), with_groups());
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub struct Table<'a> {
     width: Option<usize>,
     /// True if rows may end early.
     short_rows: bool,
+    /// Recognises rows that may have any number of cells.
+    is_free: fn(&Row<'_>) -> bool,
     /// The number of cells in the previous row.
     above: usize,
 }
@@ -117,6 +119,7 @@ impl<'a> Table<'a> {
             source,
             rows: Box::new(fitted),
             short_rows: false,
+            is_free: |_| false,
         })
     }
 
@@ -129,6 +132,12 @@ impl<'a> Table<'a> {
             short_rows: true,
             ..self
         }
+    }
+
+    /// Accepts rows with any number of cells if `is_free` recognises them, such as a line with a total.
+    #[must_use]
+    pub fn with_free_rows(self, is_free: fn(&Row<'_>) -> bool) -> Self {
+        Self { is_free, ..self }
     }
 
     /// Finds the first row that `is_first` accepts. `most` is the maximum number of non-empty lines to try.
@@ -173,6 +182,7 @@ impl<'a> Table<'a> {
                         source,
                         rows: Box::new(all),
                         short_rows: false,
+                        is_free: |_| false,
                     });
                 }
             }
@@ -215,12 +225,16 @@ impl<'a> Iterator for Table<'a> {
                 source: self.source.clone(),
             };
             if self.source.is_open(&row.cells) {
+                self.rows = Box::new(self.source.rows_below(row.line));
                 let fix = "close it, or write two for a `\"` that belongs to the text";
                 return Some(Err(row.error(
                     "",
                     "opens a `\"` that is not closed in this row",
                     fix,
                 )));
+            }
+            if (self.is_free)(&row) {
+                return Some(Ok(row));
             }
             let has = row.cells.len();
             let above = std::mem::replace(&mut self.above, has);
@@ -230,9 +244,10 @@ impl<'a> Iterator for Table<'a> {
             return Some(match self.width {
                 Some(width) if row.width() > width || is_cut(width) => {
                     let problem = format!("has {} columns, the header has {width}", row.width());
-                    let fix = match self.short_rows && has < width {
-                        true => "put the cell with a line break in quotes, or save the table as XLSX",
-                        false => "write one value for each column of the header",
+                    let fix = if self.short_rows && has < width {
+                        "put the cell with a line break in quotes, or save the table as XLSX"
+                    } else {
+                        "write one value for each column of the header"
                     };
                     Err(row.error("", problem, fix))
                 }
@@ -315,7 +330,22 @@ impl Row<'_> {
     }
 }
 
-impl Source<'_> {
+impl<'a> Source<'a> {
+    /// The rows below a line of the file. An unclosed `"` in that line then hides none of them.
+    fn rows_below(&self, line: u64) -> impl Iterator<Item = csv::Result<StringRecord>> + use<'a> {
+        let lines = line - self.above;
+        let above = self.text.split_inclusive('\n').take(lines as usize);
+        let bytes: usize = above.map(str::len).sum();
+        rows(&self.text[bytes..], self.separator).map(move |cells| {
+            let mut cells = cells?;
+            let mut place = cells.position().cloned().unwrap_or_else(csv::Position::new);
+            place.set_line(place.line() + lines);
+            place.set_byte(place.byte() + bytes as u64);
+            cells.set_position(Some(place));
+            Ok(cells)
+        })
+    }
+
     /// The line in the file in which a row begins.
     fn line(&self, cells: &StringRecord) -> u64 {
         let Some(at) = cells.position() else {
@@ -503,6 +533,8 @@ mod tests {
         ] {
             let error = read(text).unwrap_err();
             assert!(error.starts_with("a.csv:3: opens a `\"`"), "{error}");
+            let lille = find(text).unwrap().nth(2).unwrap().unwrap();
+            assert_eq!((lille.line, lille.get(0)), (4, "Lille"));
         }
         // Neither an inch sign (`27"`) nor a line break in a quoted cell counts as an unclosed quote.
         let rows = read("shop,usd\n27\" screens,1\n\"Ghent\n\"\"north\"\"\",2\n").unwrap();

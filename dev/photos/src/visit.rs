@@ -190,6 +190,7 @@ fn rules(store: &str, chain: &str, planograms: Vec<Planogram>, assortment: &Asso
                 .iter()
                 .map(|planogram| planogram.name.clone())
                 .collect(),
+            ..Store::default()
         }],
         must_stock: must_stock
             .map(|(product, min_facings)| MustStock {

@@ -4,10 +4,14 @@
 
 use jiff::civil::Date;
 use rebound_text::error::FileError;
-use rebound_text::{Row, plain_name};
+use rebound_text::{Row, loose_name, plain_name};
 
 use super::columns::Columns;
-use super::words::Field;
+use super::conventions::Conventions;
+use super::known::Known;
+use super::money::{self, Amount};
+use super::vocabulary::{ALL_STORES, has_name};
+use super::words::{Field, SCOPE_FIELDS};
 use crate::catalogue::{Period, Scope};
 use crate::price::Price;
 
@@ -16,7 +20,7 @@ const TEXT_MAX: usize = 500;
 /// Maximum length of an identifier such as a SKU, in bytes.
 const CODE_MAX: usize = 50;
 /// Maximum number of texts in a cell that holds several.
-const TEXTS_MAX: usize = 100;
+const TEXTS_MAX: usize = 1000;
 /// Smallest plausible width or height, in mm. Smaller numbers are usually in cm.
 const SIDE_MIN_MM: f64 = 10.0;
 /// Largest plausible width or height of a pack, in mm.
@@ -26,33 +30,38 @@ const SIDE_MAX_MM: f64 = 5000.0;
 pub struct Cells<'a> {
     pub row: &'a Row<'a>,
     pub columns: &'a Columns,
+    /// Values that count instead of the row's own: from the rows above, the header of a matrix or the sheet's name.
+    pub given: &'a [(Field, &'a str)],
+    pub conventions: &'a Conventions,
+    pub known: &'a Known<'a>,
 }
 
 impl Cells<'_> {
     /// The text of a cell as in the file, but without the quoting that makes a spreadsheet treat it as text.
     fn raw(&self, field: Field) -> &str {
-        let text = self
-            .columns
-            .position(field)
-            .map(|at| self.row.get(at))
-            .unwrap_or_default();
-        // Two ways to keep a spreadsheet from turning text into a number: `'0012` and `="0012"`.
-        let formula = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
-        formula.or(text.strip_prefix('\'')).unwrap_or(text)
+        let given = self.given.iter().find(|(given, _)| *given == field);
+        let own = || self.columns.position(field).map_or("", |at| self.row.get(at));
+        unquoted(given.map_or_else(own, |(_, text)| text))
+    }
+
+    /// The bytes of text in the cells that are read.
+    pub fn bytes(&self) -> usize {
+        let fields = self.columns.all.iter().filter_map(|column| column.field);
+        let given = self.given.iter().map(|(_, text)| text.len());
+        fields.map(|field| self.raw(field).len()).chain(given).sum()
     }
 
     /// An error in a cell.
     pub fn error(&self, field: Field, problem: impl Into<String>, fix: impl Into<String>) -> FileError {
-        let column = self
-            .columns
-            .position(field)
-            .map(|at| self.columns.all[at].name.as_str());
-        self.row.error(column.unwrap_or(field.name()), problem, fix)
+        self.row.error(self.error_name(field), problem, fix)
     }
 
     /// A name or other text, with single spaces and composed accents.
     pub fn text(&self, field: Field) -> Result<String, FileError> {
-        let text = clean(self.raw(field));
+        self.checked(field, clean(self.raw(field)))
+    }
+
+    fn checked(&self, field: Field, text: String) -> Result<String, FileError> {
         if text.chars().count() > TEXT_MAX {
             return Err(self.error(
                 field,
@@ -70,29 +79,39 @@ impl Cells<'_> {
     /// A text that must be there.
     pub fn needed(&self, field: Field) -> Result<String, FileError> {
         let text = self.text(field)?;
-        match text.is_empty() {
-            true => Err(self.error(field, "is empty", "write a value, or delete the row")),
-            false => Ok(text),
+        if text.is_empty() {
+            return Err(self.error(field, "is empty", "write a value, or delete the row"));
         }
+        Ok(text)
     }
 
-    /// Several texts, separated by semicolons, vertical bars or line breaks.
+    /// Several texts, separated by semicolons, vertical bars or line breaks. `\;` and `\|` belong to a text.
     pub fn texts(&self, field: Field) -> Result<Vec<String>, FileError> {
-        self.text(field)?;
-        let parts = self.raw(field).split([';', '|', '\n']).map(clean);
-        let mut parts: Vec<String> = parts.filter(|part| !part.is_empty()).collect();
+        let mut is_escaped = false;
+        let parts = self.raw(field).split(|c| {
+            let is_separator = !is_escaped && matches!(c, ';' | '|' | '\n');
+            is_escaped = c == '\\';
+            is_separator
+        });
+        let parts =
+            parts.map(|part| self.checked(field, clean(&part.replace("\\;", ";").replace("\\|", "|"))));
+        let mut parts = parts.collect::<Result<Vec<String>, FileError>>()?;
+        parts.retain(|part| !part.is_empty());
         parts.sort();
         parts.dedup();
-        match parts.len() > TEXTS_MAX {
-            true => Err(self.error(field, "has too many texts", format!("write at most {TEXTS_MAX}"))),
-            false => Ok(parts),
+        if parts.len() > TEXTS_MAX {
+            return Err(self.error(field, "has too many texts", format!("write at most {TEXTS_MAX}")));
         }
+        Ok(parts)
     }
 
     /// Reads an identifier, such as a product or store number. It may have letters and leading zeros.
     pub fn code(&self, field: Field) -> Result<String, FileError> {
-        let text = self.text(field)?;
-        self.check_code(field, &text)?;
+        self.as_code(field, &self.text(field)?)
+    }
+
+    fn as_code(&self, field: Field, text: &str) -> Result<String, FileError> {
+        self.check_code(field, text)?;
         if text.len() > CODE_MAX {
             return Err(self.error(
                 field,
@@ -102,7 +121,7 @@ impl Cells<'_> {
         }
         // Programs that read numbers as decimals write 4711 as `4711.0`.
         let whole = text.strip_suffix(".0").filter(|whole| is_digits(whole));
-        Ok(whole.map(str::to_owned).unwrap_or(text))
+        Ok(whole.unwrap_or(text).to_owned())
     }
 
     /// Refuses an identifier that a spreadsheet has converted to scientific notation or to a date.
@@ -137,6 +156,10 @@ impl Cells<'_> {
             let problem = format!("`{text}` is not the number of a barcode");
             return Err(self.error(Field::Gtin, problem, "write 8 to 14 digits, or nothing"));
         }
+        let digits = match check_digit(digits) {
+            Some(last) if self.conventions.lacks_check_digits => format!("{digits}{last}"),
+            _ => digits.to_owned(),
+        };
         Ok(match digits.len() {
             0 => String::new(),
             1..=8 => format!("{digits:0>8}"),
@@ -144,13 +167,23 @@ impl Cells<'_> {
         })
     }
 
-    /// The product's identifier: the row's SKU, or its barcode number if it has no SKU.
+    /// The product's number in the list of products, whether the row names it by SKU, barcode or name. If the list
+    /// lacks the product: the row's SKU, or its barcode number if it has no SKU.
     pub fn product(&self) -> Result<String, FileError> {
-        let (sku, gtin) = (self.code(Field::Sku)?, self.gtin()?);
-        match (sku.is_empty(), gtin.is_empty()) {
-            (true, true) => self.needed(Field::Sku),
-            (true, false) => Ok(gtin),
-            _ => Ok(sku),
+        let (sku, gtin) = (self.text(Field::Sku)?, self.gtin()?);
+        match (self.known.product(&sku), self.known.product_with_barcode(&gtin)) {
+            (Some(by_sku), Some(by_gtin)) if by_sku != by_gtin => {
+                let problem =
+                    format!("`{sku}` is product {by_sku}, but the barcode is that of product {by_gtin}");
+                let fix =
+                    "correct one of them, or mark the column with a retailer's own numbers as `ignored`";
+                Err(self.error(Field::Sku, problem, fix))
+            }
+            (Some(listed), _) | (None, Some(listed)) => Ok(listed.to_owned()),
+            (None, None) if sku.is_empty() && !gtin.is_empty() => {
+                Ok(self.known.product(&gtin).map_or(gtin, str::to_owned))
+            }
+            (None, None) => self.as_code(Field::Sku, &self.needed(Field::Sku)?),
         }
     }
 
@@ -171,18 +204,18 @@ impl Cells<'_> {
     }
 
     fn error_name(&self, field: Field) -> &str {
-        let column = self
-            .columns
-            .position(field)
-            .map(|at| self.columns.all[at].name.as_str());
-        column.unwrap_or(field.name())
+        Some(self.columns.name(field))
+            .filter(|name| !name.is_empty())
+            .unwrap_or(field.name())
     }
 
     /// Reads a whole number from 1 to a million. `empty` is the default for an empty cell; if the default is 0, the
     /// cell may contain 0 too.
     pub fn count(&self, field: Field, empty: u32) -> Result<u32, FileError> {
         let text = self.text(field)?;
-        match self.number(field, &text)? {
+        // A number format may add words, as in `Shelf 2` and `3 facings`.
+        let digits = text.trim_matches(|c: char| c.is_alphabetic() || c == ' ');
+        match self.number(field, if digits.is_empty() { &text } else { digits })? {
             None => Ok(empty),
             Some(number) if number.fract() == 0.0 && (f64::from(empty.min(1))..=1e6).contains(&number) => {
                 Ok(number as u32)
@@ -206,7 +239,7 @@ impl Cells<'_> {
             "" | "mm" => 1.0,
             "cm" => 10.0,
             "m" => 1000.0,
-            "in" | "inch" | "zoll" => 25.4,
+            "in" | "inch" | "inches" | "zoll" => 25.4,
             _ => {
                 return Err(self.error(
                     field,
@@ -236,12 +269,36 @@ impl Cells<'_> {
         column.unwrap_or_default()
     }
 
-    /// Reads a price and its currency, which may be in the cell or in the column's name; `None` if the cell is empty.
+    /// The size of a pack. A bare number gets the unit in the column's name.
+    pub fn size(&self) -> Result<String, FileError> {
+        let (text, unit) = (self.text(Field::Size)?, self.unit(Field::Size));
+        let is_bare = !unit.is_empty() && is_digits(&text.replace(['.', ','], ""));
+        Ok(if is_bare { format!("{text} {unit}") } else { text })
+    }
+
+    /// Reads a price and the code of its currency, which may be in the cell, in a column of its own or in the column's
+    /// name. `None` if the cell is empty.
     pub fn price(&self, field: Field) -> Result<Option<(Price, String)>, FileError> {
         let text = self.text(field)?;
-        let is_sign = |c: char| c.is_alphabetic() || c == ' ' || "€$£".contains(c);
-        let digits = text.trim_matches(is_sign);
-        let sign = text.replacen(digits, "", 1);
+        self.amount(field, without_plus_minus(&text))
+    }
+
+    /// The lowest and the highest price, from two columns or from a cell such as `1.79 - 2.19`.
+    pub fn price_range(&self) -> Result<[Option<(Price, String)>; 2], FileError> {
+        let text = self.text(Field::Price)?;
+        let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
+        Ok(match text.split_once(['-', '–']) {
+            Some((low, high)) if has_digit(low) && has_digit(high) => {
+                [self.amount(Field::Price, low)?, self.amount(Field::Price, high)?]
+            }
+            _ => [self.price(Field::MinPrice)?, self.price(Field::MaxPrice)?],
+        })
+    }
+
+    fn amount(&self, field: Field, text: &str) -> Result<Option<(Price, String)>, FileError> {
+        if text.is_empty() {
+            return Ok(None);
+        }
         let wrong = || {
             self.error(
                 field,
@@ -249,36 +306,66 @@ impl Cells<'_> {
                 "write a price such as 12.90",
             )
         };
-        let (Some(number), Some(currency)) = (self.number(field, digits)?, currency(&sign)) else {
-            return if text.is_empty() { Ok(None) } else { Err(wrong()) };
-        };
-        let price = Price::from_number(number).ok_or_else(wrong)?;
-        let named = || self::currency(self.unit(field)).unwrap_or_default();
+        let mut amount = Amount::of(text).ok_or_else(wrong)?;
+        let (in_column, heading) = (self.currency()?, self.conventions.money(field));
+        let in_cell = money::currency(&amount.sign).unwrap_or_default();
+        if !in_cell.is_empty() && !in_column.is_empty() && in_cell != in_column {
+            let problem = format!("`{text}` is not in {in_column}, the row's currency");
+            return Err(self.error(field, problem, "correct one of them"));
+        }
+        let is_cents = money::is_cents(&amount.sign) || amount.sign.is_empty() && heading.is_cents;
+        let signs = [amount.sign.clone(), in_column.clone(), heading.sign.clone()];
+        amount.drop_thousands_mark(
+            signs
+                .iter()
+                .find(|sign| !sign.is_empty())
+                .map_or("", String::as_str),
+        );
+        let number = self.number(field, &amount.digits)?.ok_or_else(wrong)?;
+        if is_cents && number.fract() != 0.0 && field != Field::Tolerance {
+            let problem = format!("`{text}` should be cents, but has decimals");
+            return Err(self.error(field, problem, "write whole cents, or name no cents"));
+        }
+        let price = Price::from_number(if is_cents { number / 100.0 } else { number }).ok_or_else(wrong)?;
+        let codes = [
+            in_column,
+            in_cell,
+            money::currency(&heading.sign).unwrap_or_default(),
+        ];
         Ok(Some((
             price,
-            if currency.is_empty() { named() } else { currency },
+            codes
+                .into_iter()
+                .find(|code| !code.is_empty())
+                .unwrap_or_default(),
         )))
     }
 
-    /// The code of a currency; empty: not given.
-    pub fn currency(&self, field: Field) -> Result<String, FileError> {
-        let text = self.text(field)?;
-        currency(&text).ok_or_else(|| {
-            self.error(
-                field,
-                format!("`{text}` is not a currency"),
-                "write a code such as EUR",
-            )
+    /// The code in the column of currencies; empty: not given.
+    fn currency(&self) -> Result<String, FileError> {
+        let text = self.text(Field::Currency)?;
+        let unlisted = || (text.len() == 3 && text.is_ascii()).then(|| text.to_uppercase());
+        money::currency(&text).or_else(unlisted).ok_or_else(|| {
+            let problem = format!("`{text}` is not a currency");
+            self.error(Field::Currency, problem, "write a code such as EUR")
         })
     }
 
     /// A percentage, if the cell or the column's name says that it is one.
     pub fn percent(&self, field: Field) -> Result<Option<f64>, FileError> {
         let text = self.text(field)?;
-        let digits = text.strip_suffix('%');
-        match digits.is_some() || self.unit(field) == "%" {
-            true => self.number(field, digits.unwrap_or(&text).trim()),
-            false => Ok(None),
+        let text = without_plus_minus(&text);
+        match text.strip_suffix('%') {
+            Some(digits) => self.number(field, digits.trim()),
+            None if self.unit(field) == "%" => {
+                let factor = if self.conventions.has_fractions {
+                    100.0
+                } else {
+                    1.0
+                };
+                Ok(self.number(field, text)?.map(|number| number * factor))
+            }
+            None => Ok(None),
         }
     }
 
@@ -294,29 +381,27 @@ impl Cells<'_> {
                 percent => (percent, Some(true)),
             },
         };
-        match percent <= 100.0 {
-            true => Ok(((percent * 10.0).round() as u32, is_percent)),
-            false => Err(self.error(
+        if percent > 100.0 {
+            return Err(self.error(
                 field,
                 format!("`{text}` is more than 100 %"),
                 "write at most 100 %",
-            )),
+            ));
         }
+        Ok(((percent * 10.0).round() as u32, is_percent))
     }
 
     /// Yes or no; empty is no.
     pub fn yes(&self, field: Field) -> Result<bool, FileError> {
         let text = self.text(field)?.to_lowercase();
-        match text.as_str() {
-            "yes" | "y" | "true" | "1" | "x" | "ja" | "j" | "wahr" | "oui" | "o" | "vrai" | "si" | "sí"
-            | "s" | "verdadero" | "✓" | "✔" => Ok(true),
-            "" | "no" | "n" | "false" | "0" | "-" | "nein" | "falsch" | "non" | "faux" | "falso" => Ok(false),
-            _ => Err(self.error(
+        let wrong = || {
+            self.error(
                 field,
                 format!("`{text}` is neither yes nor no"),
                 "write yes or no",
-            )),
-        }
+            )
+        };
+        yes_or_no(&text).ok_or_else(wrong)
     }
 
     /// The days on which the row applies.
@@ -335,38 +420,134 @@ impl Cells<'_> {
 
     fn date(&self, field: Field) -> Result<Option<Date>, FileError> {
         let text = self.text(field)?;
-        if text.is_empty() {
+        if text.is_empty() || NO_DAY.contains(&text.to_lowercase().as_str()) {
             return Ok(None);
         }
-        super::date::read(&text).map(Some).map_err(|problem| {
-            self.error(
-                field,
-                problem,
-                "write the day like 2026-12-31, or save the table as XLSX",
-            )
+        let day = super::date::read(&text, self.conventions.dates);
+        day.map(Some).map_err(|problem| {
+            let fix = "write the day like 2026-12-31, or add `--dates day-first` or `--dates month-first`";
+            self.error(field, problem, fix)
         })
     }
 
-    /// The stores that the row is for. All stores if nothing is given.
-    pub fn scope(&self) -> Result<Scope, FileError> {
-        let given = |text: String| Some(text).filter(|text| !ALL.contains(&text.to_lowercase().as_str()));
-        let store = given(self.code(Field::Store)?);
-        let (chain, channel) = (given(self.text(Field::Chain)?), given(self.text(Field::Channel)?));
-        match (store, chain, channel) {
-            (Some(store), ..) => Ok(Scope::Store(store)),
-            (None, Some(_), Some(_)) => {
-                let problem = "both a chain and a channel are given";
-                Err(self.error(Field::Channel, problem, "empty one of them, or list the stores"))
+    /// The stores that the row is for: those that it lists, or else those that have all that it names, such as a chain
+    /// and a group. All stores if it names nothing.
+    pub fn scopes(&self) -> Result<Scopes, FileError> {
+        let mut named = Vec::new();
+        for field in SCOPE_FIELDS {
+            let text = self.text(field)?;
+            let listed = self.known.scope(field, &text);
+            if text.is_empty() || listed.is_none() && is_all_stores(&text) {
+                continue;
             }
-            (None, Some(chain), None) => Ok(Scope::Chain(chain)),
-            (None, None, Some(channel)) => Ok(Scope::Channel(channel)),
-            (None, None, None) => Ok(Scope::AllStores),
+            if field == Field::Store {
+                return self.stores(&text, listed).map(Scopes::Named);
+            }
+            named.push(listed.unwrap_or_else(|| Scope::of(field, &text)));
         }
+        match named.as_slice() {
+            [] => Ok(Scopes::Named(vec![Scope::AllStores])),
+            [_] => Ok(Scopes::Named(named)),
+            [first, .., last] => self.known.stores_in(&named).map(Scopes::Combined).ok_or_else(|| {
+                let problem = format!(
+                    "the list of stores does not say which are both `{}` and `{}`",
+                    first.name(),
+                    last.name()
+                );
+                let fix = "import the stores with these columns, or empty one of the cells";
+                self.error(last.field().unwrap_or(Field::Store), problem, fix)
+            }),
+        }
+    }
+
+    /// The stores in a cell, which may list several. `listed` is the one that the whole cell names.
+    fn stores(&self, text: &str, listed: Option<Scope>) -> Result<Vec<Scope>, FileError> {
+        if let Some(listed) = listed {
+            return Ok(vec![listed]);
+        }
+        self.check_code(Field::Store, text)?;
+        let parts = text
+            .split([',', ';', '|'])
+            .map(str::trim)
+            .filter(|part| !part.is_empty());
+        let store = |part| {
+            let code = self.as_code(Field::Store, part)?;
+            Ok(self
+                .known
+                .scope(Field::Store, &code)
+                .unwrap_or(Scope::Store(code)))
+        };
+        parts.map(store).collect()
     }
 }
 
-/// What people write for "all stores".
-const ALL: [&str; 7] = ["", "*", "all", "alle", "tous", "todos", "todas"];
+/// The stores that a row is for.
+pub enum Scopes {
+    Named(Vec<Scope>),
+    /// Each store that has all that the row names. A row that names such a store itself wins over this one.
+    Combined(Vec<Scope>),
+}
+
+/// True for an empty cell, and for what people write for "all stores".
+pub fn is_all_stores(text: &str) -> bool {
+    text == "*" || is_blank(text) || has_name(ALL_STORES, &loose_name(text))
+}
+
+/// Reads a yes or a no in lower case; empty is no.
+pub fn yes_or_no(text: &str) -> Option<bool> {
+    let yes = "yes y true 1 x ja j wahr oui o vrai si sí s verdadero ✓ ✔ ✔\u{fe0f} ✅ ☑ √ • ● ■";
+    let no = "no n false 0 - nein falsch non faux falso";
+    if has_name(yes, text) {
+        return Some(true);
+    }
+    (text.is_empty() || has_name(no, text)).then_some(false)
+}
+
+/// Removes what keeps a spreadsheet from taking text for a number or a formula: `'0012`, `="0012"`.
+pub fn unquoted(text: &str) -> &str {
+    let formula = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
+    // The apostrophe of `'t Hoekje` and `'s-Gravenhage` belongs to the name.
+    let is_dutch = ["'t ", "'s ", "'s-"].iter().any(|start| text.starts_with(start));
+    formula
+        .or(text.strip_prefix('\'').filter(|_| !is_dutch))
+        .unwrap_or(text)
+}
+
+/// The digit that completes the digits of a barcode. Weighted 1 and 3 in turn from the right, all digits then add up to a
+/// multiple of 10. `None` if the text is no number.
+pub fn check_digit(digits: &str) -> Option<char> {
+    let weighted = digits.bytes().rev().zip([3, 1].into_iter().cycle());
+    let sum: u32 = weighted
+        .map(|(digit, weight)| u32::from(digit & 15) * weight)
+        .sum();
+    char::from_digit((10 - sum % 10) % 10, 10).filter(|_| is_digits(digits))
+}
+
+/// True if the last digit of a barcode is the check digit of the others.
+pub fn has_check_digit(digits: &str) -> bool {
+    let mut rest = digits.chars();
+    rest.next_back()
+        .is_some_and(|last| check_digit(rest.as_str()) == Some(last))
+}
+
+/// Removes the sign before a tolerance.
+fn without_plus_minus(text: &str) -> &str {
+    let rest = ["±", "+/-", "+-"].iter().find_map(|sign| text.strip_prefix(sign));
+    rest.unwrap_or(text).trim()
+}
+
+/// What people and programs write for a period without a first or last day.
+const NO_DAY: [&str; 9] = [
+    "open",
+    "ongoing",
+    "offen",
+    "unbefristet",
+    "until further notice",
+    "0",
+    "00.00.0000",
+    "0000-00-00",
+    "00000000",
+];
 
 /// What spreadsheets show for formulas that failed.
 const ERRORS: [&str; 11] = [
@@ -374,11 +555,16 @@ const ERRORS: [&str; 11] = [
 ];
 
 /// Normalises spaces and accents, and removes control characters. A placeholder such as `n/a` becomes empty.
-fn clean(text: &str) -> String {
-    let text: String = plain_name(text).chars().filter(|c| !c.is_control()).collect();
-    match NOTHING.contains(&text.to_lowercase().as_str()) {
-        true => String::new(),
-        false => text,
+pub fn clean(text: &str) -> String {
+    if text.is_empty() {
+        return String::new();
+    }
+    let is_invisible = |c: &char| c.is_control() || matches!(c, '\u{200b}' | '\u{feff}');
+    let text: String = plain_name(text).chars().filter(|c| !is_invisible(c)).collect();
+    if NOTHING.contains(&text.to_lowercase().as_str()) {
+        String::new()
+    } else {
+        text
     }
 }
 
@@ -388,19 +574,8 @@ pub fn is_blank(text: &str) -> bool {
 }
 
 /// Placeholders that mean an empty cell.
-const NOTHING: [&str; 4] = ["-", "–", "n/a", "null"];
+const NOTHING: [&str; 6] = ["-", "–", "n/a", "null", "(blank)", "(leer)"];
 
-fn is_digits(text: &str) -> bool {
+pub fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// The code of a currency; `None` if the text is no currency. Empty for `$`, because many countries have a dollar.
-fn currency(sign: &str) -> Option<String> {
-    match sign.trim() {
-        "" | "$" => Some(String::new()),
-        "€" => Some("EUR".into()),
-        "£" => Some("GBP".into()),
-        code if code.len() == 3 && code.is_ascii() => Some(code.to_uppercase()),
-        _ => None,
-    }
 }

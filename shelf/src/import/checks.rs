@@ -5,7 +5,9 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::catalogue::{Catalogue, Scope};
+use super::cells::has_check_digit;
+use super::duplicates::Entry;
+use crate::catalogue::{Catalogue, Scope, Store};
 
 /// Maximum number of examples in a warning.
 const EXAMPLES_MAX: usize = 5;
@@ -16,12 +18,16 @@ pub struct Warning {
     /// What is wrong, such as `rules are for a store that is not in the list of stores`.
     pub problem: String,
     pub count: usize,
-    /// The first few names that have the problem, in alphabetical order and without duplicates.
+    /// The first few names that have the problem, in alphabetical order and without duplicates. None if `problem`
+    /// says it all.
     pub examples: Vec<String>,
 }
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.examples.is_empty() {
+            return f.write_str(&self.problem);
+        }
         write!(
             f,
             "{}: {}, for example {}",
@@ -45,14 +51,17 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         displays,
     } = catalogue;
     let is_missing = |sku: &&str| catalogue.product(sku).is_none();
-    let chains: BTreeSet<&str> = stores.iter().map(|store| store.chain.as_str()).collect();
-    let channels: BTreeSet<&str> = stores.iter().map(|store| store.channel.as_str()).collect();
+    let listed: BTreeSet<Scope> = stores.iter().flat_map(Store::scopes).collect();
+    let mut barcodes: Vec<&str> = products.iter().map(|product| product.gtin.as_str()).collect();
+    barcodes.retain(|gtin| !gtin.is_empty());
+    barcodes.sort_unstable();
     let scopes = || {
         must_stock
             .iter()
             .map(|rule| &rule.scope)
             .chain(prices.iter().map(|rule| &rule.scope))
             .chain(displays.iter().map(|rule| &rule.scope))
+            .filter(|scope| !listed.contains(scope))
     };
     let categories: BTreeSet<&str> = products.iter().map(|product| product.category.as_str()).collect();
     let brands: BTreeSet<&str> = products.iter().map(|product| product.brand.as_str()).collect();
@@ -78,18 +87,33 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         ),
         warning(
             "rules are for a store that is not in the list of stores",
-            scopes().filter_map(|scope| match scope {
-                Scope::Store(store) if catalogue.store(store).is_none() => Some(store.as_str()),
-                _ => None,
-            }),
+            scopes()
+                .filter(|scope| matches!(scope, Scope::Store(_)))
+                .map(Scope::name),
         ),
         warning(
             "rules are for a chain or channel that no store has",
-            scopes().filter_map(|scope| match scope {
-                Scope::Chain(chain) if !chains.contains(chain.as_str()) => Some(chain.as_str()),
-                Scope::Channel(channel) if !channels.contains(channel.as_str()) => Some(channel.as_str()),
-                _ => None,
-            }),
+            scopes()
+                .filter(|scope| matches!(scope, Scope::Chain(_) | Scope::Channel(_)))
+                .map(Scope::name),
+        ),
+        warning(
+            "rules are for a group or region that no store has; add a column `store_group` or `sales_region` to the \
+             list of stores",
+            scopes()
+                .filter(|scope| matches!(scope, Scope::Group(_) | Scope::Region(_)))
+                .map(Scope::name),
+        ),
+        warning(
+            "rules contradict another one for the same product, stores and days; import their list again",
+            contradicting(must_stock).chain(contradicting(prices)),
+        ),
+        warning(
+            "prices have a tolerance as large as the price; if it is a percentage, write the sign %",
+            prices
+                .iter()
+                .filter(|rule| rule.tolerance >= rule.price && rule.tolerance.0 > 0)
+                .map(|rule| rule.sku.as_str()),
         ),
         warning(
             "targets are for a category that no product has",
@@ -128,10 +152,14 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         ),
         warning(
             "products have a barcode number with a wrong last digit, so a spreadsheet may have changed it",
-            products
-                .iter()
-                .map(|product| product.gtin.as_str())
-                .filter(|gtin| !is_gtin(gtin)),
+            barcodes.iter().copied().filter(|gtin| !has_check_digit(gtin)),
+        ),
+        warning(
+            "products have the same barcode as another one, but another name, brand or size; one of them is wrong",
+            barcodes
+                .windows(2)
+                .filter(|pair| pair[0] == pair[1])
+                .map(|pair| pair[0]),
         ),
     ];
     warnings.into_iter().flatten().collect()
@@ -155,13 +183,11 @@ pub fn warning<'a>(problem: &str, found: impl Iterator<Item = &'a str>) -> Optio
     })
 }
 
-/// True if the last digit is the check digit of the others: the digits, weighted 1 and 3 in turn from the right, add up
-/// to a multiple of 10.
-fn is_gtin(digits: &str) -> bool {
-    let weighted = digits.bytes().rev().zip([1, 3].into_iter().cycle());
-    weighted
-        .map(|(digit, weight)| u32::from(digit & 15) * weight)
-        .sum::<u32>()
-        % 10
-        == 0
+/// The products of rules that say something else than the rule before them. A new list of products can lead to that, if
+/// it shows that two numbers mean one product.
+fn contradicting<R: Entry>(rules: &[R]) -> impl Iterator<Item = &str> {
+    let pairs = rules.windows(2).filter(|pair| pair[0].name() == pair[1].name());
+    pairs
+        .filter(|pair| pair[0].key() == pair[1].key())
+        .map(|pair| pair[0].name())
 }

@@ -4,14 +4,14 @@ use rebound_text::error::FileError;
 use rebound_text::{Row, loose_name};
 use strsim::osa_distance;
 
+use super::money;
 use super::names::Names;
-use super::words::{Field, Kind, LINK, PICTURE, PLANS, Plan, SIGNS};
+use super::vocabulary::{BESIDE_DAY, BESIDE_PRICE, HARMLESS, LINK, PICTURE, PRICE, has_name};
+use super::words::{Field, Kind, PLANS, Plan, SCOPE_FIELDS, SIGNS};
 
 /// A column's name needs at least this many letters to be recognised despite one wrong letter. Shorter names are too
 /// similar to others.
 const SIMILAR_MIN: usize = 6;
-/// Fewest known columns of a table.
-const KNOWN_MIN: usize = 2;
 
 /// The columns of one table.
 #[derive(Clone, Debug)]
@@ -33,10 +33,12 @@ pub struct Column {
     pub unit: String,
     /// `None`: the column is ignored.
     pub field: Option<Field>,
+    /// True if it is safe to ignore the column: it describes a product or a store, or the customer says so.
+    pub is_harmless: bool,
 }
 
 impl Columns {
-    /// Determines the table's kind and each column's field from a header row. `None` if too few columns are known.
+    /// Determines the table's kind and each column's field from a header row. `None` if no column is known.
     pub fn of(header: &Row<'_>, names: &Names) -> Option<Columns> {
         let headings: Vec<Heading> = header.cells().map(|cell| Heading::of(cell, names)).collect();
         // Most rows are not headers: reject them before the slow search for similar names.
@@ -45,16 +47,41 @@ impl Columns {
         }
         let tables = PLANS.each_ref().map(|plan| assign(&headings, plan));
         let table = |kind: Kind| tables.iter().find(|table| table.kind == kind);
+        // A list of products may well have a column such as `Sale price`, which alone makes no price list.
+        let is_product_list = table(Kind::Products).is_some_and(|table| table.has(&[Field::Name]))
+            && table(Kind::Prices).is_some_and(|table| !table.has(&SCOPE_FIELDS))
+            && !headings.iter().any(|heading| heading.is_plain_price());
         let sure = SIGNS.iter().find_map(|(kind, groups)| {
-            let table = table(*kind)?;
+            let table = table(*kind).filter(|_| *kind != Kind::Prices || !is_product_list)?;
             let is_shown = groups.iter().all(|group| table.has(group));
             is_shown.then(|| Columns {
                 is_sure: true,
                 ..table.clone()
             })
         });
-        let similar = || tables.iter().rev().max_by_key(|table| table.known()).cloned();
-        sure.or_else(similar).filter(|table| table.known() >= KNOWN_MIN)
+        sure.or_else(|| tables.iter().rev().max_by_key(|table| table.known()).cloned())
+    }
+
+    /// The columns of a table whose kind is given. They are sure if none that this kind needs is missing.
+    pub fn of_kind(header: &Row<'_>, names: &Names, kind: Kind) -> Columns {
+        let headings: Vec<Heading> = header.cells().map(|cell| Heading::of(cell, names)).collect();
+        let plan = &PLANS[kind as usize];
+        let columns = assign(&headings, plan);
+        Columns {
+            is_sure: plan.needed.iter().all(|group| columns.has(group)),
+            ..columns
+        }
+    }
+
+    /// The columns that are ignored although they may matter, with their positions.
+    pub fn unknown(&self) -> impl Iterator<Item = (usize, &Column)> {
+        let all = self.all.iter().enumerate();
+        all.filter(|(_, column)| column.field.is_none() && !column.is_harmless)
+    }
+
+    /// The name of a field's column; empty if there is none.
+    pub fn name(&self, field: Field) -> &str {
+        self.position(field).map_or("", |at| &self.all[at].name)
     }
 
     /// Number of columns whose field is known.
@@ -85,8 +112,7 @@ impl Columns {
     ///
     /// If a column is missing, or if several may be meant. The error names the columns and what to do.
     pub fn check(&self, header: &Row<'_>) -> Result<(), FileError> {
-        let plan = PLANS.iter().find(|plan| plan.kind == self.kind);
-        for group in plan.map(|plan| plan.needed).unwrap_or_default() {
+        for group in PLANS[self.kind as usize].needed {
             let wanted = group[0].name();
             if !self.has(group) {
                 let problem = format!(
@@ -102,8 +128,7 @@ impl Columns {
             let used = group.iter().find(|field| self.position(**field).is_some());
             let rival = self.rivals.iter().find(|(field, _)| Some(field) == used);
             if let Some((field, rival)) = rival {
-                let taken = self.position(*field).map(|at| self.all[at].name.as_str());
-                let problem = format!("`{}` and `{rival}` may both be meant", taken.unwrap_or_default());
+                let problem = format!("`{}` and `{rival}` may both be meant", self.name(*field));
                 let fix = format!("rename the right column to `{}`, {MAP}", field.name());
                 return Err(header.error(field.name(), problem, fix));
             }
@@ -113,7 +138,7 @@ impl Columns {
 }
 
 /// End of an error's advice. Instead of renaming a column, the user can add a table that maps columns to fields.
-const MAP: &str = "or add a table with the columns `column` and `field` that says so";
+pub const MAP: &str = "or add a table with the columns `column` and `field` that says so";
 
 /// The name of a column, prepared for comparing.
 struct Heading {
@@ -122,6 +147,9 @@ struct Heading {
     whole: String,
     /// The normalised name, like `whole`, but without the unit and without text in brackets.
     name: String,
+    /// The name without words such as `effective`, and without words such as `promo` or `cents`.
+    as_day: String,
+    as_price: String,
     unit: String,
     /// True if the name belongs to a field of any kind of table, or is in the customer's own table of names.
     is_known: bool,
@@ -134,9 +162,20 @@ impl Heading {
         // Drop text in brackets, because it only explains the column's name, as in `Name (as printed)`.
         let plain = text.split(['(', '[']).next().unwrap_or_default();
         let mut words = words(plain);
-        if words.len() > 1 && words.last().is_some_and(is_unit) {
+        // `Width in cm` ends with two such words.
+        while words.len() > 1 && words.last().is_some_and(is_unit) {
             words.pop();
         }
+        let without = |is_beside: &dyn Fn(&str) -> bool| -> String {
+            let kept = words.iter().filter(|word| !is_beside(word));
+            kept.map(|word| loose_name(word)).collect()
+        };
+        let as_day = without(&|word| has_name(BESIDE_DAY, &loose_name(word)));
+        let as_price = without(&|word| {
+            has_name(BESIDE_PRICE, &loose_name(word))
+                || money::currency(word).is_some()
+                || money::is_cents(word)
+        });
         let unit = self::words(text).pop().filter(is_unit).unwrap_or_default();
         let (whole, name) = (loose_name(text), loose_name(&words.concat()));
         let name = as_picture(&name).unwrap_or(name);
@@ -150,9 +189,29 @@ impl Heading {
             text: text.to_owned(),
             whole,
             name,
-            unit: unit.to_lowercase(),
+            as_day,
+            as_price,
+            unit: unit.to_lowercase().replace("percent", "%"),
             named,
         }
+    }
+
+    fn is_plain_price(&self) -> bool {
+        has_name(PRICE, &self.name) || self.named.contains(&Some(Field::Price))
+    }
+
+    fn is_harmless(&self) -> bool {
+        let describes = |plan: &Plan| {
+            self.meanings(plan)
+                .iter()
+                .any(|(_, field)| !SCOPE_FIELDS.contains(field))
+        };
+        !self.named.is_empty() && self.named.iter().all(Option::is_none)
+            || has_name(HARMLESS, &self.name)
+            || self.is_known
+                && [Kind::Products, Kind::Stores]
+                    .iter()
+                    .any(|kind| describes(&PLANS[*kind as usize]))
     }
 
     /// The fields that this column may stand for in one kind of table (`plan`), each with a rank: 0 is the best.
@@ -167,7 +226,14 @@ impl Heading {
             return vec![(0, *field)];
         }
         let ranks = plan.fields.iter().filter_map(|(field, groups)| {
-            let rank = groups.iter().position(|names| has_name(names, &self.name))?;
+            let rank = |name| groups.iter().position(|names| has_name(names, name));
+            let shorter = match field {
+                _ if self.is_known => None,
+                Field::From | Field::To => rank(&self.as_day),
+                Field::Price | Field::MinPrice | Field::MaxPrice | Field::Tolerance => rank(&self.as_price),
+                _ => None,
+            };
+            let rank = rank(&self.name).or(shorter.map(|rank| rank + groups.len()))?;
             Some((rank + 1, *field))
         });
         let ranks: Vec<(usize, Field)> = ranks.collect();
@@ -203,10 +269,6 @@ fn words(text: &str) -> Vec<&str> {
 
 fn is_unit(word: &&str) -> bool {
     UNITS.contains(&word.to_lowercase().as_str())
-}
-
-fn has_name(names: &str, name: &str) -> bool {
-    names.split(' ').any(|known| known == name)
 }
 
 /// Assigns the fields of one kind of table (`plan`) to columns, unambiguous columns first. For example, `Artikel` can
@@ -249,6 +311,7 @@ fn assign(headings: &[Heading], plan: &Plan) -> Columns {
         name: heading.text.clone(),
         unit: heading.unit.clone(),
         field,
+        is_harmless: heading.is_harmless(),
     });
     Columns {
         kind: plan.kind,
@@ -259,6 +322,7 @@ fn assign(headings: &[Heading], plan: &Plan) -> Columns {
 }
 
 /// Units in the names of columns.
-const UNITS: [&str; 12] = [
-    "mm", "cm", "m", "in", "inch", "zoll", "eur", "€", "usd", "chf", "gbp", "%",
+const UNITS: [&str; 20] = [
+    "mm", "cm", "m", "in", "inch", "inches", "zoll", "eur", "€", "usd", "chf", "gbp", "%", "percent", "g",
+    "kg", "ml", "cl", "l", "oz",
 ];

@@ -1,13 +1,15 @@
 //! Rows of tables become the lists of a catalogue. Start with [`Lists`].
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 
 use rebound_text::error::FileError;
 
-use super::cells::Cells;
-use super::columns::Columns;
-use super::words::{Field, Kind};
+use super::cells::{Cells, Scopes};
+use super::duplicates::{Listed, unique};
+use super::known::Spelling;
+use super::words::{Field, Kind, SCOPE_FIELDS};
+use super::{BadRows, money};
 use crate::catalogue::{
     Catalogue, DisplayRule, MustStock, PLACES_MAX, PRODUCTS_MAX, Place, Planogram, PriceRule, Product,
     RULES_MAX, STORES_MAX, Scope, Store, TARGETS_MAX, Target,
@@ -21,9 +23,10 @@ const TEXT_MAX: usize = 128 << 20;
 /// when two rows conflict.
 #[derive(Default)]
 pub struct Lists {
-    tables: Vec<Source>,
-    products: Vec<Listed<Product>>,
-    stores: Vec<Listed<Store>>,
+    /// The rows that are added belong to the last of these.
+    pub tables: Vec<Source>,
+    pub products: Vec<Listed<Product>>,
+    pub stores: Vec<Listed<Store>>,
     must_stock: Vec<Listed<MustStock>>,
     prices: Vec<Listed<PriceRule>>,
     places: Vec<Listed<(String, Place)>>,
@@ -31,92 +34,102 @@ pub struct Lists {
     displays: Vec<Listed<DisplayRule>>,
     /// Which stores use which planograms.
     users: BTreeSet<(Scope, String)>,
+    /// The planograms with a row whose cells for the stores are empty.
+    unassigned: BTreeSet<String>,
     /// For each table of targets whose shares have no stated unit: true if they are percentages, false if fractions.
     are_percent: BTreeMap<usize, bool>,
     /// The bytes of text so far.
     text: BTreeMap<Kind, usize>,
 }
 
-/// The details of a table that error messages need.
-struct Source {
-    name: String,
+/// A table that rows come from.
+#[derive(Default)]
+pub struct Source {
+    pub name: String,
     /// The names of columns that are ignored.
-    ignored: Vec<String>,
-    /// True if the table's rules apply to all stores, because no known column says to which stores they apply.
-    is_global: bool,
+    pub ignored: Vec<String>,
+    /// True if equal rules may be for different stores, which only an ignored column names.
+    pub may_hide_scope: bool,
+    /// True if the table counts shelves from the bottom.
+    pub is_bottom_up: bool,
+    /// How many of its rows were merged with another one.
+    pub merged: usize,
 }
 
-struct Listed<T> {
-    item: T,
-    /// An index into [`Lists::tables`].
-    table: usize,
-    /// The item's line in its table; 0 if the item did not come from a table.
-    line: u64,
+/// What became of a row.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Added {
+    Plain,
+    ForAllStores,
+    /// See [`Scopes::Combined`].
+    Combined,
+    /// It was left out, because its price is an offer such as `2 for 5`.
+    Offer,
 }
-
-/// The fields that say for which stores a rule is.
-const SCOPE: [Field; 3] = [Field::Store, Field::Chain, Field::Channel];
 
 impl Lists {
-    /// Starts a table. The rows that follow belong to it.
-    pub fn start(&mut self, name: &str, columns: &Columns) {
-        self.tables.push(Source {
-            name: name.to_owned(),
-            ignored: columns.ignored(),
-            is_global: matches!(columns.kind, Kind::MustStock | Kind::Prices | Kind::Displays)
-                && !columns.has(&SCOPE),
-        });
-    }
-
     /// Adds a row.
     ///
     /// # Errors
     ///
-    /// If a cell is wrong, or if there are too many rows or too much text.
-    pub fn add(&mut self, cells: &Cells<'_>) -> Result<(), FileError> {
+    /// If a cell is wrong. Nothing was added then.
+    pub fn add(&mut self, cells: &Cells<'_>) -> Result<Added, FileError> {
         let kind = cells.columns.kind;
-        let text = self.text.entry(kind).or_default();
-        *text += cells.row.cells().map(str::len).sum::<usize>();
-        if *text > TEXT_MAX {
-            let problem = format!("all {} together have too much text", kind.name());
-            return Err(cells.row.error(
-                "",
-                problem,
-                format!("leave out texts beyond {} MiB", TEXT_MAX >> 20),
-            ));
-        }
-        let table = self.tables.len().saturating_sub(1);
+        let origin = Origin {
+            table: self.tables.len().saturating_sub(1),
+            line: cells.row.line,
+            text: self.text.entry(kind).or_default(),
+            bytes: cells.bytes(),
+        };
         match kind {
-            Kind::Products => push(&mut self.products, PRODUCTS_MAX, table, cells, product(cells)?),
+            Kind::Products => origin.push(&mut self.products, product(cells)?),
             Kind::Stores => {
-                let store = store(cells)?;
+                let (store, planograms) = (store(cells)?, cells.texts(Field::Planogram)?);
                 let scope = Scope::Store(store.store.clone());
-                let planograms = cells.texts(Field::Planogram)?;
                 self.users
                     .extend(planograms.into_iter().map(|name| (scope.clone(), name)));
-                push(&mut self.stores, STORES_MAX, table, cells, store)
+                origin.push(&mut self.stores, store);
             }
             // Some tables list all products, with a yes/no column for must-stock. Skip the rows without a yes.
-            Kind::MustStock if cells.columns.has(&[Field::MustStock]) && !cells.yes(Field::MustStock)? => {
-                Ok(())
+            Kind::MustStock if cells.columns.has(&[Field::MustStock]) && !cells.yes(Field::MustStock)? => {}
+            Kind::MustStock => {
+                return origin.push_rule(&mut self.must_stock, cells, must_stock(cells)?, |rule| {
+                    &mut rule.scope
+                });
             }
-            Kind::MustStock => push(&mut self.must_stock, RULES_MAX, table, cells, must_stock(cells)?),
-            Kind::Prices => push(&mut self.prices, RULES_MAX, table, cells, price(cells)?),
+            Kind::Prices if money::is_offer(&cells.text(Field::Price)?) => return Ok(Added::Offer),
+            Kind::Prices => {
+                return origin.push_rule(&mut self.prices, cells, price(cells)?, |rule| &mut rule.scope);
+            }
+            Kind::Displays => {
+                return origin.push_rule(&mut self.displays, cells, displays(cells)?, |rule| {
+                    &mut rule.scope
+                });
+            }
             Kind::Planograms => {
-                let users = users(cells)?;
+                let (Scopes::Named(users) | Scopes::Combined(users), place) =
+                    (cells.scopes()?, place(cells)?);
                 let name = match (cells.text(Field::Planogram)?, users.as_slice()) {
                     (name, _) if !name.is_empty() => name,
                     // An unnamed planogram for a single store takes the store's number as its name.
                     (_, [Scope::Store(store)]) => store.clone(),
                     _ => cells.needed(Field::Planogram)?,
                 };
-                let uses = users.into_iter().map(|scope| (scope, name.clone()));
-                self.users.extend(uses);
-                push(&mut self.places, PLACES_MAX, table, cells, (name, place(cells)?))
+                if SCOPE_FIELDS
+                    .iter()
+                    .any(|field| cells.text(*field).is_ok_and(|text| !text.is_empty()))
+                {
+                    self.users
+                        .extend(users.into_iter().map(|scope| (scope, name.clone())));
+                } else if cells.columns.has(&SCOPE_FIELDS) {
+                    self.unassigned.insert(name.clone());
+                }
+                origin.push(&mut self.places, (name, place));
             }
             Kind::Targets => {
                 let (share, is_percent) = cells.share(Field::FacingShare)?;
-                let is_mixed = |now| *self.are_percent.entry(table).or_insert(now) != now;
+                let target = target(cells, share)?;
+                let is_mixed = |now| *self.are_percent.entry(origin.table).or_insert(now) != now;
                 if is_percent.is_some_and(is_mixed) {
                     let problem =
                         "some shares of this table are below 1, so this may be a share or a percentage";
@@ -126,59 +139,104 @@ impl Lists {
                         "write percentages with the sign %",
                     ));
                 }
-                push(
-                    &mut self.targets,
-                    TARGETS_MAX,
-                    table,
-                    cells,
-                    target(cells, share)?,
-                )
+                origin.push(&mut self.targets, target);
             }
-            Kind::Displays => push(&mut self.displays, RULES_MAX, table, cells, displays(cells)?),
         }
+        Ok(Added::Plain)
     }
 
     /// Adds a planogram that did not come from a table.
-    ///
-    /// # Errors
-    ///
-    /// If there are too many places.
-    pub fn add_planogram(&mut self, file: &str, name: &str, places: Vec<Place>) -> Result<(), FileError> {
-        if self.places.len() + places.len() > PLACES_MAX {
-            let problem = format!("all planograms together have more than {PLACES_MAX} places");
-            return Err(FileError::whole(
-                file,
-                problem,
-                "leave out planograms that no store uses",
-            ));
-        }
-        let table = self.tables.len();
-        self.tables.push(Source {
-            name: file.to_owned(),
-            ignored: Vec::new(),
-            is_global: false,
-        });
-        self.places.extend(places.into_iter().map(|place| Listed {
-            item: (name.to_owned(), place),
-            table,
-            line: 0,
-        }));
-        Ok(())
+    pub fn add_planogram(&mut self, planogram: Planogram) {
+        self.places
+            .extend(planogram.places.into_iter().map(|place| Listed {
+                item: (planogram.name.clone(), place),
+                table: self.tables.len().saturating_sub(1),
+                line: 0,
+                is_combined: false,
+            }));
     }
 
-    /// Returns the finished lists, without duplicate rows, and which stores use which planograms.
+    /// Checks that a list is within its limits.
     ///
     /// # Errors
     ///
-    /// If rows contradict each other, or seem equal and may differ in an ignored column.
-    pub fn finish(self) -> Result<(Catalogue, BTreeSet<(Scope, String)>), FileError> {
-        let tables = &self.tables;
-        let mut planograms: Vec<Planogram> = Vec::new();
-        let same_place = |a: &(String, Place), b: &(String, Place)| {
-            let key = |place: &Place| (place.bay, place.shelf, place.position);
-            a.0.cmp(&b.0).then_with(|| key(&a.1).cmp(&key(&b.1)))
+    /// If it has too many entries or too much text.
+    pub fn check_size(&self, file: &str, kind: Kind) -> Result<(), FileError> {
+        let (count, most) = match kind {
+            Kind::Products => (self.products.len(), PRODUCTS_MAX),
+            Kind::Stores => (self.stores.len(), STORES_MAX),
+            Kind::MustStock => (self.must_stock.len(), RULES_MAX),
+            Kind::Prices => (self.prices.len(), RULES_MAX),
+            Kind::Planograms => (self.places.len().max(self.users.len()), PLACES_MAX),
+            Kind::Targets => (self.targets.len(), TARGETS_MAX),
+            Kind::Displays => (self.displays.len(), RULES_MAX),
         };
-        for (name, place) in unique(self.places, tables, |(_, place)| &place.sku, same_place)? {
+        let problem = if count > most {
+            format!("there are more than {most} rows with {}", kind.name())
+        } else if self.text.get(&kind).is_some_and(|text| *text > TEXT_MAX) {
+            format!(
+                "all {} together have more than {} MiB of text",
+                kind.name(),
+                TEXT_MAX >> 20
+            )
+        } else {
+            return Ok(());
+        };
+        Err(FileError::whole(
+            file,
+            problem,
+            "leave out rows that no report needs",
+        ))
+    }
+
+    /// Takes the products and the stores, without duplicates.
+    pub fn take_master_lists(&mut self, bad: &mut BadRows) -> (Vec<Product>, Vec<Store>) {
+        (
+            unique(take(&mut self.products), &mut self.tables, bad),
+            unique(take(&mut self.stores), &mut self.tables, bad),
+        )
+    }
+
+    /// Takes the other lists, without duplicates, and which stores use which planograms.
+    pub fn take_rules(&mut self, bad: &mut BadRows) -> (Catalogue, BTreeSet<(Scope, String)>) {
+        let planograms = self.take_planograms(bad);
+        // A file may name the stores of a planogram in its first row alone.
+        let assigned: BTreeSet<String> = self.users.iter().map(|(_, name)| name.to_lowercase()).collect();
+        let unassigned = take(&mut self.unassigned).into_iter();
+        let unassigned = unassigned.filter(|name| !assigned.contains(&name.to_lowercase()));
+        self.users.extend(unassigned.map(|name| (Scope::AllStores, name)));
+        let lists = Catalogue {
+            must_stock: unique(take(&mut self.must_stock), &mut self.tables, bad),
+            prices: unique(take(&mut self.prices), &mut self.tables, bad),
+            planograms,
+            targets: unique(take(&mut self.targets), &mut self.tables, bad),
+            displays: unique(take(&mut self.displays), &mut self.tables, bad),
+            ..Catalogue::default()
+        };
+        (lists, take(&mut self.users))
+    }
+
+    fn take_planograms(&mut self, bad: &mut BadRows) -> Vec<Planogram> {
+        let mut places = take(&mut self.places);
+        let names = Spelling::of(places.iter().map(|row| &row.item.0));
+        let mut shelves: BTreeMap<(String, u32), u32> = BTreeMap::new();
+        for Listed {
+            item: (name, place), ..
+        } in &mut places
+        {
+            names.correct(name);
+            let most = shelves.entry((name.clone(), place.bay)).or_default();
+            *most = place.shelf.max(*most);
+        }
+        for row in places
+            .iter_mut()
+            .filter(|row| self.tables[row.table].is_bottom_up)
+        {
+            let (name, place) = &mut row.item;
+            place.shelf = shelves[&(name.clone(), place.bay)] + 1 - place.shelf;
+        }
+        let mut planograms: Vec<Planogram> = Vec::new();
+        for (name, place) in unique(places, &mut self.tables, bad) {
             match planograms.last_mut() {
                 Some(last) if last.name == name => last.places.push(place),
                 _ => planograms.push(Planogram {
@@ -187,103 +245,53 @@ impl Lists {
                 }),
             }
         }
-        let lists = Catalogue {
-            language: Default::default(),
-            products: unique(self.products, tables, |it| &it.sku, |a, b| a.sku.cmp(&b.sku))?,
-            stores: unique(self.stores, tables, |it| &it.store, |a, b| a.store.cmp(&b.store))?,
-            must_stock: unique(
-                self.must_stock,
-                tables,
-                |it| &it.sku,
-                |a, b| (&a.scope, &a.sku, a.period).cmp(&(&b.scope, &b.sku, b.period)),
-            )?,
-            prices: unique(
-                self.prices,
-                tables,
-                |it| &it.sku,
-                |a, b| (&a.scope, &a.sku, a.period).cmp(&(&b.scope, &b.sku, b.period)),
-            )?,
-            planograms,
-            targets: unique(
-                self.targets,
-                tables,
-                |it| &it.brand,
-                |a, b| (&a.category, &a.brand).cmp(&(&b.category, &b.brand)),
-            )?,
-            displays: unique(
-                self.displays,
-                tables,
-                |it| match (it.brand.as_str(), &it.scope) {
-                    ("", Scope::AllStores) => "all stores",
-                    ("", Scope::Channel(name) | Scope::Chain(name) | Scope::Store(name)) => name,
-                    (brand, _) => brand,
-                },
-                |a, b| (&a.scope, &a.brand, a.period).cmp(&(&b.scope, &b.brand, b.period)),
-            )?,
-        };
-        Ok((lists, self.users))
+        planograms
     }
 }
 
-fn push<T>(
-    list: &mut Vec<Listed<T>>,
-    most: usize,
+/// The row that is being added.
+struct Origin<'l> {
     table: usize,
-    cells: &Cells<'_>,
-    item: T,
-) -> Result<(), FileError> {
-    if list.len() == most {
-        let problem = format!(
-            "there are more than {most} rows with {}",
-            cells.columns.kind.name()
-        );
-        return Err(cells
-            .row
-            .error("", problem, "leave out rows that no report needs"));
-    }
-    list.push(Listed {
-        item,
-        table,
-        line: cells.row.line,
-    });
-    Ok(())
+    line: u64,
+    /// The bytes of text in the row's list, and in each entry that the row makes.
+    text: &'l mut usize,
+    bytes: usize,
 }
 
-/// Sorts a list and removes duplicate rows. Rows that `order` finds equal are about the same thing; if their content
-/// differs, that is an error. `name` returns the thing's name for the error message.
-fn unique<T: PartialEq>(
-    mut list: Vec<Listed<T>>,
-    tables: &[Source],
-    name: impl Fn(&T) -> &str,
-    order: impl Fn(&T, &T) -> Ordering,
-) -> Result<Vec<T>, FileError> {
-    // The sort is stable, so an error about conflicting rows names the earliest rows.
-    list.sort_by(|a, b| order(&a.item, &b.item));
-    for pair in list.windows(2) {
-        let [first, second] = pair else { continue };
-        let table = &tables[second.table];
-        // Two rules that look equal may be for different stores, if the stores are in a column that we ignored.
-        let may_differ = table.is_global && !table.ignored.is_empty();
-        let is_same = first.item == second.item && !may_differ;
-        if order(&first.item, &second.item).is_ne() || is_same {
-            continue;
-        }
-        let place = format!("{}:{}", tables[first.table].name, first.line);
-        let problem = format!(
-            "`{}` is also in {place}, and only one of the rows can be right",
-            name(&first.item)
-        );
-        let fix = match table.ignored.as_slice() {
-            [] => "delete one of them".to_owned(),
-            ignored => format!(
-                "delete one of them; or if an ignored column tells them apart ({}), give it a known name",
-                ignored.join(", ")
-            ),
-        };
-        return Err(FileError::at(&table.name, second.line, "", problem, fix));
+impl Origin<'_> {
+    fn push<T>(mut self, list: &mut Vec<Listed<T>>, item: T) {
+        list.push(self.listed(item, false));
     }
-    list.dedup_by(|second, first| order(&first.item, &second.item).is_eq());
-    Ok(list.into_iter().map(|row| row.item).collect())
+
+    /// Adds a rule once for each scope of its row.
+    fn push_rule<T: Clone>(
+        mut self,
+        list: &mut Vec<Listed<T>>,
+        cells: &Cells<'_>,
+        mut rule: T,
+        scope_of: fn(&mut T) -> &mut Scope,
+    ) -> Result<Added, FileError> {
+        let (scopes, added) = match cells.scopes()? {
+            Scopes::Named(scopes) if scopes == [Scope::AllStores] => (scopes, Added::ForAllStores),
+            Scopes::Named(scopes) => (scopes, Added::Plain),
+            Scopes::Combined(scopes) => (scopes, Added::Combined),
+        };
+        for scope in scopes {
+            *scope_of(&mut rule) = scope;
+            list.push(self.listed(rule.clone(), added == Added::Combined));
+        }
+        Ok(added)
+    }
+
+    fn listed<T>(&mut self, item: T, is_combined: bool) -> Listed<T> {
+        *self.text += self.bytes;
+        Listed {
+            item,
+            table: self.table,
+            line: self.line,
+            is_combined,
+        }
+    }
 }
 
 fn product(cells: &Cells<'_>) -> Result<Product, FileError> {
@@ -294,13 +302,13 @@ fn product(cells: &Cells<'_>) -> Result<Product, FileError> {
         brand: cells.text(Field::Brand)?,
         manufacturer: cells.text(Field::Manufacturer)?,
         category: cells.text(Field::Category)?,
-        size: cells.text(Field::Size)?,
+        size: cells.size()?,
         width_mm: cells.side(Field::Width)?,
         height_mm: cells.side(Field::Height)?,
         // Without a column that marks own products, assume that the customer lists only their own.
         own: !cells.columns.has(&[Field::Own]) || cells.yes(Field::Own)?,
         aliases: cells.texts(Field::Aliases)?,
-        pictures: Vec::new(),
+        ..Product::default()
     })
 }
 
@@ -311,13 +319,15 @@ fn store(cells: &Cells<'_>) -> Result<Store, FileError> {
         name: cells.text(Field::Name)?,
         chain: cells.text(Field::Chain)?,
         channel: cells.text(Field::Channel)?,
+        sales_region: cells.text(Field::SalesRegion)?,
+        store_group: cells.text(Field::StoreGroup)?,
         planograms: Vec::new(),
     })
 }
 
 fn must_stock(cells: &Cells<'_>) -> Result<MustStock, FileError> {
     Ok(MustStock {
-        scope: cells.scope()?,
+        scope: Scope::AllStores,
         sku: cells.product()?,
         min_facings: cells.count(Field::MinFacings, 1)?,
         priority: cells.count(Field::Priority, 0)?,
@@ -325,19 +335,46 @@ fn must_stock(cells: &Cells<'_>) -> Result<MustStock, FileError> {
     })
 }
 
+/// A range of prices becomes a price and a tolerance that reaches both of its ends.
 fn price(cells: &Cells<'_>) -> Result<PriceRule, FileError> {
-    cells.needed(Field::Price)?;
-    let (price, beside) = cells.price(Field::Price)?.unwrap_or_default();
-    let currency = cells.currency(Field::Currency)?;
+    let sku = cells.product()?;
+    let (price, reach, currency) = match cells.price_range()? {
+        [Some((low, currency)), Some((high, other))] => {
+            let middle = Price(low.0 + high.0.saturating_sub(low.0).div_ceil(2));
+            let is_in_columns = !cells.text(Field::MinPrice)?.is_empty();
+            let given = if is_in_columns {
+                cells.price(Field::Price)?
+            } else {
+                None
+            };
+            let (price, own) = given.unwrap_or((middle, String::new()));
+            if price < low || high < price {
+                let problem = format!("the price is not between {low} and {high}");
+                return Err(cells.error(Field::MinPrice, problem, "correct one of the prices"));
+            }
+            (
+                price,
+                (price.0 - low.0).max(high.0 - price.0),
+                currency.max(other).max(own),
+            )
+        }
+        _ => {
+            cells.needed(Field::Price)?;
+            let (price, currency) = cells.price(Field::Price)?.unwrap_or_default();
+            (price, 0, currency)
+        }
+    };
     Ok(PriceRule {
-        scope: cells.scope()?,
-        sku: cells.product()?,
+        scope: Scope::AllStores,
+        sku,
         price,
         tolerance: match cells.percent(Field::Tolerance)? {
             Some(percent) => Price::from_number(price.number() * percent / 100.0).unwrap_or_default(),
-            None => cells.price(Field::Tolerance)?.unwrap_or_default().0,
+            None => cells
+                .price(Field::Tolerance)?
+                .map_or(Price(reach), |(given, _)| given),
         },
-        currency: if currency.is_empty() { beside } else { currency },
+        currency,
         period: cells.period()?,
     })
 }
@@ -354,22 +391,6 @@ fn place(cells: &Cells<'_>) -> Result<Place, FileError> {
     })
 }
 
-/// The stores that use a planogram. A cell may list several.
-fn users(cells: &Cells<'_>) -> Result<Vec<Scope>, FileError> {
-    let stores = cells.text(Field::Store)?;
-    if stores.contains([',', ';', '|']) {
-        let stores = stores
-            .split([',', ';', '|'])
-            .map(str::trim)
-            .filter(|store| !store.is_empty());
-        return Ok(stores.map(|store| Scope::Store(store.to_owned())).collect());
-    }
-    Ok(match cells.columns.has(&SCOPE) {
-        true => vec![cells.scope()?],
-        false => Vec::new(),
-    })
-}
-
 fn target(cells: &Cells<'_>, facing_share: u32) -> Result<Target, FileError> {
     cells.needed(Field::FacingShare)?;
     Ok(Target {
@@ -383,7 +404,7 @@ fn target(cells: &Cells<'_>, facing_share: u32) -> Result<Target, FileError> {
 fn displays(cells: &Cells<'_>) -> Result<DisplayRule, FileError> {
     cells.needed(Field::Displays)?;
     Ok(DisplayRule {
-        scope: cells.scope()?,
+        scope: Scope::AllStores,
         brand: cells.text(Field::Brand)?,
         displays: cells.count(Field::Displays, 0)?,
         period: cells.period()?,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rebound_text::plain_name;
 
 use super::cells::{Cells, is_blank};
-use super::update::Numbers;
+use super::known::Numbers;
 use super::words::Field;
 use crate::catalogue::{Catalogue, Product};
 
@@ -94,13 +94,14 @@ pub(super) fn keep(products: &mut [Product], old: &Catalogue) {
     if left.is_empty() {
         return;
     }
-    let numbers = Numbers::of(&old.products, |product| &product.sku, |product| &product.gtin);
+    let numbers = Numbers::of_products(old.products.iter());
     for product in products.iter_mut().filter(|product| product.pictures.is_empty()) {
         let by_barcode = numbers.find(&product.gtin).filter(|sku| {
             let before = old.product(sku);
             before.is_some_and(|before| before.gtin == product.gtin)
         });
-        let mut earlier = numbers.find(&product.sku).into_iter().chain(by_barcode);
+        let skus = [&product.sku].into_iter().chain(&product.other_skus);
+        let mut earlier = skus.filter_map(|sku| numbers.find(sku)).chain(by_barcode);
         product.pictures = earlier
             .find_map(|sku| left.remove(sku))
             .unwrap_or_default()
@@ -129,7 +130,7 @@ impl<'a> Owners<'a> {
         let products = &catalogue.products;
         let is_safe = |separator: &char| !products.iter().any(|product| product.sku.contains(*separator));
         Owners {
-            numbers: Numbers::of(products, |product| &product.sku, |product| &product.gtin),
+            numbers: Numbers::of_products(products.iter()),
             safe: SEPARATORS.into_iter().filter(is_safe).collect(),
         }
     }

@@ -8,15 +8,13 @@ use std::collections::BTreeMap;
 use rebound_text::error::FileError;
 use rebound_text::plain_name;
 
-use crate::catalogue::Place;
+use crate::catalogue::{Place, Planogram};
 
-/// The contents of a `.psa` file: a planogram and its product numbers.
+/// The contents of a `.psa` file: planograms and their product numbers.
 #[derive(Debug, Default, PartialEq)]
 pub struct Psa {
-    /// Empty: the file does not say it.
-    pub name: String,
-    /// Where each product stands. Products are identified by their barcode number here.
-    pub places: Vec<Place>,
+    /// In the order of the file. A product is named by its barcode number here, or else by the customer's number.
+    pub planograms: Vec<Planogram>,
     /// Maps each product's barcode number (UPC) to the customer's own number for that product.
     pub numbers: BTreeMap<String, String>,
     /// How many products were left out because they are not on a shelf, but on hooks, for example.
@@ -40,52 +38,79 @@ struct Position {
     facings: u32,
 }
 
-/// Reads a planogram. Shelves without products are skipped when the shelves are numbered.
+/// A planogram while its records are read.
+#[derive(Default)]
+struct Draft {
+    name: String,
+    /// Where each bay ends.
+    bays: Vec<f64>,
+    /// The height of the current shelf; `None`: the current fixture is no shelf.
+    shelf: Option<f64>,
+    positions: Vec<Position>,
+}
+
+/// Reads all planograms that have products. Those without a name are called `unnamed`, and one whose name is taken
+/// gets a number. Shelves without products are skipped when the shelves are numbered.
 ///
 /// # Errors
 ///
 /// If a number is missing or wrong.
-pub fn read(file: &str, text: &str) -> Result<Psa, FileError> {
+pub fn read(file: &str, text: &str, unnamed: &str) -> Result<Psa, FileError> {
     let mut psa = Psa::default();
-    // Where each bay ends.
-    let mut bays: Vec<f64> = Vec::new();
-    // The height of the current shelf; `None`: the current fixture is no shelf.
-    let mut shelf = None;
-    let mut positions: Vec<Position> = Vec::new();
+    let (mut drafts, mut draft) = (Vec::new(), Draft::default());
     for (above, line) in text.lines().enumerate() {
         let record = Record {
             file,
             line: above as u64 + 1,
             fields: fields(line),
         };
-        match record.text(0) {
-            "Planogram" => psa.name = plain_name(record.text(1)),
-            "Product" => {
-                let (upc, id) = (record.text(1), record.text(2));
-                if !id.is_empty() {
-                    psa.numbers.insert(upc.to_owned(), id.to_owned());
-                }
+        let (upc, id) = (record.text(1), record.text(2));
+        if matches!(record.text(0), "Product" | "Position") && !upc.is_empty() && !id.is_empty() {
+            psa.numbers.entry(upc.to_owned()).or_insert_with(|| id.to_owned());
+        }
+        match (record.text(0), draft.shelf) {
+            ("Planogram", _) => {
+                drafts.push(std::mem::take(&mut draft));
+                draft.name = plain_name(record.text(1));
             }
-            "Segment" => bays.push(bays.last().unwrap_or(&0.0) + record.number(4, "width")?),
-            "Fixture" => {
-                shelf = match record.text(1) {
-                    "0" => Some(record.number(6, "y")?),
-                    _ => None,
-                }
+            ("Segment", _) => draft
+                .bays
+                .push(draft.bays.last().unwrap_or(&0.0) + record.number(4, "width")?),
+            ("Fixture", _) if record.text(1) == "0" => draft.shelf = Some(record.number(6, "y")?),
+            ("Fixture", _) => draft.shelf = None,
+            ("Position", Some(_)) if upc.is_empty() && id.is_empty() => {
+                let (problem, fix) = ("the position names no product", "export the planogram again");
+                return Err(FileError::at(file, record.line, "UPC", problem, fix));
             }
-            "Position" => match shelf {
-                Some(shelf) => positions.push(Position {
-                    upc: record.text(1).to_owned(),
-                    shelf,
-                    x: record.number(4, "x")? + record.number(5, "width").unwrap_or_default() / 2.0,
-                    facings: record.number(14, "facings")?.max(1.0) as u32,
-                }),
-                None => psa.left_out += 1,
-            },
+            ("Position", Some(shelf)) => draft.positions.push(Position {
+                upc: if upc.is_empty() { id } else { upc }.to_owned(),
+                shelf,
+                x: record.number(4, "x")? + record.number(5, "width").unwrap_or_default() / 2.0,
+                facings: record.number(14, "facings")?.max(1.0) as u32,
+            }),
+            ("Position", None) => psa.left_out += 1,
             _ => {}
         }
     }
-    psa.places = places(positions, &bays);
+    drafts.push(draft);
+    let mut counts: BTreeMap<String, u32> = BTreeMap::new();
+    for draft in drafts.into_iter().filter(|draft| !draft.positions.is_empty()) {
+        let name = if draft.name.is_empty() {
+            unnamed
+        } else {
+            &draft.name
+        };
+        let count = counts.entry(name.to_lowercase()).or_default();
+        *count += 1;
+        psa.planograms.push(Planogram {
+            name: if *count == 1 {
+                name.to_owned()
+            } else {
+                format!("{name} ({count})")
+            },
+            places: places(draft.positions, &draft.bays),
+        });
+    }
     Ok(psa)
 }
 

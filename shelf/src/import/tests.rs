@@ -273,8 +273,8 @@ fn wrong_cells_name_what_is_expected() {
         ),
         (
             "sku,store,from\n1,7,01/03/2026\n",
-            "a.csv:2: from: `01/03/2026` may be 2026-03-01 or 2026-01-03: write the day like 2026-12-31, or save the table \
-             as XLSX",
+            "a.csv:2: from: `01/03/2026` may be 2026-03-01 or 2026-01-03: write the day like 2026-12-31, or add `--dates \
+             day-first` or `--dates month-first`",
         ),
         (
             "sku,name\n1,Kefir\n2,\n",
@@ -553,13 +553,6 @@ fn damaged_files_are_errors_and_never_a_crash() {
         }
     }
     assert!(refused > 200, "{refused}");
-    assert_eq!(
-        read(&[file("old.xls", [0xd0, 0xcf, 0x11, 0xe0, 0xa1])]).unwrap_err()[0].to_string(),
-        "old.xls: is an old or encrypted Excel workbook: save it as XLSX without a password"
-    );
-    let ods = b"PK\x03\x04\x14\0\0\x08\0\0\xb80\x97]\x85l9\x8a.\0\0\0.\0\0\0\x08\0\0\0mimetypeapplication/vnd.oasis.opendocument.spreadsheet";
-    assert_eq!(
-        read(&[file("a.ods", *ods)]).unwrap_err()[0].to_string(),
-        "a.ods: is a workbook in LibreOffice's format ODS: save it as XLSX"
-    );
+    let errors = read(&[file("old.xls", [0xd0, 0xcf, 0x11, 0xe0, 0xa1])]).unwrap_err();
+    assert_eq!(errors[0].fix, "save it as XLSX or CSV, without a password");
 }

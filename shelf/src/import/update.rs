@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use super::checks::{Warning, check, warning};
-use super::words::Kind;
+use super::known::{Known, Spelling};
+use super::words::{Field, Kind};
 use super::{Import, pictures};
 use crate::catalogue::{Catalogue, DisplayRule, MustStock, Planogram, PriceRule, Scope};
 
@@ -35,8 +36,7 @@ impl Catalogue {
         }
         let mut users: Vec<(Scope, String)> = import.users.into_iter().collect();
         new.spell_alike(&mut users);
-        new.link_products(&import.numbers);
-        new.link_stores(&mut users);
+        new.link(&mut users, &import.numbers);
         new.must_stock.sort();
         new.must_stock.dedup();
         new.prices.sort();
@@ -46,7 +46,8 @@ impl Catalogue {
         new.displays.sort();
         new.displays.dedup();
         let is_new_list = import.kinds.contains(&Kind::Stores);
-        let mut warnings = new.assign_planograms(self, users, &renewed, is_new_list);
+        let mut warnings = import.warnings;
+        warnings.extend(new.assign_planograms(self, users, &renewed, is_new_list));
         warnings.extend(check(&new));
         (new, warnings)
     }
@@ -61,43 +62,29 @@ impl Catalogue {
             makers.correct(&mut product.manufacturer);
             categories.correct(&mut product.category);
         }
-        for target in &mut self.targets {
-            brands.correct(&mut target.brand);
-            categories.correct(&mut target.category);
-        }
-        for rule in &mut self.displays {
-            brands.correct(&mut rule.brand);
-        }
         let chains = Spelling::of(self.stores.iter().map(|store| &store.chain));
         let channels = Spelling::of(self.stores.iter().map(|store| &store.channel));
+        let regions = Spelling::of(self.stores.iter().map(|store| &store.sales_region));
+        let groups = Spelling::of(self.stores.iter().map(|store| &store.store_group));
         for store in &mut self.stores {
             chains.correct(&mut store.chain);
             channels.correct(&mut store.channel);
+            regions.correct(&mut store.sales_region);
+            groups.correct(&mut store.store_group);
         }
         let planograms = Spelling::of(self.planograms.iter().map(|planogram| &planogram.name));
         users
             .iter_mut()
             .for_each(|(_, planogram)| planograms.correct(planogram));
-        for scope in scopes(&mut self.must_stock, &mut self.prices, &mut self.displays, users) {
-            match scope {
-                Scope::Chain(chain) => chains.correct(chain),
-                Scope::Channel(channel) => channels.correct(channel),
-                Scope::AllStores | Scope::Store(_) => {}
-            }
-        }
     }
 
-    /// Names each product by the customer's number, also where a file names it by its barcode or without leading zeros.
-    fn link_products(&mut self, others: &BTreeMap<String, String>) {
-        let numbers = Numbers::of(&self.products, |product| &product.sku, |product| &product.gtin);
+    /// Names products, brands, stores and so on in all rules and in `users` as the lists of products and stores do, which
+    /// may be newer than the rules. Unknown or ambiguous names stay. `others` maps barcodes to further numbers.
+    fn link(&mut self, users: &mut [(Scope, String)], others: &BTreeMap<String, String>) {
+        let known = Known::new(&self.products, &self.stores);
         let link = |sku: &mut String| {
-            if !numbers.correct(sku)
-                && let Some(other) = others.get(sku)
-            {
-                let mut other = other.clone();
-                if numbers.correct(&mut other) {
-                    *sku = other;
-                }
+            if let Some(listed) = known.product(sku).or_else(|| known.product(others.get(sku)?)) {
+                listed.clone_into(sku);
             }
         };
         self.must_stock.iter_mut().for_each(|rule| link(&mut rule.sku));
@@ -106,23 +93,35 @@ impl Catalogue {
             planogram.places.iter_mut().for_each(|place| link(&mut place.sku));
             planogram.places.sort();
         }
-    }
-
-    /// Replaces each reference to a store, in the rules and in `users`, with the store's number from the list of
-    /// stores. A file may omit the number's leading zeros or give the store's name. Unknown or ambiguous references
-    /// stay unchanged.
-    fn link_stores(&mut self, users: &mut [(Scope, String)]) {
-        let numbers = Numbers::of(&self.stores, |store| &store.store, |store| &store.name);
+        let spell = |field, name: &mut String| {
+            if let Some(listed) = known.spelling(field, name) {
+                listed.clone_into(name);
+            }
+        };
+        for target in &mut self.targets {
+            spell(Field::Brand, &mut target.brand);
+            spell(Field::Category, &mut target.category);
+        }
+        for rule in &mut self.displays {
+            spell(Field::Brand, &mut rule.brand);
+        }
         for scope in scopes(&mut self.must_stock, &mut self.prices, &mut self.displays, users) {
-            if let Scope::Store(store) = scope {
-                numbers.correct(store);
+            if let Some(listed) = scope.field().and_then(|field| known.scope(field, scope.name())) {
+                *scope = listed;
             }
         }
     }
 
     /// Adds planograms, and returns their names. Each replaces only the existing planogram of the same name, because
-    /// customers may send only some of their planograms.
-    fn add_planograms(&mut self, planograms: Vec<Planogram>) -> BTreeSet<String> {
+    /// customers may send only some of their planograms. It keeps the existing one's spelling, which stores refer to.
+    fn add_planograms(&mut self, mut planograms: Vec<Planogram>) -> BTreeSet<String> {
+        let existing = Spelling::of(self.planograms.iter().map(|planogram| &planogram.name));
+        for planogram in planograms
+            .iter_mut()
+            .filter(|one| self.planogram(&one.name).is_none())
+        {
+            existing.correct(&mut planogram.name);
+        }
         let names: BTreeSet<String> = planograms
             .iter()
             .map(|planogram| planogram.name.clone())
@@ -132,6 +131,27 @@ impl Catalogue {
         self.planograms.extend(planograms);
         self.planograms.sort_by(|a, b| a.name.cmp(&b.name));
         names
+    }
+
+    /// Empties a list. Stores no longer use planograms that are removed.
+    pub fn remove(&mut self, list: Kind) {
+        match list {
+            Kind::Products => self.products.clear(),
+            Kind::Stores => self.stores.clear(),
+            Kind::MustStock => self.must_stock.clear(),
+            Kind::Prices => self.prices.clear(),
+            Kind::Planograms => self.remove_planograms(|_| true),
+            Kind::Targets => self.targets.clear(),
+            Kind::Displays => self.displays.clear(),
+        }
+    }
+
+    /// Removes the planograms whose names are chosen, also from the stores that use them.
+    pub fn remove_planograms(&mut self, is_chosen: impl Fn(&str) -> bool) {
+        self.planograms.retain(|planogram| !is_chosen(&planogram.name));
+        for store in &mut self.stores {
+            store.planograms.retain(|name| !is_chosen(name));
+        }
     }
 
     /// Gives each store its planograms. `users` says which stores use which planograms. If `users` is empty, a store
@@ -160,12 +180,7 @@ impl Catalogue {
         let mut size = 0;
         let mut without = Vec::new();
         for store in &mut self.stores {
-            let scopes = [
-                Scope::AllStores,
-                Scope::Channel(store.channel.clone()),
-                Scope::Chain(store.chain.clone()),
-                Scope::Store(store.store.clone()),
-            ];
+            let scopes = store.scopes();
             let kept = store
                 .planograms
                 .iter()
@@ -206,82 +221,3 @@ fn scopes<'a>(
 
 /// Maximum total length of the planogram names that all stores list, in bytes.
 const PLANOGRAM_NAMES_MAX: usize = 128 << 20;
-
-/// One way to write each name.
-struct Spelling(BTreeMap<String, String>);
-
-impl Spelling {
-    /// Picks the most frequent spelling of each name; on a tie, the first in the alphabet.
-    fn of<'a>(names: impl Iterator<Item = &'a String>) -> Spelling {
-        let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
-        names.for_each(|name| *counts.entry(name).or_default() += 1);
-        let mut best: BTreeMap<String, (u32, &str)> = BTreeMap::new();
-        for (name, count) in counts {
-            let entry = best.entry(name.to_lowercase()).or_default();
-            if count > entry.0 {
-                *entry = (count, name);
-            }
-        }
-        Spelling(
-            best.into_iter()
-                .map(|(key, (_, name))| (key, name.to_owned()))
-                .collect(),
-        )
-    }
-
-    fn correct(&self, name: &mut String) {
-        if let Some(best) = self.0.get(&name.to_lowercase()) {
-            name.clone_from(best);
-        }
-    }
-}
-
-/// Finds the customer's number of a product or store from another spelling of the number, a barcode or a name.
-pub(super) struct Numbers<'a> {
-    numbers: BTreeSet<&'a str>,
-    /// `None`: it may be several things.
-    others: BTreeMap<String, Option<&'a str>>,
-}
-
-impl<'a> Numbers<'a> {
-    /// Indexes a list. `number` returns an item's number. `name` returns its barcode or name, which is used only if no
-    /// number matches.
-    pub fn of<T>(list: &'a [T], number: fn(&T) -> &str, name: fn(&T) -> &str) -> Numbers<'a> {
-        let mut others = BTreeMap::new();
-        for key in [number, name] {
-            let mut found: BTreeMap<String, Option<&str>> = BTreeMap::new();
-            for item in list {
-                let number = Some(number(item));
-                let entry = found.entry(loose(key(item)));
-                entry
-                    .and_modify(|other| *other = other.filter(|_| *other == number))
-                    .or_insert(number);
-            }
-            found.remove("");
-            found.into_iter().for_each(|(key, number)| {
-                others.entry(key).or_insert(number);
-            });
-        }
-        Numbers {
-            numbers: list.iter().map(number).collect(),
-            others,
-        }
-    }
-
-    /// The customer's number that `text` stands for. `None` if `text` is unknown or ambiguous.
-    pub fn find(&self, text: &str) -> Option<&'a str> {
-        let exact = self.numbers.get(text).copied();
-        exact.or_else(|| *self.others.get(&loose(text))?)
-    }
-
-    /// Replaces `text` by the customer's number that it stands for. False if `text` is unknown or ambiguous.
-    fn correct(&self, text: &mut String) -> bool {
-        self.find(text).map(|number| number.clone_into(text)).is_some()
-    }
-}
-
-/// Normalises an identifier for matching: strips leading zeros and lowers the case. Spreadsheets and people change
-/// both.
-fn loose(number: &str) -> String {
-    number.trim_start_matches('0').to_lowercase()
-}

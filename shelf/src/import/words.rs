@@ -1,11 +1,12 @@
-//! What customers call the columns of their files. Start with [`Field`] and [`Kind`].
-//!
-//! The names here are normalised: letters and digits only, without accents. One string holds several names, with spaces
-//! between them.
+//! The kinds of lists and their columns. Start with [`Field`] and [`Kind`]. Names are written as in
+//! [`vocabulary`](super::vocabulary).
 
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+
+use super::vocabulary::*;
+use crate::catalogue::Scope;
 
 /// What a table is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -21,6 +22,11 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// True for the lists whose rows are for certain stores and days.
+    pub(super) fn has_scope(self) -> bool {
+        matches!(self, Kind::MustStock | Kind::Prices | Kind::Displays)
+    }
+
     /// The name in reports and errors.
     pub fn name(self) -> &'static str {
         match self {
@@ -53,6 +59,8 @@ pub enum Field {
     Store,
     Chain,
     Channel,
+    SalesRegion,
+    StoreGroup,
     Planogram,
     MustStock,
     MinFacings,
@@ -60,6 +68,8 @@ pub enum Field {
     From,
     To,
     Price,
+    MinPrice,
+    MaxPrice,
     Tolerance,
     Currency,
     Bay,
@@ -69,6 +79,43 @@ pub enum Field {
     FacingShare,
     Weight,
     Displays,
+}
+
+/// The fields that name a product.
+pub const PRODUCT_FIELDS: [Field; 2] = [Field::Sku, Field::Gtin];
+/// The fields that say for which stores a rule is.
+pub(crate) const SCOPE_FIELDS: [Field; 5] = [
+    Field::Store,
+    Field::Chain,
+    Field::Channel,
+    Field::SalesRegion,
+    Field::StoreGroup,
+];
+
+impl Scope {
+    /// The scope that `name` stands for in a column of this field. All stores if the field is not about stores.
+    pub(super) fn of(field: Field, name: &str) -> Scope {
+        match field {
+            Field::Store => Scope::Store(name.to_owned()),
+            Field::Chain => Scope::Chain(name.to_owned()),
+            Field::Channel => Scope::Channel(name.to_owned()),
+            Field::SalesRegion => Scope::Region(name.to_owned()),
+            Field::StoreGroup => Scope::Group(name.to_owned()),
+            _ => Scope::AllStores,
+        }
+    }
+
+    /// The field whose column names this scope; `None` for all stores.
+    pub(crate) fn field(&self) -> Option<Field> {
+        match self {
+            Scope::AllStores => None,
+            Scope::Store(_) => Some(Field::Store),
+            Scope::Chain(_) => Some(Field::Chain),
+            Scope::Channel(_) => Some(Field::Channel),
+            Scope::Region(_) => Some(Field::SalesRegion),
+            Scope::Group(_) => Some(Field::StoreGroup),
+        }
+    }
 }
 
 impl Field {
@@ -96,6 +143,8 @@ impl Field {
             Field::Store => "store",
             Field::Chain => "chain",
             Field::Channel => "channel",
+            Field::SalesRegion => "sales_region",
+            Field::StoreGroup => "store_group",
             Field::Planogram => "planogram",
             Field::MustStock => "must_stock",
             Field::MinFacings => "min_facings",
@@ -103,6 +152,8 @@ impl Field {
             Field::From => "from",
             Field::To => "to",
             Field::Price => "price",
+            Field::MinPrice => "min_price",
+            Field::MaxPrice => "max_price",
             Field::Tolerance => "tolerance",
             Field::Currency => "currency",
             Field::Bay => "bay",
@@ -134,10 +185,11 @@ pub struct Plan {
 
 /// Rules that identify a table's kind. Each rule lists groups of fields, and matches if the table has a column from
 /// every group. The first matching rule wins.
-pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
+pub const SIGNS: [(Kind, &[&[Field]]); 16] = {
     use Field::*;
-    const PRODUCT: &[Field] = &[Sku, Gtin];
-    const SCOPE: &[Field] = &[Store, Chain, Channel];
+    const PRODUCT: &[Field] = &PRODUCT_FIELDS;
+    const SCOPE: &[Field] = &SCOPE_FIELDS;
+    const PRICE: &[Field] = &[Price, MinPrice, MaxPrice];
     [
         (Kind::Targets, &[&[FacingShare], &[Brand, Category]]),
         (
@@ -148,26 +200,32 @@ pub const SIGNS: [(Kind, &[&[Field]]); 14] = {
         (Kind::MustStock, &[PRODUCT, &[MustStock, MinFacings, Priority]]),
         (
             Kind::Prices,
-            &[PRODUCT, &[Price], &[Store, Chain, Channel, From, To, Tolerance]],
+            &[PRODUCT, PRICE, &[Store, Chain, Channel, From, To, Tolerance]],
         ),
-        (Kind::MustStock, &[PRODUCT, SCOPE]),
+        (Kind::MustStock, &[PRODUCT, &[Store, Chain, Channel]]),
         (
             Kind::Products,
             &[PRODUCT, &[Brand, Manufacturer, Category, Width, Height, Own]],
         ),
-        (Kind::Prices, &[PRODUCT, &[Price]]),
+        (Kind::Prices, &[PRODUCT, PRICE]),
+        (Kind::MustStock, &[PRODUCT, &[StoreGroup]]),
         // A table with both store names and display counts is a table of displays only if it also has a column for
         // brand or period. Otherwise the next rule makes it a list of stores.
         (Kind::Displays, &[&[Displays], SCOPE, &[Brand, From, To]]),
         (Kind::Stores, &[&[Store], &[Name]]),
         (Kind::Displays, &[&[Displays], SCOPE]),
-        (Kind::Stores, &[&[Store], &[Chain, Channel, Planogram]]),
+        (
+            Kind::Stores,
+            &[&[Store], &[Chain, Channel, Planogram, SalesRegion, StoreGroup]],
+        ),
         (Kind::Products, &[PRODUCT, &[Name]]),
+        // In a list of products, a region may be where a product comes from.
+        (Kind::MustStock, &[PRODUCT, &[SalesRegion]]),
         (Kind::Displays, &[&[Displays], &[Brand, From, To]]),
     ]
 };
 
-/// The plan of each kind.
+/// The plan of each kind, in the order of [`Kind`].
 pub const PLANS: [Plan; 7] = [
     Plan {
         kind: Kind::Products,
@@ -207,8 +265,10 @@ pub const PLANS: [Plan; 7] = [
         fields: &[
             (Field::Store, &[STORE_NUMBER, STORE, NUMBER]),
             (Field::Name, &[NAME, STORE_NAME, STORE]),
-            (Field::Chain, &[CHAIN]),
+            (Field::Chain, &[CHAIN, ACCOUNT]),
             (Field::Channel, &[CHANNEL]),
+            (Field::SalesRegion, &[REGION]),
+            (Field::StoreGroup, &[GROUP]),
             (Field::Planogram, &[PLANOGRAM]),
         ],
         needed: &[&[Field::Store]],
@@ -219,12 +279,14 @@ pub const PLANS: [Plan; 7] = [
             (Field::Sku, &[SKU, PRODUCT]),
             (Field::Gtin, &[GTIN]),
             (Field::Store, &[STORE_NUMBER, STORE, STORE_NAME]),
-            (Field::Chain, &[CHAIN]),
+            (Field::Chain, &[CHAIN, ACCOUNT]),
             (Field::Channel, &[CHANNEL]),
+            (Field::SalesRegion, &[REGION]),
+            (Field::StoreGroup, &[GROUP]),
             (
                 Field::MustStock,
                 &[
-                    "muststock musthave listed gelistet listung pflichtartikel pflicht obligatoire obligatorio",
+                    "muststock msl mandatory musthave listed gelistet listung pflichtartikel pflicht obligatoire obligatorio",
                 ],
             ),
             (
@@ -249,9 +311,13 @@ pub const PLANS: [Plan; 7] = [
             (Field::Sku, &[SKU, PRODUCT]),
             (Field::Gtin, &[GTIN]),
             (Field::Store, &[STORE_NUMBER, STORE, STORE_NAME]),
-            (Field::Chain, &[CHAIN]),
+            (Field::Chain, &[CHAIN, ACCOUNT]),
             (Field::Channel, &[CHANNEL]),
-            (Field::Price, &[PRICE]),
+            (Field::SalesRegion, &[REGION]),
+            (Field::StoreGroup, &[GROUP]),
+            (Field::Price, &[PRICE, OTHER_PRICE]),
+            (Field::MinPrice, &[MIN_PRICE]),
+            (Field::MaxPrice, &[MAX_PRICE]),
             (
                 Field::Tolerance,
                 &["tolerance deviation toleranz abweichung ecart tolerancia desviacion"],
@@ -263,7 +329,11 @@ pub const PLANS: [Plan; 7] = [
             (Field::From, &[FROM]),
             (Field::To, &[TO]),
         ],
-        needed: &[&[Field::Sku, Field::Gtin], &[Field::Price]],
+        needed: &[
+            &[Field::Sku, Field::Gtin],
+            &[Field::Price, Field::MinPrice],
+            &[Field::Price, Field::MaxPrice],
+        ],
     },
     Plan {
         kind: Kind::Planograms,
@@ -276,7 +346,7 @@ pub const PLANS: [Plan; 7] = [
             (
                 Field::Shelf,
                 &[
-                    "shelf shelfnumber shelfno boden fachboden regalboden ebene etagere tablette niveau balda \
+                    "shelf shelffromtop shelffrombottom shelfnumber shelfno boden fachboden regalboden ebene etagere tablette niveau balda \
                    estante nivel",
                 ],
             ),
@@ -296,8 +366,10 @@ pub const PLANS: [Plan; 7] = [
                     "stores filialen markte magasins tiendas",
                 ],
             ),
-            (Field::Chain, &[CHAIN]),
+            (Field::Chain, &[CHAIN, ACCOUNT]),
             (Field::Channel, &[CHANNEL]),
+            (Field::SalesRegion, &[REGION]),
+            (Field::StoreGroup, &[GROUP]),
         ],
         needed: &[
             &[Field::Planogram, Field::Store],
@@ -314,7 +386,7 @@ pub const PLANS: [Plan; 7] = [
             (
                 Field::FacingShare,
                 &[
-                    "facingshare shareofshelf sos targetsos shelfshare targetshare share regalanteil facinganteil zielanteil \
+                    "facingshare targetfacingshare sharetarget sostarget shareofshelf sos targetsos shelfshare targetshare share regalanteil facinganteil zielanteil \
                    sollanteil anteil partdelineaire partlineaire part cuotadelineal cuota",
                 ],
             ),
@@ -329,8 +401,10 @@ pub const PLANS: [Plan; 7] = [
         kind: Kind::Displays,
         fields: &[
             (Field::Store, &[STORE_NUMBER, STORE, STORE_NAME]),
-            (Field::Chain, &[CHAIN]),
+            (Field::Chain, &[CHAIN, ACCOUNT]),
             (Field::Channel, &[CHANNEL]),
+            (Field::SalesRegion, &[REGION]),
+            (Field::StoreGroup, &[GROUP]),
             (Field::Brand, &[BRAND]),
             (
                 Field::Displays,
@@ -346,55 +420,3 @@ pub const PLANS: [Plan; 7] = [
         needed: &[&[Field::Displays]],
     },
 ];
-
-/// Names for the number of a product in the customer's own system.
-const SKU: &str = "sku articlenumber articleno articleid articlecode itemnumber itemno itemid \
-     itemcode productnumber productno productid productcode material materialnumber materialno \
-     artikelnummer artikelnr artnr artikelid artikelcode produktnummer produktnr materialnummer \
-     materialnr bestellnummer reference ref refarticle codearticle numeroarticle codeproduit \
-     referencia codigoarticulo numeroarticulo codigoproducto skucode skuid skuno skunumber productsku \
-     itemsku matnr";
-/// Names for a product's number or name.
-const PRODUCT: &str = "article item product artikel produkt produit articulo producto";
-/// Generic column names for an identifier, such as `id`. They mean the identifier of whatever the table lists.
-const NUMBER: &str = "number no nr num nummer id code numero codigo";
-const GTIN: &str = "gtin ean upc barcode gtin13 gtin14 ean13 ean8 eancode upccode eannummer \
-     gtinnummer strichcode codebarres codeean codigodebarras codigobarras codigoean eanupc gtinean";
-const NAME: &str = "name title productname itemname articlename bezeichnung artikelbezeichnung \
-     artikelname produktname produktbezeichnung artikeltext materialkurztext nom libelle designation \
-     libelleproduit nomproduit nombre nombreproducto denominacion name1 skuname skudescription";
-const DESCRIPTION: &str = "description itemdescription productdescription beschreibung descripcion";
-/// Names for a picture. A column's name may also have a number, as in `picture 2`, and one of the [`LINK`] words.
-pub const PICTURE: &str = "picture pictures pic image images img photo photos packshot packshots productpicture \
-     productimage productimages productphoto mainimage frontimage imagefront additionalimage bild bilder produktbild \
-     produktbilder artikelbild foto fotos produktfoto abbildung visuel imageproduit photoproduit imagen imagenes";
-/// Words before or after a name for a picture, as in `Image URL`.
-pub const LINK: &str =
-    "url urls link links src path file files filename name datei dateiname pfad lien fichier";
-const BRAND: &str = "brand brandname marke markenname marque marca";
-const CATEGORY: &str = "category categoryname productgroup productcategory kategorie warengruppe \
-     produktgruppe categorie rayon famille categoria familia warengrp";
-const SIZE: &str = "size packsize content netcontent grosse packungsgrosse inhalt fullmenge \
-     contenance taille contenido tamano formato";
-const STORE_NUMBER: &str = "storenumber storeno storeid storecode shopnumber shopid outletnumber \
-     outletid filialnummer filialnr filialid marktnummer marktnr marktid codemagasin numeromagasin \
-     codigotienda numerotienda pos posnumber pointofsale storenr outletcode shopcode kundennummer \
-     kundennr customernumber customerno customerid";
-/// Names for a store's number or name.
-const STORE: &str = "store shop outlet filiale markt verkaufsstelle magasin tienda customer kunde \
-     client cliente";
-const STORE_NAME: &str = "storename shopname outletname filialname marktname nommagasin nomdumagasin \
-     nombretienda customername kundenname nomclient";
-const CHAIN: &str = "chain banner retailer kette handelskette vertriebslinie enseigne cadena";
-const CHANNEL: &str = "channel storetype storeformat vertriebskanal kanal vertriebstyp canal \
-     typemagasin tipotienda";
-const PLANOGRAM: &str = "planogram planograms planogramname pog planogramm planogrammname regalplan \
-     planogramme planograma pogname";
-const FACINGS: &str = "facings facing frontstucke anzahlfacings frentes";
-const PRICE: &str = "price retailprice shelfprice sellingprice rrp preis verkaufspreis vkpreis vk uvp \
-     ladenpreis regalpreis prix prixdevente precio precioventa pvp unitprice listprice \
-     recommendedprice prixttc";
-const FROM: &str = "from validfrom startdate start gultigab gultigvon von ab beginn du debut \
-     datedebut valabledu desde fechainicio datefrom validfromdate";
-const TO: &str = "to until validto validuntil enddate end gultigbis bis ende au fin datefin valableau \
-     hasta fechafin dateto validtodate";

@@ -43,12 +43,7 @@ impl Notation {
 
     /// Only the narrowest scope with prices counts: a chain abroad has another currency than the other stores.
     fn of_list(list: &[PriceRule], store: &Store) -> Option<Notation> {
-        let scopes = [
-            Scope::Store(store.store.clone()),
-            Scope::Chain(store.chain.clone()),
-            Scope::Channel(store.channel.clone()),
-            Scope::AllStores,
-        ];
+        let scopes = store.scopes();
         let of_scope = |scope: &Scope| -> Vec<&PriceRule> {
             let rules = list[list.partition_point(|rule| rule.scope < *scope)..].iter();
             rules

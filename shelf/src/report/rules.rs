@@ -92,7 +92,7 @@ type Parts<'r> = (&'r Scope, &'r str, &'r Period);
 /// The rules of one kind for a store and a day.
 struct Applying<'a, R> {
     /// The rules of each scope that covers the store, the narrowest scope first. Each list is sorted by SKU or brand.
-    scopes: [&'a [R]; 4],
+    scopes: [&'a [R]; 6],
     parts: fn(&R) -> Parts<'_>,
     day: Date,
 }
@@ -100,13 +100,7 @@ struct Applying<'a, R> {
 impl<'a, R> Applying<'a, R> {
     /// `rules` must be sorted by scope and then by SKU or brand, as in a catalogue.
     fn new(rules: &'a [R], parts: fn(&R) -> Parts<'_>, store: &Store, day: Date) -> Applying<'a, R> {
-        let scopes = [
-            Scope::Store(store.store.clone()),
-            Scope::Chain(store.chain.clone()),
-            Scope::Channel(store.channel.clone()),
-            Scope::AllStores,
-        ];
-        let scopes = scopes.map(|scope| {
+        let scopes = store.scopes().map(|scope| {
             let from = &rules[rules.partition_point(|rule| *parts(rule).0 < scope)..];
             &from[..from.partition_point(|rule| *parts(rule).0 == scope)]
         });

@@ -145,10 +145,7 @@ fn targets(catalogue: &Catalogue) -> io::Result<Vec<u8>> {
 
 /// The name of the store or chain that a rule is for.
 fn name(scope: &Scope) -> String {
-    match scope {
-        Scope::AllStores => String::new(),
-        Scope::Channel(name) | Scope::Chain(name) | Scope::Store(name) => name.clone(),
-    }
+    scope.name().to_owned()
 }
 
 fn days(period: Period) -> [String; 2] {
