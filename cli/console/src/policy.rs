@@ -102,8 +102,8 @@ impl BillingTable {
     fn own(&self, or: Terms) -> Result<Terms, Wrong> {
         let by_size = self.volume_gib.map_or(or.volume, volume_price);
         Ok(Terms {
-            volume: MicroUsd(usd("billing.volume_usd", self.volume_usd, by_size.0)?),
-            address: MicroUsd(usd("billing.address_usd", self.address_usd, or.address.0)?),
+            volume: MicroUsd(amount("billing.volume_usd", self.volume_usd, by_size.0)?),
+            address: MicroUsd(amount("billing.address_usd", self.address_usd, or.address.0)?),
             first_hour_free: self.first_hour_free.unwrap_or(or.first_hour_free),
             hourly: self.hourly.unwrap_or(or.hourly),
         })
@@ -443,7 +443,7 @@ fn percent(field: &'static str, value: Option<f64>, else_: u32) -> Result<u32, W
 }
 
 /// Converts a field's dollars to millionths of USD. A missing value becomes `else_`.
-fn usd(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong> {
+fn amount(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong> {
     let Some(value) = value else { return Ok(else_) };
     match (0.0..=USD_MAX).contains(&value) {
         true => Ok(MicroUsd::from_dollars(value).0),
@@ -454,7 +454,7 @@ fn usd(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong
 /// Converts a field from dollars to millionths of USD. The field says how much it is worth to finish a thousand photos
 /// one minute sooner.
 fn minute(field: &'static str, value: Option<f64>) -> Result<Option<MicroUsd>, Wrong> {
-    let given = value.map(|value| usd(field, Some(value), 0));
+    let given = value.map(|value| amount(field, Some(value), 0));
     Ok(given.transpose()?.map(MicroUsd))
 }
 
@@ -481,8 +481,8 @@ impl File {
         let caps = &self.caps;
         own.caps.instances = caps.instances.unwrap_or(own.caps.instances);
         own.caps.vcpus = caps.vcpus.unwrap_or(own.caps.vcpus);
-        own.caps.hour = usd("caps.hour_usd", caps.hour_usd, own.caps.hour)?;
-        own.caps.day = usd("caps.day_usd", caps.day_usd, own.caps.day)?;
+        own.caps.hour = amount("caps.hour_usd", caps.hour_usd, own.caps.hour)?;
+        own.caps.day = amount("caps.day_usd", caps.day_usd, own.caps.day)?;
         own.caps.committed = time("caps.committed", caps.committed.as_ref(), own.caps.committed)?;
         let brakes = &self.brakes;
         own.brakes.canary = brakes.canary.unwrap_or(own.brakes.canary);
@@ -545,7 +545,7 @@ impl File {
             Ok(EnvRule {
                 name: one.name.clone(),
                 regions: one.regions.clone(),
-                day: usd("environment.day_usd", one.day_usd, 0)?,
+                day: amount("environment.day_usd", one.day_usd, 0)?,
                 minute: minute("environment.minute_usd", one.minute_usd)?,
             })
         };

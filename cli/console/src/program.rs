@@ -96,7 +96,7 @@ pub fn bad_command_line(program: &str, error: &clap::Error) -> ExitCode {
         let _ = error.print();
         return Exit::Ok.into();
     }
-    if asked_format() == Format::Table {
+    if matches!(asked_format(), Format::Table | Format::Html) {
         let _ = error.print();
         return Exit::Usage.into();
     }

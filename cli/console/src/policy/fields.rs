@@ -27,7 +27,7 @@ impl Fields {
         self.add(name, f64::from(thousandths) / 10.0);
     }
 
-    fn usd(&mut self, name: &str, micro: u64) {
+    fn amount(&mut self, name: &str, micro: u64) {
         self.add(name, MicroUsd(micro).dollars());
     }
 
@@ -147,7 +147,7 @@ fn of_spares(all: &mut Fields, one: &Spares) {
 fn of_environment(all: &mut Fields, one: &EnvRule) {
     let name = |field: &str| format!("environment[{}].{field}", one.name);
     all.list(&name("regions"), &one.regions);
-    all.usd(&name("day_usd"), one.day);
+    all.amount(&name("day_usd"), one.day);
     all.list(&name("minute_usd"), one.minute.map(MicroUsd::dollars));
 }
 
@@ -165,8 +165,8 @@ fn of_schedule(all: &mut Fields, one: &Schedule) {
 fn of_caps(all: &mut Fields, one: &Caps) {
     all.add("caps.instances", one.instances);
     all.add("caps.vcpus", one.vcpus);
-    all.usd("caps.hour_usd", one.hour);
-    all.usd("caps.day_usd", one.day);
+    all.amount("caps.hour_usd", one.hour);
+    all.amount("caps.day_usd", one.day);
     all.time("caps.committed", one.committed);
 }
 
@@ -177,8 +177,8 @@ fn of_billing(all: &mut Fields, one: &Terms) {
         volume: MicroUsd(volume),
         address: MicroUsd(address),
     } = one;
-    all.usd("billing.volume_usd", *volume);
-    all.usd("billing.address_usd", *address);
+    all.amount("billing.volume_usd", *volume);
+    all.amount("billing.address_usd", *address);
     all.add("billing.first_hour_free", first_hour_free);
     all.add("billing.hourly", hourly);
 }
