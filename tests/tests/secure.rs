@@ -50,6 +50,16 @@ impl Person {
         assert_eq!(done.code, Some(0), "{args:?}: {done:?}");
         done
     }
+
+    /// The person's name, role, environment and kind of login by `rebound whoami`, and when the login expires.
+    #[track_caller]
+    fn who(&self, more: &[&str]) -> (String, Option<String>) {
+        let done = self.succeeds(&[&["whoami", "-o", "json"], more].concat());
+        let who: Value = serde_json::from_str(&done.stdout).expect("JSON");
+        let words =
+            ["name", "role", "environment", "login"].map(|field| who[field].as_str().expect("a text"));
+        (words.join(" "), who["expires_at"].as_str().map(str::to_owned))
+    }
 }
 
 fn replace_in(path: &Path, from: &str, to: &str) {
@@ -164,6 +174,8 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     // While TLS is optional, a caller without credentials may list jobs. Once it is required, everybody needs them.
     let stranger = Person::new(&cluster, "stranger");
     stranger.succeeds(&["job", "list"]);
+    let (who, expires) = stranger.who(&[]);
+    assert!(who.ends_with(" admin default none") && expires.is_none(), "{who}");
     for at in 0..3 {
         replace_in(cluster.config(at), "\"optional\"", "\"required\"");
         assert_eq!(cluster.stop_server(at), Some(0));
@@ -191,6 +203,11 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     );
     ada.succeeds(&["login", &code]);
     stranger.is_refused(&["login", &code], "used up");
+    let (who, expires) = ada.who(&[]);
+    assert!(
+        who == "ada reader north certificate" && expires.is_some(),
+        "{who}"
+    );
     let jobs: Value =
         serde_json::from_str(&ada.succeeds(&["job", "list", "-o", "json"]).stdout).expect("JSON");
     assert_eq!(jobs, Value::Array(Vec::new()), "the jobs of others");
@@ -230,13 +247,37 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
         .stdout;
     assert!(!costs.contains("default"), "{costs}");
 
-    // Admins see Ada's jobs only if they name Ada's environment.
+    // Admins see Ada's jobs only if they name Ada's environment, or ask for all.
     let sees = |more: &[&str]| {
         rows(&cluster, &[&["job", "list"], more].concat())
             .iter()
             .any(|one| one["job"].as_u64() == job.parse().ok())
     };
     assert!(!sees(&[]) && sees(&["--in-environment", "north"]));
+    assert!(sees(&["--all-environments"]));
+    let table = cluster.rebound(&["job", "list", "--all-environments"]).stdout;
+    assert!(
+        ["ENVIRONMENT", "north", "default"]
+            .iter()
+            .all(|word| table.contains(word)),
+        "{table}"
+    );
+    let shown = cluster.rebound(&["job", "show", &job]);
+    assert!(
+        shown.code == Some(4) && shown.stderr.contains("add --in-environment north"),
+        "{shown:?}"
+    );
+    // Ada learns nothing of other environments.
+    ada.is_refused(&["job", "list", "--all-environments"], "needs the role admin");
+    let foreign = ada.rebound(&[
+        "job",
+        "show",
+        &rows(&cluster, &["job", "list"])[0]["job"].to_string(),
+    ]);
+    assert!(
+        foreign.code == Some(4) && !foreign.stderr.contains("default"),
+        "{foreign:?}"
+    );
     let other = ["job", "list", "--in-environment", "default"];
     ada.is_refused(
         &other,
@@ -253,6 +294,13 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     fs::write(folder.join("token"), secret).expect("it can be written");
     let folder = folder.display().to_string();
     shop.succeeds(&[&submit[..], &["--credentials", &folder]].concat());
+    let (who, expires) = shop.who(&["--credentials", &folder]);
+    assert_eq!(who, "shop submitter default token");
+    let is_its = |one: &Value| one["kind"] == "token" && one["expires"].as_str() == expires.as_deref();
+    assert!(
+        rows(&cluster, &["user", "list"]).iter().any(is_its),
+        "{expires:?}"
+    );
 
     let is_noted = |one: &Value| one["kind"] == "token" && one["at"].is_string();
     cluster.wait_until(

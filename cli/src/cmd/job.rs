@@ -10,7 +10,7 @@ use rebound_console::output::{Align, Format, Table, clean, counted, parse_durati
 use rebound_console::shown::and_cancelled;
 use rebound_console::wait;
 
-use super::select::{Found, Selection};
+use super::select::{Found, Selection, environment_of};
 use super::{report, results, retry};
 use crate::limits::LIST_DEFAULT;
 
@@ -22,6 +22,9 @@ pub enum JobCommand {
         /// Show at most this many jobs
         #[arg(long, value_name = "N", default_value_t = LIST_DEFAULT, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         limit: u32,
+        /// List the jobs of all environments; for admins
+        #[arg(long)]
+        all_environments: bool,
         #[command(flatten)]
         which: Selection,
         #[command(flatten)]
@@ -89,10 +92,48 @@ pub enum JobCommand {
     Report(report::ReportArgs),
 }
 
-/// Runs a `rebound job` command.
+impl JobCommand {
+    /// The id of the job, if the command names exactly one.
+    fn job(&self) -> Option<u64> {
+        match self {
+            Self::List { .. } => None,
+            Self::Show { job, .. }
+            | Self::Explain { job, .. }
+            | Self::Watch { job, .. }
+            | Self::Retry { job, .. } => Some(*job),
+            Self::Wait { jobs, .. } | Self::Cancel { jobs, .. } => {
+                jobs.first().copied().filter(|_| jobs.len() == 1)
+            }
+            Self::Results(args) => Some(args.job),
+            Self::Report(args) => Some(args.job),
+        }
+    }
+}
+
+/// Runs a `rebound job` command. If an admin names a job of another environment, the error says which.
 pub async fn run(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failure> {
+    let job = command.job();
+    let mut result = dispatch(ctx, command).await;
+    if let (Err(failure), Some(job)) = (&mut result, job)
+        && failure.exit == Exit::NotFound
+        && let Some(name) = environment_of(&ctx.client(), job).await
+    {
+        failure.message = format!("job {job} is in the environment {name}; add --in-environment {name}");
+    }
+    result
+}
+
+async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failure> {
     match command {
-        JobCommand::List { limit, which, stale } => list(ctx, limit, &which, stale).await,
+        JobCommand::List {
+            limit,
+            all_environments,
+            mut which,
+            stale,
+        } => {
+            which.all_environments = all_environments;
+            list(ctx, limit, &which, stale).await
+        }
         JobCommand::Show { job, stale } => show(ctx, job, stale).await,
         JobCommand::Explain { job, stale } => super::why::job(ctx, job, stale).await,
         JobCommand::Watch { job, wait_timeout } => watch(ctx, job, wait_timeout).await,
@@ -114,8 +155,9 @@ async fn list(ctx: &mut Context, limit: u32, which: &Selection, stale: Stale) ->
     let client = ctx.reader(stale);
     let Found { jobs, more } = which.find(&client, 0, limit as usize).await?;
     let views: Vec<JobView> = jobs.into_iter().map(JobView::from).collect();
-    ctx.out
-        .many(&views, |out, views| out.table(&mut jobs_table(views)))?;
+    ctx.out.many(&views, |out, views| {
+        out.table(&mut table(views, which.all_environments))
+    })?;
     ctx.note_age(&client);
     if more {
         ctx.out.note(&format!(
@@ -201,8 +243,13 @@ async fn cancel(ctx: &mut Context, jobs: &[u64]) -> Result<Exit, Failure> {
 
 /// A table of jobs, with one row for each.
 pub fn jobs_table(views: &[JobView]) -> Table {
-    let columns = [
-        ("JOB", Align::Right),
+    table(views, false)
+}
+
+fn table(views: &[JobView], with_environment: bool) -> Table {
+    let mut columns = vec![("JOB", Align::Right)];
+    columns.extend(with_environment.then_some(("ENVIRONMENT", Align::Left)));
+    columns.extend([
         ("NAME", Align::Left),
         ("RECOGNISER", Align::Left),
         ("STATE", Align::Left),
@@ -212,12 +259,13 @@ pub fn jobs_table(views: &[JobView]) -> Table {
         ("PRIO", Align::Right),
         ("OPENED", Align::Left),
         ("ENDED", Align::Left),
-    ];
+    ]);
     let mut table = Table::new(&columns);
     for view in views {
-        table.row([
-            &view.job.to_string(),
-            &view.name,
+        let id = view.job.to_string();
+        let first = std::iter::once(id.as_str()).chain(with_environment.then_some(view.environment.as_str()));
+        table.row(first.chain([
+            view.name.as_str(),
             &view.recogniser,
             view.status,
             &view.tasks.to_string(),
@@ -226,7 +274,7 @@ pub fn jobs_table(views: &[JobView]) -> Table {
             &view.priority.to_string(),
             view.opened_at.as_deref().unwrap_or("-"),
             view.ended_at.as_deref().unwrap_or("-"),
-        ]);
+        ]));
     }
     table
 }

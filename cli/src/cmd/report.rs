@@ -17,7 +17,7 @@ use crate::limits::{REPORT_DISTINCT_MAX, REPORT_TOP_DEFAULT};
 #[derive(Debug, Args)]
 pub struct ReportArgs {
     /// The job's id
-    job: u64,
+    pub job: u64,
     /// How many labels and words the tables show at most. JSON output ignores this
     #[arg(long, value_name = "N", default_value_t = REPORT_TOP_DEFAULT)]
     top: usize,

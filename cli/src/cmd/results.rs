@@ -14,7 +14,7 @@ use crate::limits::SUMMARY_CHARS_MAX;
 #[derive(Debug, Args)]
 pub struct ResultsArgs {
     /// The job's id
-    job: u64,
+    pub job: u64,
     /// Show only photos that failed
     #[arg(long)]
     failed: bool,

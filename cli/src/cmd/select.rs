@@ -62,6 +62,9 @@ pub struct Selection {
     /// Only jobs in this state. May be repeated: jobs in any of them
     #[arg(long = "state", value_name = "STATE", value_enum)]
     states: Vec<State>,
+    /// Whether to look beyond the caller's environment. Only `job list` offers this.
+    #[arg(skip)]
+    pub all_environments: bool,
 }
 
 /// Parses `KEY=VALUE`.
@@ -99,6 +102,7 @@ impl Selection {
             name: self.name.clone().unwrap_or_default(),
             labels: self.labels.clone(),
             states: self.states.iter().map(|state| state.wire().into()).collect(),
+            all_environments: self.all_environments,
             ..ListRequest::default()
         };
         let mut jobs = Vec::new();
@@ -149,6 +153,24 @@ impl Selection {
         }
         Ok(found.iter().map(|job| job.id).collect())
     }
+}
+
+/// The environment of a job that is not in the caller's, if the caller is an admin. `None` also if a call fails.
+pub async fn environment_of(client: &Client, job: u64) -> Option<String> {
+    // Ask for the role first: a refused call would appear in the audit log.
+    let caller = client
+        .who_am_i()
+        .await
+        .ok()
+        .filter(|caller| caller.role == "admin")?;
+    let request = ListRequest {
+        before: job.saturating_add(1),
+        limit: 1,
+        all_environments: true,
+        ..ListRequest::default()
+    };
+    let found = client.find(&request).await.ok()?.jobs.pop()?;
+    (found.id == job && found.environment != caller.environment).then_some(found.environment)
 }
 
 /// Asks the user a question on the terminal. Only `y` and `yes` agree. Without a terminal nobody can answer: the call

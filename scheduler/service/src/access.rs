@@ -1,20 +1,20 @@
 //! The calls about who may connect. They create users and secrets, and sign certificates.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::codec;
 use rebound_core::query::{GetAccess, GetAudit};
 use rebound_core::state::access::{Holder, Purpose, Secret, Subject};
 use rebound_core::write::{AuditFor, SecretAdd, UserRevoke, UserSet};
 use rebound_proto::v1;
-use rebound_tls::{Authority, EC2, Role, fingerprint};
+use rebound_tls::{Authority, EC2, Role, Who, fingerprint};
 
 use crate::authz::{ADMIN, READ, Rule};
 use crate::backend::users::{core_role, hash, role_of};
 use crate::backend::{FIRST_ADMIN, wall_us};
 use crate::call::calls;
-use crate::context::CallContext;
+use crate::context::{CallContext, Login, Principal};
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
 
@@ -54,11 +54,31 @@ async fn enrol(
     })
 }
 
-async fn who_am_i(_: &Service, _: &CallContext, _: v1::WhoAmIRequest) -> Result<v1::WhoAmIReply, ApiError> {
-    Err(ApiError::new(
-        ErrorCode::Unimplemented,
-        "this server has no such call",
-    ))
+async fn who_am_i(
+    service: &Service,
+    call: &CallContext,
+    _: v1::WhoAmIRequest,
+) -> Result<v1::WhoAmIReply, ApiError> {
+    let role = match call.principal() {
+        Principal::Holder(Who::Client { role, .. }) => *role,
+        // The rule lets only two other kinds of callers in: servers and local processes. Both may do everything.
+        _ => Role::Admin,
+    };
+    let (login, expires) = match call.login() {
+        Login::None => ("none", UNIX_EPOCH),
+        Login::Certificate(until) => ("certificate", until),
+        Login::Token(until) => ("token", until),
+    };
+    Ok(v1::WhoAmIReply {
+        name: call.actor().to_owned(),
+        role: role.name().to_owned(),
+        environment: call.environment().to_owned(),
+        login: login.to_owned(),
+        expires_us: expires
+            .duration_since(UNIX_EPOCH)
+            .map_or(0, |since| since.as_micros() as u64),
+        cluster: service.host.cluster().to_owned(),
+    })
 }
 
 async fn holders(

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rebound_core::limits::{ASK_TIMEOUT, NAME_BYTES_MAX};
 use rebound_core::query::Freshness;
@@ -24,6 +24,17 @@ pub enum Principal {
     Stranger,
     /// The holder of a certificate or a token.
     Holder(Who),
+}
+
+/// How a caller has proved who it is, and until when that proof is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Login {
+    /// The caller has presented nothing.
+    None,
+    /// The certificate of the connection.
+    Certificate(SystemTime),
+    /// A bearer token.
+    Token(SystemTime),
 }
 
 /// Which environments the answer to a call may show.
@@ -53,7 +64,7 @@ pub struct Claims {
 #[derive(Clone, Debug)]
 pub struct CallContext {
     principal: Principal,
-    is_certified: bool,
+    login: Login,
     claims: Claims,
     environment: String,
     actor: String,
@@ -92,7 +103,7 @@ impl CallContext {
                 .map(|ip| ip.to_canonical().to_string())
                 .unwrap_or_default(),
             principal,
-            is_certified: false,
+            login: Login::None,
             claims,
             freshness: OnceLock::new(),
         }
@@ -112,10 +123,14 @@ impl CallContext {
         }
     }
 
-    /// Says whether a certificate has proved the principal, and not a token.
+    /// Says how the principal was proved.
     #[must_use]
-    pub fn certified(self, is_certified: bool) -> CallContext {
-        CallContext { is_certified, ..self }
+    pub fn with_login(self, login: Login) -> CallContext {
+        CallContext { login, ..self }
+    }
+
+    pub(crate) fn login(&self) -> Login {
+        self.login
     }
 
     /// Who calls.
@@ -126,7 +141,7 @@ impl CallContext {
     /// The holder of the certificate with which the call was made.
     pub(crate) fn certificate_holder(&self) -> Option<&Who> {
         match &self.principal {
-            Principal::Holder(who) if self.is_certified => Some(who),
+            Principal::Holder(who) if matches!(self.login, Login::Certificate(_)) => Some(who),
             _ => None,
         }
     }

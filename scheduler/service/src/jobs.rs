@@ -2,12 +2,12 @@
 
 use rebound_core::codec::client;
 use rebound_core::command::Open;
-use rebound_core::query::{GetJob, GetResults, GetTask, ListJobs};
+use rebound_core::query::{GetJob, GetResults, GetTask, ListAllJobs, ListJobs};
 use rebound_core::types::{JobId, TraceId};
 use rebound_core::write::{Append, Cancel, Close, Opened};
 use rebound_proto::v1;
 
-use crate::authz::{READ, SUBMIT};
+use crate::authz::{ADMIN, READ, SUBMIT, allow};
 use crate::backend::{NodeError, TaskRecords};
 use crate::call::calls;
 use crate::context::CallContext;
@@ -162,7 +162,12 @@ async fn list(
         limit: request.limit,
         filter: client::job_filter(&request),
     };
-    let page = service.view(call, request.timeout_us, query).await?;
+    let page = if request.all_environments {
+        allow(ADMIN, call).inspect_err(|error| service.audit(call, "Jobs/List", &error.message))?;
+        service.view(call, request.timeout_us, ListAllJobs(query)).await?
+    } else {
+        service.view(call, request.timeout_us, query).await?
+    };
     let jobs = page.jobs.into_iter().map(|job| client::job(&call.job(job)));
     Ok(v1::ListReply {
         jobs: jobs.collect(),

@@ -26,7 +26,7 @@ mod routes;
 mod service;
 mod tenant;
 
-pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Principal, Scope};
+pub use context::{CallContext, Claims, DEFAULT_ENVIRONMENT, Login, Principal, Scope};
 pub use error::{ApiError, ErrorCode};
 pub use routes::rules;
 pub use service::Service;

@@ -3,7 +3,7 @@
 use http::HeaderMap;
 use rebound_service::audit_queue::AuditQueue;
 use rebound_service::backend::Users;
-use rebound_service::{ApiError, Principal};
+use rebound_service::{ApiError, Login, Principal};
 use rebound_tls::{Certificate, Proof, Refusal};
 
 use super::conn_limits::Remote;
@@ -46,6 +46,17 @@ impl Authenticator {
             Proof::Plain | Proof::Anonymous => Ok(Principal::Stranger),
         };
         principal.map_err(ApiError::unauthenticated)
+    }
+
+    /// What a caller whom [`Self::principal`] has accepted presents.
+    pub fn login(&self, remote: &Remote, headers: &HeaderMap) -> Login {
+        match &*remote.proof {
+            Proof::Certificate(certificate) => Login::Certificate(certificate.until),
+            Proof::Anonymous if let Some(token) = bearer(headers) => {
+                self.users.expiry(token).map_or(Login::None, Login::Token)
+            }
+            _ => Login::None,
+        }
     }
 
     /// Waits until a certificate is no longer valid, and returns the reason.

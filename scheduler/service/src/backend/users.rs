@@ -126,6 +126,14 @@ impl Users {
         }
     }
 
+    /// When a token expires; `None` if the cluster does not know it.
+    pub fn expiry(&self, token: &str) -> Option<SystemTime> {
+        self.read()
+            .secrets
+            .get(&hash(token))
+            .map(|secret| time(secret.expires))
+    }
+
     /// Authenticates a bearer token and returns its holder. Calls `record_use` with the token's hash, unless
     /// the last recorded use is less than an hour old.
     pub fn bearer(&self, token: &str, record_use: impl FnOnce([u8; 32])) -> Result<Who, String> {

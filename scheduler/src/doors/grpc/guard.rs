@@ -40,7 +40,7 @@ impl Guard {
         let principal = principal.inspect_err(|error| self.audit_stranger(&remote, name, error))?;
         let call = CallContext::new(principal, remote.ip(), claims(request.headers()));
         self.service.authorize(&call, name)?;
-        Ok(call.certified(matches!(*remote.proof, Proof::Certificate(_))))
+        Ok(call.with_login(self.authn.login(&remote, request.headers())))
     }
 
     /// Records a call whose credentials were refused.
