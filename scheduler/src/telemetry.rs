@@ -10,7 +10,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::fleet::cap_words;
 use rebound_core::plan::{Capped, Lifted};
-use rebound_core::types::ReplicaId;
+use rebound_core::types::{MicroUsd, ReplicaId};
 use rebound_service::backend::NodeStatus;
 use rebound_sqs::reader::Figure;
 
@@ -395,7 +395,7 @@ pub struct Sums {
 
 /// Publishes totals, such as the number and the cost of machines. Each read of `/metrics` computes them anew.
 pub(crate) fn sums(sums: &Sums) {
-    let usd = |micros: u64| micros as f64 / 1e6;
+    let usd = |micros| MicroUsd(micros).dollars();
     gauge!("rebound_oldest_job_seconds").set(sums.oldest as f64 / 1e6);
     gauge!("rebound_machines").set(sums.machines as f64);
     gauge!("rebound_machines_usd_an_hour").set(usd(sums.burn));

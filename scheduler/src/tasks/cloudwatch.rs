@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use rebound_aws::Access;
 use rebound_cloudwatch::{CloudWatch, Figure, SECONDS, Unit, monthly_usd};
-use rebound_core::types::SECOND;
+use rebound_core::types::{MicroUsd, SECOND};
 use rebound_service::backend::Node as _;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval};
@@ -90,9 +90,9 @@ fn figures(now: &NodeStatus, sums: Sums, then: Sums) -> Vec<Figure> {
         ("JobsOpen", Unit::Count, now.jobs_open as f64),
         ("Workers", Unit::Count, now.workers as f64),
         ("Machines", Unit::Count, sums.machines as f64),
-        ("MachinesCostAnHour", Unit::Usd, sums.cost as f64 / 1e6),
-        ("SpentToday", Unit::Usd, sums.spent.1 as f64 / 1e6),
-        ("SpotVcpuCostsAnHour", Unit::Usd, sums.vcpu.0 as f64 / 1e6),
+        ("MachinesCostAnHour", Unit::Usd, MicroUsd(sums.cost).dollars()),
+        ("SpentToday", Unit::Usd, MicroUsd(sums.spent.1).dollars()),
+        ("SpotVcpuCostsAnHour", Unit::Usd, MicroUsd(sums.vcpu.0).dollars()),
     ];
     let figure = |(name, unit, value)| Figure { name, unit, value };
     figures.into_iter().map(figure).collect()
