@@ -340,7 +340,7 @@ impl Node {
                     by,
                     is_tenant,
                     trace,
-                    timeout,
+                    timeout: Some(timeout),
                     request,
                 })));
             }

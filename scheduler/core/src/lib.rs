@@ -5,6 +5,9 @@
 //! Start with two types: [`replica::Replica`], which takes inputs and returns what the driver must do, and
 //! [`state::State`], whose `apply` executes every entry of the log.
 //!
+//! Imports go one way: `replica` uses `query`, `query` uses `leader`, `leader` uses `plan`, and all use `state` and
+//! `command`, which use none of them.
+//!
 //! | module | what is in it |
 //! |---|---|
 //! | [`command`], [`event`], [`reply`] | the log's entries, the facts that follow from them, and their answers |

@@ -64,12 +64,6 @@ pub use parse::{
 };
 pub use status::{RaftRole, Status};
 
-// BEGIN untyped
-mod untyped;
-pub use crate::query::{FleetView, JobFilter, JobView, TaskView, VisitView, WorkerView};
-pub use untyped::{Fetch, Read};
-// END untyped
-
 use clock::Stamps;
 use deferred::Deferred;
 use log::LogCache;

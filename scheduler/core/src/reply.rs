@@ -1,10 +1,12 @@
 //! What a replica answers: [`Reply`] when a command was applied, [`Rejected`] when it broke a rule, and [`Refused`]
 //! when this replica could not answer.
 
+use std::time::Duration;
+
 use crate::event::Verdict;
 use crate::state::cluster::access::{Role, Subject};
 use crate::state::work::jobs::Phase;
-use crate::types::{EntryId, Given, Index, JobId, Time, TraceId, WorkerId};
+use crate::types::{EntryId, Given, Index, JobId, Time, TraceId, WorkerId, micros};
 
 /// The verdict on the results that a worker reported for consecutive tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,7 +105,7 @@ pub enum Rejected {
         what: &'static str,
     },
     /// A limit of the environment was reached. If it is known when there will be room again, `retry_at` is that time
-    /// and `retry_after` is how far away it is, in µs.
+    /// and `retry_after` is how far away it is.
     #[error("{field}: the environment has {have} {what}, and {more} more would be over its limit of {limit}{}", later(*retry_after))]
     Quota {
         field: &'static str,
@@ -112,18 +114,18 @@ pub enum Rejected {
         more: u64,
         limit: u64,
         retry_at: Option<Time>,
-        retry_after: u64,
+        retry_after: Duration,
     },
-    /// The whole cluster is full until some of its work is done. The leader estimates after how many µs the client
+    /// The whole cluster is full until some of its work is done. The leader estimates after what time the client
     /// should retry.
-    #[error("{field}: the cluster has {have} {what}, and {more} more would be over its limit of {limit}; try again in {} ms", retry_after / 1000)]
+    #[error("{field}: the cluster has {have} {what}, and {more} more would be over its limit of {limit}; try again in {} ms", retry_after.as_millis())]
     Full {
         field: &'static str,
         what: &'static str,
         have: u64,
         more: u64,
         limit: u64,
-        retry_after: u64,
+        retry_after: Duration,
     },
     /// A field of the request breaks a rule.
     #[error("{field}: {why}")]
@@ -161,8 +163,8 @@ impl Rejected {
     }
 }
 
-fn later(retry_after: u64) -> String {
-    match retry_after {
+fn later(retry_after: Duration) -> String {
+    match micros(retry_after) {
         0 => String::new(),
         us => format!("; there is room again in {} s", us.div_ceil(crate::types::SECOND)),
     }
@@ -174,9 +176,12 @@ pub enum Refused {
     /// This server does not lead: ask the leader.
     #[error("this server does not lead")]
     NotLeader { leader: Option<crate::types::ReplicaId> },
-    /// This server is overloaded: try again after `retry_after` µs.
-    #[error("{what}; try again in {} ms", retry_after / 1000)]
-    Overloaded { what: &'static str, retry_after: u64 },
+    /// This server is overloaded: try again after `retry_after`.
+    #[error("{what}; try again in {} ms", retry_after.as_millis())]
+    Overloaded {
+        what: &'static str,
+        retry_after: Duration,
+    },
     /// The command may or may not have been applied. Retry with the same idempotency key.
     #[error("the outcome is not known: it may still happen; ask again with the same key")]
     Unknown,

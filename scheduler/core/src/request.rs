@@ -1,6 +1,8 @@
 //! What callers ask of a replica, and what it answers. Callers that want a typed answer build their requests from a
 //! [`Query`] or a [`Write`](crate::write::Write).
 
+use std::time::Duration;
+
 use crate::command::{Allot, Command, Join, Open};
 use crate::leader::Outlook;
 use crate::query::{AnyOutput, AnyQuery, Freshness, Query};
@@ -21,9 +23,9 @@ pub struct Question {
     pub is_tenant: bool,
     /// The caller's trace id, or a random one if the caller sent none.
     pub trace: TraceId,
-    /// µs until the question must be answered, at most [`crate::limits::ASK_TIMEOUT_MAX`]; 0 means
+    /// How soon the question must be answered, at most [`crate::limits::ASK_TIMEOUT_MAX`]; `None` means
     /// [`crate::limits::ASK_TIMEOUT`].
-    pub timeout: u64,
+    pub timeout: Option<Duration>,
     /// What is asked.
     pub request: Request,
 }
@@ -33,30 +35,15 @@ pub enum Request {
     /// Opens a job.
     Open(Box<Open>),
     /// Adds photos to an open job.
-    Append {
-        job: JobId,
-        offset: u64,
-        photos: Photos,
-    },
+    Append { job: JobId, offset: u64, photos: Photos },
     /// Closes a job: no more photos will come.
-    Close {
-        job: JobId,
-        total: u64,
-    },
+    Close { job: JobId, total: u64 },
     /// Cancels a job and keeps the results that it has.
-    Cancel {
-        job: JobId,
-    },
+    Cancel { job: JobId },
     /// Gives a worker no new work. `name` identifies the worker when the id is 0.
-    Drain {
-        worker: WorkerId,
-        name: String,
-    },
+    Drain { worker: WorkerId, name: String },
     /// Takes back a drain. `name` identifies the worker when the id is 0.
-    Resume {
-        worker: WorkerId,
-        name: String,
-    },
+    Resume { worker: WorkerId, name: String },
     /// Adds one to a replicated counter: proof that the cluster takes writes.
     Count,
     /// Sets the cluster's clock forward to the leader's wall clock at once.
@@ -69,17 +56,7 @@ pub enum Request {
     Command(ClientCommand),
     /// A read. The leader answers it after a quorum check, so it is linearizable. With `stale`, any replica answers it
     /// at once from what it has applied.
-    Query {
-        query: AnyQuery,
-        stale: bool,
-    },
-    // BEGIN untyped
-    Steer(Box<Command>),
-    Access(Box<Command>),
-    Document(Box<Command>),
-    Read(crate::replica::Read),
-    Stale(crate::replica::Read),
-    // END untyped
+    Query { query: AnyQuery, stale: bool },
     /// An agent's first message on a stream, with its previous session if it had one.
     Hello {
         join: Box<Join>,
@@ -96,10 +73,7 @@ pub enum Request {
     /// caller asks its successor again.
     RemoveMember(ReplicaId),
     /// A server that starts for the first time says who it is, and asks whether it was added.
-    Join {
-        new: Founder,
-        build: Build,
-    },
+    Join { new: Founder, build: Build },
     /// Moves leadership to this server; `None`: to the best candidate.
     Transfer(Option<ReplicaId>),
     /// Raises the cluster to this version; `None`: to the newest that any server knows. Refused unless all servers know
@@ -137,9 +111,6 @@ impl Request {
             Request::Open(open) => open.photos.packed().len(),
             Request::Append { photos, .. } => photos.packed().len(),
             Request::Command(command) => command.command().bytes(),
-            // BEGIN untyped
-            Request::Document(command) => command.bytes(),
-            // END untyped
             _ => 0,
         }
     }
@@ -177,48 +148,11 @@ pub enum Answer {
         cluster: ClusterId,
         term: Term,
         now: Time,
-        /// µs without a word from any leader after which the worker must start no new photos.
-        orphan_for: u64,
+        /// After this time without a word from any leader, the worker must start no new photos.
+        orphan_for: Duration,
     },
     /// The server that leads after the transfer.
     Leads(ReplicaId),
-    // BEGIN untyped
-    Job(Box<crate::query::JobView>),
-    Jobs {
-        jobs: Vec<crate::query::JobView>,
-        next: Option<JobId>,
-    },
-    Fetch(crate::replica::Fetch),
-    Stale {
-        answer: Box<Answer>,
-        index: Index,
-        age: Option<u64>,
-    },
-    Workers(Vec<crate::query::WorkerView>),
-    Held {
-        environment: String,
-    },
-    Settings(crate::state::Settings),
-    Environments(Vec<(crate::state::Environment, crate::state::Allotment, u64)>),
-    Fleet(Box<crate::query::FleetView>),
-    Forecast(Box<crate::query::ForecastView>),
-    Pools(Box<crate::query::PoolsView>),
-    Costs(Box<crate::query::CostView>),
-    Decisions(Box<crate::query::DecisionsView>),
-    Policies(Box<crate::query::PoliciesView>),
-    Access {
-        holders: Vec<(crate::state::access::Subject, crate::state::access::Holder)>,
-        secrets: Vec<([u8; 32], crate::state::access::Secret)>,
-    },
-    Documents(Vec<(String, u64, crate::state::work::documents::Document)>),
-    Visit(Box<crate::query::VisitView>),
-    Visits(Vec<(String, u64, u64)>),
-    Members {
-        members: Vec<crate::query::MemberView>,
-        last: Index,
-        version: u16,
-    },
-    // END untyped
 }
 
 impl Answer {

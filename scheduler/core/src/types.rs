@@ -139,7 +139,8 @@ pub struct Caller {
     pub actor: String,
     /// The IP address from which the request came, for the audit log; empty if it is not known. If an admin acts in
     /// another environment, the name of the admin's own environment follows after a space. From version
-    /// [`AUDIT`](crate::version::AUDIT) on, the log stores this text after the encoded entry.
+    /// [`AUDIT`](crate::version::AUDIT) on, the log stores this text after the encoded entry. That is a frozen
+    /// format: new fields use [`Added`](crate::records::Added).
     #[serde(skip)]
     pub from: String,
 }

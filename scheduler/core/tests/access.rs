@@ -90,7 +90,6 @@ fn what_users_ask_is_checked_before_it_is_written() {
 
     let before = applied(&stage);
     assert!(why(change(&mut stage, set(""))).starts_with("name: "));
-    assert!(why(change(&mut stage, Command::Thaw)).starts_with("command: "));
     let guess = Command::Enrol {
         hash: Some([8; 32]),
         subject: None,

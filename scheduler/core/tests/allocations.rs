@@ -155,7 +155,7 @@ impl Lone {
                 from: String::new(),
             },
             trace: TraceId::default(),
-            timeout: 0,
+            timeout: None,
             request,
         };
         self.settle(vec![Input::Client(Box::new(question))]);

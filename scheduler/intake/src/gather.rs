@@ -10,11 +10,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rebound_core::command::{Deadline, Open, Spec};
 use rebound_core::limits::{APPEND_BYTES_MAX, APPEND_PHOTOS_MAX, NAME_BYTES_MAX, OPEN_FOR};
+use rebound_core::query::GetPhotos;
 use rebound_core::records::Photos;
-use rebound_core::replica::{Read, Request};
+use rebound_core::replica::Request;
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::state::Phase;
-use rebound_core::types::{JobId, MILLISECOND, SECOND};
+use rebound_core::types::{JobId, MILLISECOND, SECOND, micros};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::names::Pattern;
@@ -76,7 +77,7 @@ impl From<Ask> for Request {
     fn from(ask: Ask) -> Request {
         match ask {
             Ask::Open(open) => Request::Open(open),
-            Ask::List { job, task } => Request::Read(Read::Photos { job, task }),
+            Ask::List { job, task } => Request::read(GetPhotos { job, task }),
             Ask::Append { job, offset, photos } => Request::Append { job, offset, photos },
             Ask::Close { job, total } => Request::Close { job, total },
         }
@@ -544,7 +545,7 @@ impl Visit {
                 if let Asked::Append(count) = asked {
                     self.most = (count / 2).max(1);
                 }
-                wait.max((*retry_after).min(RETRY_ASKED_MAX))
+                wait.max(micros(*retry_after).min(RETRY_ASKED_MAX))
             }
             // The request may have been carried out, or another reader may have changed the job: read the job again.
             (_, _, job) => {

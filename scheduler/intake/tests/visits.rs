@@ -2,6 +2,7 @@
 //! ends up in exactly one job, once. The real state machine of the cluster answers the requests.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
@@ -243,7 +244,7 @@ impl World {
             }
             2 => Err(Refused::Overloaded {
                 what: "much",
-                retry_after: SECOND,
+                retry_after: Duration::from_secs(1),
             }),
             _ => self.cluster.answer(ask),
         };

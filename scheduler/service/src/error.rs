@@ -1,6 +1,7 @@
 //! Why a call failed, in terms that every door can translate.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use rebound_core::codec::client;
 use rebound_core::reply::{Refused, Rejected};
@@ -132,7 +133,7 @@ impl ApiError {
 pub fn overloaded(what: &'static str) -> Refused {
     Refused::Overloaded {
         what,
-        retry_after: rand::random_range(RETRY_AFTER),
+        retry_after: Duration::from_micros(rand::random_range(RETRY_AFTER)),
     }
 }
 

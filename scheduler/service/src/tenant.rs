@@ -74,7 +74,7 @@ mod tests {
             have: 7_000,
             more: 1,
             limit: 7_000,
-            retry_after: 9,
+            retry_after: std::time::Duration::from_micros(9),
         });
         let admin = naming(&ada(Role::Admin), None);
         assert_eq!(admin.position(5), 5);

@@ -62,7 +62,7 @@ pub struct Ask {
     pub(super) by: Caller,
     pub(super) is_tenant: bool,
     pub(super) trace: TraceId,
-    pub(super) timeout: u64,
+    pub(super) timeout: Duration,
     pub(super) request: Request,
     pub(super) waiter: Waiter,
     pub(super) since: Instant,
@@ -153,8 +153,7 @@ impl Handle {
             Waiter::Agent(..) => (&self.greets, u64::MAX),
         };
         let weight = Weight::reserve(&self.asks_bytes, request.bytes() as u64, bytes_max);
-        // At least 1 µs, because the replica takes 0 for its default.
-        let timeout = origin.timeout.as_micros().clamp(1, ASK_TIMEOUT_MAX.into()) as u64;
+        let timeout = origin.timeout.min(Duration::from_micros(ASK_TIMEOUT_MAX));
         let ask = Ask {
             by: origin.by,
             is_tenant: origin.is_tenant,
@@ -170,7 +169,7 @@ impl Handle {
             // The question was never queued, so it is safe to try another server.
             mpsc::error::TrySendError::Closed(_) => Refused::NotLeader { leader: None },
         })?;
-        let answer = tokio::time::timeout(Duration::from_micros(timeout) + ANSWER_GRACE, answer)
+        let answer = tokio::time::timeout(timeout + ANSWER_GRACE, answer)
             .await
             // The replica has the question and may still carry it out.
             .map_err(|_| Refused::Unknown)?;
@@ -332,7 +331,7 @@ mod tests {
                 panic!("{refusal:?}");
             };
             assert_eq!(what, "too many bytes of requests are waiting");
-            assert!(retry_after > 0);
+            assert!(!retry_after.is_zero());
         }
         while inbox.asks.try_recv().is_ok() {}
         assert_eq!(

@@ -91,7 +91,7 @@ impl Link {
         worker: WorkerId,
         term: Term,
         now: Time,
-        orphan_for: u64,
+        orphan_for: Duration,
         result_bytes_max: usize,
     ) {
         let mut session = self.session();

@@ -345,7 +345,7 @@ impl<'a> Play<'a> {
                 from: String::new(),
             },
             trace: TraceId::default(),
-            timeout: 0,
+            timeout: None,
             request,
         };
         self.inputs.push(Input::Client(Box::new(question)));
@@ -374,7 +374,7 @@ impl<'a> Play<'a> {
                 let after = match &refused {
                     Refused::Overloaded { retry_after, .. }
                     | Refused::Rejected(Rejected::Full { retry_after, .. }) => {
-                        *retry_after * self.scenario.rate()
+                        micros(*retry_after) * self.scenario.rate()
                     }
                     Refused::Rejected(rejected) => panic!("a submit was rejected: {rejected}"),
                     _ => SECOND,

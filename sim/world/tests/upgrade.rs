@@ -97,7 +97,7 @@ impl Alone {
                 from: String::new(),
             },
             trace: TraceId::default(),
-            timeout: 0,
+            timeout: None,
             request,
         };
         let (mut answers, halted) = self.run(vec![Input::Client(Box::new(question))]);

@@ -16,7 +16,7 @@ use crate::records::rows::{Packing, Row};
 use crate::replica::effects::{Desired, DesiredRun};
 use crate::replica::io::WorkerReport;
 use crate::reply::{Judged, Rejected};
-use crate::types::{ClusterId, Given, JobId, Recogniser, SpecId, Term, Time, WorkerId};
+use crate::types::{ClusterId, Given, JobId, Recogniser, SpecId, Term, Time, WorkerId, micros};
 
 /// The version of the agents' protocol that this build speaks.
 pub const AGENT_PROTOCOL: u32 = 1;
@@ -218,16 +218,22 @@ fn add_reports(run: &v1::ResultRun, reports: &mut Vec<Report>) {
     }
 }
 
-/// The message that confirms a worker's session. After `orphan_for` µs without a message from any leader, the worker
+/// The message that confirms a worker's session. After `orphan_for` without a message from any leader, the worker
 /// must start no new photos.
-pub fn welcome(cluster: &ClusterId, worker: WorkerId, term: Term, now: Time, orphan_for: u64) -> v1::Welcome {
+pub fn welcome(
+    cluster: &ClusterId,
+    worker: WorkerId,
+    term: Term,
+    now: Time,
+    orphan_for: Duration,
+) -> v1::Welcome {
     v1::Welcome {
         protocol: AGENT_PROTOCOL,
         cluster: cluster.0.clone(),
         worker: worker.0,
         term,
         heartbeat_us: WORKER_HEARTBEAT,
-        orphan_for_us: orphan_for,
+        orphan_for_us: micros(orphan_for),
         now_us: now.0,
         result_bytes_max: 0,
         servers: Vec::new(),

@@ -341,7 +341,7 @@ pub fn refusal(refused: &Refused, leader: String) -> v1::Refusal {
     let kind = match refused {
         Refused::NotLeader { .. } => Kind::NotLeader,
         Refused::Overloaded { retry_after, .. } => {
-            wire.retry_after_us = *retry_after;
+            wire.retry_after_us = micros(*retry_after);
             Kind::Overloaded
         }
         Refused::Unknown => Kind::Unknown,
@@ -382,7 +382,7 @@ fn rejection(rejected: &Rejected, wire: &mut v1::Refusal) -> v1::refusal::Kind {
             ..
         } => {
             (wire.have, wire.limit) = (*have, *limit);
-            (wire.retry_at_us, wire.retry_after_us) = (time_out(*retry_at), *retry_after);
+            (wire.retry_at_us, wire.retry_after_us) = (time_out(*retry_at), micros(*retry_after));
             Kind::Quota
         }
         Rejected::Full {
@@ -391,7 +391,7 @@ fn rejection(rejected: &Rejected, wire: &mut v1::Refusal) -> v1::refusal::Kind {
             retry_after,
             ..
         } => {
-            (wire.have, wire.limit, wire.retry_after_us) = (*have, *limit, *retry_after);
+            (wire.have, wire.limit, wire.retry_after_us) = (*have, *limit, micros(*retry_after));
             Kind::Overloaded
         }
         _ => Kind::Rejected,
@@ -411,6 +411,8 @@ fn invalid(field: &'static str, why: &str) -> Rejected {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::types::JobId;
 
@@ -501,7 +503,7 @@ mod tests {
         assert_eq!(unknown.kind(), v1::refusal::Kind::NotFound);
         let busy = Refused::Overloaded {
             what: "too much",
-            retry_after: 5,
+            retry_after: Duration::from_micros(5),
         };
         assert_eq!(refusal(&busy, String::new()).retry_after_us, 5);
         let full = Rejected::Full {
@@ -510,7 +512,7 @@ mod tests {
             have: 7,
             more: 2,
             limit: 8,
-            retry_after: 9,
+            retry_after: Duration::from_micros(9),
         };
         let full = refusal(&full.into(), String::new());
         assert_eq!(

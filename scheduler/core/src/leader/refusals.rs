@@ -1,5 +1,7 @@
 //! Counts what this server refuses under overload, for people and metrics.
 
+use std::time::Duration;
+
 use crate::limits::SHED_SHOWN;
 use crate::types::{AskId, Mono, TraceId};
 
@@ -46,10 +48,10 @@ impl Refusals {
     }
 }
 
-/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us`, by a hash of `ask` and `trace`.
-pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> u64 {
+/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us` µs, by a hash of `ask` and `trace`.
+pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> Duration {
     let seed = [&trace.0[..], &ask.0.to_be_bytes()].concat();
-    us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1)
+    Duration::from_micros(us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub struct Fleet {
     /// For environments with work and a daily limit on money: millionths of USD left for further machines today.
     pub left: BTreeMap<EnvId, u64>,
     /// Reasons to buy more or sooner than deadlines require. Serde skips this field, because a flight (a recording of
-    /// the policy's decisions) stores it separately.
+    /// the policy's decisions) stores it separately. That is a frozen format, not a way to add further fields.
     #[serde(skip)]
     pub haste: Haste,
 }

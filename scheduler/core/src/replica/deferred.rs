@@ -56,7 +56,7 @@ mod tests {
                 ask: AskId(ask),
                 by: Caller::default(),
                 trace: TraceId::default(),
-                timeout: 0,
+                timeout: None,
                 request: Request::Count,
             }));
         }

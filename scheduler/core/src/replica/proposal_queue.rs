@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn who_is_refused_comes_back_at_its_own_time() {
         let after = |ask| match overload("", AskId(ask), TraceId::default()) {
-            Refused::Overloaded { retry_after, .. } => retry_after,
+            Refused::Overloaded { retry_after, .. } => crate::types::micros(retry_after),
             _ => 0,
         };
         let times: std::collections::BTreeSet<u64> = (0..100).map(after).collect();

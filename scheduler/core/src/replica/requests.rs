@@ -17,9 +17,6 @@ pub(super) struct Asks {
     by_time: BTreeSet<(Mono, AskId)>,
     /// Questions whose command is in raft's log: the command may still be applied.
     proposed: BTreeSet<AskId>,
-    // BEGIN untyped
-    untyped: BTreeSet<AskId>,
-    // END untyped
     /// Workers that have just connected: each must get a desired set.
     pub(super) welcomed: BTreeSet<WorkerId>,
 }
@@ -40,17 +37,7 @@ impl Asks {
 impl Replica {
     /// Answers, queues or refuses a new question, or holds it until this leader is ready.
     pub(super) fn question(&mut self, question: Box<Question>, out: &mut Output) {
-        // BEGIN untyped
-        let mut question = question;
-        if matches!(question.request, Request::Read(_) | Request::Stale(_)) {
-            self.asks.untyped.insert(question.ask);
-        }
-        question.request = super::untyped::typed(question.request);
-        // END untyped
-        let timeout = match question.timeout {
-            0 => ASK_TIMEOUT,
-            asked => asked.min(ASK_TIMEOUT_MAX),
-        };
+        let timeout = question.timeout.map_or(ASK_TIMEOUT, micros).min(ASK_TIMEOUT_MAX);
         let deadline = Mono(self.now.mono.0.saturating_add(timeout));
         self.asks.open.insert(question.ask, deadline);
         self.asks.by_time.insert((deadline, question.ask));
@@ -183,11 +170,6 @@ impl Replica {
             Request::Query { .. } | Request::Hello { .. } | Request::Open(_) | Request::Transfer(_) => {
                 unreachable!("`ask` handles these")
             }
-            // BEGIN untyped
-            Request::Read(_) | Request::Stale(_) => unreachable!("they are typed by now"),
-            Request::Steer(command) | Request::Access(command) | Request::Document(command) => {
-                return self.command_for(Request::Command((*command).try_into()?));
-            } // END untyped
         }))
     }
 
@@ -196,13 +178,6 @@ impl Replica {
         if let Some(deadline) = self.asks.open.remove(&ask) {
             self.asks.by_time.remove(&(deadline, ask));
             self.asks.proposed.remove(&ask);
-            // BEGIN untyped
-            let answer = if self.asks.untyped.remove(&ask) {
-                answer.map(super::untyped::untyped)
-            } else {
-                answer
-            };
-            // END untyped
             out.replies.push((ask, answer));
         }
     }

@@ -6,6 +6,7 @@
 //! same entry have the same digest and reported the same events.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use rebound_core::cloud::CloudCall;
@@ -364,7 +365,7 @@ impl Stage {
             ask,
             by,
             trace,
-            timeout,
+            timeout: (timeout > 0).then(|| Duration::from_micros(timeout)),
             request,
         })));
         ask

@@ -9,7 +9,7 @@ use rebound_core::reply::{Judged, Refused, Rejected, Reply};
 use rebound_core::state::access::{Holder, Purpose, Subject};
 use rebound_core::state::{Allotment, Environment};
 use rebound_core::state::{Setting, Settings};
-use rebound_core::types::SECOND;
+use rebound_core::types::{SECOND, micros};
 
 use super::names::{Names, tasks};
 
@@ -182,7 +182,7 @@ fn answered(names: &Names, answer: &Answer) -> String {
             format!(
                 "welcome, {}, orphan after {}",
                 names.worker(*worker),
-                span(*orphan_for)
+                span(micros(*orphan_for))
             )
         }
         Answer::Welcome { worker, .. } => format!("welcome, {}", names.worker(*worker)),

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::command::{Deadline, Spec};
 use rebound_core::limits::OPEN_FOR;
+use rebound_core::query::FetchPhotos;
 use rebound_core::records::Photos;
 use rebound_core::records::table::decode;
 use rebound_core::records::{is_photo_list, kept_task, photos_key};
-use rebound_core::replica::{Answer, Fetch, Input, Output, Question, Read, Request};
+use rebound_core::replica::{Answer, Input, Output, Question, Request};
 use rebound_core::reply::Refused;
 use rebound_core::types::*;
 use rebound_intake::gather::{Ask, Rules, Told};
@@ -379,7 +380,7 @@ impl World {
         let ask = AskId(self.next_ask);
         self.next_ask += 1;
         let request = Request::from(asked);
-        if matches!(request, Request::Read(Read::Photos { .. })) {
+        if matches!(request, Request::Query { .. }) {
             self.reads.insert((server, ask), self.checks.committed);
         }
         self.asks.insert((server, ask), Asker::Announced { ask });
@@ -396,7 +397,7 @@ impl World {
             ask,
             by,
             trace: TraceId::default(),
-            timeout: 0,
+            timeout: None,
             request,
         };
         self.inputs(server, vec![Input::Client(Box::new(question))]);
@@ -407,7 +408,8 @@ impl World {
     pub(super) fn visit_answered(&mut self, server: u64, ask: AskId, answer: Result<Answer, Refused>) {
         let told = match answer {
             Ok(Answer::Applied { reply, .. }) => Ok(Told::Applied(reply)),
-            Ok(Answer::Fetch(Fetch::Photos { env, job, task, .. })) => {
+            Ok(answer) => {
+                let &FetchPhotos { env, job, task, .. } = answer.output().expect("photos were read");
                 // A server that reads a damaged record stops, so the reader gets no answer.
                 let image = Some(self.host(server).disk.image()).filter(|image| !image.is_damaged());
                 let list = image.and_then(|image| image.at_or_before(&photos_key(env, job, task)));
@@ -419,7 +421,6 @@ impl World {
                 });
                 listed.ok_or(Refused::Unknown)
             }
-            Ok(_) => Err(Refused::Unknown),
             Err(refused) => Err(refused),
         };
         let told = Box::new(told);

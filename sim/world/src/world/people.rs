@@ -1,5 +1,7 @@
 //! Drives the simulated clients: each retries its request until it gets an answer or gives up.
 
+use std::time::Duration;
+
 use rebound_core::replica::{Answer, Input, Question, Request};
 use rebound_core::reply::{Refused, Rejected, Reply};
 use rebound_core::types::*;
@@ -103,7 +105,7 @@ impl World {
             ask,
             by,
             trace: TraceId((client as u128).to_be_bytes()),
-            timeout,
+            timeout: (timeout > 0).then(|| Duration::from_micros(timeout)),
             request,
         };
         let question = Box::new(question);
@@ -159,7 +161,7 @@ impl World {
                 | Refused::Overloaded { retry_after, .. },
             ) => {
                 self.clients[client].ask = None;
-                self.client_goes_on(client, retry_after.min(COMES_BACK_MAX));
+                self.client_goes_on(client, micros(retry_after).min(COMES_BACK_MAX));
             }
             Err(Refused::Rejected(why)) => {
                 self.clients[client].ask = None;
@@ -249,7 +251,7 @@ impl World {
             ask,
             by,
             trace: TraceId::default(),
-            timeout: 200 * MILLISECOND,
+            timeout: Some(Duration::from_millis(200)),
             request: Request::Count,
         };
         if self.server(server).paused_until <= self.now {

@@ -136,7 +136,7 @@ impl World {
                 ask,
                 by,
                 trace: TraceId::default(),
-                timeout: 0,
+                timeout: None,
                 request,
             };
             return self.inputs(stream.server, vec![Input::Client(Box::new(question))]);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -333,7 +334,7 @@ impl State {
                 have,
                 more,
                 limit,
-                retry_after: FULL_RETRY,
+                retry_after: Duration::from_micros(FULL_RETRY),
             }),
         };
         let waiting = match photos {
@@ -384,7 +385,7 @@ fn within(field: &'static str, what: &'static str, have: u64, more: u64, limit: 
             more,
             limit,
             retry_at: None,
-            retry_after: 0,
+            retry_after: Duration::ZERO,
         }),
     }
 }

@@ -1,6 +1,8 @@
 //! Settings that operators may change, such as limits and waits. They are part of the replicated state, and a command
 //! changes one or more of them. The call of the macro `settings!` below lists all settings.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::event::Fact;
@@ -170,10 +172,10 @@ impl Settings {
             .min(self.backoff_max)
     }
 
-    /// An agent that has heard no leader for this time, in µs, starts no more photos: a leader may have given its
+    /// An agent that has heard no leader for this time starts no more photos: a leader may have given its
     /// photos to other workers by then.
-    pub fn orphan_for(&self) -> u64 {
-        self.lease + self.grace
+    pub fn orphan_for(&self) -> Duration {
+        Duration::from_micros(self.lease + self.grace)
     }
 
     /// These settings with some of them changed.

@@ -1,5 +1,7 @@
 //! Commands of clients: open a job, append photos, close and cancel it.
 
+use std::time::Duration;
+
 use super::jobs::{AppendNote, Job, Phase, bytes_of, bytes_of_job};
 use super::keys::{Hash, hash};
 use super::visits::{DATE_LABEL, VISIT_LABEL, label};
@@ -171,7 +173,7 @@ impl State {
                 more: 1,
                 limit,
                 retry_at: Some(until.max(context.at)),
-                retry_after: until.0.saturating_sub(context.at.0),
+                retry_after: Duration::from_micros(until.0.saturating_sub(context.at.0)),
             }),
         }
     }

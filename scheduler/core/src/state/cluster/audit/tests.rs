@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use super::*;
 use bytes::Bytes;
 
@@ -456,7 +458,7 @@ fn each_refusal_has_its_words() {
                 more: 1,
                 limit: 1,
                 retry_at: None,
-                retry_after: 0,
+                retry_after: Duration::ZERO,
             },
             "a limit of the environment is reached",
         ),
@@ -467,7 +469,7 @@ fn each_refusal_has_its_words() {
                 have: 1,
                 more: 1,
                 limit: 1,
-                retry_after: 0,
+                retry_after: Duration::ZERO,
             },
             "the cluster is full",
         ),
