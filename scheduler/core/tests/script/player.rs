@@ -351,6 +351,7 @@ type Asked = (String, Option<String>, Option<Who>, u64, Request);
 
 fn read(stage: &Stage, command: &Command) -> Played<Asked> {
     let job = |name: &str| stage.names.find_job(name).ok_or("no such job");
+    let plain = |label: &str, request: Request| -> Asked { (label.into(), None, None, 0, request) };
     Ok(match command {
         Command::Get {
             job: name,
@@ -368,19 +369,11 @@ fn read(stage: &Stage, command: &Command) -> Played<Asked> {
         Command::Watch { job: name, timeout } => {
             let id = job(name)?;
             let leader = stage.replica(server(stage, None)?).ok_or("nobody leads")?;
-            let seen = leader
-                .state()
-                .jobs
-                .get(id)
-                .map_or(0, |(_, record)| record.changed);
+            let found = leader.state().jobs.get(id);
+            let seen = found.map_or(0, |(_, record)| record.changed);
             let read = Request::read(GetJob { job: id, seen });
-            (
-                format!("watch {name}"),
-                None,
-                None,
-                timeout.unwrap_or_default().0,
-                read,
-            )
+            let timeout = timeout.unwrap_or_default().0;
+            (format!("watch {name}"), None, None, timeout, read)
         }
         Command::Task(task) => {
             let label = format!("task {}/{}", task.job, task.first);
@@ -398,23 +391,11 @@ fn read(stage: &Stage, command: &Command) -> Played<Asked> {
             });
             ("jobs".into(), None, None, 0, read)
         }
-        Command::Workers => (
-            "workers".into(),
-            None,
-            None,
-            0,
-            Request::read(ListWorkers { own: false }),
-        ),
-        Command::Settings => ("settings".into(), None, None, 0, Request::read(GetSettings)),
-        Command::Environments => (
-            "environments".into(),
-            None,
-            None,
-            0,
-            Request::read(ListEnvironments),
-        ),
-        Command::Members => ("members".into(), None, None, 0, Request::read(ListMembers)),
-        Command::Access => ("access".into(), None, None, 0, Request::read(GetAccess)),
+        Command::Workers => plain("workers", Request::read(ListWorkers { own: false })),
+        Command::Settings => plain("settings", Request::read(GetSettings)),
+        Command::Environments => plain("environments", Request::read(ListEnvironments)),
+        Command::Members => plain("members", Request::read(ListMembers)),
+        Command::Access => plain("access", Request::read(GetAccess)),
         _ => return Err("not a question".into()),
     })
 }
