@@ -633,7 +633,7 @@ pub mod peers_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Peers", "Relay"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Passes a command on to the leader, which writes it to the log. `scheduler/src/api/write.rs` says which commands.
+        /// Passes a command on to the leader, which writes it to the log. `scheduler/service/src/peers.rs` says which commands.
         pub async fn write(
             &mut self,
             request: impl tonic::IntoRequest<super::WriteRequest>,
@@ -687,7 +687,7 @@ pub mod peers_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::RelayFrame>>,
         ) -> std::result::Result<tonic::Response<Self::RelayStream>, tonic::Status>;
-        /// Passes a command on to the leader, which writes it to the log. `scheduler/src/api/write.rs` says which commands.
+        /// Passes a command on to the leader, which writes it to the log. `scheduler/service/src/peers.rs` says which commands.
         async fn write(
             &self,
             request: tonic::Request<super::WriteRequest>,

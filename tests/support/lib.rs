@@ -4,6 +4,7 @@
 pub mod binary;
 pub mod cluster;
 pub mod gate;
+pub mod layers;
 pub mod links;
 pub mod load;
 pub mod moto;

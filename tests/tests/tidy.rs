@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path};
 
 use rebound_tests::tree::{self, Source};
-use rebound_tests::{links, rules};
+use rebound_tests::{layers, links, rules};
 
 /// Runs `check` on the text of each file that `wanted` selects, and fails with all violations at once. If git is
 /// missing, checks nothing; `tree::files` then records a skip.
@@ -57,6 +57,28 @@ fn is_pure(path: &str) -> bool {
 #[test]
 fn rust_files_are_short() {
     each_text(is_rust, rules::length);
+}
+
+#[test]
+fn the_servers_imports_go_down_its_layers() {
+    const SERVER: &str = "scheduler/src/";
+    each_text(
+        |path| path.starts_with(SERVER),
+        |path, text| layers::upwards(&path[SERVER.len()..], text),
+    );
+}
+
+#[test]
+fn no_modules_of_the_server_or_the_service_import_each_other_in_a_circle() {
+    let Some(files) = tree::files() else { return };
+    for folder in ["scheduler/src/", "scheduler/service/src/"] {
+        let texts = files
+            .iter()
+            .filter_map(|file| Some((file.path.strip_prefix(folder)?, file.text.as_deref()?)));
+        let texts: Vec<_> = texts.collect();
+        assert!(!texts.is_empty(), "{folder} has no files");
+        no_breach(layers::circles(&texts));
+    }
 }
 
 #[test]

@@ -128,8 +128,7 @@ impl fmt::Display for TraceId {
     }
 }
 
-/// Who makes a request. For a call over gRPC this comes from the call's headers, where the gate puts what the caller's
-/// certificate or token proves.
+/// Who makes a request. For a call from outside, this is what the caller's certificate or token proves.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller {
     /// The name of the caller's environment; empty for the cluster's own commands and for the results of workers.

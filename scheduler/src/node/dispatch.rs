@@ -11,7 +11,6 @@ use rebound_core::version::DOCUMENTS;
 use rebound_service::backend::{ApiError, ErrorCode, Loader, overloaded};
 
 use super::*;
-use crate::drivers::peers::digests::judge;
 use crate::drivers::store::aside::Aside;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{JOBS_FOR_WRITES, Read};
@@ -125,7 +124,7 @@ impl Node {
         }
         let Some(order) = persist else { return };
         if !order.digests.is_empty() {
-            judge(&self.roster, &self.roster.digests().note(&order.digests));
+            self.roster.judge(&self.roster.digests().note(&order.digests));
         }
         if order.id != PersistId(0) {
             self.persists_in_flight += 1;

@@ -1,5 +1,5 @@
 //! Snapshots as raft sees them: their descriptions, which followers are being sent a snapshot, and the snapshot that
-//! this server has received. `scheduler/src/peers.rs` sends them.
+//! this server has received. `scheduler/src/drivers/peers.rs` sends them.
 //!
 //! A snapshot has two parts: raft's message, and the records of the state, which are sent beside it. The message
 //! describes the records and has their digest. The records are read from disk only after the replica's pending changes

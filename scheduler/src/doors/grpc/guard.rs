@@ -130,7 +130,73 @@ where
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+    use rebound_core::state::{Founder, State};
+    use rebound_core::types::ReplicaId;
+    use rebound_proto::v1;
+    use rebound_service::jobs::Jobs;
+    use rebound_service::{ErrorCode, Principal};
+    use rebound_tls::{Role, Who};
+    use tonic::Code;
+
     use super::*;
+    use crate::config::TlsMode;
+    use crate::doors::grpc::calls::Calls;
+    use crate::drivers::peers::roster::Roster;
+    use crate::node::queues;
+    use crate::server::testing;
+
+    /// The guard of a server that requires credentials, and has no replica.
+    fn guard() -> Guard {
+        let own = Founder::named(ReplicaId(1));
+        let roster = Roster::new("c-1".into(), own.clone(), &[own], &State::new());
+        let service = testing::agents(Arc::new(roster), &queues().0.handle)
+            .guard
+            .service;
+        let authn = Authenticator::new(TlsMode::Required, Default::default(), Default::default());
+        Guard { service, authn }
+    }
+
+    #[tokio::test]
+    async fn a_caller_without_credentials_is_refused_before_its_request_has_arrived() {
+        let guard = guard();
+        let mut jobs = guard.protect(v1::jobs_server::JobsServer::new(Calls(guard.service.clone())));
+        let never = futures_util::stream::pending::<Result<hyper::body::Frame<bytes::Bytes>, Status>>();
+        let request =
+            Request::post("/rebound.v1.Jobs/Open").body(Body::new(http_body_util::StreamBody::new(never)));
+        let response = jobs
+            .call(request.unwrap())
+            .now_or_never()
+            .expect("it does not wait")
+            .unwrap();
+        let status = Status::from_header_map(response.headers()).unwrap();
+        assert_eq!(status.code(), Code::Unauthenticated);
+    }
+
+    #[tokio::test]
+    async fn the_service_checks_the_role_even_if_a_door_has_not() {
+        let service = guard().service;
+        let cancel = async |role| {
+            let (environment, name) = ("north".into(), "ada".into());
+            let ada = Principal::Holder(Who::Client {
+                environment,
+                role,
+                name,
+            });
+            let call = CallContext::new(ada, None, Claims::default());
+            Jobs(&service)
+                .cancel(&call, v1::CancelRequest::default())
+                .await
+                .unwrap_err()
+                .code
+        };
+        assert_eq!(cancel(Role::Reader).await, ErrorCode::PermissionDenied);
+        assert_eq!(
+            cancel(Role::Submitter).await,
+            ErrorCode::FailedPrecondition,
+            "no server leads"
+        );
+    }
 
     fn claims_of(key: &'static str, value: &str) -> Claims {
         let mut headers = HeaderMap::new();

@@ -32,7 +32,6 @@ use crate::doors::conn_limits::Remote;
 use crate::drivers::credentials;
 use crate::drivers::files::Folder;
 use crate::drivers::peers::Peers as Outgoing;
-use crate::drivers::peers::digests::judge;
 use crate::drivers::peers::roster::{PEER_PROTOCOL, Roster};
 use crate::drivers::status::to_status;
 use crate::drivers::store::Disk;
@@ -429,10 +428,8 @@ impl Peers for PeerService {
                 return Err(Status::aborted("boot: another process speaks under this id"));
             }
             if !frame.digests.is_empty() {
-                judge(
-                    &self.roster,
-                    &self.roster.digests().hear(caller.id, &frame.digests),
-                );
+                self.roster
+                    .judge(&self.roster.digests().hear(caller.id, &frame.digests));
             }
             for message in frame.messages {
                 // Waiting here slows the sender down, first through the connection's flow control and then through its

@@ -10,12 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rebound_core::records::table::Digest;
-use rebound_core::state::Role;
 use rebound_core::types::{Index, ReplicaId};
 use rebound_proto::v1;
-
-use crate::drivers::peers::roster::Roster;
-use crate::telemetry;
 
 /// How many digests of its own state a server has in memory. They allow a comparison with servers that are up to this
 /// many digests behind.
@@ -118,37 +114,6 @@ impl Digests {
     }
 }
 
-/// Reports the result of a comparison. If a majority of the voters agree on a state that this server does not have,
-/// this server stops.
-pub fn judge(roster: &Roster, compared: &Compared) {
-    for id in &compared.same {
-        telemetry::digest_compared(*id, true);
-    }
-    for (id, index) in &compared.different {
-        telemetry::digest_compared(*id, false);
-        tracing::error!(
-            server = %id, index,
-            "another server has another state at the same entry: one of the two has a fault or a damaged disk; compare both \
-             with a third one (`rebound operator status`) and replace the one that differs"
-        );
-    }
-    let members = roster.members();
-    let votes = |id: &ReplicaId| members.get(id).is_some_and(|member| member.role != Role::Learner);
-    let voters = members.keys().filter(|id| votes(id)).count();
-    let mut against = compared
-        .against
-        .iter()
-        .map(|(index, others)| (index, others.iter().filter(|id| votes(id)).count()));
-    if let Some((index, others)) = against.find(|(_, others)| *others > voters / 2) {
-        roster.diverge(format!(
-            "the state of this server at entry {index} is not the one that {others} other servers agree on: it must not \
-             answer nor vote any more. Keep its data directory for whoever looks into it, and replace the server \
-             (`rebound operator add --replace {}`)",
-            roster.own()
-        ));
-    }
-}
-
 impl Inner {
     fn compare(&mut self, index: Index, compared: &mut Compared) {
         let at = |noted: &VecDeque<(Index, Digest)>| {
@@ -183,6 +148,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::drivers::peers::roster::Roster;
 
     fn said(index: Index, digest: u128) -> Vec<v1::NotedDigest> {
         vec![v1::NotedDigest {
@@ -267,11 +233,11 @@ mod tests {
             against: vec![(1_000, others.iter().map(|id| ReplicaId(*id)).collect())],
             ..Compared::default()
         };
-        judge(&roster, &against(&[2]));
+        roster.judge(&against(&[2]));
         // Server 4 has no vote.
-        judge(&roster, &against(&[2, 4]));
+        roster.judge(&against(&[2, 4]));
         assert_eq!(*roster.dismissal().borrow(), None);
-        judge(&roster, &against(&[2, 3]));
+        roster.judge(&against(&[2, 3]));
         assert!(roster.is_diverged());
         let why = roster.dismissal().borrow().clone().unwrap();
         assert!(why.contains("at entry 1000 is not the one that 2 other"), "{why}");

@@ -16,7 +16,8 @@ use rebound_service::backend::wall_us;
 use rebound_tls::Security;
 use tokio::sync::watch;
 
-use super::digests::Digests;
+use super::digests::{Compared, Digests};
+use crate::telemetry;
 
 /// Version of the protocol between servers; this build supports only this one.
 pub const PEER_PROTOCOL: u32 = 1;
@@ -288,6 +289,37 @@ impl Roster {
     /// Digests of the state of this server and of the others.
     pub fn digests(&self) -> &Digests {
         &self.digests
+    }
+
+    /// Reports the result of a comparison. If a majority of the voters agree on a state that this server does not have,
+    /// this server stops.
+    pub fn judge(&self, compared: &Compared) {
+        for id in &compared.same {
+            telemetry::digest_compared(*id, true);
+        }
+        for (id, index) in &compared.different {
+            telemetry::digest_compared(*id, false);
+            tracing::error!(
+                server = %id, index,
+                "another server has another state at the same entry: one of the two has a fault or a damaged disk; compare both \
+                 with a third one (`rebound operator status`) and replace the one that differs"
+            );
+        }
+        let members = self.members();
+        let votes = |id: &ReplicaId| members.get(id).is_some_and(|member| member.role != Role::Learner);
+        let voters = members.keys().filter(|id| votes(id)).count();
+        let mut against = compared
+            .against
+            .iter()
+            .map(|(index, others)| (index, others.iter().filter(|id| votes(id)).count()));
+        if let Some((index, others)) = against.find(|(_, others)| *others > voters / 2) {
+            self.diverge(format!(
+                "the state of this server at entry {index} is not the one that {others} other servers agree on: it must not \
+                 answer nor vote any more. Keep its data directory for whoever looks into it, and replace the server \
+                 (`rebound operator add --replace {}`)",
+                self.own()
+            ));
+        }
     }
 
     /// Stops this server because it must not take part in the cluster; `why` is the reason. Only the first reason is
