@@ -29,12 +29,12 @@ struct Leader {
     done: Mutex<Option<oneshot::Sender<()>>>,
 }
 
-struct Door(Arc<Leader>);
+struct AgentsService(Arc<Leader>);
 
 type Out = mpsc::Sender<Result<v1::ServerMessage, Status>>;
 
 #[tonic::async_trait]
-impl Agents for Door {
+impl Agents for AgentsService {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<v1::ServerMessage, Status>> + Send>>;
 
     async fn session(
@@ -50,7 +50,7 @@ impl Agents for Door {
 /// What the fake leader has assigned and recorded. `runs` lists the runs that the agent holds: it maps (job, first
 /// task) to (last task, fence).
 #[derive(Default)]
-struct Books {
+struct LeaderState {
     runs: BTreeMap<(u64, u64), (u64, u64)>,
     held: u64,
     given: u64,
@@ -61,7 +61,7 @@ struct Books {
     began: bool,
 }
 
-impl Books {
+impl LeaderState {
     fn top_up(&mut self, tasks: u64, credit: u64) -> bool {
         let before = self.held;
         while self.held < credit && self.recorded + self.held < tasks {
@@ -163,11 +163,11 @@ async fn lead(leader: Arc<Leader>, mut heard: Streaming<v1::AgentMessage>, say: 
         servers: Vec::new(),
     }))
     .await;
-    let mut books = Books::default();
+    let mut state = LeaderState::default();
     let mut turn = tokio::time::interval(TURN);
     let mut answers = Vec::new();
-    books.top_up(leader.tasks, leader.credit);
-    send(Say::Desired(books.desired())).await;
+    state.top_up(leader.tasks, leader.credit);
+    send(Say::Desired(state.desired())).await;
     loop {
         tokio::select! {
             message = heard.message() => match message {
@@ -175,7 +175,7 @@ async fn lead(leader: Arc<Leader>, mut heard: Streaming<v1::AgentMessage>, say: 
                     if let Some(Said::Results(results)) = message.body {
                         for run in results.runs {
                             let tasks = run.first..run.first + u64::from(run.count);
-                            tasks.for_each(|task| books.take(run.job, task));
+                            tasks.for_each(|task| state.take(run.job, task));
                             assert!(run.output_bytes.iter().all(|bytes| *bytes == 64));
                             answers.push(v1::AnswerRun {
                                 job: run.job,
@@ -194,9 +194,9 @@ async fn lead(leader: Arc<Leader>, mut heard: Streaming<v1::AgentMessage>, say: 
                     continue;
                 }
                 send(Say::Answers(v1::Answers { runs: std::mem::take(&mut answers) })).await;
-                books.top_up(leader.tasks, leader.credit);
-                send(Say::Desired(books.desired())).await;
-                if books.recorded == leader.tasks
+                state.top_up(leader.tasks, leader.credit);
+                send(Say::Desired(state.desired())).await;
+                if state.recorded == leader.tasks
                     && let Some(done) = leader.done.lock().unwrap().take()
                 {
                     let _ = done.send(());
@@ -237,7 +237,7 @@ async fn main() {
     });
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let serving = tonic::transport::Server::builder().add_service(AgentsServer::new(Door(leader)));
+    let serving = tonic::transport::Server::builder().add_service(AgentsServer::new(AgentsService(leader)));
     tokio::spawn(serving.serve_with_incoming(TcpListenerStream::new(listener)));
     let dir = std::env::temp_dir().join(format!("rebound-noop-cost-{}", std::process::id()));
     let mut agent = std::process::Command::new(agent_program())

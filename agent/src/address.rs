@@ -8,19 +8,19 @@ use thiserror::Error;
 
 /// Which addresses an agent may connect to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum AllowedAddresses {
     /// Loopback only: without TLS, traffic must not leave the machine.
     ThisMachine,
     /// Any address: connections are encrypted, and servers prove who they are.
     Everywhere,
 }
 
-impl Reach {
+impl AllowedAddresses {
     /// The addresses that an agent with these TLS settings may connect to.
-    pub fn of(security: &Security) -> Reach {
+    pub fn of(security: &Security) -> AllowedAddresses {
         match security {
-            Security::Tls(_) => Reach::Everywhere,
-            Security::Plain | Security::Prefer(_) => Reach::ThisMachine,
+            Security::Tls(_) => AllowedAddresses::Everywhere,
+            Security::Plain | Security::Prefer(_) => AllowedAddresses::ThisMachine,
         }
     }
 }
@@ -56,7 +56,7 @@ impl Address {
     }
 
     /// Parses `host:port`, with or without `http://` or `https://` before it.
-    pub fn parse(text: &str, reach: Reach) -> Result<Address, AddressError> {
+    pub fn parse(text: &str, addresses: AllowedAddresses) -> Result<Address, AddressError> {
         let malformed = || AddressError::Malformed(text.to_owned());
         let bare = text.trim();
         let bare = bare
@@ -79,14 +79,14 @@ impl Address {
         if ip.is_err() && (host.is_empty() || !host.chars().all(fits)) {
             return Err(malformed());
         }
-        let address = Some(Address::new(host, port)).filter(|address| address.is_within(reach));
+        let address = Some(Address::new(host, port)).filter(|address| address.is_within(addresses));
         address.ok_or_else(|| AddressError::NotLoopback(text.to_owned()))
     }
 
     /// True if an agent with this reach may connect to the address.
-    pub fn is_within(&self, reach: Reach) -> bool {
+    pub fn is_within(&self, addresses: AllowedAddresses) -> bool {
         let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
-        reach == Reach::Everywhere
+        addresses == AllowedAddresses::Everywhere
             || self
                 .to_string()
                 .parse()
@@ -118,7 +118,10 @@ mod tests {
             "[::1]:7101",
             " 127.9.9.9:1/ ",
         ] {
-            assert!(Address::parse(good, Reach::ThisMachine).is_ok(), "{good}");
+            assert!(
+                Address::parse(good, AllowedAddresses::ThisMachine).is_ok(),
+                "{good}"
+            );
         }
         for elsewhere in [
             "10.0.0.1:7101",
@@ -127,10 +130,10 @@ mod tests {
             "http://[2001:db8::1]:1",
         ] {
             assert_eq!(
-                Address::parse(elsewhere, Reach::ThisMachine),
+                Address::parse(elsewhere, AllowedAddresses::ThisMachine),
                 Err(AddressError::NotLoopback(elsewhere.to_string()))
             );
-            let address = Address::parse(elsewhere, Reach::Everywhere).unwrap();
+            let address = Address::parse(elsewhere, AllowedAddresses::Everywhere).unwrap();
             assert_eq!(address.to_string(), elsewhere.trim_start_matches("http://"));
         }
     }
@@ -147,7 +150,7 @@ mod tests {
             ":7101",
             "a b:7101",
         ] {
-            let refused = Address::parse(bad, Reach::Everywhere);
+            let refused = Address::parse(bad, AllowedAddresses::Everywhere);
             assert_eq!(refused, Err(AddressError::Malformed(bad.to_string())));
         }
     }

@@ -1,11 +1,11 @@
 //! The agent's main loop: passes events to the state machine in [`machine`](crate::machine), and carries out the
 //! actions that it returns. Start at [`run`].
 
+mod attempt_end;
 mod health;
 mod host;
 mod int8;
-mod kept;
-mod report;
+mod saved_session;
 mod start;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,25 +24,28 @@ use crate::alarms::Alarms;
 use crate::config::Config;
 use crate::credentials;
 use crate::fetch::{Fetcher, Photo};
-use crate::galleries::{Chosen, Galleries};
+use crate::galleries::{Galleries, SelectedGallery};
 use crate::imds::Notice;
 use crate::link::{Event, Link, Members};
 use crate::machine::limits::NOTICE_MARGIN_US;
-use crate::machine::{self, Action, Counts, Failure, Input, Machine, NOOP, Now, TaskKey, Uri};
-use crate::results::Results;
+use crate::machine::{self, Action, Counters, Failure, Input, Machine, NOOP, Now, TaskKey, Uri};
+use crate::results::ResultCopier;
 use crate::runner::{self, Execution, Runner};
 use crate::spool::Spool;
+use attempt_end::AttemptReporter;
 use health::Health;
 use host::{identity, machine_up_us, watch_machine};
 pub use int8::Int8;
-use report::Report;
 pub use start::StartError;
-use start::{buckets, end_earlier, lock, open_fetcher, open_galleries, open_results, start_recognisers};
+use start::{
+    buckets, kill_leftover_processes, lock, open_fetcher, open_galleries, open_results, start_recognisers,
+};
 
 /// Version that the agent reports to servers. `+next` marks a build of the next version, with which tests try upgrades.
-pub const VERSION: &str = match cfg!(feature = "next") {
-    true => concat!(env!("CARGO_PKG_VERSION"), "+next"),
-    false => env!("CARGO_PKG_VERSION"),
+pub const VERSION: &str = if cfg!(feature = "next") {
+    concat!(env!("CARGO_PKG_VERSION"), "+next")
+} else {
+    env!("CARGO_PKG_VERSION")
 };
 /// When the agent exits: how long it waits for the server to receive its last messages and close the stream.
 pub const FAREWELL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -61,7 +64,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
     let alarms = Alarms::default();
     tokio::spawn(alarms.clone().repeat());
     let lock = lock(&config.data_dir)?;
-    let mark = end_earlier(&lock)?;
+    let mark = kill_leftover_processes(&lock)?;
     let (spool, spooled) = Spool::open(&config.data_dir)?;
     let buckets = buckets(&config);
     let fetcher = open_fetcher(&config, buckets.clone(), &alarms)?;
@@ -94,7 +97,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         },
         spooled,
     );
-    let machine = match kept::read(&config.data_dir) {
+    let machine = match saved_session::read(&config.data_dir) {
         Some(kept) => machine.resume(kept),
         None => machine,
     };
@@ -129,27 +132,27 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         noop_bytes: config.noop_bytes,
         noop_us: config.noop_us,
         begun,
-        noted: Noted::default(),
+        logged: LoggedStatus::default(),
     };
-    agent.live(ended, &mut notices, terminate, interrupt).await;
+    agent.run_loop(ended, &mut notices, terminate, interrupt).await;
     Ok(())
 }
 
 /// A fetch that is delayed, or a fetch or an attempt that has ended: the task and the outcome.
-enum Done {
+enum Completion {
     Delayed(TaskKey),
-    Fetched(TaskKey, Result<(Photo, Chosen), Failure>),
+    Fetched(TaskKey, Result<(Photo, SelectedGallery), Failure>),
     Finished(TaskKey, Result<Bytes, Failure>),
 }
 
 /// The agent's status when it was last logged. The agent logs its status again only when it differs from this.
 #[derive(Default, PartialEq)]
-struct Noted {
+struct LoggedStatus {
     session: Option<(String, u64)>,
     welcome: bool,
     orphaned: bool,
     must_leave: bool,
-    counts: Counts,
+    counts: Counters,
 }
 
 struct Agent {
@@ -163,25 +166,25 @@ struct Agent {
     /// Inputs for the state machine that the agent's loop produced itself, such as the end of an attempt with the
     /// built-in recogniser `noop`. The loop handles them before it waits for other events.
     inputs: VecDeque<Input>,
-    done: mpsc::Sender<Done>,
+    done: mpsc::Sender<Completion>,
     /// Two senders per running attempt. Dropping them cancels the attempt and also the upload of its result to S3.
     stops: BTreeMap<TaskKey, [oneshot::Sender<()>; 2]>,
     fetches: BTreeMap<TaskKey, AbortHandle>,
     /// Photos fetched for tasks that have not started, each with its gallery.
-    photos: BTreeMap<TaskKey, (Photo, Chosen)>,
+    photos: BTreeMap<TaskKey, (Photo, SelectedGallery)>,
     fetcher: Fetcher,
     galleries: Galleries,
-    results: Option<Results>,
+    results: Option<ResultCopier>,
     noop_bytes: usize,
     noop_us: u64,
     begun: Instant,
-    noted: Noted,
+    logged: LoggedStatus,
 }
 
 impl Agent {
-    async fn live(
+    async fn run_loop(
         mut self,
-        mut ended: mpsc::Receiver<Done>,
+        mut ended: mpsc::Receiver<Completion>,
         notices: &mut mpsc::Receiver<Notice>,
         mut terminate: Signal,
         mut interrupt: Signal,
@@ -198,42 +201,42 @@ impl Agent {
                 // inputs ready.
                 tokio::task::yield_now().await;
             }
-            self.gather(&mut ended, &mut inputs);
+            self.drain_inputs(&mut ended, &mut inputs);
             let now = self.now();
             let actions = self.machine.handle_all(now, inputs).into_iter();
             // Start attempts first, so that idle recognisers do not wait for writes to the disk and for sends.
             let (starts, others): (Vec<Action>, Vec<Action>) =
                 actions.partition(|action| matches!(action, Action::Start { .. }));
             for action in starts.into_iter().chain(others) {
-                self.act(action);
+                self.execute(action);
             }
             self.flush();
             self.health.spool_is_full(self.machine.is_full());
-            self.note();
+            self.log_changes();
         }
-        self.say_farewell().await;
+        self.shut_down().await;
         info!(spooled = self.machine.spooled(), "the agent ends");
     }
 
     /// Appends waiting inputs to `inputs`, up to [`INPUTS_MAX`] in all: first the outcomes of fetches and attempts,
     /// then events from the stream to the server. Stops after an event that opens or closes a stream, because all
     /// messages in one call of the state machine must come from the same stream.
-    fn gather(&mut self, ended: &mut mpsc::Receiver<Done>, inputs: &mut Vec<Input>) {
+    fn drain_inputs(&mut self, ended: &mut mpsc::Receiver<Completion>, inputs: &mut Vec<Input>) {
         while inputs.len() < INPUTS_MAX
             && let Ok(done) = ended.try_recv()
         {
-            inputs.push(self.ended(done));
+            inputs.push(self.completion_input(done));
         }
         let of_this_stream = |input: &Input| !matches!(input, Input::Connected | Input::Disconnected);
         while inputs.len() < INPUTS_MAX
             && inputs.last().is_none_or(of_this_stream)
             && let Some(event) = self.link.try_next()
         {
-            inputs.push(self.heard(event));
+            inputs.push(self.on_link_event(event));
         }
     }
 
-    fn heard(&mut self, event: Event) -> Input {
+    fn on_link_event(&mut self, event: Event) -> Input {
         match event {
             Event::Up(outgoing) => {
                 self.outgoing = Some(outgoing);
@@ -249,7 +252,7 @@ impl Agent {
 
     async fn wait(
         &mut self,
-        ended: &mut mpsc::Receiver<Done>,
+        ended: &mut mpsc::Receiver<Completion>,
         notices: &mut mpsc::Receiver<Notice>,
         terminate: &mut Signal,
         interrupt: &mut Signal,
@@ -264,9 +267,9 @@ impl Agent {
             }
         };
         tokio::select! {
-            Some(event) = self.link.next() => self.heard(event),
-            Some(done) = ended.recv() => self.ended(done),
-            Some(notice) = notices.recv() => self.noticed(notice),
+            Some(event) = self.link.next() => self.on_link_event(event),
+            Some(done) = ended.recv() => self.completion_input(done),
+            Some(notice) = notices.recv() => self.notice_input(notice),
             _ = terminate.recv() => Input::Leave { why: "SIGTERM".to_string() },
             _ = interrupt.recv() => Input::Leave { why: "SIGINT".to_string() },
             () = alarm => Input::Tick,
@@ -275,9 +278,9 @@ impl Agent {
 
     /// Converts a notice from EC2 into an input for the state machine. An interruption makes the worker leave; a
     /// rebalance recommendation only marks it as at risk.
-    fn noticed(&self, notice: Notice) -> Input {
+    fn notice_input(&self, notice: Notice) -> Input {
         match notice {
-            Notice::Ends { at_us } => Input::Noticed {
+            Notice::Ends { at_us } => Input::InterruptionNotice {
                 within_us: at_us.saturating_sub(self.now().wall_us),
             },
             Notice::Rebalance => Input::AtRisk,
@@ -293,10 +296,10 @@ impl Agent {
         }
     }
 
-    fn ended(&mut self, done: Done) -> Input {
-        match done {
-            Done::Delayed(task) => Input::Delayed { task },
-            Done::Fetched(task, outcome) => {
+    fn completion_input(&mut self, completion: Completion) -> Input {
+        match completion {
+            Completion::Delayed(task) => Input::Delayed { task },
+            Completion::Fetched(task, outcome) => {
                 // Drop the photo if its fetch was cancelled meanwhile.
                 let wanted = self.fetches.remove(&task).is_some();
                 let outcome = outcome.map(|photo| {
@@ -307,7 +310,7 @@ impl Agent {
                 self.health.fetched(&outcome);
                 Input::Fetched { task, outcome }
             }
-            Done::Finished(task, outcome) => {
+            Completion::Finished(task, outcome) => {
                 // An attempt that the agent has stopped says nothing about its recogniser.
                 if let (Some(_), Some(spec)) = (self.stops.remove(&task), self.machine.spec_of(task)) {
                     self.health.finished(&spec.recogniser, &outcome);
@@ -317,7 +320,7 @@ impl Agent {
         }
     }
 
-    fn act(&mut self, action: Action) {
+    fn execute(&mut self, action: Action) {
         match action {
             Action::Send(message) => self.send(message),
             Action::Fetch { task, uri } => self.fetch(task, &uri),
@@ -380,17 +383,17 @@ impl Agent {
     fn fetch(&mut self, task: TaskKey, uri: &Uri) {
         let done = self.done.clone();
         let (fetcher, uri) = (self.fetcher.clone(), uri.to_string());
-        let room = fetcher.ask(&uri);
+        let room = fetcher.request_space(&uri);
         let (galleries, spec) = (
             self.galleries.clone(),
             self.machine.spec_of(task).unwrap_or_default(),
         );
         let fetching = tokio::spawn(async move {
-            let delayed = async { drop(done.send(Done::Delayed(task)).await) };
+            let delayed = async { drop(done.send(Completion::Delayed(task)).await) };
             let photo = fetcher.fetch(&uri, room, delayed);
             let outcome = tokio::try_join!(photo, galleries.of(task, &spec.recogniser));
             // Sending fails only if the agent's loop has ended; then the outcome does not matter.
-            let _ = done.send(Done::Fetched(task, outcome)).await;
+            let _ = done.send(Completion::Fetched(task, outcome)).await;
         });
         self.fetches.insert(task, fetching.abort_handle());
     }
@@ -404,7 +407,7 @@ impl Agent {
             let outcome = Err(Failure::new(v1::Cause::Fetch, why));
             return self.inputs.push_back(Input::Finished { task, outcome });
         };
-        let (report, stopped) = self.begins(task);
+        let (report, stopped) = self.register_attempt(task);
         let label = format!("{task} trace {}", hex::encode(self.machine.trace_of(task)));
         let runner = self.runner.clone();
         let max_result_bytes = self.machine.result_bytes_max();
@@ -426,14 +429,14 @@ impl Agent {
         });
     }
 
-    /// Registers an attempt. Returns the [`Report`] that tells the agent's loop when the attempt has ended, and a
-    /// future that completes when the attempt must stop.
-    fn begins(&mut self, task: TaskKey) -> (Report, oneshot::Receiver<()>) {
+    /// Registers an attempt. Returns the [`AttemptReporter`] that tells the agent's loop when the attempt has ended,
+    /// and a future that completes when the attempt must stop.
+    fn register_attempt(&mut self, task: TaskKey) -> (AttemptReporter, oneshot::Receiver<()>) {
         let (stop, stopped) = oneshot::channel();
         let (stop_keeping, unwanted) = oneshot::channel();
         self.stops.insert(task, [stop, stop_keeping]);
         let cluster = self.machine.session().map(|(cluster, _)| cluster.to_owned());
-        let report = Report {
+        let report = AttemptReporter {
             task,
             results: self.results.clone().zip(cluster),
             max_result_bytes: self.machine.result_bytes_max(),
@@ -449,7 +452,7 @@ impl Agent {
             self.inputs.push_back(Input::Finished { task, outcome });
             return;
         }
-        let (report, stopped) = self.begins(task);
+        let (report, stopped) = self.register_attempt(task);
         let takes = rebound_proto::agent::noop_takes(self.noop_us, rand::random);
         tokio::spawn(async move {
             // The wait ends early if the task is stopped; its result is then ignored anyway.
@@ -460,8 +463,8 @@ impl Agent {
 
     /// Logs session changes and rare events. Saves the session to disk when the session has changed, or when the worker
     /// has to leave because of a signal or a spot interruption.
-    fn note(&mut self) {
-        let seen = Noted {
+    fn log_changes(&mut self) {
+        let seen = LoggedStatus {
             session: self
                 .machine
                 .session()
@@ -471,23 +474,24 @@ impl Agent {
             must_leave: self.machine.must_leave(),
             counts: self.machine.counts(),
         };
-        if seen == self.noted {
+        if seen == self.logged {
             return;
         }
         let (cluster, worker) = seen.session.clone().unwrap_or_default();
-        let is_new = seen.session != self.noted.session;
-        if (is_new || seen.must_leave != self.noted.must_leave)
-            && let Some(kept) = self.machine.kept()
+        let is_new = seen.session != self.logged.session;
+        if (is_new || seen.must_leave != self.logged.must_leave)
+            && let Some(kept) = self.machine.saved_session()
         {
-            kept::write(&self.data_dir, &kept);
+            saved_session::write(&self.data_dir, &kept);
         }
         if is_new {
-            let what = match seen.welcome {
-                true => "a new session",
-                false => "the session of the last process is resumed",
+            let what = if seen.welcome {
+                "a new session"
+            } else {
+                "the session of the last process is resumed"
             };
             info!(cluster, worker, spooled = self.machine.spooled(), "{what}");
-        } else if seen.welcome && !self.noted.welcome {
+        } else if seen.welcome && !self.logged.welcome {
             info!(
                 cluster,
                 worker,
@@ -495,24 +499,24 @@ impl Agent {
                 "the session goes on"
             );
         }
-        if seen.orphaned && !self.noted.orphaned {
+        if seen.orphaned && !self.logged.orphaned {
             warn!("no leader was heard for too long: running photos are finished, no new ones are started");
         }
-        if seen.counts.dropped_results > self.noted.counts.dropped_results {
+        if seen.counts.dropped_results > self.logged.counts.dropped_results {
             warn!(
                 results = seen.counts.dropped_results,
                 "results of another cluster were dropped"
             );
         }
-        if seen.counts.resends > self.noted.counts.resends {
+        if seen.counts.resends > self.logged.counts.resends {
             warn!("the leader did not acknowledge results in time; all are sent again");
         }
-        self.noted = seen;
+        self.logged = seen;
     }
 
     /// Ends idle recogniser processes, closes the stream after the last message, and waits briefly until the server
     /// closes it too.
-    async fn say_farewell(&mut self) {
+    async fn shut_down(&mut self) {
         self.runner.end();
         if self.outgoing.take().is_none() {
             return;

@@ -95,7 +95,7 @@ pub enum Format {
 
 /// What was measured on this machine.
 #[derive(Debug, Serialize)]
-pub struct Measured {
+pub struct BenchResult {
     /// The recogniser's name.
     pub recogniser: String,
     /// Digest of the recogniser's manifest, in hex.
@@ -142,7 +142,7 @@ pub async fn run(args: &BenchArgs) -> Result<(), String> {
     let measured = measure(args).await?;
     match args.output {
         Format::Json => println!("{}", serde_json::json!(measured)),
-        Format::Table => print!("{}", table::shown(&measured)),
+        Format::Table => print!("{}", table::text_table(&measured)),
     }
     if let Some(disturbed) = measured.rows.iter().find(|row| row.others > OTHERS_MAX) {
         eprintln!(
@@ -158,7 +158,7 @@ pub async fn run(args: &BenchArgs) -> Result<(), String> {
     Ok(())
 }
 
-async fn measure(args: &BenchArgs) -> Result<Measured, String> {
+async fn measure(args: &BenchArgs) -> Result<BenchResult, String> {
     let vcpus = std::thread::available_parallelism().map_or(1, usize::from);
     let slots = numbers_of_slots(&args.slots, vcpus)?;
     if !(1..=MAX_THREADS).contains(&args.threads_per_slot) {
@@ -197,7 +197,7 @@ async fn measure(args: &BenchArgs) -> Result<Measured, String> {
     for slots in slots {
         rows.push(bench.row(slots).await?);
     }
-    Ok(Measured {
+    Ok(BenchResult {
         digest: manifest.digest_hex(),
         instance_type: args.instance_type.clone(),
         processor: usage::processor(),
@@ -211,14 +211,14 @@ async fn measure(args: &BenchArgs) -> Result<Measured, String> {
 /// The slot counts to measure, in ascending order. If `asked` is empty, they are the powers of two below `vcpus`, and
 /// `vcpus` itself.
 fn numbers_of_slots(asked: &[usize], vcpus: usize) -> Result<BTreeSet<usize>, String> {
-    let most = MAX_SLOTS as usize;
-    if asked.iter().any(|slots| !(1..=most).contains(slots)) {
-        return Err(format!("--slots: give numbers from 1 to {most}"));
+    let max = MAX_SLOTS as usize;
+    if asked.iter().any(|slots| !(1..=max).contains(slots)) {
+        return Err(format!("--slots: give numbers from 1 to {max}"));
     }
     if !asked.is_empty() {
         return Ok(asked.iter().copied().collect());
     }
-    let vcpus = vcpus.min(most);
+    let vcpus = vcpus.min(max);
     let powers = std::iter::successors(Some(1), |slots| Some(slots * 2));
     Ok(powers.take_while(|slots| *slots < vcpus).chain([vcpus]).collect())
 }
@@ -251,7 +251,7 @@ impl Bench<'_> {
 
         // All processes are loaded and idle now.
         let (machine, before) = (Machine::now(), Total::of(&runner.idle_processes()));
-        let (photos_per_second, recognised) = self.steady(&runner, slots).await?;
+        let (photos_per_second, recognised) = self.run_at_full_load(&runner, slots).await?;
         let after = Total::of(&runner.idle_processes());
         let cpu = after.cpu.saturating_sub(before.cpu);
         let others = Machine::now().others(&machine, cpu);
@@ -287,7 +287,7 @@ impl Bench<'_> {
     ///
     /// A slot's speed is measured up to its first photo that ends after that duration. The slot then works on until all
     /// slots are measured, so that no slot gets faster at the end because others are idle.
-    async fn steady(&self, runner: &Runner, slots: usize) -> Result<(f64, u64), String> {
+    async fn run_at_full_load(&self, runner: &Runner, slots: usize) -> Result<(f64, u64), String> {
         let begun = Instant::now();
         let (over, all) = (Cell::new(0), Cell::new(0));
         let one_slot = || async {

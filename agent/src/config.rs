@@ -14,7 +14,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use thiserror::Error;
 
-use crate::address::{Address, AddressError, Reach};
+use crate::address::{Address, AddressError, AllowedAddresses};
 use crate::agent::Int8;
 use crate::data_dir::{SERVERS_FILE, TLS_FOLDER};
 use crate::link::MAX_SERVERS;
@@ -412,9 +412,10 @@ impl Options {
             Err(_) if Credentials::are_in(&credentials) => None,
             read => read?,
         };
-        let reach = match invitation.is_some() || Credentials::are_in(&credentials) {
-            true => Reach::Everywhere,
-            false => Reach::ThisMachine,
+        let reach = if invitation.is_some() || Credentials::are_in(&credentials) {
+            AllowedAddresses::Everywhere
+        } else {
+            AllowedAddresses::ThisMachine
         };
         let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get() as u32);
         let memory_mib = self.memory_mib.unwrap_or_else(memory::available_mib);

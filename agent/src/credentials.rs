@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rebound_proto::v1;
-use rebound_tls::{Asks, Credentials, CredentialsError, EnrolError, Enrolled, Live, Security, enrol, renew};
+use rebound_tls::{
+    Credentials, CredentialsError, EnrolError, Enrolled, Live, Security, WorkerClaims, enrol, renew,
+};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -53,7 +55,7 @@ pub async fn open(
     }
     let keeper = Keeper {
         invitation: config.invitation.clone(),
-        asks: Asks {
+        asks: WorkerClaims {
             machine: config.name.clone(),
             identity,
         },
@@ -70,7 +72,7 @@ pub async fn open(
 /// Gets certificates for this machine.
 struct Keeper {
     invitation: Option<PathBuf>,
-    asks: Asks,
+    asks: WorkerClaims,
     members: Members,
     alarms: Alarms,
 }

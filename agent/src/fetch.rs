@@ -20,7 +20,7 @@ use crate::machine::Failure;
 use file::{Files, Local};
 use folders::Folders;
 use retry::Sources;
-use web::{Loaded, Room, Web, WebError};
+use web::{Download, Downloader, SpaceRequest, WebError};
 
 /// Time limit for one try to fetch a photo, in case a disk, a network or a server hangs. It starts after any wait for
 /// disk space.
@@ -34,7 +34,7 @@ pub enum Photo {
     /// A local file that a job names, used in place.
     Local(Local),
     /// A photo in a downloaded file.
-    Loaded(Loaded),
+    Loaded(Download),
 }
 
 impl Photo {
@@ -76,9 +76,14 @@ impl Fetcher {
         let folder = emptied.map_err(|error| WebError::Folder { path: folder, error })?;
         let mut sources = None;
         if !config.allow_url.is_empty() {
-            let (allowed, most) = (config.allow_url.clone(), config.max_photo_bytes);
-            let web = Web::open(folder.clone(), allowed, buckets, most, config.max_loaded_bytes)?;
-            sources = Some(Arc::new(Sources::new(web, config.retry_source_for, alarms)));
+            let (allowed, max) = (config.allow_url.clone(), config.max_photo_bytes);
+            let downloader =
+                Downloader::open(folder.clone(), allowed, buckets, max, config.max_loaded_bytes)?;
+            sources = Some(Arc::new(Sources::new(
+                downloader,
+                config.retry_source_for,
+                alarms,
+            )));
         }
         let files = Files {
             folders: Folders::of(config),
@@ -93,9 +98,9 @@ impl Fetcher {
 
     /// Requests disk space for a photo that must be downloaded, and returns its place in the queue for that space.
     /// `None` for a local file, or if `--allow-url` is not set.
-    pub fn ask(&self, uri: &str) -> Option<Room> {
+    pub fn request_space(&self, uri: &str) -> Option<SpaceRequest> {
         let sources = self.sources.as_ref().filter(|_| web::is_web(uri))?;
-        Some(sources.web.ask_for_room())
+        Some(sources.web.request_space())
     }
 
     /// Downloads a photo, or checks a local file. `asked` is the photo's place in the queue for disk space. Awaits
@@ -103,11 +108,11 @@ impl Fetcher {
     pub async fn fetch(
         &self,
         uri: &str,
-        asked: Option<Room>,
+        asked: Option<SpaceRequest>,
         delayed: impl Future<Output = ()>,
     ) -> Result<Photo, Failure> {
         if !web::is_web(uri) {
-            return self.files.clone().look(uri).await.map(Photo::Local);
+            return self.files.clone().check_uri(uri).await.map(Photo::Local);
         }
         let (Some(sources), Some(asked)) = (&self.sources, asked) else {
             let why = "this worker loads no photos from http(s) or s3; start it with --allow-url";

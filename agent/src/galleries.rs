@@ -27,8 +27,8 @@ use crate::machine::{Failure, TaskKey};
 use crate::recognise::frame::Action;
 use crate::recognise::manifest::Manifest;
 use crate::runner::Runner;
-use build::{Builder, Unsent};
-use cache::{Cache, Stored};
+use build::{Builder, PendingUpload};
+use cache::{Cache, CachedGallery};
 use remote::Remote;
 
 /// How often a worker renews its lease while it cuts or builds. The lease lasts 10 s.
@@ -37,9 +37,9 @@ const RENEW_EVERY: Duration = Duration::from_secs(2);
 const LOSSES_MAX: u32 = 3;
 
 /// A run's gallery, or `None` if its environment has no pictures; or why there is no answer.
-type Found = Result<Option<Arc<Stored>>, Failure>;
-/// Gets [`Found`] when the search has ended. The search stops asking when the last receiver is dropped.
-type Search = watch::Receiver<Option<Found>>;
+type SearchResult = Result<Option<Arc<CachedGallery>>, Failure>;
+/// Gets [`SearchResult`] when the search has ended. The search stops asking when the last receiver is dropped.
+type Search = watch::Receiver<Option<SearchResult>>;
 
 /// The galleries on this worker. Clones share all state.
 #[derive(Clone)]
@@ -56,17 +56,17 @@ struct Shared {
     cache: Cache,
     /// The search for each run, by job and fence, while a photo needs it.
     searches: Mutex<BTreeMap<(u64, u64), Weak<Search>>>,
-    unsent: Mutex<Option<Unsent>>,
+    unsent: Mutex<Option<PendingUpload>>,
 }
 
 /// The gallery of one photo, if it has one. The gallery's file stays until this is dropped.
 #[derive(Default)]
-pub struct Chosen {
-    file: Option<Arc<Stored>>,
+pub struct SelectedGallery {
+    file: Option<Arc<CachedGallery>>,
     _search: Option<Arc<Search>>,
 }
 
-impl Chosen {
+impl SelectedGallery {
     /// What the recogniser's process must do with the photo.
     pub fn action(&self) -> Action {
         self.file
@@ -96,14 +96,14 @@ impl Galleries {
     }
 
     /// The gallery for a task whose job names this recogniser. Waits while a worker builds it, or no leader speaks.
-    pub async fn of(&self, task: TaskKey, recogniser: &str) -> Result<Chosen, Failure> {
+    pub async fn of(&self, task: TaskKey, recogniser: &str) -> Result<SelectedGallery, Failure> {
         let Some(manifest) = self
             .0
             .runner
             .manifest(recogniser)
             .filter(|one| one.uses_pictures())
         else {
-            return Ok(Chosen::default());
+            return Ok(SelectedGallery::default());
         };
         let search = self.search(task, manifest);
         let found = Search::clone(&search)
@@ -112,26 +112,26 @@ impl Galleries {
             .ok()
             .and_then(|found| found.clone());
         let file = found.unwrap_or_else(|| Err(Failure::new(v1::Cause::Released, "the agent ends")))?;
-        Ok(Chosen {
+        Ok(SelectedGallery {
             file,
             _search: Some(search),
         })
     }
 
     /// The search for the gallery of a task's run; begins it if there is none.
-    fn search(&self, TaskKey { job, given, .. }: TaskKey, manifest: &Manifest) -> Arc<Search> {
+    fn search(&self, TaskKey { job, fence, .. }: TaskKey, manifest: &Manifest) -> Arc<Search> {
         let mut searches = self.0.searches.lock().unwrap_or_else(PoisonError::into_inner);
         searches.retain(|_, search| search.strong_count() > 0);
-        if let Some(search) = searches.get(&(job, given)).and_then(Weak::upgrade) {
+        if let Some(search) = searches.get(&(job, fence)).and_then(Weak::upgrade) {
             return search;
         }
         let (tell, search) = watch::channel(None);
         let search = Arc::new(search);
-        searches.insert((job, given), Arc::downgrade(&search));
+        searches.insert((job, fence), Arc::downgrade(&search));
         let claim = v1::Claim {
             worker: self.0.worker.clone(),
             job,
-            given,
+            given: fence,
             lease: rand::random(),
         };
         let remote = Remote::new(self.0.channel.clone(), claim, manifest);
@@ -160,8 +160,8 @@ impl Shared {
         &self,
         remote: &Remote,
         manifest: &Manifest,
-        tell: &watch::Sender<Option<Found>>,
-    ) -> Result<Option<Arc<Stored>>, Status> {
+        tell: &watch::Sender<Option<SearchResult>>,
+    ) -> Result<Option<Arc<CachedGallery>>, Status> {
         let builder = Builder {
             shared: self,
             remote,

@@ -48,7 +48,7 @@ pub enum ImdsError {
     },
     /// The service's answer is invalid.
     #[error("{path}: {why}")]
-    Odd {
+    BadResponse {
         /// The path that was requested from the service.
         path: String,
         /// What is wrong with the service's answer.
@@ -117,15 +117,15 @@ impl Imds {
         // If a restarted service has forgotten the token, ask once more with a new one.
         for fresh in [false, true] {
             let token = self.token(fresh).await?;
-            let (status, body) = self.ask(Method::GET, path, (TOKEN, &token)).await?;
+            let (status, body) = self.request(Method::GET, path, (TOKEN, &token)).await?;
             match status {
                 StatusCode::OK => return Ok(Some(body)),
                 StatusCode::NOT_FOUND => return Ok(None),
                 StatusCode::UNAUTHORIZED if !fresh => {}
-                other => return Err(odd(path, format!("status {other}"))),
+                other => return Err(bad_response(path, format!("status {other}"))),
             }
         }
-        Err(odd(path, "it rejects the token".to_owned()))
+        Err(bad_response(path, "it rejects the token".to_owned()))
     }
 
     /// EC2's current notice about this machine, if any.
@@ -135,7 +135,9 @@ impl Imds {
     /// As [`Imds::get`].
     pub async fn notice(&mut self) -> Result<Option<Notice>, ImdsError> {
         if let Some(body) = self.get(ACTION).await? {
-            return parse_action(&body).map(Some).map_err(|why| odd(ACTION, why));
+            return parse_action(&body)
+                .map(Some)
+                .map_err(|why| bad_response(ACTION, why));
         }
         let rebalance = self.get(REBALANCE).await?;
         Ok(rebalance.map(|_| Notice::Rebalance))
@@ -162,16 +164,16 @@ impl Imds {
         }
         let path = "latest/api/token";
         let ttl = TOKEN_FOR.as_secs().to_string();
-        let (status, token) = self.ask(Method::PUT, path, (TOKEN_TTL, &ttl)).await?;
+        let (status, token) = self.request(Method::PUT, path, (TOKEN_TTL, &ttl)).await?;
         if status != StatusCode::OK || token.is_empty() {
-            return Err(odd(path, format!("status {status}")));
+            return Err(bad_response(path, format!("status {status}")));
         }
         // Renew the token well before it expires.
         self.token = Some((token.clone(), Instant::now() + TOKEN_FOR / 2));
         Ok(token)
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -184,7 +186,7 @@ impl Imds {
         let url = self
             .base
             .join(path)
-            .map_err(|error| odd(path, error.to_string()))?;
+            .map_err(|error| bad_response(path, error.to_string()))?;
         let request = self.client.request(method, url).header(header.0, header.1);
         let mut answer = request.send().await.map_err(unreachable)?;
         let status = answer.status();
@@ -192,16 +194,16 @@ impl Imds {
         while let Some(piece) = answer.chunk().await.map_err(unreachable)? {
             body.extend_from_slice(&piece);
             if body.len() > ANSWER_BYTES_MAX {
-                return Err(odd(path, format!("more than {ANSWER_BYTES_MAX} bytes")));
+                return Err(bad_response(path, format!("more than {ANSWER_BYTES_MAX} bytes")));
             }
         }
-        let body = String::from_utf8(body).map_err(|_| odd(path, "no text".to_owned()))?;
+        let body = String::from_utf8(body).map_err(|_| bad_response(path, "no text".to_owned()))?;
         Ok((status, body))
     }
 }
 
-fn odd(path: &str, why: String) -> ImdsError {
-    ImdsError::Odd {
+fn bad_response(path: &str, why: String) -> ImdsError {
+    ImdsError::BadResponse {
         path: path.to_owned(),
         why,
     }

@@ -26,9 +26,9 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tracing::{info, warn};
 
-use crate::address::{Address, AddressError, Reach};
+use crate::address::{Address, AddressError, AllowedAddresses};
 use crate::alarms::Alarms;
-use connections::{Connection, Idle, connect};
+use connections::{Connection, IdleConnections, connect};
 pub use members::Members;
 pub use trouble::Refused;
 use trouble::Trouble;
@@ -110,7 +110,7 @@ impl Link {
         let (give_up, given_up) = watch::channel(0);
         let (tell_channel, channel) = watch::channel(None);
         tokio::spawn(run(
-            Search::new(members.all(), security),
+            LeaderSearch::new(members.all(), security),
             members,
             Trouble::new(alarms, refused),
             sender,
@@ -149,11 +149,11 @@ impl Link {
 }
 
 /// Decides which server to try next, and when.
-struct Search {
+struct LeaderSearch {
     servers: Vec<Address>,
     security: Security,
     /// Open connections that carry no stream.
-    idle: Idle,
+    idle: IdleConnections,
     at: usize,
     hint: Option<Address>,
     /// How many redirects to a supposed leader the agent has followed in a row. There is a limit, so that the agent
@@ -172,12 +172,12 @@ struct Search {
     direct_after: Duration,
 }
 
-impl Search {
-    fn new(servers: Vec<Address>, security: Security) -> Search {
-        Search {
+impl LeaderSearch {
+    fn new(servers: Vec<Address>, security: Security) -> LeaderSearch {
+        LeaderSearch {
             servers,
             security,
-            idle: Idle::default(),
+            idle: IdleConnections::default(),
             at: 0,
             hint: None,
             hints: 0,
@@ -207,7 +207,7 @@ impl Search {
 
     /// Backoff between two tries to reach a server, with jitter. It doubles, up to a limit, after each round in which
     /// all servers failed.
-    fn spacing(&self) -> Duration {
+    fn backoff(&self) -> Duration {
         let rounds = self.rounds();
         let spacing = ATTEMPT_SPACING
             .saturating_mul(1 << rounds.min(4))
@@ -220,7 +220,7 @@ impl Search {
         self.failures / u32::try_from(self.servers.len()).unwrap_or(u32::MAX).max(1)
     }
 
-    fn patience(&self) -> Duration {
+    fn connect_timeout(&self) -> Duration {
         GREETING_TIMEOUT
             .saturating_mul(1 + self.rounds().min(8))
             .min(MAX_GREETING_TIMEOUT)
@@ -265,7 +265,7 @@ impl Search {
         if refusal.kind() != v1::refusal::Kind::NotLeader {
             return;
         }
-        match Address::parse(&refusal.leader, Reach::of(&self.security)) {
+        match Address::parse(&refusal.leader, AllowedAddresses::of(&self.security)) {
             Ok(leader) if leader != *server && self.hints < MAX_HINTS_IN_A_ROW => {
                 self.hint = Some(leader);
                 self.named = refusal.leader;
@@ -286,7 +286,7 @@ fn refusal(status: &tonic::Status) -> v1::Refusal {
 }
 
 async fn run(
-    mut search: Search,
+    mut search: LeaderSearch,
     members: Members,
     mut trouble: Trouble,
     events: mpsc::Sender<Event>,
@@ -297,11 +297,11 @@ async fn run(
     let mut stream = 0;
     while !events.is_closed() {
         sleep_until(next_attempt).await;
-        next_attempt = Instant::now() + search.spacing();
+        next_attempt = Instant::now() + search.backoff();
         search.servers = members.all();
         search
             .servers
-            .retain(|server| server.is_within(Reach::of(&search.security)));
+            .retain(|server| server.is_within(AllowedAddresses::of(&search.security)));
         if search.servers.is_empty() {
             trouble.no_address();
             continue;
@@ -323,7 +323,7 @@ async fn run(
         }
         let relay = past.as_ref().map(|_| search.named.as_str());
         let (tell_relayed, relayed) = watch::channel(false);
-        let patience = search.patience();
+        let patience = search.connect_timeout();
         let welcomed = |servers: &[String]| {
             trouble.ended();
             members.replace(servers);
@@ -335,13 +335,13 @@ async fn run(
             channel: &channel,
         };
         let heard = tokio::select! {
-            ended = converse(&mut connection, patience, messages, relay, listeners, welcomed) => ended,
+            ended = run_stream(&mut connection, patience, messages, relay, listeners, welcomed) => ended,
             never = search.idle.stand_by(&members, &server, &search.security) => never,
             leader = direct(past.clone(), &search.security, relayed, search.direct_after) => {
                 search.try_direct(leader);
-                Ended { heard: true, status: None }
+                StreamEnd { heard: true, status: None }
             }
-            _ = given_up.wait_for(|given_up| *given_up >= stream) => Ended { heard: false, status: None },
+            _ = given_up.wait_for(|given_up| *given_up >= stream) => StreamEnd { heard: false, status: None },
         };
         let spoke = channel.send_if_modified(|channel| channel.take().is_some());
         search.failures = if heard.heard {
@@ -393,7 +393,7 @@ async fn direct(
 }
 
 /// How a stream ended.
-struct Ended {
+struct StreamEnd {
     /// Whether the stream counts as a success, which resets the backoff. It does if the server sent at least one
     /// message, or if a relayed stream was closed in order to connect directly to the leader. A stream that the agent's
     /// loop closed never does.
@@ -406,14 +406,14 @@ struct Listeners<'a> {
     events: &'a mpsc::Sender<Event>,
     /// Whether the server relays the stream.
     relayed: &'a watch::Sender<bool>,
-    /// Gets the connection at the first message. So other calls can use it, and whoever cancels [`converse`] knows that
-    /// a leader has spoken.
+    /// Gets the connection at the first message. So other calls can use it, and whoever cancels [`run_stream`] knows
+    /// that a leader has spoken.
     channel: &'a watch::Sender<Option<Channel>>,
 }
 
 /// Opens a stream, and forwards the server's messages to the agent's loop until the stream ends. If `relay` has a
 /// leader's address, asks the server to relay the stream there. Calls `welcomed` with the servers that the leader names.
-async fn converse(
+async fn run_stream(
     connection: &mut Connection,
     patience: Duration,
     messages: mpsc::Receiver<v1::AgentMessage>,
@@ -424,9 +424,9 @@ async fn converse(
         channel,
     }: Listeners<'_>,
     mut welcomed: impl FnMut(&[String]),
-) -> Ended {
+) -> StreamEnd {
     let heard = || channel.borrow().is_some();
-    let ended = |status| Ended {
+    let ended = |status| StreamEnd {
         heard: heard(),
         status,
     };

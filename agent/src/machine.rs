@@ -25,6 +25,7 @@
 
 mod check;
 pub(crate) mod columns;
+mod completion;
 mod leave;
 pub mod limits;
 mod outbox;
@@ -34,7 +35,6 @@ mod photos;
 mod random;
 mod schedule;
 mod session;
-mod settle;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -46,12 +46,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rebound_proto::v1;
 
-use leave::Leave;
+use leave::Departure;
 use outbox::Outbox;
-use pace::Paces;
+use pace::Timings;
 pub use photos::Uri;
-pub use session::Kept;
-use session::{Link, Session};
+pub use session::SavedSession;
+use session::{LinkState, Session};
 use work::Work;
 
 /// Name of the built-in recogniser, which needs neither a photo nor a child process.
@@ -73,21 +73,21 @@ pub struct TaskKey {
     /// The job's id.
     pub job: u64,
     /// Log index of the entry that assigned the task.
-    pub given: u64,
+    pub fence: u64,
     /// Index of the photo in its job.
     pub task: u64,
 }
 
 impl fmt::Display for TaskKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}@{}", self.job, self.task, self.given)
+        write!(f, "{}/{}@{}", self.job, self.task, self.fence)
     }
 }
 
 impl TaskKey {
     /// True if `next` is the task right after this one and has the same fence.
     pub(crate) fn precedes(self, next: TaskKey) -> bool {
-        (self.job, self.given, self.task.checked_add(1)) == (next.job, next.given, Some(next.task))
+        (self.job, self.fence, self.task.checked_add(1)) == (next.job, next.fence, Some(next.task))
     }
 }
 
@@ -97,7 +97,7 @@ pub struct TaskRange {
     /// The job's id.
     pub job: u64,
     /// Log index of the entry that assigned the tasks.
-    pub given: u64,
+    pub fence: u64,
     /// Index of the first task in its job.
     pub first: u64,
     /// Index of the last task in its job.
@@ -106,8 +106,8 @@ pub struct TaskRange {
 
 impl TaskRange {
     fn key(&self, task: u64) -> TaskKey {
-        let TaskRange { job, given, .. } = *self;
-        TaskKey { job, given, task }
+        let TaskRange { job, fence, .. } = *self;
+        TaskKey { job, fence, task }
     }
 
     /// Key of the first task.
@@ -126,11 +126,11 @@ impl TaskRange {
     }
 
     /// Groups sorted task keys into ranges of consecutive tasks.
-    pub(crate) fn together(keys: &[TaskKey]) -> Vec<TaskRange> {
+    pub(crate) fn coalesce(keys: &[TaskKey]) -> Vec<TaskRange> {
         let chunks = keys.chunk_by(|a, b| a.precedes(*b));
         let range = |chunk: &[TaskKey]| TaskRange {
             job: chunk[0].job,
-            given: chunk[0].given,
+            fence: chunk[0].fence,
             first: chunk[0].task,
             last: chunk[chunk.len() - 1].task,
         };
@@ -254,7 +254,7 @@ pub enum Input {
     },
     /// The cloud announced that it will take the machine back. A later notice can make the deadline earlier, but never
     /// later.
-    Noticed {
+    InterruptionNotice {
         /// Time left until the machine is taken back, in µs.
         within_us: u64,
     },
@@ -316,7 +316,7 @@ pub enum Action {
 
 /// Counters of rare events, for logs and tests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct Counters {
     /// Sessions that this process began. More than 1: the worker had to join again.
     pub sessions: u64,
     /// Desired sets ignored because a newer one had been accepted.
@@ -331,33 +331,33 @@ pub struct Counts {
 pub struct Machine {
     config: Config,
     now_us: u64,
-    link: Link,
+    link: LinkState,
     session: Option<Session>,
-    /// True if this process resumed a session that an earlier process began; see [`Kept`].
+    /// True if this process resumed a session that an earlier process began; see [`SavedSession`].
     resumed: bool,
     /// Highest Raft term in a message from the session's cluster. A leader with a lower term is outdated.
     term: u64,
     /// Raft term and number (`generation`) of the last desired set accepted in this session. Older sets are ignored.
-    taken: Option<(u64, u64)>,
+    applied_generation: Option<(u64, u64)>,
     heartbeat_us: u64,
     orphan_for_us: u64,
     /// Largest recogniser output that the cluster takes, in bytes.
     result_bytes_max: usize,
     /// When a leader's last message arrived, in µs on the monotonic clock.
-    heard_us: u64,
+    last_heard_us: u64,
     /// When the current stream was opened or last carried a message from the server, in µs on the monotonic clock.
     stream_us: u64,
     next_heartbeat_us: u64,
-    said_full: bool,
+    reported_full: bool,
     /// True once EC2 has announced that the machine may be taken back; see [`Input::AtRisk`].
     at_risk: bool,
     orphaned: bool,
     work: Work,
     outbox: Outbox,
-    paces: Paces,
-    leave: Option<Leave>,
+    timings: Timings,
+    leave: Option<Departure>,
     exited: bool,
-    counts: Counts,
+    counts: Counters,
 }
 
 impl Machine {
@@ -370,26 +370,26 @@ impl Machine {
         Machine {
             config,
             now_us: 0,
-            link: Link::Down,
+            link: LinkState::Down,
             session: None,
             resumed: false,
             term: 0,
-            taken: None,
+            applied_generation: None,
             heartbeat_us: limits::DEFAULT_HEARTBEAT_US,
             orphan_for_us: limits::DEFAULT_ORPHAN_FOR_US,
             result_bytes_max: limits::DEFAULT_RESULT_BYTES,
-            heard_us: 0,
+            last_heard_us: 0,
             stream_us: 0,
             next_heartbeat_us: 0,
-            said_full: false,
+            reported_full: false,
             at_risk: false,
             orphaned: false,
             work,
             outbox,
-            paces: Paces::default(),
+            timings: Timings::default(),
             leave: None,
             exited: false,
-            counts: Counts::default(),
+            counts: Counters::default(),
         }
     }
 
@@ -409,7 +409,7 @@ impl Machine {
             ..now
         };
         self.now_us = now.mono_us;
-        self.watch(now, &mut out);
+        self.check_timeouts(now, &mut out);
         for input in inputs {
             self.handle_one(now, input, &mut out);
         }
@@ -422,15 +422,15 @@ impl Machine {
             return;
         }
         match input {
-            Input::Connected => self.connected(now, out),
-            Input::Disconnected => self.link = Link::Down,
-            Input::Server(message) => self.server(now, message, out),
+            Input::Connected => self.on_connected(now, out),
+            Input::Disconnected => self.link = LinkState::Down,
+            Input::Server(message) => self.on_server_message(now, message, out),
             Input::Delayed { task } => self.delayed(now, task),
-            Input::Fetched { task, outcome } => self.fetched(now, task, outcome, out),
-            Input::Finished { task, outcome } => self.finished(now, task, outcome, out),
+            Input::Fetched { task, outcome } => self.on_fetched(now, task, outcome, out),
+            Input::Finished { task, outcome } => self.on_finished(now, task, outcome, out),
             Input::Tick => {}
             Input::Leave { why } => self.leave(now, why, true, out),
-            Input::Noticed { within_us } => self.noticed(now, within_us, out),
+            Input::InterruptionNotice { within_us } => self.on_interruption_notice(now, within_us, out),
             Input::AtRisk => {
                 self.at_risk = true;
                 // Send a heartbeat now to report that the machine may be taken back, so that the leader prefers other
@@ -445,7 +445,8 @@ impl Machine {
         if self.exited {
             return u64::MAX;
         }
-        self.session_wake_at().min(self.leave_until().unwrap_or(u64::MAX))
+        self.session_wake_at()
+            .min(self.leave_deadline().unwrap_or(u64::MAX))
     }
 
     /// Number of results that the leader has not acknowledged.
@@ -491,7 +492,7 @@ impl Machine {
 
     /// True if the leader's first message, Welcome, has arrived on the current stream.
     pub fn is_welcome(&self) -> bool {
-        self.link == Link::Up
+        self.link == LinkState::Up
     }
 
     /// Ids of the cluster and of this worker, once the agent has joined.
@@ -514,7 +515,7 @@ impl Machine {
     }
 
     /// Counters of rare events since the start of the process.
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> Counters {
         self.counts
     }
 
@@ -528,7 +529,7 @@ impl Machine {
         self.release_waiting(now, out);
         self.schedule(now, out);
         self.send_results(now, out);
-        self.beat(now, out);
+        self.send_heartbeat(now, out);
         self.end_leaving(now, out);
     }
 }

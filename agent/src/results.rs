@@ -18,17 +18,17 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 /// The S3 bucket and key prefix under which the agent stores copies of results. Clones of this value share their
 /// connections to S3.
 #[derive(Clone)]
-pub struct Results {
+pub struct ResultCopier {
     bucket: String,
     prefix: String,
     buckets: Arc<Buckets>,
     alarms: Alarms,
 }
 
-impl Results {
+impl ResultCopier {
     /// Stores results in a bucket, under keys that start with the given prefix.
-    pub fn new((bucket, prefix): (String, String), buckets: Arc<Buckets>, alarms: Alarms) -> Results {
-        Results {
+    pub fn new((bucket, prefix): (String, String), buckets: Arc<Buckets>, alarms: Alarms) -> ResultCopier {
+        ResultCopier {
             bucket,
             prefix,
             buckets,
@@ -39,7 +39,7 @@ impl Results {
     /// Stores the result of a photo as `CLUSTER/JOB/TASK`, and retries until S3 accepts it: a finished photo must not
     /// be processed again because S3 fails. Returns the result that S3 holds, for the cluster to record. If an earlier
     /// attempt at the task has already stored a result, returns that result.
-    pub async fn keep(&self, cluster: &str, task: TaskKey, output: &Bytes) -> Bytes {
+    pub async fn store(&self, cluster: &str, task: TaskKey, output: &Bytes) -> Bytes {
         let key = format!("{}{cluster}/{}/{}", self.prefix, task.job, task.task);
         let mut wait = RETRY;
         loop {

@@ -29,7 +29,7 @@ use crate::machine::Failure;
 use crate::machine::limits::MAX_RESULT_BYTES;
 use crate::recognise::frame::{Action, Outcome, Request};
 use crate::recognise::manifest::{Kind, Manifest};
-use child::{Child, Ended};
+use child::{Child, ChildError};
 use gpus::Gpus;
 
 /// Longest time a recogniser may take to load its model.
@@ -198,9 +198,10 @@ impl Runner {
         // Descriptors are valid only for the version that the agent has named to the cluster.
         let is_other = execution.action != Action::Recognise && child.digest != manifest.digest_hex();
         if is_other || !is_pinned_to(&execution.spec.recogniser, &child.digest) {
-            match execution.alone {
-                true => child.kill().await,
-                false => self.put_back(name, child),
+            if execution.alone {
+                child.kill().await;
+            } else {
+                self.put_back(name, child);
             }
             let message =
                 format!("this worker's {name} was replaced after the agent had started; restart the agent");
@@ -225,19 +226,20 @@ impl Runner {
             limit
         };
         let asked = tokio::select! {
-            asked = timeout(watch, child.ask(request)) => Some(asked),
+            asked = timeout(watch, child.request(request)) => Some(asked),
             _ = &mut stop => None,
         };
         match asked {
             Some(Ok(Ok(outcome))) => {
-                match execution.alone {
-                    true => child.kill().await,
-                    false => self.put_back(name, child),
+                if execution.alone {
+                    child.kill().await;
+                } else {
+                    self.put_back(name, child);
                 }
                 execution.photo.check_unchanged().await?;
                 outcome_of(outcome)
             }
-            Some(Ok(Err(ended))) => Err(ended_while_it_held(child, ended, &execution.label).await),
+            Some(Ok(Err(ended))) => Err(died_during_attempt(child, ended, &execution.label).await),
             Some(Err(_)) => {
                 child.kill().await;
                 let message = format!(
@@ -352,9 +354,10 @@ impl Runner {
             execution.action.gallery(),
             on_gpu,
         ) {
-            match fresh {
-                true => child.kill().await,
-                false => return Ok(child),
+            if fresh {
+                child.kill().await;
+            } else {
+                return Ok(child);
             }
         }
         let mut wait = LOAD_RETRY_WAIT;
@@ -472,16 +475,16 @@ fn outcome_of(outcome: Outcome) -> Result<Bytes, Failure> {
     }
 }
 
-async fn ended_while_it_held(child: Child, ended: Ended, label: &str) -> Failure {
-    let failure = match ended {
-        Ended::Gone => {
+async fn died_during_attempt(child: Child, error: ChildError, label: &str) -> Failure {
+    let failure = match error {
+        ChildError::Gone => {
             let how = child.wait().await;
             Failure::new(
                 v1::Cause::Crashed,
                 format!("the recogniser's process {how} while it held this photo"),
             )
         }
-        Ended::Nonsense(why) => {
+        ChildError::BadReply(why) => {
             child.kill().await;
             Failure::new(
                 v1::Cause::Recogniser,

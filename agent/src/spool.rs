@@ -139,7 +139,7 @@ impl Spool {
         self.end = MAGIC.len() as u64;
         let (mut results, mut order) = (BTreeMap::new(), 0u64);
         let file = self.file.try_clone().map_err(|error| self.error(error))?;
-        let mut reader = BufReader::with_capacity(1 << 16, At { file, at: self.end });
+        let mut reader = BufReader::with_capacity(1 << 16, OffsetReader { file, at: self.end });
         while let Some((kind, body)) = next_record(&mut reader).map_err(|error| self.error(error))? {
             if !replay(kind, &body, &mut order, &mut results) {
                 break;
@@ -213,7 +213,7 @@ impl Spool {
         }
         let live: Vec<Spooled> = live.cloned().collect();
         let beside = self.path.with_extension("new");
-        let (file, end) = write_anew(&beside, &live).map_err(|error| self.error(error))?;
+        let (file, end) = rewrite(&beside, &live).map_err(|error| self.error(error))?;
         std::fs::rename(&beside, &self.path).map_err(|error| self.error(error))?;
         debug!(before = self.end, after = end, "the spool was written anew");
         (self.file, self.end) = (file, end);
@@ -235,7 +235,7 @@ impl Spool {
     }
 }
 
-fn write_anew(path: &Path, live: &[Spooled]) -> io::Result<(File, u64)> {
+fn rewrite(path: &Path, live: &[Spooled]) -> io::Result<(File, u64)> {
     let mut options = OpenOptions::new();
     let options = options.read(true).write(true).create(true).truncate(true);
     let file = options.mode(0o600).open(path)?;
@@ -268,12 +268,12 @@ fn replay(kind: u8, body: &[u8], order: &mut u64, results: &mut BTreeMap<TaskKey
 }
 
 /// A file reader that keeps its own offset. It does not use the file position, which all users of the open file share.
-struct At {
+struct OffsetReader {
     file: File,
     at: u64,
 }
 
-impl Read for At {
+impl Read for OffsetReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(buffer, self.at)?;
         self.at += read as u64;
@@ -342,7 +342,7 @@ fn records(spooled: &[Spooled]) -> Vec<u8> {
 }
 
 fn encode(cluster: &str, spooled: &[Spooled]) -> Vec<u8> {
-    let runs = columns::together(spooled.iter().map(|one| &one.attempt).collect());
+    let runs = columns::pack(spooled.iter().map(|one| &one.attempt).collect());
     let results = v1::Results {
         runs,
         ..v1::Results::default()
@@ -360,7 +360,7 @@ fn decode(body: &[u8]) -> Option<Vec<Spooled>> {
     let results = v1::Results::decode(Bytes::copy_from_slice(results)).ok()?;
     let mut spooled = Vec::new();
     for run in results.runs {
-        let attempts: Vec<Attempt> = columns::apart(run)?;
+        let attempts: Vec<Attempt> = columns::unpack(run)?;
         spooled.extend(attempts.into_iter().map(|attempt| Spooled {
             cluster: cluster.clone(),
             attempt,
@@ -371,7 +371,7 @@ fn decode(body: &[u8]) -> Option<Vec<Spooled>> {
 
 fn range_bytes(range: &TaskRange) -> [u8; RANGE_BYTES] {
     let mut bytes = [0; RANGE_BYTES];
-    let numbers = [range.job, range.given, range.first, range.last];
+    let numbers = [range.job, range.fence, range.first, range.last];
     for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
         place.copy_from_slice(&number.to_le_bytes());
     }
@@ -384,10 +384,10 @@ fn range_of(bytes: &[u8]) -> Option<TaskRange> {
         number.map(u64::from_le_bytes)
     });
     let mut next = || numbers.next().flatten();
-    let (job, given, first, last) = (next()?, next()?, next()?, next()?);
+    let (job, fence, first, last) = (next()?, next()?, next()?, next()?);
     (first <= last).then_some(TaskRange {
         job,
-        given,
+        fence,
         first,
         last,
     })

@@ -17,14 +17,14 @@ fn one(task: u64, size: usize) -> Spooled {
 }
 
 fn key(task: u64) -> TaskKey {
-    let (job, given) = (1, 9);
-    TaskKey { job, given, task }
+    let (job, fence) = (1, 9);
+    TaskKey { job, fence, task }
 }
 
 fn range(first: u64, last: u64) -> TaskRange {
     TaskRange {
         job: 1,
-        given: 9,
+        fence: 9,
         first,
         last,
     }

@@ -31,13 +31,13 @@ esac
 "#;
 
 /// The folders of a test: photos, recognisers, the agent's data.
-struct Place {
+struct TestDirs {
     dir: TempDir,
 }
 
-impl Place {
-    fn new() -> Place {
-        let place = Place {
+impl TestDirs {
+    fn new() -> TestDirs {
+        let place = TestDirs {
             dir: tempfile::tempdir().unwrap(),
         };
         std::fs::create_dir(place.path("photos")).unwrap();
@@ -154,7 +154,7 @@ fn is_gone(pid: u32) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_photo_gets_its_result_or_the_cause_why_not() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     let mut uris = place.photos(&[
         "a b.jpg",
@@ -234,7 +234,7 @@ fn check_causes(state: &crate::fake::State) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_agent_reports_its_spool_again_and_leaves_no_process_behind() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     cluster.state().answers = false;
     let uris = place.photos(&["1.jpg", "2.jpg", "wait.jpg"]);
@@ -288,7 +288,7 @@ async fn nothing_that_a_recogniser_started_outlives_it() {
         "all are killed, and the agent starts again",
     ];
     for way in ways {
-        let place = Place::new();
+        let place = TestDirs::new();
         let cluster = Cluster::start(1).await;
         let uris = place.photos(&["daemon.jpg"]);
         cluster.state().give(1, spec(1, "shell", 600_000), uris);
@@ -336,7 +336,7 @@ async fn nothing_that_a_recogniser_started_outlives_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_new_leader_is_found_within_a_second_and_work_goes_on() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(3).await;
     cluster.state().answers = false;
     let uris = place.photos(&["1.jpg", "wait.jpg", "3.jpg"]);
@@ -386,7 +386,7 @@ async fn the_new_leader_is_found_within_a_second_and_work_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn while_no_server_leads_each_is_asked_on_one_connection() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(2).await;
     cluster.state().leader = usize::MAX;
     let _agent = place.agent(&cluster, 1);
@@ -408,7 +408,7 @@ async fn while_no_server_leads_each_is_asked_on_one_connection() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sigterm_finishes_what_runs_and_hands_back_the_rest() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     let uris = place.photos(&["wait.jpg", "2.jpg", "3.jpg", "4.jpg"]);
     cluster.state().give(1, spec(1, "shell", 60_000), uris);
@@ -451,7 +451,7 @@ fn output(mut command: Command) -> (Option<i32>, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_be_is_said_at_the_start() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     place.recogniser("broken", "[limits]\nmax_pixels = 0");
 
@@ -496,7 +496,7 @@ async fn what_cannot_be_is_said_at_the_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recogniser_gets_no_more_memory_than_it_may_have() {
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     let uris = place.photos(&["greedy.jpg", "z.jpg"]);
     cluster.state().give(1, spec(1, "shell", 30_000), uris);
@@ -533,7 +533,7 @@ async fn real_photos_are_recognised_by_a_real_model() {
     let Some(uris) = real_photos().filter(|_| crate::support::recogniser::runtime_is_here()) else {
         return;
     };
-    let place = Place::new();
+    let place = TestDirs::new();
     let cluster = Cluster::start(1).await;
     let photos = uris.len();
     let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("recognisers");

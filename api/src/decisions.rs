@@ -86,14 +86,14 @@ impl From<&Decision> for EventView {
 /// A launch that was made, or an action that an observing policy would have taken.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-pub enum ExplainedView {
-    Wish(WishView),
+pub enum ExplanationView {
+    Wish(DryRunActionView),
     Launched(LaunchView),
 }
 
 /// An action on machines, such as a launch, that a policy in mode `observe` would have taken in mode `act`.
 #[derive(Debug, Serialize)]
-pub struct WishView {
+pub struct DryRunActionView {
     pub would: String,
     pub at: String,
     /// When the policy last wanted this action.
@@ -118,8 +118,8 @@ pub struct LaunchView {
     pub reason: ReasonView,
 }
 
-fn launched(one: &Launch) -> ExplainedView {
-    ExplainedView::Launched(LaunchView {
+fn launched(one: &Launch) -> ExplanationView {
+    ExplanationView::Launched(LaunchView {
         launch: one.id,
         at: time(one.at_us),
         pools: one.pools.iter().map(pool_text).collect(),
@@ -131,9 +131,9 @@ fn launched(one: &Launch) -> ExplainedView {
     })
 }
 
-fn wish(wire: &Wish) -> ExplainedView {
+fn wish(wire: &Wish) -> ExplanationView {
     let decision = wire.decision.clone().unwrap_or_default();
-    ExplainedView::Wish(WishView {
+    ExplanationView::Wish(DryRunActionView {
         would: clean(&decision.what).replace('-', " "),
         at: time(decision.at_us),
         until: time(wire.until_us),
@@ -145,7 +145,7 @@ fn wish(wire: &Wish) -> ExplainedView {
 
 /// The actions that a policy in mode `observe` would have taken come first, then the real
 /// launches. Each group is sorted newest first.
-pub fn explained(reply: &ScaleStatusReply) -> Vec<ExplainedView> {
+pub fn explained(reply: &ScaleStatusReply) -> Vec<ExplanationView> {
     let wishes = reply.would.iter().flat_map(|would| &would.last);
     wishes
         .map(wish)

@@ -4,7 +4,7 @@ use rebound_core::types::MicroUsd;
 use rebound_proto::v1::{ForecastReply, Lifted, Machine, ScaleStatusReply};
 use serde::Serialize;
 
-use crate::policy::{WouldView, mode_name};
+use crate::policy::{DryRunTotalsView, mode_name};
 use crate::pools::pool_text;
 use crate::text::{clean, time, time_opt};
 
@@ -27,7 +27,7 @@ pub struct FleetView {
     pub day_usd_max: f64,
     pub open_launches: usize,
     pub spares: Option<SparesView>,
-    pub would: Option<WouldView>,
+    pub would: Option<DryRunTotalsView>,
     pub machines: Vec<MachineView>,
 }
 
@@ -71,7 +71,7 @@ impl From<&ScaleStatusReply> for FleetView {
                 usd_per_hour: MicroUsd(mix.an_hour_micro_usd).dollars(),
                 late: mix.late,
             }),
-            would: reply.would.as_ref().map(WouldView::of),
+            would: reply.would.as_ref().map(DryRunTotalsView::of),
             machines: reply.machines.iter().map(|one| machine(reply, one)).collect(),
         }
     }

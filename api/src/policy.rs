@@ -114,8 +114,8 @@ impl From<&leader::Tally> for TallyView {
         TallyView {
             machines: own.machines,
             on_demand: own.on_demand,
-            usd_per_hour: MicroUsd(own.an_hour).dollars(),
-            let_go: own.let_go,
+            usd_per_hour: MicroUsd(own.per_hour).dollars(),
+            let_go: own.released,
         }
     }
 }
@@ -135,7 +135,7 @@ impl TallyView {
 
 /// Totals of what a policy in mode `observe`, which buys nothing, would have done in mode `act`.
 #[derive(Debug, Serialize)]
-pub struct WouldView {
+pub struct DryRunTotalsView {
     /// When the leader began to count what the observing policy would have done; none if it has not begun.
     pub since: Option<String>,
     pub looks: u64,
@@ -145,11 +145,11 @@ pub struct WouldView {
     pub let_go: u64,
 }
 
-impl WouldView {
+impl DryRunTotalsView {
     /// Converts the server's totals for display.
-    pub fn of(wire: &WouldHave) -> WouldView {
+    pub fn of(wire: &WouldHave) -> DryRunTotalsView {
         let asked = wire.asked.unwrap_or_default();
-        WouldView {
+        DryRunTotalsView {
             since: time_opt(wire.counted_from_us),
             looks: wire.looks,
             machines: asked.machines,

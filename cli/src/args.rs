@@ -6,7 +6,7 @@ use rebound_console::settings::Global;
 use rebound_console::version::VERSION;
 
 use crate::cmd;
-use crate::cmd::other::Other;
+use crate::cmd::delegate::DelegatedArgs;
 
 /// Raft-replicated job scheduler for photo recognition in bursts.
 #[derive(Debug, Parser)]
@@ -98,20 +98,20 @@ pub enum Command {
     /// Run one server of a cluster
     Server(cmd::server::ServerArgs),
     /// Run a worker: starts `rebound-agent`, which has its own options
-    Agent(Other),
+    Agent(DelegatedArgs),
     /// Run a whole cluster on this machine, send a burst of photos through it, and print its figures
     Dev(Box<rebound_dev::command::DevArgs>),
     /// Simulate what buying policies cost (run, compare, sweep, advise, fit, record, replay, policies), and the cluster
     /// under faults (fuzz)
-    Sim(Other),
+    Sim(DelegatedArgs),
     /// Sample photos: render, score, score-visits
     #[command(subcommand)]
     Photos(rebound_dev::photos::command::PhotosCommand),
     /// Measure a cluster of real processes on this machine: throughput, latency, queue, failover, agents, reports
-    Bench(Other),
+    Bench(DelegatedArgs),
     /// Inject faults into a cluster of real processes on this machine: power-cut, network, pause, disk-full, clock,
     /// overload, soak, upgrade
-    Campaign(Other),
+    Campaign(DelegatedArgs),
     /// Show this program's settings, or check a server's configuration
     #[command(subcommand)]
     Config(cmd::config::ConfigCommand),

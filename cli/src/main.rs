@@ -1,5 +1,5 @@
 //! `rebound`, the command-line program for users and operators. Some of its commands run other programs from the same
-//! folder: see `cmd::other`.
+//! folder: see `cmd::delegate`.
 
 mod args;
 mod cmd;
@@ -16,8 +16,8 @@ use rebound_console::program;
 use args::{Cli, Command};
 
 fn main() -> ExitCode {
-    match cmd::other::run_at_once(std::env::args_os()) {
-        Some(result) => program::end(result, program::asked_format()),
+    match cmd::delegate::run_at_once(std::env::args_os()) {
+        Some(result) => program::end(result, program::requested_format()),
         None => program::main::<Cli>(run),
     }
 }
@@ -50,8 +50,8 @@ fn run(ctx: &mut Context, command: Command) -> Result<Exit, Failure> {
         Command::Completion(args) => cmd::completion::run(&args),
         Command::Man(args) => cmd::completion::man(&args),
         Command::Version => cmd::version::run(ctx),
-        Command::Agent(_) => cmd::other::run(cmd::other::AGENT),
-        Command::Sim(_) => cmd::other::run(cmd::other::SIM),
-        Command::Bench(_) | Command::Campaign(_) => cmd::other::run(cmd::other::TRIALS),
+        Command::Agent(_) => cmd::delegate::run(cmd::delegate::AGENT),
+        Command::Sim(_) => cmd::delegate::run(cmd::delegate::SIM),
+        Command::Bench(_) | Command::Campaign(_) => cmd::delegate::run(cmd::delegate::TRIALS),
     }
 }

@@ -5,7 +5,7 @@
 use rebound_proto::v1::{JobState, Label, RecogniserRef, Worker};
 use serde_json::Value;
 
-use crate::support::{Fake, Trouble, photos};
+use crate::support::{Fake, Fault, photos};
 
 fn ids(answer: &Value) -> Vec<u64> {
     let jobs = answer.as_array().expect("an array").iter();
@@ -92,7 +92,7 @@ fn failed_photos_are_run_again_in_one_new_job_however_often_one_asks() {
     fake.world().done_job(5, "visit", "grocery81", &uris);
     fake.world().done_job(6, "fine", "noop", &photos(2));
     // The fake server opens the job but answers that the outcome is unknown, so the client retries.
-    fake.trouble("open", [Trouble::DoAndForget]);
+    fake.trouble("open", [Fault::DoAndForget]);
     let first = fake.run(&["-o", "json", "job", "retry", "5"]);
     assert_eq!(first.code, 0, "{first:?}");
     let retry = ids(&first.json())[0];

@@ -6,23 +6,23 @@ use std::time::{Duration, Instant};
 use rebound_proto::v1::refusal::Kind;
 use tonic::{Code, Status};
 
-use crate::support::{Fake, Trouble, refusal, run_at};
+use crate::support::{Fake, Fault, refusal, run_at};
 
 const SUBMIT: [&str; 6] = ["-o", "json", "submit", "file:///a.jpg", "--recogniser", "noop"];
 
-fn not_leader(leader: &str) -> Trouble {
-    Trouble::Refuse(refusal(Code::FailedPrecondition, Kind::NotLeader, |r| {
+fn not_leader(leader: &str) -> Fault {
+    Fault::Refuse(refusal(Code::FailedPrecondition, Kind::NotLeader, |r| {
         r.leader = leader.into()
     }))
 }
 
-fn unknown() -> Trouble {
-    Trouble::Refuse(refusal(Code::Unavailable, Kind::Unknown, |_| {}))
+fn unknown() -> Fault {
+    Fault::Refuse(refusal(Code::Unavailable, Kind::Unknown, |_| {}))
 }
 
-fn overloaded(retry_after: Duration) -> Trouble {
+fn overloaded(retry_after: Duration) -> Fault {
     let us = retry_after.as_micros() as u64;
-    Trouble::Refuse(refusal(Code::ResourceExhausted, Kind::Overloaded, |r| {
+    Fault::Refuse(refusal(Code::ResourceExhausted, Kind::Overloaded, |r| {
         r.retry_after_us = us
     }))
 }
@@ -78,7 +78,7 @@ fn a_dead_server_is_passed_over() {
 #[test]
 fn an_unknown_outcome_is_asked_again_with_the_same_key() {
     let fake = Fake::start();
-    fake.trouble("open", [Trouble::DoAndForget, unknown()]);
+    fake.trouble("open", [Fault::DoAndForget, unknown()]);
     let ran = fake.run(&SUBMIT);
     assert_eq!(ran.code, 0, "{ran:?}");
     let answer = ran.json();
@@ -164,7 +164,7 @@ fn no_leader_at_all() {
 #[test]
 fn a_silent_server() {
     let fake = Fake::start();
-    fake.trouble("list", (0..10).map(|_| Trouble::Silence));
+    fake.trouble("list", (0..10).map(|_| Fault::Silence));
     let ran = fake.run(&["-o", "json", "--timeout", "2s", "job", "list"]);
     assert_eq!(ran.code, 124, "{ran:?}");
     assert_eq!(ran.json().pointer("/error/kind"), Some(&"timeout".into()));
@@ -173,7 +173,7 @@ fn a_silent_server() {
 #[test]
 fn a_silent_leader_is_left_for_another() {
     let (silent, other) = (Fake::start(), Fake::start());
-    silent.trouble("list", [Trouble::Silence]);
+    silent.trouble("list", [Fault::Silence]);
     let begin = Instant::now();
     let ran = run_at(&format!("{},{}", silent.address, other.address), &["job", "list"]);
     assert_eq!(ran.code, 0, "{ran:?}");
@@ -196,14 +196,14 @@ fn final_refusals_have_their_codes_and_are_asked_once() {
     for (i, (code, kind, exit, word)) in table.into_iter().enumerate() {
         fake.trouble(
             "get",
-            [Trouble::Refuse(refusal(code, kind, |r| r.field = "job".into()))],
+            [Fault::Refuse(refusal(code, kind, |r| r.field = "job".into()))],
         );
         let ran = fake.run(&["-o", "json", "job", "show", "5"]);
         assert_eq!(ran.code, exit, "{ran:?}");
         assert_eq!(ran.json().pointer("/error/kind"), Some(&word.into()));
         assert_eq!(fake.world().count("get"), i + 1);
     }
-    fake.trouble("get", [Trouble::Refuse(Status::internal("a broken promise"))]);
+    fake.trouble("get", [Fault::Refuse(Status::internal("a broken promise"))]);
     let ran = fake.run(&["job", "show", "5"]);
     assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{ran:?}");
     assert!(ran.stderr.contains("a broken promise"), "{ran:?}");
@@ -212,7 +212,7 @@ fn final_refusals_have_their_codes_and_are_asked_once() {
 #[test]
 fn a_large_job_goes_in_parts_that_are_repeated_where_needed() {
     let fake = Fake::start();
-    fake.trouble("append", [Trouble::DoAndForget]);
+    fake.trouble("append", [Fault::DoAndForget]);
     fake.trouble("close", [unknown()]);
     let dir = tempfile::tempdir().expect("a directory");
     let list = dir.path().join("photos.txt");

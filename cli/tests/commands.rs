@@ -6,7 +6,7 @@ use std::process::Stdio;
 use rebound_proto::v1::{Member, RecogniserRef, StatusReply, Worker};
 
 use crate::client::nobody;
-use crate::support::{Fake, Ran, photos, rebound, run_at, spec};
+use crate::support::{Fake, RunOutput, photos, rebound, run_at, spec};
 
 #[test]
 fn a_directory_is_submitted_and_waited_for() {
@@ -73,7 +73,7 @@ fn a_specification_is_submitted_with_all_it_says() {
 #[test]
 fn stdin_is_a_list_or_a_specification() {
     let fake = Fake::start();
-    let run = |args: &[&str], text: &str| -> Ran {
+    let run = |args: &[&str], text: &str| -> RunOutput {
         use std::io::Write;
         let mut command = rebound();
         command

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::support::{Fake, Ran, photos, rebound, run_at, spec};
+use crate::support::{Fake, RunOutput, photos, rebound, run_at, spec};
 
 #[test]
 fn bad_specifications_end_with_2_and_their_place() {
@@ -194,7 +194,7 @@ fn settings_say_where_they_come_from() {
         "servers = [\"10.0.0.1:7401\"]\ntimeout = \"3s\"\n",
     )
     .expect("a file");
-    let run = |args: &[&str]| -> Ran {
+    let run = |args: &[&str]| -> RunOutput {
         let mut command = rebound();
         command
             .current_dir(dir.path())
@@ -301,28 +301,29 @@ fn the_agent_is_the_program_beside_this_one() {
     let dir = tempfile::tempdir().expect("a directory");
     let here = dir.path().join("rebound");
     fs::copy(env!("CARGO_BIN_EXE_rebound"), &here).expect("a copy");
-    let run = || -> Ran {
+    let run = || -> RunOutput {
         std::process::Command::new(&here)
             .args(["agent", "--server", "a:1", "-vq", "--help", "-o", "x"])
             .output()
             .expect("the program runs")
             .into()
     };
-    let ran = run();
+    let output = run();
     let path = dir.path().join("rebound-agent");
-    assert_eq!(ran.code, 1, "{ran:?}");
+    assert_eq!(output.code, 1, "{output:?}");
     assert!(
-        ran.stderr
+        output
+            .stderr
             .contains(&format!("cannot run {}: No such file", path.display())),
-        "{ran:?}"
+        "{output:?}"
     );
     fs::write(&path, "#!/bin/sh\necho agent \"$@\"\nexit 17\n").expect("a script");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("an executable");
-    let ran = run();
+    let output = run();
     assert_eq!(
-        (ran.code, ran.stdout.as_str()),
+        (output.code, output.stdout.as_str()),
         (17, "agent --server a:1 -vq --help -o x\n"),
-        "{ran:?}"
+        "{output:?}"
     );
     for global in [
         &["-o", "json"][..],
@@ -331,13 +332,13 @@ fn the_agent_is_the_program_beside_this_one() {
         &["--timeout", "1s", "-v"],
     ] {
         let mut rebound = std::process::Command::new(&here);
-        let ran: Ran = rebound
+        let output: RunOutput = rebound
             .args(global)
             .args(["agent", "--version"])
             .output()
             .expect("the program runs")
             .into();
-        assert_eq!(ran.stdout, "agent --version\n", "{global:?}: {ran:?}");
+        assert_eq!(output.stdout, "agent --version\n", "{global:?}: {output:?}");
     }
 }
 

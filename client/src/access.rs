@@ -4,7 +4,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::access_client::AccessClient;
 use tonic::transport::Channel;
 
-use crate::call::Repeat;
+use crate::call::Idempotent;
 use crate::limits::ANSWER_BYTES_MAX;
 use crate::{Client, ClientError};
 
@@ -12,7 +12,7 @@ impl Client {
     /// Asks who the cluster takes this client for.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIReply, ClientError> {
         let make = |timeout_us| v1::WhoAmIRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).who_am_i(r).await
         })
         .await
@@ -26,7 +26,7 @@ impl Client {
             ..request.clone()
         };
         // Safe to repeat: a second call creates another secret, and the first secret expires unused.
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).set_user(r).await
         });
         Ok(reply.await?.invitation.unwrap_or_default())
@@ -39,7 +39,7 @@ impl Client {
             environment: environment.to_owned(),
             name: name.to_owned(),
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).revoke_user(r).await
         });
         reply.await.map(|_| ())
@@ -51,7 +51,7 @@ impl Client {
             timeout_us,
             ..request
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).add_token(r).await
         });
         Ok(reply.await?.invitation.unwrap_or_default())
@@ -61,7 +61,7 @@ impl Client {
     /// servers are not listed. The answer describes each secret but does not contain its value.
     pub async fn holders(&self) -> Result<v1::HoldersReply, ClientError> {
         let make = |timeout_us| v1::HoldersRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).holders(r).await
         })
         .await
@@ -75,7 +75,7 @@ impl Client {
             first,
             limit,
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).audit(r).await
         })
         .await
@@ -84,7 +84,7 @@ impl Client {
     /// Sets how many days audit records are kept.
     pub async fn keep_audit(&self, days: u32) -> Result<(), ClientError> {
         let make = |timeout_us| v1::KeepAuditRequest { timeout_us, days };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).keep_audit(r).await
         });
         reply.await.map(|_| ())

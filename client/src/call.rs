@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::error::{Refused, refused};
+use super::error::{AttemptError, attempt_error};
 use super::{Client, ClientError};
 use crate::limits::{HOPS_WITHOUT_PAUSE, PAUSE_MAX, PAUSE_MIN};
 
 /// Whether a request may be sent again after a try with an unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Repeat {
+pub(super) enum Idempotent {
     /// The request is idempotent: it may be sent again.
     Yes,
     /// The request is sent again only after tries that certainly had no effect.
@@ -34,7 +34,7 @@ pub(super) struct Limits {
 }
 
 /// The retry state of one call: its deadline, its backoff and the errors so far.
-struct Tries {
+struct RetryState {
     deadline: Instant,
     pauses: u32,
     /// How many redirects to the leader the call has followed since its last backoff pause.
@@ -49,7 +49,7 @@ impl Client {
     /// has passed. `make` builds the request from the try's time limit in µs, and `send` sends it.
     pub(super) async fn call<Q, A, Sent>(
         &self,
-        repeat: Repeat,
+        idempotent: Idempotent,
         limits: Limits,
         make: impl Fn(u64) -> Q,
         send: impl Fn(Channel, Request<Q>) -> Sent,
@@ -58,7 +58,7 @@ impl Client {
         Sent: Future<Output = Result<Response<A>, Status>>,
     {
         let deadline = Instant::now() + limits.call;
-        let mut tries = Tries {
+        let mut state = RetryState {
             deadline,
             pauses: 0,
             hops: 0,
@@ -66,23 +66,23 @@ impl Client {
             last: None,
         };
         loop {
-            let left = tries.deadline.saturating_duration_since(Instant::now());
+            let left = state.deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(tries.give_up(limits.call));
+                return Err(state.give_up(limits.call));
             }
             let address = self.route.target();
             let channel = match self.route.channel(&address, left).await {
                 Ok(channel) => channel,
                 Err(why) => {
                     tracing::debug!(%address, %why, "not reached");
-                    tries.unreached.insert(address.clone(), why);
-                    self.route.turn_from(&address);
-                    tries.pause(Duration::ZERO).await;
+                    state.unreached.insert(address.clone(), why);
+                    self.route.rotate_from(&address);
+                    state.pause(Duration::ZERO).await;
                     continue;
                 }
             };
-            tries.unreached.remove(&address);
-            let limit = if repeat == Repeat::Yes {
+            state.unreached.remove(&address);
+            let limit = if idempotent == Idempotent::Yes {
                 left.min(limits.attempt)
             } else {
                 left
@@ -90,11 +90,17 @@ impl Client {
             let request = self.request(make(as_us(limit)));
             match tokio::time::timeout(limit + limits.grace, send(channel, request)).await {
                 Ok(Ok(answer)) => {
-                    self.note_age(answer.metadata());
+                    self.record_freshness(answer.metadata());
                     return Ok(answer.into_inner());
                 }
-                Ok(Err(status)) => self.after_refusal(repeat, &mut tries, &address, &status).await?,
-                Err(_) => self.after_silence(repeat, &mut tries, &address, limit).await?,
+                Ok(Err(status)) => {
+                    self.after_refusal(idempotent, &mut state, &address, &status)
+                        .await?
+                }
+                Err(_) => {
+                    self.after_timeout(idempotent, &mut state, &address, limit)
+                        .await?
+                }
             }
         }
     }
@@ -102,8 +108,8 @@ impl Client {
     /// Handles a refused try: waits until the next one is due, or returns the error that ends the call.
     async fn after_refusal(
         &self,
-        repeat: Repeat,
-        tries: &mut Tries,
+        idempotent: Idempotent,
+        state: &mut RetryState,
         address: &str,
         status: &Status,
     ) -> Result<(), ClientError> {
@@ -112,78 +118,78 @@ impl Client {
             // The credentials may have been renewed: the next call opens a new connection with the newest ones.
             self.route.drop_channel(address);
         }
-        match refused(status) {
-            Refused::Final(error) => return Err(error),
-            Refused::NotLeader { leader, message } => {
-                tries.last = Some(ClientError::NoLeader {
+        match attempt_error(status) {
+            AttemptError::Final(error) => return Err(error),
+            AttemptError::NotLeader { leader, message } => {
+                state.last = Some(ClientError::NoLeader {
                     message: format!("{address}: {message}"),
                 });
                 match leader {
-                    Some(leader) if leader != address && tries.hops < HOPS_WITHOUT_PAUSE => {
-                        tries.hops += 1;
+                    Some(leader) if leader != address && state.hops < HOPS_WITHOUT_PAUSE => {
+                        state.hops += 1;
                         self.route.follow(leader);
                         return Ok(());
                     }
-                    _ => self.route.turn_from(address),
+                    _ => self.route.rotate_from(address),
                 }
-                tries.pause(Duration::ZERO).await;
+                state.pause(Duration::ZERO).await;
             }
-            Refused::Overloaded { retry_after, message } => {
+            AttemptError::Overloaded { retry_after, message } => {
                 let error = ClientError::Overloaded { message, retry_after };
-                if Instant::now() + retry_after >= tries.deadline {
+                if Instant::now() + retry_after >= state.deadline {
                     return Err(error);
                 }
-                tries.last = Some(error);
-                tries.pause(retry_after).await;
+                state.last = Some(error);
+                state.pause(retry_after).await;
             }
-            Refused::Unknown { message } => {
+            AttemptError::Unknown { message } => {
                 self.route.drop_channel(address);
                 let error = ClientError::Unknown {
                     message: format!("{address}: {message}"),
                 };
-                if repeat == Repeat::No {
+                if idempotent == Idempotent::No {
                     return Err(error);
                 }
-                tries.last = Some(error);
-                self.route.turn_from(address);
-                tries.pause(Duration::ZERO).await;
+                state.last = Some(error);
+                self.route.rotate_from(address);
+                state.pause(Duration::ZERO).await;
             }
-            Refused::Timeout { message } => {
+            AttemptError::Timeout { message } => {
                 let error = ClientError::Timeout {
                     message: format!("{address}: {message}"),
                 };
-                if repeat == Repeat::No {
+                if idempotent == Idempotent::No {
                     return Err(error);
                 }
-                tries.last = Some(error);
-                tries.pause(Duration::ZERO).await;
+                state.last = Some(error);
+                state.pause(Duration::ZERO).await;
             }
         }
         Ok(())
     }
 
-    async fn after_silence(
+    async fn after_timeout(
         &self,
-        repeat: Repeat,
-        tries: &mut Tries,
+        idempotent: Idempotent,
+        state: &mut RetryState,
         address: &str,
         limit: Duration,
     ) -> Result<(), ClientError> {
         tracing::debug!(%address, ?limit, "no answer");
         self.route.drop_channel(address);
-        self.route.turn_from(address);
+        self.route.rotate_from(address);
         let error = ClientError::Timeout {
             message: format!("{address} said nothing for {limit:.1?}"),
         };
-        if repeat == Repeat::No {
+        if idempotent == Idempotent::No {
             return Err(error);
         }
-        tries.last = Some(error);
+        state.last = Some(error);
         Ok(())
     }
 }
 
-impl Tries {
+impl RetryState {
     /// Sleeps before the next try for the backoff or the duration `wanted`, whichever is longer, but not past the
     /// call's deadline. The backoff grows with each pause up to [`PAUSE_MAX`]. It has jitter, so that clients do not
     /// all retry at the same time.

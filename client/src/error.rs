@@ -99,7 +99,7 @@ fn with_field(field: &str, message: &str) -> String {
 
 /// How one try of a call failed, before the decision whether to try again.
 #[derive(Debug)]
-pub(super) enum Refused {
+pub(super) enum AttemptError {
     /// The server is not the leader. `leader` is the leader's address, if the server knows it.
     NotLeader { leader: Option<String>, message: String },
     /// The server is overloaded: try again after `retry_after`.
@@ -113,7 +113,7 @@ pub(super) enum Refused {
 }
 
 /// Interprets a gRPC status: by the [`Refusal`] in its details, or by its code if there is none.
-pub(super) fn refused(status: &Status) -> Refused {
+pub(super) fn attempt_error(status: &Status) -> AttemptError {
     let message = status.message().to_string();
     let refusal = if status.details().is_empty() {
         None
@@ -126,7 +126,7 @@ pub(super) fn refused(status: &Status) -> Refused {
     }
 }
 
-fn by_kind(kind: Kind, refusal: Refusal, status_message: String) -> Refused {
+fn by_kind(kind: Kind, refusal: Refusal, status_message: String) -> AttemptError {
     let Refusal {
         message,
         field,
@@ -142,59 +142,61 @@ fn by_kind(kind: Kind, refusal: Refusal, status_message: String) -> Refused {
         message
     };
     match kind {
-        Kind::NotLeader => Refused::NotLeader {
+        Kind::NotLeader => AttemptError::NotLeader {
             leader: (!leader.is_empty()).then_some(leader),
             message,
         },
-        Kind::Rejected => Refused::Final(ClientError::Rejected {
+        Kind::Rejected => AttemptError::Final(ClientError::Rejected {
             message,
             field,
             expected_offset,
         }),
-        Kind::Conflict => Refused::Final(ClientError::Conflict { message }),
-        Kind::NotFound => Refused::Final(ClientError::NotFound { message }),
-        Kind::Quota => Refused::Final(ClientError::Quota {
+        Kind::Conflict => AttemptError::Final(ClientError::Conflict { message }),
+        Kind::NotFound => AttemptError::Final(ClientError::NotFound { message }),
+        Kind::Quota => AttemptError::Final(ClientError::Quota {
             message,
             field,
             retry_at_us,
         }),
-        Kind::Overloaded => Refused::Overloaded {
+        Kind::Overloaded => AttemptError::Overloaded {
             retry_after: Duration::from_micros(retry_after_us),
             message,
         },
-        Kind::Unknown => Refused::Unknown { message },
-        Kind::Denied => Refused::Final(ClientError::Denied { message }),
-        Kind::Timeout => Refused::Timeout { message },
-        Kind::Unspecified => Refused::Final(ClientError::Internal { message }),
+        Kind::Unknown => AttemptError::Unknown { message },
+        Kind::Denied => AttemptError::Final(ClientError::Denied { message }),
+        Kind::Timeout => AttemptError::Timeout { message },
+        Kind::Unspecified => AttemptError::Final(ClientError::Internal { message }),
     }
 }
 
-fn by_code(code: Code, message: String) -> Refused {
+fn by_code(code: Code, message: String) -> AttemptError {
     let rejected = |message| ClientError::Rejected {
         message,
         field: String::new(),
         expected_offset: 0,
     };
     match code {
-        Code::FailedPrecondition => Refused::NotLeader {
+        Code::FailedPrecondition => AttemptError::NotLeader {
             leader: None,
             message,
         },
-        Code::InvalidArgument | Code::OutOfRange => Refused::Final(rejected(message)),
-        Code::Aborted | Code::AlreadyExists => Refused::Final(ClientError::Conflict { message }),
-        Code::NotFound => Refused::Final(ClientError::NotFound { message }),
-        Code::ResourceExhausted => Refused::Overloaded {
+        Code::InvalidArgument | Code::OutOfRange => AttemptError::Final(rejected(message)),
+        Code::Aborted | Code::AlreadyExists => AttemptError::Final(ClientError::Conflict { message }),
+        Code::NotFound => AttemptError::Final(ClientError::NotFound { message }),
+        Code::ResourceExhausted => AttemptError::Overloaded {
             retry_after: Duration::ZERO,
             message,
         },
-        Code::PermissionDenied | Code::Unauthenticated => Refused::Final(ClientError::Denied { message }),
-        Code::DeadlineExceeded => Refused::Timeout { message },
+        Code::PermissionDenied | Code::Unauthenticated => {
+            AttemptError::Final(ClientError::Denied { message })
+        }
+        Code::DeadlineExceeded => AttemptError::Timeout { message },
         // The connection broke or the server stopped while the request was under way.
-        Code::Unavailable | Code::Cancelled | Code::Unknown => Refused::Unknown { message },
-        Code::Unimplemented => Refused::Final(ClientError::Internal {
+        Code::Unavailable | Code::Cancelled | Code::Unknown => AttemptError::Unknown { message },
+        Code::Unimplemented => AttemptError::Final(ClientError::Internal {
             message: format!("{message} (the server is of another version, or not a Rebound server)"),
         }),
-        Code::Ok | Code::Internal | Code::DataLoss => Refused::Final(ClientError::Internal {
+        Code::Ok | Code::Internal | Code::DataLoss => AttemptError::Final(ClientError::Internal {
             message: format!("{code:?}: {message}"),
         }),
     }
@@ -216,7 +218,8 @@ mod tests {
             leader: "127.0.0.1:7403".into(),
             ..Default::default()
         };
-        let Refused::NotLeader { leader, message } = refused(&status(Code::Unavailable, refusal)) else {
+        let AttemptError::NotLeader { leader, message } = attempt_error(&status(Code::Unavailable, refusal))
+        else {
             panic!("a NotLeader is read as one");
         };
         assert_eq!(
@@ -234,7 +237,7 @@ mod tests {
             expected_offset: 12,
             ..Default::default()
         };
-        let Refused::Final(error) = refused(&status(Code::InvalidArgument, refusal)) else {
+        let AttemptError::Final(error) = attempt_error(&status(Code::InvalidArgument, refusal)) else {
             panic!("a rejection is final");
         };
         let wanted = ClientError::Rejected {
@@ -248,26 +251,26 @@ mod tests {
 
     #[test]
     fn a_status_without_detail_goes_by_its_code() {
-        let answer = refused(&Status::resource_exhausted("busy"));
+        let answer = attempt_error(&Status::resource_exhausted("busy"));
         assert!(
             matches!(
                 answer,
-                Refused::Overloaded {
+                AttemptError::Overloaded {
                     retry_after: Duration::ZERO,
                     ..
                 }
             ),
             "{answer:?}"
         );
-        let answer = refused(&Status::unavailable("broken"));
-        assert!(matches!(answer, Refused::Unknown { .. }), "{answer:?}");
-        let answer = refused(&Status::with_details(
+        let answer = attempt_error(&Status::unavailable("broken"));
+        assert!(matches!(answer, AttemptError::Unknown { .. }), "{answer:?}");
+        let answer = attempt_error(&Status::with_details(
             Code::NotFound,
             "gone",
             vec![0xff_u8].into(),
         ));
         assert!(
-            matches!(answer, Refused::Final(ClientError::NotFound { .. })),
+            matches!(answer, AttemptError::Final(ClientError::NotFound { .. })),
             "{answer:?}"
         );
     }

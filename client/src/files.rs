@@ -8,7 +8,7 @@ use tonic::codegen::tokio_stream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::call::{Limits, Repeat};
+use crate::call::{Idempotent, Limits};
 use crate::limits::{ANSWER_BYTES_MAX, FILE_TIMEOUT};
 use crate::{Client, ClientError};
 
@@ -38,7 +38,7 @@ impl Client {
             });
             tokio_stream::iter(std::iter::once(head).chain(parts).collect::<Vec<_>>())
         };
-        let put = self.call(Repeat::Yes, self.file_limits(), make, |c, r| async {
+        let put = self.call(Idempotent::Yes, self.file_limits(), make, |c, r| async {
             files(c).put(r).await
         });
         put.await?;
@@ -51,7 +51,8 @@ impl Client {
             digest: digest.to_owned(),
             claim: None,
         };
-        self.call(Repeat::Yes, self.file_limits(), make, download).await
+        self.call(Idempotent::Yes, self.file_limits(), make, download)
+            .await
     }
 
     /// Those of these files that must be sent with [`Client::put_file`]. The others are kept for at least six hours.
@@ -61,7 +62,7 @@ impl Client {
             let make = |_| v1::MissingFilesRequest {
                 digests: digests.to_vec(),
             };
-            let reply = self.call(Repeat::Yes, self.file_limits(), make, |c, r| async {
+            let reply = self.call(Idempotent::Yes, self.file_limits(), make, |c, r| async {
                 files(c).missing(r).await
             });
             missing.extend(reply.await?.digests);
@@ -73,7 +74,7 @@ impl Client {
     /// that it lacks.
     pub async fn galleries(&self) -> Result<Vec<v1::Gallery>, ClientError> {
         let make = |_| v1::GalleriesRequest {};
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             files(c).galleries(r).await
         });
         Ok(reply.await?.galleries)

@@ -9,7 +9,7 @@ use rebound_proto::v1::{
 };
 use tonic::transport::Channel;
 
-use super::call::Repeat;
+use super::call::Idempotent;
 use super::{Client, ClientError};
 use crate::limits::ANSWER_BYTES_MAX;
 
@@ -21,7 +21,7 @@ impl Client {
     /// The policy in force for buying machines.
     pub async fn policy(&self) -> Result<PolicyReply, ClientError> {
         let make = |timeout_us| PolicyRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).policy(r).await
         })
         .await
@@ -41,9 +41,9 @@ impl Client {
             check_index,
         };
         let repeat = if check_index.is_some() {
-            Repeat::No
+            Idempotent::No
         } else {
-            Repeat::Yes
+            Idempotent::Yes
         };
         self.call(repeat, self.limits(), make, |c, r| async {
             fleet(c).apply_policy(r).await
@@ -54,7 +54,7 @@ impl Client {
     /// Which machines exist, what was bought and why, and what prevents purchases.
     pub async fn scale_status(&self) -> Result<ScaleStatusReply, ClientError> {
         let make = |timeout_us| ScaleStatusRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).scale_status(r).await
         })
         .await
@@ -63,7 +63,7 @@ impl Client {
     /// The cluster's load in past weeks, and the forecast made from it.
     pub async fn forecast(&self) -> Result<ForecastReply, ClientError> {
         let make = |timeout_us| ForecastRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).forecast(r).await
         })
         .await
@@ -73,7 +73,7 @@ impl Client {
     /// environment. `jobs` is the maximum number of jobs to list.
     pub async fn costs(&self, jobs: u32) -> Result<CostsReply, ClientError> {
         let make = |timeout_us| CostsRequest { timeout_us, jobs };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).costs(r).await
         })
         .await
@@ -82,7 +82,7 @@ impl Client {
     /// The cluster's newest decisions about machines up to the time `until_us`, in µs since 1970; 0 means now.
     pub async fn decisions(&self, until_us: u64) -> Result<DecisionsReply, ClientError> {
         let make = |timeout_us| DecisionsRequest { timeout_us, until_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).decisions(r).await
         })
         .await
@@ -92,7 +92,7 @@ impl Client {
     /// and buys nothing.
     pub async fn policies(&self) -> Result<PoliciesReply, ClientError> {
         let make = |timeout_us| PoliciesRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).policies(r).await
         })
         .await
@@ -104,7 +104,7 @@ impl Client {
             timeout_us,
             policy: policy.clone(),
         };
-        let done = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let done = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).shadow(r).await
         });
         done.await.map(|_| ())
@@ -113,7 +113,7 @@ impl Client {
     /// Prices, history and state of all known capacity pools.
     pub async fn pools(&self) -> Result<PoolsReply, ClientError> {
         let make = |timeout_us| PoolsRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).pools(r).await
         })
         .await
@@ -127,7 +127,7 @@ impl Client {
             for_us,
             why: why.to_owned(),
         };
-        let done = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let done = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).ban(r).await
         });
         done.await.map(|_| ())
@@ -140,7 +140,7 @@ impl Client {
             timeout_us,
             why: why.to_owned(),
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).freeze(r).await
         })
         .await
@@ -150,7 +150,7 @@ impl Client {
     /// Ends a freeze, and releases a brake on launches.
     pub async fn thaw(&self) -> Result<(), ClientError> {
         let make = |timeout_us| ThawRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             fleet(c).thaw(r).await
         })
         .await

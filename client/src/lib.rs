@@ -8,18 +8,18 @@
 //! ```no_run
 //! use std::time::Duration;
 //!
-//! use rebound_client::{Client, Order, file_uri, random_key, random_trace_id, submit};
+//! use rebound_client::{Client, Submission, file_uri, random_key, random_trace_id, submit};
 //! use rebound_proto::v1::JobSpec;
 //!
 //! # async fn example() -> Result<(), rebound_client::ClientError> {
 //! let client = Client::connect(vec!["127.0.0.1:7401".to_owned()], Duration::from_secs(10));
-//! let order = Order {
+//! let submission = Submission {
 //!     spec: JobSpec { name: "store 17".to_owned(), recogniser: "shelf-text".to_owned(), ..JobSpec::default() },
 //!     photos: vec![file_uri("/photos/aisle-1.jpg".as_ref())],
 //!     key: random_key().into(),
 //!     trace_id: random_trace_id(),
 //! };
-//! let job = submit(&client, &order).await?.job;
+//! let job = submit(&client, &submission).await?.job;
 //! client.wait_for(job).await?;
 //! let mut pages = client.all_results(job, 0);
 //! while let Some(page) = pages.next().await? {
@@ -66,20 +66,28 @@ use tonic::Request;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 
-use call::{Limits, Repeat, as_us};
+use call::{Idempotent, Limits, as_us};
 pub use environment::EnvironmentName;
 pub use error::ClientError;
-use error::{Refused, refused};
+use error::{AttemptError, attempt_error};
 pub use files::file_digest;
 use limits::{ANSWER_BYTES_MAX, ATTEMPT_TIMEOUT, STATUS_TIMEOUT};
 pub use rebound_tls::{
-    Asks, Credentials, EnrolError, Invitation, InvitationError, Live, Security, enrol, renew,
+    Credentials, EnrolError, Invitation, InvitationError, Live, Security, WorkerClaims, enrol, renew,
 };
 pub use results::Results;
 use route::Route;
-pub use submit::{Order, Submitted, random_key, random_trace_id, submit};
+pub use submit::{Submission, Submitted, random_key, random_trace_id, submit};
 pub use token::Token;
 pub use uri::file_uri;
+
+/// The earlier name of [`Submission`].
+#[deprecated(note = "use `Submission`")]
+pub type Order = Submission;
+
+/// The earlier name of [`Freshness`].
+#[deprecated(note = "use `Freshness`")]
+pub type Seen = Freshness;
 
 /// How much longer the client waits for an answer after the timeout that it gave the server has passed.
 const ANSWER_GRACE: Duration = Duration::from_millis(250);
@@ -99,12 +107,12 @@ pub struct Client {
     timeout: Duration,
     /// How up to date the answer to the last read was. `None` unless the client accepts stale reads, which any server
     /// may answer.
-    stale: Option<Arc<Mutex<Seen>>>,
+    stale: Option<Arc<Mutex<Freshness>>>,
 }
 
 /// How up to date the answer to a stale read is. The server that answers such a read may lag behind the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct Freshness {
     /// Log index of the last entry that the answer reflects. It is 0 for callers that are restricted to one
     /// environment.
     pub index: u64,
@@ -158,18 +166,18 @@ impl Client {
 
     /// How up to date the answer to the last read was. Before the first read, its log index is 0. `None` unless this is
     /// a [`Self::stale`] client.
-    pub fn seen(&self) -> Option<Seen> {
+    pub fn seen(&self) -> Option<Freshness> {
         let seen = self.stale.as_ref()?;
         Some(*seen.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn note_age(&self, metadata: &MetadataMap) {
+    fn record_freshness(&self, metadata: &MetadataMap) {
         let number = |key: &str| metadata.get(key)?.to_str().ok()?.parse().ok();
         if let Some(seen) = &self.stale
             && let Some(index) = number(INDEX_KEY)
         {
             let age = number(AGE_KEY).map(Duration::from_micros);
-            *seen.lock().unwrap_or_else(PoisonError::into_inner) = Seen { index, age };
+            *seen.lock().unwrap_or_else(PoisonError::into_inner) = Freshness { index, age };
         }
     }
 
@@ -181,9 +189,9 @@ impl Client {
     /// Opens a job. After an unknown outcome, the call is retried only if the request has an idempotency key.
     pub async fn open(&self, request: OpenRequest) -> Result<OpenReply, ClientError> {
         let repeat = if request.idempotency_key.is_empty() {
-            Repeat::No
+            Idempotent::No
         } else {
-            Repeat::Yes
+            Idempotent::Yes
         };
         self.call(
             repeat,
@@ -200,7 +208,7 @@ impl Client {
     /// Adds photos to an open job. `request.offset` makes the call safe to repeat.
     pub async fn append(&self, request: AppendRequest) -> Result<AppendReply, ClientError> {
         self.call(
-            Repeat::Yes,
+            Idempotent::Yes,
             self.limits(),
             |timeout_us| AppendRequest {
                 timeout_us,
@@ -218,7 +226,7 @@ impl Client {
             job,
             total,
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).close(r).await
         })
         .await
@@ -228,7 +236,7 @@ impl Client {
     /// Cancels a job; results that are not recorded yet are lost.
     pub async fn cancel(&self, job: u64) -> Result<Job, ClientError> {
         let make = |timeout_us| CancelRequest { timeout_us, job };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).cancel(r).await
         })
         .await
@@ -238,7 +246,7 @@ impl Client {
     /// A job in its current state.
     pub async fn get(&self, job: u64) -> Result<Job, ClientError> {
         let make = |timeout_us| GetRequest { timeout_us, job };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).get(r).await
         })
         .await
@@ -258,9 +266,11 @@ impl Client {
             attempt: poll,
             grace: WATCH_GRACE,
         };
-        self.call(Repeat::Yes, limits, make, |c, r| async { jobs(c).watch(r).await })
-            .await
-            .and_then(the_job)
+        self.call(Idempotent::Yes, limits, make, |c, r| async {
+            jobs(c).watch(r).await
+        })
+        .await
+        .and_then(the_job)
     }
 
     /// A page of jobs, newest first, with ids below `before` (0: start with the newest).
@@ -280,7 +290,7 @@ impl Client {
             timeout_us,
             ..request.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).list(r).await
         })
         .await
@@ -294,7 +304,7 @@ impl Client {
             first,
             limit,
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).results(r).await
         })
         .await
@@ -307,7 +317,7 @@ impl Client {
             job,
             task,
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             jobs(c).task(r).await
         })
         .await
@@ -321,7 +331,7 @@ impl Client {
     /// Like [`Client::workers`]; the answer also says whether the caller may see all workers.
     pub async fn workers_reply(&self) -> Result<WorkersReply, ClientError> {
         let make = |timeout_us| WorkersRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).workers(r).await
         })
         .await
@@ -334,7 +344,7 @@ impl Client {
             worker,
             name: name.to_string(),
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).drain_worker(r).await
         })
         .await
@@ -349,7 +359,7 @@ impl Client {
             worker,
             name: name.to_string(),
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).resume_worker(r).await
         })
         .await
@@ -359,7 +369,7 @@ impl Client {
     /// unknown.
     pub async fn ping(&self) -> Result<PingReply, ClientError> {
         let make = |timeout_us| PingRequest { timeout_us };
-        self.call(Repeat::No, self.limits(), make, |c, r| async {
+        self.call(Idempotent::No, self.limits(), make, |c, r| async {
             operator(c).ping(r).await
         })
         .await
@@ -370,7 +380,7 @@ impl Client {
     /// minutes. Not retried if the outcome is unknown.
     pub async fn accept_clock(&self) -> Result<AcceptClockReply, ClientError> {
         let make = |timeout_us| AcceptClockRequest { timeout_us };
-        self.call(Repeat::No, self.limits(), make, |c, r| async {
+        self.call(Idempotent::No, self.limits(), make, |c, r| async {
             operator(c).accept_clock(r).await
         })
         .await
@@ -379,7 +389,7 @@ impl Client {
     /// The cluster's settings: limits that are the same on all servers, such as the lease.
     pub async fn settings(&self) -> Result<Vec<Setting>, ClientError> {
         let make = |timeout_us| SettingsRequest { timeout_us };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).settings(r).await
         });
         Ok(reply.await?.settings)
@@ -391,7 +401,7 @@ impl Client {
             timeout_us,
             changes: changes.clone(),
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).change_settings(r).await
         });
         Ok(reply.await?.settings)
@@ -400,7 +410,7 @@ impl Client {
     /// Usage and limits of the environments that the caller may see: all of them, or only its own.
     pub async fn environments(&self) -> Result<Vec<Environment>, ClientError> {
         let make = |timeout_us| EnvironmentsRequest { timeout_us };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).environments(r).await
         });
         Ok(reply.await?.environments)
@@ -415,7 +425,7 @@ impl Client {
             timeout_us,
             ..change.clone()
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).set_environment(r).await
         });
         Ok(reply.await?.environments)
@@ -424,7 +434,7 @@ impl Client {
     /// The servers of the cluster, as the leader sees them.
     pub async fn members(&self) -> Result<MembersReply, ClientError> {
         let make = |timeout_us| MembersRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).members(r).await
         })
         .await
@@ -433,7 +443,7 @@ impl Client {
     /// Makes the server `to` the leader. If `to` is 0, the cluster chooses the server, and the call is not retried when
     /// its outcome is unknown: a second transfer could move leadership on to a third server.
     pub async fn transfer_leader(&self, to: u64) -> Result<TransferLeaderReply, ClientError> {
-        let repeat = if to == 0 { Repeat::No } else { Repeat::Yes };
+        let repeat = if to == 0 { Idempotent::No } else { Idempotent::Yes };
         let make = |timeout_us| TransferLeaderRequest { timeout_us, to };
         self.call(repeat, self.limits(), make, |c, r| async {
             operator(c).transfer_leader(r).await
@@ -445,7 +455,7 @@ impl Client {
     /// all servers are up and support that version. Safe to repeat.
     pub async fn finalize(&self, version: u32) -> Result<FinalizeReply, ClientError> {
         let make = |timeout_us| FinalizeRequest { timeout_us, version };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).finalize(r).await
         })
         .await
@@ -533,16 +543,16 @@ impl Client {
 }
 
 fn one_try(address: &str, status: &tonic::Status) -> ClientError {
-    match refused(status) {
-        Refused::Final(error) => error,
-        Refused::NotLeader { message, .. } => ClientError::NoLeader {
+    match attempt_error(status) {
+        AttemptError::Final(error) => error,
+        AttemptError::NotLeader { message, .. } => ClientError::NoLeader {
             message: format!("{address}: {message}"),
         },
-        Refused::Overloaded { retry_after, message } => ClientError::Overloaded { message, retry_after },
-        Refused::Unknown { message } => ClientError::Unknown {
+        AttemptError::Overloaded { retry_after, message } => ClientError::Overloaded { message, retry_after },
+        AttemptError::Unknown { message } => ClientError::Unknown {
             message: format!("{address}: {message}"),
         },
-        Refused::Timeout { message } => ClientError::Timeout {
+        AttemptError::Timeout { message } => ClientError::Timeout {
             message: format!("{address}: {message}"),
         },
     }

@@ -4,14 +4,14 @@ use rebound_proto::v1::{
     AddMemberReply, AddMemberRequest, MoveMemberRequest, RemoveMemberReply, RemoveMemberRequest,
 };
 
-use crate::call::Repeat;
+use crate::call::Idempotent;
 use crate::{Client, ClientError, operator};
 
 impl Client {
     /// Starts to add a server. Safe to repeat.
     pub async fn add_member(&self, request: AddMemberRequest) -> Result<AddMemberReply, ClientError> {
         self.call(
-            Repeat::Yes,
+            Idempotent::Yes,
             self.limits(),
             |timeout_us| AddMemberRequest {
                 timeout_us,
@@ -25,7 +25,7 @@ impl Client {
     /// Starts to remove a server. Removing a server that is already gone succeeds.
     pub async fn remove_member(&self, server: u64) -> Result<RemoveMemberReply, ClientError> {
         let make = |timeout_us| RemoveMemberRequest { timeout_us, server };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).remove_member(r).await
         })
         .await
@@ -39,7 +39,7 @@ impl Client {
             peer_address: peer.to_owned(),
             client_address: client.to_owned(),
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             operator(c).move_member(r).await
         });
         reply.await.map(|_| ())

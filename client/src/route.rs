@@ -20,7 +20,7 @@ pub(super) struct Route {
 #[derive(Debug)]
 struct State {
     target: String,
-    /// Index in `servers` of the address that [`Route::turn_from`] chose last. If a leader that is not in `servers`
+    /// Index in `servers` of the address that [`Route::rotate_from`] chose last. If a leader that is not in `servers`
     /// fails, the search goes on after this address.
     last: usize,
     channels: BTreeMap<String, Channel>,
@@ -60,7 +60,7 @@ impl Route {
 
     /// Makes the configured address after `from` the next one to ask. Does nothing if another call has already switched
     /// away from that server.
-    pub fn turn_from(&self, from: &str) {
+    pub fn rotate_from(&self, from: &str) {
         let mut state = self.lock();
         if state.target != from {
             return;
@@ -115,14 +115,14 @@ mod tests {
     fn addresses_are_taken_in_turn() {
         let route = Route::new(vec!["a".into(), "b".into()], Security::Plain);
         assert_eq!(route.target(), "a");
-        route.turn_from("a");
+        route.rotate_from("a");
         assert_eq!(route.target(), "b");
-        route.turn_from("a");
+        route.rotate_from("a");
         assert_eq!(route.target(), "b", "another call already turned away from a");
-        route.turn_from("b");
+        route.rotate_from("b");
         assert_eq!(route.target(), "a");
         route.follow("c".into());
-        route.turn_from("c");
+        route.rotate_from("c");
         assert_eq!(
             route.target(),
             "b",

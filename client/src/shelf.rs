@@ -7,7 +7,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
 use tonic::transport::Channel;
 
-use crate::call::Repeat;
+use crate::call::Idempotent;
 use crate::limits::ANSWER_BYTES_MAX;
 use crate::{Client, ClientError};
 
@@ -28,7 +28,7 @@ impl Client {
                 note: if last { note.to_owned() } else { String::new() },
             };
             // The catalogue is uploaded in parts. Resending a part is safe: the cluster detects duplicates.
-            let sent = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            let sent = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
                 shelf(c).write_catalogue(r).await
             });
             reply = sent.await?;
@@ -47,7 +47,7 @@ impl Client {
                 revision: if part == 0 { revision } else { about.revision },
                 part,
             };
-            let read = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            let read = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
                 shelf(c).read_catalogue(r).await
             });
             let reply = read.await?;
@@ -63,7 +63,7 @@ impl Client {
     /// The revisions of the catalogue that are kept, oldest first.
     pub async fn catalogues(&self) -> Result<Vec<v1::Revision>, ClientError> {
         let make = |timeout_us| v1::CataloguesRequest { timeout_us };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).catalogues(r).await
         });
         Ok(reply.await?.revisions)
@@ -75,7 +75,7 @@ impl Client {
             timeout_us,
             ..open.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).open_visit(r).await
         })
         .await
@@ -90,7 +90,7 @@ impl Client {
             timeout_us,
             ..add.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).add_photos(r).await
         })
         .await
@@ -103,7 +103,7 @@ impl Client {
             visit: id.to_owned(),
             by_id: true,
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).close_visit(r).await
         })
         .await
@@ -115,7 +115,7 @@ impl Client {
             timeout_us,
             ..get.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).get_visit(r).await
         })
         .await
@@ -138,7 +138,7 @@ impl Client {
             timeout_us,
             ..list.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).visits(r).await
         })
         .await
@@ -161,7 +161,7 @@ impl Client {
             timeout_us,
             ..read.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).report(r).await
         })
         .await
@@ -191,7 +191,7 @@ impl Client {
             timeout_us,
             ..answer.clone()
         };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).answer(r).await
         })
         .await
@@ -205,7 +205,7 @@ impl Client {
                 timeout_us,
                 after: all.learnt.last().map(|one| one.id.clone()).unwrap_or_default(),
             };
-            let page = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            let page = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
                 shelf(c).pictures(r).await
             });
             let page = page.await?;
@@ -224,7 +224,7 @@ impl Client {
                 timeout_us,
                 ids: ids.to_vec(),
             };
-            let removed = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+            let removed = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
                 shelf(c).remove_pictures(r).await
             });
             removed.await?;
@@ -235,7 +235,7 @@ impl Client {
     /// The environment's webhook, and the reports that still wait for delivery or whose delivery was given up.
     pub async fn webhook(&self) -> Result<v1::WebhookReply, ClientError> {
         let make = |timeout_us| v1::WebhookRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).webhook(r).await
         })
         .await
@@ -249,7 +249,7 @@ impl Client {
             url: url.to_owned(),
             key: key.to_owned(),
         };
-        let reply = self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).set_webhook(r).await
         });
         Ok(reply.await?.key)
@@ -258,7 +258,7 @@ impl Client {
     /// Sends a test call to the webhook. Returns whether the receiver confirmed it, and what it answered.
     pub async fn test_webhook(&self) -> Result<v1::TestWebhookReply, ClientError> {
         let make = |timeout_us| v1::TestWebhookRequest { timeout_us };
-        self.call(Repeat::Yes, self.limits(), make, |c, r| async {
+        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             shelf(c).test_webhook(r).await
         })
         .await

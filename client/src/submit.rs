@@ -13,7 +13,7 @@ const PHOTO_OVERHEAD: usize = 8;
 
 /// A job to submit.
 #[derive(Clone, Debug)]
-pub struct Order {
+pub struct Submission {
     /// The specification of the job, for example its name and recogniser.
     pub spec: JobSpec,
     /// URIs of the photos, each at most `rebound_proto::limits::URI_BYTES_MAX` bytes long.
@@ -58,7 +58,7 @@ pub fn random_trace_id() -> Bytes {
 
 /// Submits a job. If the submission fails midway, call this again with the same `order`: that resumes the submission
 /// and creates no second job.
-pub async fn submit(client: &Client, order: &Order) -> Result<Submitted, ClientError> {
+pub async fn submit(client: &Client, order: &Submission) -> Result<Submitted, ClientError> {
     let total = order.photos.len() as u64;
     let chunks = chunks(&order.photos);
     let whole = chunks.len() <= 1;

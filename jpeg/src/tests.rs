@@ -61,13 +61,13 @@ fn a_picture_that_lacks_data_is_refused_whatever_follows_it() {
     for len in 2..whole.len() - 3 {
         assert!(is_cut(&whole[..len]), "{len} of {} bytes", whole.len());
     }
-    let most = &whole[..whole.len() - 40];
+    let max = &whole[..whole.len() - 40];
     assert!(
-        is_cut(&[most, &whole].concat()),
+        is_cut(&[max, &whole].concat()),
         "a gain map's end is not the picture's"
     );
     assert!(
-        is_cut(&[most, &[0; 4096]].concat()),
+        is_cut(&[max, &[0; 4096]].concat()),
         "a file that was never filled"
     );
 }

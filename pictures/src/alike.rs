@@ -43,9 +43,9 @@ impl Signature {
     }
 
     fn looks_like(&self, other: &Signature) -> bool {
-        let most = DIFFERENCE_MAX * DIFFERENCE_MAX;
+        let max = DIFFERENCE_MAX * DIFFERENCE_MAX;
         // Blocks never differ more than their cells do, and are quicker to compare.
-        mean_square(&self.blocks, &other.blocks) <= most && mean_square(&self.cells, &other.cells) <= most
+        mean_square(&self.blocks, &other.blocks) <= max && mean_square(&self.cells, &other.cells) <= max
     }
 }
 

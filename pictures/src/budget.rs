@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
 
-use crate::Found;
+use crate::FoundPictures;
 
 /// Maximum number of pack shots of one product.
 const OF_PRODUCT_MAX: usize = 20;
 
 /// Turns the pictures beyond the limits into problems. A product keeps room for as many as it has. Then every product
 /// gets a first picture before any gets a second, and products that reports ask for come before the others.
-pub fn limit(catalogue: &Catalogue, found: &mut Found) {
+pub fn limit(catalogue: &Catalogue, found: &mut FoundPictures) {
     let places = catalogue
         .planograms
         .iter()
@@ -94,7 +94,7 @@ mod tests {
 
     /// Imports pictures for products `(has, wants, own)`. Returns how many each may read, and the problems.
     fn limited(products: &[(usize, usize, bool)]) -> (Vec<usize>, Vec<String>) {
-        let (mut catalogue, mut found) = (Catalogue::default(), Found::default());
+        let (mut catalogue, mut found) = (Catalogue::default(), FoundPictures::default());
         for (sku, (has, wants, own)) in products.iter().copied().enumerate() {
             catalogue.products.push(Product {
                 sku: sku.to_string(),

@@ -45,7 +45,7 @@ impl Source {
 
 /// What [`find`] found.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct FoundPictures {
     /// For each SKU that has any, its pictures; the best to show comes first.
     pub pictures: BTreeMap<String, Vec<Source>>,
     /// Pictures in the folders that belong to no product.
@@ -55,8 +55,8 @@ pub struct Found {
 
 /// Finds the products' pictures in `folders`, and adds those that lists have `named`. The URLs of a product that has a
 /// picture in a folder are left out.
-pub fn find(catalogue: &Catalogue, named: &[Named], folders: &[PathBuf]) -> Found {
-    let mut found = Found::default();
+pub fn find(catalogue: &Catalogue, named: &[Named], folders: &[PathBuf]) -> FoundPictures {
+    let mut found = FoundPictures::default();
     let mut disk = Disk::default();
     let mut ranked = Vec::new();
     let mut unmatched = BTreeSet::new();

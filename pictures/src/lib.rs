@@ -2,7 +2,7 @@
 //!
 //! 1. [`find`] says which files and URLs belong to which product.
 //! 2. `budget` leaves out what the limits have no room for.
-//! 3. [`read`] and [`Web`] load each picture, and `prepare` makes it small, upright and opaque.
+//! 3. [`read`] and [`Downloader`] load each picture, and `prepare` makes it small, upright and opaque.
 //! 4. The cluster's file store gets the pictures that it lacks.
 //! 5. `alike` finds products that their pictures cannot tell apart.
 
@@ -26,8 +26,8 @@ mod load;
 mod prepare;
 
 use alike::Signature;
-pub use find::{Found, Source, find};
-pub use load::{Web, read};
+pub use find::{FoundPictures, Source, find};
+pub use load::{Downloader, read};
 pub use prepare::{crop, decode, jpeg, prepare, shrink, upright};
 
 /// How many pictures are loaded at once.
@@ -127,7 +127,7 @@ async fn store(
     client: &Client,
     is_dry: bool,
 ) -> Result<(BTreeMap<Source, Result<Prepared, Unusable>>, usize), ClientError> {
-    let web = Arc::new(Web::new());
+    let web = Arc::new(Downloader::new());
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let processors = Arc::new(Semaphore::new(processors));
     let bar = ProgressBar::new(sources.len() as u64);
@@ -184,7 +184,7 @@ async fn upload(
 
 async fn load_one(
     source: Source,
-    web: Arc<Result<Web, Unusable>>,
+    web: Arc<Result<Downloader, Unusable>>,
     processors: Arc<Semaphore>,
 ) -> Result<(Prepared, Bytes), Unusable> {
     let load: Box<dyn FnOnce() -> Result<Vec<u8>, Unusable> + Send> = match source {

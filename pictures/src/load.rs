@@ -1,4 +1,4 @@
-//! Loads the bytes of a picture within limits: from a file ([`read`]), or from a URL ([`Web`]).
+//! Loads the bytes of a picture within limits: from a file ([`read`]), or from a URL ([`Downloader`]).
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -17,8 +17,8 @@ const BYTES_MAX: u64 = 128 << 20;
 /// Time limit of one download.
 const DOWNLOAD_MAX: Duration = Duration::from_secs(60);
 /// Longest wait for the beginning of an answer, and for each further piece.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// A host that was silent this many times in a row gets only a tenth of [`PATIENCE`], until it answers again. So a dead
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A host that was silent this many times in a row gets only a tenth of [`TIMEOUT`], until it answers again. So a dead
 /// host delays an import little, and each of its URLs is still tried.
 const SILENCES_MAX: u32 = 16;
 
@@ -55,31 +55,31 @@ fn check_size(bytes: u64) -> Result<(), Unusable> {
 }
 
 /// Downloads pictures for the person who runs the program. It follows redirects, and uses that person's proxy.
-pub struct Web {
+pub struct Downloader {
     client: Client,
-    patience: Duration,
+    timeout: Duration,
     /// For each host, how many requests in a row it did not answer in time.
     silences: Mutex<BTreeMap<String, u32>>,
 }
 
-impl Web {
+impl Downloader {
     /// # Errors
     ///
     /// If TLS cannot be set up.
-    pub fn new() -> Result<Web, Unusable> {
-        Web::with_patience(PATIENCE)
+    pub fn new() -> Result<Downloader, Unusable> {
+        Downloader::with_timeout(TIMEOUT)
     }
 
-    fn with_patience(patience: Duration) -> Result<Web, Unusable> {
+    fn with_timeout(timeout: Duration) -> Result<Downloader, Unusable> {
         // Ignore the error: it means that a TLS provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = Client::builder()
             .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
             .timeout(DOWNLOAD_MAX)
             .build();
-        Ok(Web {
+        Ok(Downloader {
             client: client.map_err(failed)?,
-            patience,
+            timeout,
             silences: Mutex::default(),
         })
     }
@@ -96,13 +96,13 @@ impl Web {
                 "cannot be loaded: give a file, or a URL with http or https".into(),
             ));
         }
-        let mut answer = self.ask(&url).await?;
+        let mut answer = self.request(&url).await?;
         if matches!(
             answer.status(),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
         ) {
-            tokio::time::sleep(self.patience / 10).await;
-            answer = self.ask(&url).await?;
+            tokio::time::sleep(self.timeout / 10).await;
+            answer = self.request(&url).await?;
         }
         if !answer.status().is_success() {
             return Err(Unusable(format!(
@@ -120,7 +120,7 @@ impl Web {
         Ok(bytes)
     }
 
-    async fn ask(&self, url: &Url) -> Result<Response, Unusable> {
+    async fn request(&self, url: &Url) -> Result<Response, Unusable> {
         let request = self.client.get(url.clone());
         let request = request.header(ACCEPT, "image/jpeg, image/png, image/webp, */*;q=0.1");
         self.wait(url, request.send()).await
@@ -136,11 +136,7 @@ impl Web {
             .silences()
             .get(url.authority())
             .is_some_and(|times| *times >= SILENCES_MAX);
-        let patience = if is_dead {
-            self.patience / 10
-        } else {
-            self.patience
-        };
+        let patience = if is_dead { self.timeout / 10 } else { self.timeout };
         let Ok(done) = tokio::time::timeout(patience, step).await else {
             *self.silences().entry(url.authority().to_owned()).or_default() += 1;
             return Err(Unusable(format!(
@@ -200,7 +196,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_download_is_whole_or_says_why_not() {
-        let (web, server) = (Web::new().unwrap(), server().await);
+        let (web, server) = (Downloader::new().unwrap(), server().await);
         assert_eq!(web.get(&format!("{server}/moved")).await.unwrap(), b"ok");
         for (path, wanted) in [
             (
@@ -225,16 +221,16 @@ mod tests {
     #[tokio::test]
     async fn a_silent_host_gets_less_time_until_it_answers() {
         let (mut web, server) = (
-            Web::with_patience(Duration::from_millis(100)).unwrap(),
+            Downloader::with_timeout(Duration::from_millis(100)).unwrap(),
             server().await,
         );
         let silent = format!("{server}/silent");
         let first = join_all((0..SILENCES_MAX).map(|_| web.get(&silent))).await;
         assert!(first[0].as_ref().unwrap_err().0.ends_with("silent for 100ms"));
         assert!(web.get(&silent).await.unwrap_err().0.ends_with("silent for 10ms"));
-        web.patience = 100 * PATIENCE;
+        web.timeout = 100 * TIMEOUT;
         assert!(web.get(&format!("{server}/good")).await.is_ok());
-        web.patience = Duration::from_millis(100);
+        web.timeout = Duration::from_millis(100);
         assert!(
             web.get(&silent)
                 .await

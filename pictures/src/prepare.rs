@@ -140,11 +140,11 @@ fn open_full_size(bytes: &[u8], format: ImageFormat) -> Result<(Upright, bool), 
     Ok((Upright::full_size(image.into_rgb8()), is_plain))
 }
 
-/// The number of pixels, unless there are more than `most`.
-fn check_size((width, height): (u32, u32), most: u64) -> Result<u64, Unusable> {
+/// The number of pixels, unless there are more than `max`.
+fn check_size((width, height): (u32, u32), max: u64) -> Result<u64, Unusable> {
     let pixels = u64::from(width) * u64::from(height);
-    if pixels > most {
-        let millions = most / 1_000_000;
+    if pixels > max {
+        let millions = max / 1_000_000;
         return Err(Unusable(format!(
             "has {width} × {height} pixels: scale it down to {millions} million or fewer"
         )));

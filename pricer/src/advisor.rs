@@ -30,7 +30,7 @@ impl Advice {
     /// # Errors
     ///
     /// If `band` is not 0 to 4.
-    pub fn note_band(&mut self, region: &str, instance_type: &str, band: u64) -> Result<(), String> {
+    pub fn record_band(&mut self, region: &str, instance_type: &str, band: u64) -> Result<(), String> {
         let small = u8::try_from(band).ok().filter(|band| usize::from(*band) < BANDS);
         let band = small.ok_or_else(|| format!("{band} is not an interruption band"))?;
         self.bands
@@ -44,7 +44,13 @@ impl Advice {
     /// # Errors
     ///
     /// If the score is not 1 to `of`.
-    pub fn note_score(&mut self, zone: &str, instance_type: &str, score: u64, of: u64) -> Result<(), String> {
+    pub fn record_score(
+        &mut self,
+        zone: &str,
+        instance_type: &str,
+        score: u64,
+        of: u64,
+    ) -> Result<(), String> {
         if score == 0 || score > of {
             return Err(format!("{score} is not a placement score of 1 to {of}"));
         }
@@ -106,13 +112,13 @@ mod tests {
     #[test]
     fn bands_and_scores_are_checked() {
         let mut advice = Advice::default();
-        assert!(advice.note_band("us-east-1", "c5.large", 5).is_err());
-        advice.note_band("us-east-1", "c5.large", 4).unwrap();
+        assert!(advice.record_band("us-east-1", "c5.large", 5).is_err());
+        advice.record_band("us-east-1", "c5.large", 4).unwrap();
         assert_eq!(advice.band("us-east-1", "c5.large"), Some(4));
-        assert!(advice.note_score("euw1-az1", "c5.large", 0, 3).is_err());
-        assert!(advice.note_score("euw1-az1", "c5.large", 11, 10).is_err());
+        assert!(advice.record_score("euw1-az1", "c5.large", 0, 3).is_err());
+        assert!(advice.record_score("euw1-az1", "c5.large", 11, 10).is_err());
         for (score, of, tenth) in [(1, 3, 3), (3, 3, 10), (1, 10, 1), (10, 10, 10)] {
-            advice.note_score("euw1-az1", "c5.large", score, of).unwrap();
+            advice.record_score("euw1-az1", "c5.large", score, of).unwrap();
             assert_eq!(advice.score("euw1-az1", "c5.large"), Some(tenth));
         }
         assert_eq!(advice.len(), (1, 1));

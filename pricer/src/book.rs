@@ -1,7 +1,7 @@
 //! The price book: prices of pools over time, and which pools may be bought at all.
 //!
-//! The book rejects implausible prices; see [`Refused`]. A pool needs an on-demand price for Linux in USD: without this
-//! reference nobody can say whether spot is expensive, so the pool is not bought and has no price threshold.
+//! The book rejects implausible prices; see [`PriceError`]. A pool needs an on-demand price for Linux in USD: without
+//! this reference nobody can say whether spot is expensive, so the pool is not bought and has no price threshold.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,12 +15,12 @@ use crate::limits::{
 };
 use crate::money::ratio;
 use crate::on_demand::{Listed, OnDemand};
-use crate::series::{Noted, Point, Series};
+use crate::series::{Point, RecordOutcome, Series};
 
 /// Why the price book rejected a price.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Refused {
+pub enum PriceError {
     /// The rejected price is 0.
     Zero,
     /// The rejected price is negative.
@@ -39,7 +39,7 @@ pub enum Refused {
     NotSpot,
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for PriceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Zero => f.write_str("the price is 0"),
@@ -155,20 +155,20 @@ impl PriceBook {
     /// # Errors
     ///
     /// The reason to reject the price.
-    pub fn check(&self, pool: &Pool, at: Time, micros: i64, now: Time) -> Result<MicroUsd, Refused> {
+    pub fn check(&self, pool: &Pool, at: Time, micros: i64, now: Time) -> Result<MicroUsd, PriceError> {
         if pool.market != Market::Spot {
-            return Err(Refused::NotSpot);
+            return Err(PriceError::NotSpot);
         }
         let price = match micros {
-            0 => return Err(Refused::Zero),
-            below if below < 0 => return Err(Refused::Negative),
+            0 => return Err(PriceError::Zero),
+            below if below < 0 => return Err(PriceError::Negative),
             above => above.unsigned_abs(),
         };
         if at.0 > now.0.saturating_add(FUTURE_SLACK) {
-            return Err(Refused::Future);
+            return Err(PriceError::Future);
         }
         if price < PRICE_MIN {
-            return Err(Refused::TooLow);
+            return Err(PriceError::TooLow);
         }
         let series = self.spot.get(pool);
         let bounds = match self.on_demand.get(&pool.region, &pool.instance_type) {
@@ -179,14 +179,14 @@ impl PriceBook {
         };
         if let Some((measure, over, under)) = bounds {
             if price > measure.saturating_mul(over) {
-                return Err(Refused::TooHigh);
+                return Err(PriceError::TooHigh);
             }
             if price < measure / under {
-                return Err(Refused::TooLow);
+                return Err(PriceError::TooLow);
             }
         }
         if series.is_none() && self.spot.len() >= self.bounds.pools {
-            return Err(Refused::TooManyPools);
+            return Err(PriceError::TooManyPools);
         }
         Ok(MicroUsd(price))
     }
@@ -197,36 +197,42 @@ impl PriceBook {
     /// # Errors
     ///
     /// The reason to reject the price; the book is then unchanged.
-    pub fn note(&mut self, pool: &Pool, at: Time, micros: i64, now: Time) -> Result<Noted, Refused> {
+    pub fn record(
+        &mut self,
+        pool: &Pool,
+        at: Time,
+        micros: i64,
+        now: Time,
+    ) -> Result<RecordOutcome, PriceError> {
         let price = self.check(pool, at, micros, now)?;
         if !self.spot.contains_key(pool) {
             self.spot.insert(pool.clone(), Series::default());
         }
         let Some(series) = self.spot.get_mut(pool) else {
-            return Ok(Noted::Same);
+            return Ok(RecordOutcome::Same);
         };
         let before = series.points().len();
-        let noted = series.note(at, price);
+        let noted = series.record(at, price);
         self.points += series.points().len() - before;
         let mut gone = 0;
         if series.points().len() > self.bounds.points_per_pool {
             // Drop an eighth of the history at once. Dropping one old price for each new one would shift the whole
             // history in memory every time.
-            gone = series.keep(self.bounds.points_per_pool - self.bounds.points_per_pool / 8);
+            gone = series.truncate(self.bounds.points_per_pool - self.bounds.points_per_pool / 8);
         }
         self.points -= gone;
         self.dropped += gone as u64;
         if self.points > self.bounds.points {
-            self.shorten();
+            self.evict_oldest();
         }
         Ok(noted)
     }
 
     /// Finds the pool with the longest price history, and drops the older half of that history.
-    fn shorten(&mut self) {
+    fn evict_oldest(&mut self) {
         let longest = self.spot.values_mut().max_by_key(|series| series.points().len());
         if let Some(series) = longest {
-            let gone = series.keep(series.points().len() / 2);
+            let gone = series.truncate(series.points().len() / 2);
             self.points -= gone;
             self.dropped += gone as u64;
         }
@@ -298,7 +304,7 @@ impl PriceBook {
 
     /// The latest timestamp among all accepted spot prices.
     pub fn newest(&self) -> Option<Time> {
-        self.spot.values().map(Series::heard).max()
+        self.spot.values().map(Series::last_reported).max()
     }
 
     /// Number of price changes kept, and number dropped because of the bounds.

@@ -58,7 +58,7 @@ pub enum Kind {
 
 /// Facts of one instance type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Facts {
+pub struct InstanceSpec {
     /// Number of vCPUs of one machine; may be 0 for bare metal, which is never bought.
     pub vcpu: u32,
     /// Memory of one machine, in MiB; may be 0 for bare metal.
@@ -97,7 +97,7 @@ struct Baseline {
     baseline_permille: u32,
 }
 
-/// All known instance types. Look one up with [`Catalogue::facts`].
+/// All known instance types. Look one up with [`Catalogue::spec`].
 #[derive(Debug)]
 pub struct Catalogue {
     families: BTreeMap<String, Family>,
@@ -141,7 +141,7 @@ impl Catalogue {
     }
 
     /// Facts about `instance_type`; `None` if the type or its family is unknown.
-    pub fn facts(&self, instance_type: &str) -> Option<Facts> {
+    pub fn spec(&self, instance_type: &str) -> Option<InstanceSpec> {
         let (family_name, size) = instance_type.split_once('.')?;
         let family = self.families.get(family_name)?;
         let metal = size.starts_with("metal");
@@ -164,7 +164,7 @@ impl Catalogue {
                 (vcpu, vcpu.saturating_mul(family.mib_per_vcpu), 0)
             }
         };
-        Some(Facts {
+        Some(InstanceSpec {
             vcpu,
             memory_mib,
             arch: family.arch,
@@ -216,7 +216,7 @@ mod tests {
             ("inf1.xlarge", 4, 8_192, Arch::X86, Kind::Other, 0, 1_000),
         ];
         for (name, vcpu, memory_mib, arch, kind, gpus, baseline_permille) in table {
-            let facts = Facts {
+            let spec = InstanceSpec {
                 vcpu,
                 memory_mib,
                 arch,
@@ -225,9 +225,9 @@ mod tests {
                 metal: false,
                 baseline_permille,
             };
-            assert_eq!(all.facts(name), Some(facts), "{name}");
+            assert_eq!(all.spec(name), Some(spec), "{name}");
         }
-        assert!(all.facts("c5.metal").unwrap().metal);
+        assert!(all.spec("c5.metal").unwrap().metal);
         for name in [
             "",
             "m4",
@@ -238,7 +238,7 @@ mod tests {
             "g5.32xlarge",
             "mac1.metal",
         ] {
-            assert_eq!(all.facts(name), None, "{name}");
+            assert_eq!(all.spec(name), None, "{name}");
         }
     }
 }

@@ -13,22 +13,22 @@ pub const UNIT: u64 = 1_000_000;
 
 /// A count that decays with a half-life.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Fading {
+pub struct DecayingCount {
     millionths: u64,
     at: Time,
 }
 
-impl Fading {
+impl DecayingCount {
     /// What is left of the count at `now`, in millionths.
-    pub fn left(&self, now: Time, half_life: u64) -> u64 {
+    pub fn value_at(&self, now: Time, half_life: u64) -> u64 {
         let steps = steps(self.at, now, half_life);
-        fade(self.millionths, steps)
+        decay(self.millionths, steps)
     }
 
     /// Adds `millionths` at `now`. A `now` before the last update counts as the time of that update.
     pub fn add(&mut self, millionths: u64, now: Time, half_life: u64) {
         let steps = steps(self.at, now, half_life);
-        self.millionths = fade(self.millionths, steps).saturating_add(millionths);
+        self.millionths = decay(self.millionths, steps).saturating_add(millionths);
         // Advance `at` only by the whole decay steps that were applied. If it jumped to `now`, updates less than one
         // step apart would keep the count from ever decaying.
         self.at = if self.at == Time(0) {
@@ -52,7 +52,7 @@ fn steps(from: Time, to: Time, half_life: u64) -> u64 {
 
 /// Returns `count` × 2^(-steps/64), rounded down once at the end. Rounding down at each step would decay small counts
 /// too fast: 4 would reach 0 after four steps, instead of 2 after 64 steps.
-fn fade(count: u64, steps: u64) -> u64 {
+fn decay(count: u64, steps: u64) -> u64 {
     let halvings = u32::try_from(steps / STEPS).unwrap_or(u32::MAX);
     let part = (0..steps % STEPS).fold(1u64 << 32, |part, _| (part * STEP_Q32) >> 32);
     let left = (u128::from(count) * u128::from(part)) >> 32;
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn half_is_left_after_a_half_life() {
-        let mut count = Fading::default();
+        let mut count = DecayingCount::default();
         count.add(8 * UNIT, Time(1_000), HALF);
         let table = [
             (0, 8_000_000),
@@ -77,15 +77,15 @@ mod tests {
             (90 * HALF, 0),
         ];
         for (later, left) in table {
-            assert_eq!(count.left(Time(1_000 + later), HALF), left);
+            assert_eq!(count.value_at(Time(1_000 + later), HALF), left);
         }
-        let quarter = count.left(Time(1_000 + HALF / 2), HALF);
+        let quarter = count.value_at(Time(1_000 + HALF / 2), HALF);
         assert!(
             (5_656_800..=5_656_900).contains(&quarter),
             "8 ÷ √2 is 5.65685, not {quarter}"
         );
         assert_eq!(
-            count.left(Time(0), HALF),
+            count.value_at(Time(0), HALF),
             8_000_000,
             "time that goes back fades nothing"
         );
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn small_counts_never_come_back() {
         for count in 0..200 {
-            let left: Vec<u64> = (0..4 * STEPS).map(|steps| fade(count, steps)).collect();
+            let left: Vec<u64> = (0..4 * STEPS).map(|steps| decay(count, steps)).collect();
             assert!(
                 left.is_sorted_by(|before, after| before >= after),
                 "{count}: {left:?}"
@@ -106,7 +106,7 @@ mod tests {
         /// A count that is updated often decays as much as one that is left alone, apart from rounding.
         #[test]
         fn many_small_steps_are_one_large(gaps in prop::collection::vec(1u64..5_000, 1..100)) {
-            let mut often = Fading::default();
+            let mut often = DecayingCount::default();
             often.add(1_000 * UNIT, Time(1), HALF);
             let once = often;
             let mut now = 1;
@@ -114,16 +114,16 @@ mod tests {
                 now += gap;
                 often.add(0, Time(now), HALF);
             }
-            let (often, once) = (often.left(Time(now), HALF), once.left(Time(now), HALF));
+            let (often, once) = (often.value_at(Time(now), HALF), once.value_at(Time(now), HALF));
             prop_assert!(often.abs_diff(once) <= 200, "{often} {once}");
         }
 
         #[test]
         fn never_grows(count in 0u64..u64::MAX / 2, early in 0u64..10_000_000, more in 0u64..10_000_000) {
-            let mut fading = Fading::default();
+            let mut fading = DecayingCount::default();
             fading.add(count, Time(1), HALF);
-            let first = fading.left(Time(1 + early), HALF);
-            prop_assert!(fading.left(Time(1 + early + more), HALF) <= first);
+            let first = fading.value_at(Time(1 + early), HALF);
+            prop_assert!(fading.value_at(Time(1 + early + more), HALF) <= first);
             prop_assert!(first <= count);
         }
     }

@@ -6,9 +6,9 @@ use rebound_core::types::Pool;
 use serde::{Deserialize, Serialize};
 
 use crate::book::NotBuyable;
-use crate::catalogue::{Arch, Catalogue, Facts, Kind};
+use crate::catalogue::{Arch, Catalogue, InstanceSpec, Kind};
 use crate::error::FileError;
-use crate::pool::{fits, is_zone_id};
+use crate::pool::{is_zone_id, matches_pattern};
 use crate::throughput::Need;
 use crate::transfer::Unpriced;
 
@@ -55,7 +55,7 @@ impl Default for Limits {
 /// Why a pool may not be used.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case", tag = "reason", content = "what")]
-pub enum Barred {
+pub enum Exclusion {
     /// The pool has no usable price.
     Price(NotBuyable),
     /// Photos may not be processed in this region.
@@ -91,7 +91,7 @@ pub enum Barred {
     Transfer(Unpriced),
 }
 
-impl fmt::Display for Barred {
+impl fmt::Display for Exclusion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Price(why) => why.fmt(f),
@@ -161,48 +161,54 @@ impl Limits {
     /// # Errors
     ///
     /// The first reason why the pool may not be used.
-    pub fn allow(&self, pool: &Pool, need: &Need, catalogue: &Catalogue) -> Result<Facts, Barred> {
+    pub fn allow(&self, pool: &Pool, need: &Need, catalogue: &Catalogue) -> Result<InstanceSpec, Exclusion> {
         if !self.regions.is_empty() && !self.regions.contains(&pool.region) {
-            return Err(Barred::Region(pool.region.clone()));
+            return Err(Exclusion::Region(pool.region.clone()));
         }
         if self.zone_ids_only && !is_zone_id(&pool.zone_id) {
-            return Err(Barred::ZoneName);
+            return Err(Exclusion::ZoneName);
         }
-        let among = |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern, &pool.instance_type));
+        let among = |patterns: &[String]| {
+            patterns
+                .iter()
+                .any(|pattern| matches_pattern(pattern, &pool.instance_type))
+        };
         if (!self.types.is_empty() && !among(&self.types)) || among(&self.not_types) {
-            return Err(Barred::TypeNotWanted);
+            return Err(Exclusion::TypeNotWanted);
         }
-        let facts = catalogue.facts(&pool.instance_type).ok_or(Barred::TypeUnknown)?;
-        self.allow_facts(&facts, need)?;
+        let facts = catalogue
+            .spec(&pool.instance_type)
+            .ok_or(Exclusion::TypeUnknown)?;
+        self.allow_spec(&facts, need)?;
         let is_standard = pool.instance_type.starts_with("t2.");
         if facts.kind == Kind::Burstable && self.burstable.is_none() && !is_standard {
-            return Err(Barred::Unlimited);
+            return Err(Exclusion::Unlimited);
         }
         Ok(facts)
     }
 
-    fn allow_facts(&self, facts: &Facts, need: &Need) -> Result<(), Barred> {
-        if !self.archs.contains(&facts.arch) {
-            return Err(Barred::Arch(facts.arch.name().into()));
+    fn allow_spec(&self, spec: &InstanceSpec, need: &Need) -> Result<(), Exclusion> {
+        if !self.archs.contains(&spec.arch) {
+            return Err(Exclusion::Arch(spec.arch.name().into()));
         }
-        if facts.metal {
-            return Err(Barred::Metal);
+        if spec.metal {
+            return Err(Exclusion::Metal);
         }
-        match facts.kind {
-            Kind::Other => return Err(Barred::Special),
-            Kind::Burstable if self.burstable == Some(false) => return Err(Barred::Burstable),
-            Kind::Gpu if need.slot.gpus == 0 => return Err(Barred::GpuUnused),
-            _ if facts.gpus < need.slot.gpus => return Err(Barred::GpuMissing),
+        match spec.kind {
+            Kind::Other => return Err(Exclusion::Special),
+            Kind::Burstable if self.burstable == Some(false) => return Err(Exclusion::Burstable),
+            Kind::Gpu if need.slot.gpus == 0 => return Err(Exclusion::GpuUnused),
+            _ if spec.gpus < need.slot.gpus => return Err(Exclusion::GpuMissing),
             _ => {}
         }
-        if !(self.vcpu_min..=self.vcpu_max).contains(&facts.vcpu) {
-            return Err(Barred::Vcpus(facts.vcpu));
+        if !(self.vcpu_min..=self.vcpu_max).contains(&spec.vcpu) {
+            return Err(Exclusion::Vcpus(spec.vcpu));
         }
-        if facts.vcpu.saturating_mul(1_000) < need.slot.milli_cpu {
-            return Err(Barred::SlotVcpus(facts.vcpu));
+        if spec.vcpu.saturating_mul(1_000) < need.slot.milli_cpu {
+            return Err(Exclusion::SlotVcpus(spec.vcpu));
         }
-        if need.slots(facts) == 0 {
-            return Err(Barred::Memory(facts.memory_mib));
+        if need.slots(spec) == 0 {
+            return Err(Exclusion::Memory(spec.memory_mib));
         }
         Ok(())
     }
@@ -213,7 +219,7 @@ mod tests {
     use super::*;
     use crate::pool::{ZoneNames, spot};
 
-    fn allow(limits: &Limits, need: &Need, name: &str) -> Result<Facts, Barred> {
+    fn allow(limits: &Limits, need: &Need, name: &str) -> Result<InstanceSpec, Exclusion> {
         let pool = spot(name, "use1-az1", &ZoneNames::new()).unwrap();
         limits.allow(&pool, need, &Catalogue::built_in().unwrap())
     }
@@ -228,16 +234,16 @@ mod tests {
         let table = [
             ("c5.large", None),
             ("t2.medium", None),
-            ("t3.medium", Some(Barred::Unlimited)),
-            ("t3a.2xlarge", Some(Barred::Unlimited)),
-            ("m3.large", Some(Barred::TypeNotWanted)),
-            ("q9.large", Some(Barred::TypeUnknown)),
-            ("c7g.large", Some(Barred::Arch("arm64".into()))),
-            ("c5.metal", Some(Barred::Metal)),
-            ("g4dn.xlarge", Some(Barred::GpuUnused)),
-            ("inf1.xlarge", Some(Barred::Special)),
-            ("c6a.48xlarge", Some(Barred::Vcpus(192))),
-            ("t3.micro", Some(Barred::Memory(1_024))),
+            ("t3.medium", Some(Exclusion::Unlimited)),
+            ("t3a.2xlarge", Some(Exclusion::Unlimited)),
+            ("m3.large", Some(Exclusion::TypeNotWanted)),
+            ("q9.large", Some(Exclusion::TypeUnknown)),
+            ("c7g.large", Some(Exclusion::Arch("arm64".into()))),
+            ("c5.metal", Some(Exclusion::Metal)),
+            ("g4dn.xlarge", Some(Exclusion::GpuUnused)),
+            ("inf1.xlarge", Some(Exclusion::Special)),
+            ("c6a.48xlarge", Some(Exclusion::Vcpus(192))),
+            ("t3.micro", Some(Exclusion::Memory(1_024))),
         ];
         for (name, barred) in table {
             assert_eq!(allow(&limits, &need, name).err(), barred, "{name}");
@@ -246,11 +252,11 @@ mod tests {
             slot: rebound_core::types::Resources { gpus: 1, ..need.slot },
             ..need.clone()
         };
-        assert_eq!(allow(&limits, &with_gpu, "c5.large"), Err(Barred::GpuMissing));
+        assert_eq!(allow(&limits, &with_gpu, "c5.large"), Err(Exclusion::GpuMissing));
         let mut wide = need.clone();
         wide.slot.milli_cpu = 2_500;
         let barred = allow(&limits, &wide, "c5.large").unwrap_err();
-        assert_eq!(barred, Barred::SlotVcpus(2), "its memory is enough");
+        assert_eq!(barred, Exclusion::SlotVcpus(2), "its memory is enough");
         assert_eq!(barred.to_string(), "2 vCPUs are too few for a slot");
         assert!(allow(&limits, &wide, "c5.xlarge").is_ok());
         assert!(allow(&limits, &with_gpu, "g4dn.xlarge").is_ok());
@@ -260,7 +266,11 @@ mod tests {
                 ..Limits::default()
             };
             assert!(allow(&all(true), &need, name).is_ok(), "{name}");
-            assert_eq!(allow(&all(false), &need, name), Err(Barred::Burstable), "{name}");
+            assert_eq!(
+                allow(&all(false), &need, name),
+                Err(Exclusion::Burstable),
+                "{name}"
+            );
         }
         let abroad = Limits {
             regions: vec!["eu-west-1".into()],
@@ -268,7 +278,7 @@ mod tests {
         };
         assert_eq!(
             allow(&abroad, &need, "c5.large"),
-            Err(Barred::Region("us-east-1".into()))
+            Err(Exclusion::Region("us-east-1".into()))
         );
         let ids = Limits {
             zone_ids_only: true,
@@ -276,7 +286,7 @@ mod tests {
         };
         let named = spot("c5.large", "us-east-1a", &ZoneNames::new()).unwrap();
         let all = Catalogue::built_in().unwrap();
-        assert_eq!(ids.allow(&named, &need, &all), Err(Barred::ZoneName));
+        assert_eq!(ids.allow(&named, &need, &all), Err(Exclusion::ZoneName));
     }
 
     #[test]

@@ -22,23 +22,23 @@ pub struct Totals {
     pub ran: u64,
 }
 
-/// Measurements and pool totals of a cluster, as input for [`crate::teller::Teller::learn`].
+/// Measurements and pool totals of a cluster, as input for [`crate::tracker::MarketTracker::ingest_experience`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Experience {
     /// Recognisers that have work, with the resources that one of their slots needs.
-    pub wants: Vec<(String, Resources)>,
+    pub demand: Vec<(String, Resources)>,
     /// Measured speeds: recogniser, instance type, machine time for one photo in µs.
     pub speeds: Vec<(String, String, u64)>,
     /// Totals of each pool that was used.
     pub pools: BTreeMap<Pool, Totals>,
     /// Launches of the last hour that got fewer machines than they asked for. Launches that the cloud refused are not
     /// included.
-    pub short: BTreeMap<LaunchId, Short>,
+    pub partial_launches: BTreeMap<LaunchId, PartialLaunch>,
 }
 
 /// A launch that got too few machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Short {
+pub struct PartialLaunch {
     /// The pools that the launch allowed for its machines.
     pub pools: Vec<Pool>,
     /// How many machines did not start.
@@ -46,9 +46,9 @@ pub struct Short {
 }
 
 impl Experience {
-    /// Extracts measured speeds, pool totals and recent launches from `state`. `wants` lists the recognisers that have
+    /// Extracts measured speeds, pool totals and recent launches from `state`. `demand` lists the recognisers that have
     /// work, each with the resources of one slot.
-    pub fn of(state: &State, wants: Vec<(String, Resources)>) -> Experience {
+    pub fn of(state: &State, demand: Vec<(String, Resources)>) -> Experience {
         let speeds = state.measures.iter();
         let speeds = speeds.map(|((name, kind), one)| (name.clone(), kind.clone(), one.us_per_photo));
         let mut pools: BTreeMap<Pool, Totals> = BTreeMap::new();
@@ -68,21 +68,24 @@ impl Experience {
             totals.ran += state.now().0.saturating_sub(machine.paid_to.0);
         }
         Experience {
-            wants,
+            demand,
             speeds: speeds.collect(),
             pools,
-            short: short(state.launches.iter().rev(), state.now()),
+            partial_launches: partial_launches(state.launches.iter().rev(), state.now()),
         }
     }
 }
 
-/// Finds the recent launches that got too few machines, for [`Experience::short`]. `launches` must be sorted newest
-/// first.
-fn short<'a>(launches: impl Iterator<Item = (LaunchId, &'a Launch)>, now: Time) -> BTreeMap<LaunchId, Short> {
+/// Finds the recent launches that got too few machines, for [`Experience::partial_launches`]. `launches` must be sorted
+/// newest first.
+fn partial_launches<'a>(
+    launches: impl Iterator<Item = (LaunchId, &'a Launch)>,
+    now: Time,
+) -> BTreeMap<LaunchId, PartialLaunch> {
     let recent = launches.take_while(|(_, one)| one.at.0.saturating_add(SHORT_FOR) > now.0);
     let answered = recent.filter(|(_, one)| matches!(one.settled, Some((_, Outcome::Answered { .. }))));
     let short = answered.filter(|(_, one)| one.machines < one.wanted.count);
-    let of = |one: &Launch| Short {
+    let of = |one: &Launch| PartialLaunch {
         pools: one
             .wanted
             .choices
@@ -97,7 +100,7 @@ fn short<'a>(launches: impl Iterator<Item = (LaunchId, &'a Launch)>, now: Time) 
 #[cfg(test)]
 mod tests {
     use rebound_core::plan::Sizing;
-    use rebound_core::state::{Choice, Wanted};
+    use rebound_core::state::{Choice, LaunchSpec};
     use rebound_core::types::{Market, MicroUsd};
 
     use super::*;
@@ -113,7 +116,7 @@ mod tests {
         };
         let now = Time(10 * SHORT_FOR);
         let launch = |ago: u64, machines: u32, outcome: Option<Outcome>| Launch {
-            wanted: Wanted {
+            wanted: LaunchSpec {
                 region: "eu-west-1".to_owned(),
                 market: Market::Spot,
                 choices: vec![choice("euw1-az1"), choice("euw1-az2")],
@@ -124,7 +127,7 @@ mod tests {
             not_after: now,
             settled: outcome.map(|outcome| (now, outcome)),
             machines,
-            because: Sizing::default(),
+            reason: Sizing::default(),
         };
         let got = |got| Some(Outcome::Answered { got });
         let refused = Outcome::Refused { why: "no".to_owned() };
@@ -139,7 +142,7 @@ mod tests {
             .iter()
             .enumerate()
             .map(|(n, one)| (LaunchId(9 - n as u64), one));
-        let short = short(newest_first, now);
+        let short = partial_launches(newest_first, now);
         assert_eq!(short.keys().collect::<Vec<_>>(), [&LaunchId(7)]);
         let one = &short[&LaunchId(7)];
         assert_eq!((one.missing, one.pools.len()), (15, 2));

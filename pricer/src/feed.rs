@@ -31,7 +31,7 @@ use serde::Serialize;
 use crate::advisor::Advice;
 use crate::error::FileError;
 use crate::file::too_large;
-use crate::health::Told;
+use crate::health::ReportedPrice;
 use crate::limits::FILE_BYTES_MAX;
 use crate::on_demand::OnDemand;
 use crate::pool::ZoneNames;
@@ -63,7 +63,7 @@ pub enum Format {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Prices {
     /// Reported prices, oldest first. They are not checked for plausibility yet.
-    pub told: Vec<Told>,
+    pub reported: Vec<ReportedPrice>,
     /// Number of skipped prices for each reason: another operating system, a local zone or an unknown region.
     pub skipped: BTreeMap<String, u64>,
     /// On-demand prices from the file that has the spot prices.
@@ -226,7 +226,7 @@ pub fn time_text(at: Time) -> String {
 ///
 /// Returns an error message if the text is not a plausible time.
 pub fn parse_time(text: &str) -> Result<Time, String> {
-    let bad = || format!("`{}` is not a time", crate::money::shown(text));
+    let bad = || format!("`{}` is not a time", crate::money::sanitised(text));
     let micros = match text.trim().parse::<i64>() {
         Ok(seconds) => seconds.checked_mul(1_000_000).ok_or_else(bad)?,
         Err(_) => text

@@ -31,9 +31,10 @@ pub fn bytes(path: &Path) -> Result<Vec<u8>, FileError> {
             .read_to_end(&mut all)
             .map_err(cannot)?;
     }
-    match size.max(all.len() as u64) > FILE_BYTES_MAX {
-        true => Err(too_large(&name(path))),
-        false => Ok(all),
+    if size.max(all.len() as u64) > FILE_BYTES_MAX {
+        Err(too_large(&name(path)))
+    } else {
+        Ok(all)
     }
 }
 

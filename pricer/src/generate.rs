@@ -62,7 +62,7 @@ pub struct Profile {
     pub prices: Prices,
     /// The model of the pool's capacity, if one was fitted. Without it, capacity never runs out, and only the price can
     /// interrupt machines.
-    pub capacity: Option<capacity::Spells>,
+    pub capacity: Option<capacity::CapacityModel>,
 }
 
 impl Profile {
@@ -92,7 +92,10 @@ impl Profile {
             Prices::Steps(steps) => steps.check(),
         };
         sound.map_err(|problem| FileError::at(file, 0, "prices", problem, fix))?;
-        let capacity = profile.capacity.as_ref().map_or(Ok(()), capacity::Spells::check);
+        let capacity = profile
+            .capacity
+            .as_ref()
+            .map_or(Ok(()), capacity::CapacityModel::check);
         capacity.map_err(|problem| FileError::at(file, 0, "capacity", problem, fix))?;
         Ok(profile)
     }

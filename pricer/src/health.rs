@@ -11,19 +11,19 @@ use std::fmt;
 use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::book::{NotBuyable, PriceBook, Refused};
+use crate::book::{NotBuyable, PriceBook, PriceError};
 use crate::limits::{
     ABSURD_BATCH_PERMILLE, CHANGES_A_DAY_EXPECTED, FROZEN_AFTER_LEAST, FROZEN_CHANGES, GONE_AFTER,
     LAST_GOOD_FOR,
 };
 use crate::money::permille;
-use crate::series::Noted;
+use crate::series::RecordOutcome;
 
 const DAY: u64 = 24 * 3_600 * SECOND;
 
 /// A price as its source reported it, not yet checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct ReportedPrice {
     /// The pool that the price is for.
     pub pool: Pool,
     /// Start of the period for which the price holds.
@@ -85,14 +85,14 @@ pub enum Basis {
         /// Condition of the feed.
         health: Health,
         /// Why this pool's newest price was rejected, if it was.
-        refused: Option<Refused>,
+        refused: Option<PriceError>,
     },
     /// The on-demand price. It is used when the pool's spot price has been untrusted for longer than [`LAST_GOOD_FOR`].
     OnDemand {
         /// Condition of the feed.
         health: Health,
         /// Why this pool's newest price was rejected, if it was.
-        refused: Option<Refused>,
+        refused: Option<PriceError>,
     },
 }
 
@@ -110,7 +110,7 @@ pub struct Quote {
 
 /// What happened to a batch of reported prices.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Intake {
+pub struct IngestOutcome {
     /// Number of prices that differ from the current price of their pool.
     pub changed: u64,
     /// Number of prices that repeat the current price of their pool.
@@ -118,7 +118,7 @@ pub struct Intake {
     /// Number of prices that are older than the last price change of their pool, and were ignored.
     pub late: u64,
     /// Rejected prices, by their index in the batch.
-    pub refused: Vec<(usize, Refused)>,
+    pub refused: Vec<(usize, PriceError)>,
     /// Whether the batch was accepted. If not, none of its prices was recorded.
     pub believed: bool,
 }
@@ -126,11 +126,11 @@ pub struct Intake {
 /// One source of prices, with the history that decides whether it is trusted.
 #[derive(Clone, Debug, Default)]
 pub struct Feed {
-    heard: Option<Time>,
+    last_heard: Option<Time>,
     changed: Time,
     absurd: Option<(Time, u64)>,
     pools: BTreeSet<Pool>,
-    doubtful: BTreeMap<Pool, (Time, Refused)>,
+    doubtful: BTreeMap<Pool, (Time, PriceError)>,
 }
 
 impl Feed {
@@ -141,10 +141,10 @@ impl Feed {
 
     /// Checks a batch of prices that the feed reported at `now`, and records the plausible ones in `book`. If too many
     /// are implausible, it records none.
-    pub fn judge(&mut self, book: &mut PriceBook, batch: &[Told], now: Time) -> Intake {
-        let first = self.heard.is_none();
-        self.heard = Some(now);
-        let refused: Vec<(usize, Refused)> = batch
+    pub fn ingest(&mut self, book: &mut PriceBook, batch: &[ReportedPrice], now: Time) -> IngestOutcome {
+        let first = self.last_heard.is_none();
+        self.last_heard = Some(now);
+        let refused: Vec<(usize, PriceError)> = batch
             .iter()
             .enumerate()
             .filter_map(|(index, told)| {
@@ -156,44 +156,44 @@ impl Feed {
         // One bad price is no evidence that the whole feed is broken. So the limit on the share of rejected prices
         // applies only to batches of two or more.
         let believed = batch.len() < 2 || share <= ABSURD_BATCH_PERMILLE;
-        let mut intake = Intake {
+        let mut outcome = IngestOutcome {
             refused,
             believed,
-            ..Intake::default()
+            ..IngestOutcome::default()
         };
         if !believed {
             let since = self.absurd.map_or(now, |(since, _)| since);
             self.absurd = Some((since, share));
-            return intake;
+            return outcome;
         }
         self.absurd = None;
         // A recorded price can change whether the next price of its pool is plausible. So forget the rejections found
         // above, and collect them again while recording.
-        intake.refused.clear();
+        outcome.refused.clear();
         for (index, told) in batch.iter().enumerate() {
-            self.take_one(book, (index, told), now, &mut intake);
+            self.ingest_one(book, (index, told), now, &mut outcome);
         }
-        if first || intake.changed > 0 {
+        if first || outcome.changed > 0 {
             self.changed = now;
         }
-        intake
+        outcome
     }
 
-    fn take_one(
+    fn ingest_one(
         &mut self,
         book: &mut PriceBook,
-        (index, told): (usize, &Told),
+        (index, told): (usize, &ReportedPrice),
         now: Time,
-        intake: &mut Intake,
+        outcome: &mut IngestOutcome,
     ) {
-        match book.note(&told.pool, told.at, told.micros, now) {
+        match book.record(&told.pool, told.at, told.micros, now) {
             Ok(noted) => {
                 match noted {
-                    Noted::Changed => intake.changed += 1,
-                    Noted::Same => intake.same += 1,
-                    Noted::Late => intake.late += 1,
+                    RecordOutcome::Changed => outcome.changed += 1,
+                    RecordOutcome::Same => outcome.same += 1,
+                    RecordOutcome::Late => outcome.late += 1,
                 }
-                if noted != Noted::Late {
+                if noted != RecordOutcome::Late {
                     self.doubtful.remove(&told.pool);
                 }
                 if !self.pools.contains(&told.pool) {
@@ -201,7 +201,7 @@ impl Feed {
                 }
             }
             Err(why) => {
-                intake.refused.push((index, why));
+                outcome.refused.push((index, why));
                 let since = self.doubtful.get(&told.pool).map_or(now, |(since, _)| *since);
                 // Mark the pool's price as untrusted only if it has an earlier, accepted price. Without one, the pool
                 // cannot be bought anyway.
@@ -214,7 +214,7 @@ impl Feed {
 
     /// The condition of the feed at `now`.
     pub fn health(&self, now: Time) -> Health {
-        let Some(heard) = self.heard else {
+        let Some(heard) = self.last_heard else {
             return Health::Never;
         };
         if now.0.saturating_sub(heard.0) > GONE_AFTER {
@@ -240,7 +240,7 @@ impl Feed {
     }
 
     /// When the feed stopped being trustworthy; `None` if it is trusted.
-    fn trouble(&self, health: Health) -> Option<Time> {
+    fn unhealthy_since(&self, health: Health) -> Option<Time> {
         match health {
             Health::Live => None,
             Health::Never => Some(Time(0)),
@@ -260,7 +260,7 @@ impl Feed {
         let health = self.health(now);
         let doubt = self.doubtful.get(pool).copied();
         let refused = doubt.map(|(_, why)| why);
-        let since = match (self.trouble(health), doubt) {
+        let since = match (self.unhealthy_since(health), doubt) {
             (Some(feed), Some((own, _))) => Some(feed.min(own)),
             (feed, own) => feed.or(own.map(|(since, _)| since)),
         };

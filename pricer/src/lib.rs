@@ -4,7 +4,8 @@
 //! the module `file` reads files. Money and rates are integers. Servers, simulators and command-line programs share the
 //! library.
 //!
-//! - [`teller::Teller`]: combines prices, risk and speed into the market view that the buying policy reads. Start here.
+//! - [`tracker::MarketTracker`]: combines prices, risk and speed into the market view that the buying policy reads.
+//!   Start here.
 //! - [`book::PriceBook`]: price history of each pool, bounded in memory, and which pools may be bought at all.
 //! - [`health`]: whether a price feed can be trusted, and which price replaces it if not.
 //! - [`risk`]: rates of interruptions and failed launches, from the cluster's own counts (with a half-life) and a
@@ -25,15 +26,15 @@ pub mod health;
 pub mod limits;
 pub mod money;
 pub mod on_demand;
-pub mod place;
 pub mod pool;
 pub mod rank;
 pub mod risk;
 pub mod series;
 pub mod stats;
-pub mod teller;
 pub mod throughput;
+pub mod tracker;
 pub mod transfer;
 pub mod usage;
+pub mod zones;
 
 pub use rebound_text::error;

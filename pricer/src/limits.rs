@@ -21,7 +21,7 @@ pub const RISKS_MAX: usize = 50_000;
 /// Largest input file, in bytes, before and after decompression.
 pub const FILE_BYTES_MAX: u64 = 512 << 20;
 /// Maximum number of rejected prices that a message to the user lists individually.
-pub const FAULTS_TOLD_MAX: usize = 10;
+pub const FAULTS_REPORTED_MAX: usize = 10;
 
 /// A spot price counts as an error in the feed if it exceeds the on-demand price multiplied by this factor. The highest
 /// recorded spot price was 10.5 times the on-demand price (2016).

@@ -20,7 +20,7 @@ pub fn parse_micros(text: &str) -> Result<i64, String> {
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let all_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     if (whole.is_empty() && fraction.is_empty()) || !all_digits(whole) || !all_digits(fraction) {
-        return Err(format!("`{}` is not a number of dollars", shown(text)));
+        return Err(format!("`{}` is not a number of dollars", sanitised(text)));
     }
     let mut micros: i64 = 0;
     for digit in whole.bytes() {
@@ -36,7 +36,7 @@ pub fn parse_micros(text: &str) -> Result<i64, String> {
         micros = micros.saturating_add(1);
     }
     if micros > LARGEST {
-        return Err(format!("`{}` is more than a million dollars", shown(text)));
+        return Err(format!("`{}` is more than a million dollars", sanitised(text)));
     }
     Ok(if negative { -micros } else { micros })
 }
@@ -51,7 +51,7 @@ pub fn parse_usd(text: &str) -> Result<MicroUsd, String> {
         0 => Err("0 is not a price".into()),
         micros => u64::try_from(micros)
             .map(MicroUsd)
-            .map_err(|_| format!("`{}` is negative", shown(text))),
+            .map_err(|_| format!("`{}` is negative", sanitised(text))),
     }
 }
 
@@ -71,7 +71,7 @@ pub fn ratio(a: u64, b: u64, by: u64) -> u64 {
 }
 
 /// Makes text from files safe for messages: shortens it and removes control characters.
-pub fn shown(text: &str) -> String {
+pub fn sanitised(text: &str) -> String {
     const LONGEST: usize = 40;
     let mut clean: String = text
         .chars()
@@ -133,7 +133,7 @@ mod tests {
         #[test]
         fn any_text_is_read_or_refused(text in ".{0,60}") {
             let _ = parse_micros(&text);
-            prop_assert!(shown(&text).chars().count() <= 41);
+            prop_assert!(sanitised(&text).chars().count() <= 41);
         }
     }
 }

@@ -22,7 +22,7 @@ impl System {
     pub fn parse(text: &str) -> Self {
         match text.trim() {
             "Linux" | "linux" | "Linux/UNIX" | "Linux/UNIX (Amazon VPC)" => Self::Linux,
-            other => Self::Other(crate::money::shown(other)),
+            other => Self::Other(crate::money::sanitised(other)),
         }
     }
 }

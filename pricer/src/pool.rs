@@ -83,9 +83,10 @@ pub fn zone_names(file: &str, text: &str) -> Result<ZoneNames, FileError> {
         }
         names.insert(name.to_owned(), id.to_owned());
     }
-    match names.is_empty() {
-        true => Err(FileError::at(file, 1, "", "has no zones", fix)),
-        false => Ok(names),
+    if names.is_empty() {
+        Err(FileError::at(file, 1, "", "has no zones", fix))
+    } else {
+        Ok(names)
     }
 }
 
@@ -113,7 +114,7 @@ fn zone_columns(row: &Row<'_>) -> Option<(usize, usize)> {
 pub fn spot(instance_type: &str, zone: &str, names: &ZoneNames) -> Result<Pool, String> {
     for name in [instance_type, zone] {
         if !is_plain(name) {
-            return Err(format!("`{}` is not a valid name", crate::money::shown(name)));
+            return Err(format!("`{}` is not a valid name", crate::money::sanitised(name)));
         }
     }
     let zone_id = names.get(zone).map_or(zone, String::as_str);
@@ -121,7 +122,7 @@ pub fn spot(instance_type: &str, zone: &str, names: &ZoneNames) -> Result<Pool, 
     let region = region_of(zone_id)
         .or_else(|| region_of(zone))
         .or_else(|| whole().map(|(_, region)| region.to_owned()))
-        .ok_or_else(|| format!("`{}` is not a zone", crate::money::shown(zone)))?;
+        .ok_or_else(|| format!("`{}` is not a zone", crate::money::sanitised(zone)))?;
     Ok(Pool {
         region,
         zone_id: zone_id.to_owned(),
@@ -196,7 +197,7 @@ pub fn market_text(market: Market) -> &'static str {
 }
 
 /// Whether `text` matches `pattern`, in which `*` stands for any text.
-pub fn fits(pattern: &str, text: &str) -> bool {
+pub fn matches_pattern(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else {
         return false;
@@ -216,7 +217,7 @@ pub fn fits(pattern: &str, text: &str) -> bool {
 /// Whether a pattern matches the pool's text `TYPE@ZONE/MARKET`, with or without `/MARKET`. An empty list of patterns
 /// matches every pool. A pattern may name the region instead of the zone, because zone ids do not begin with the
 /// region's name.
-pub fn chosen(patterns: &[String], pool: &Pool) -> bool {
+pub fn is_selected(patterns: &[String], pool: &Pool) -> bool {
     let of_region = Pool {
         zone_id: pool.region.clone(),
         ..pool.clone()
@@ -225,7 +226,7 @@ pub fn chosen(patterns: &[String], pool: &Pool) -> bool {
     let one = |pattern: &String| {
         names.iter().any(|whole| {
             let short = whole.split('/').next().unwrap_or_default();
-            fits(pattern, whole) || fits(pattern, short)
+            matches_pattern(pattern, whole) || matches_pattern(pattern, short)
         })
     };
     patterns.is_empty() || patterns.iter().any(one)
@@ -318,7 +319,7 @@ mod tests {
         let pool = spot("m1.large", "eu-west-1", &ZoneNames::new()).unwrap();
         assert_eq!(text(&pool), "m1.large@eu-west-1/spot");
         assert_eq!(pool.region, "eu-west-1");
-        assert!(chosen(&["*@eu-west-1*".to_owned()], &pool) && !is_zone_id(&pool.zone_id));
+        assert!(is_selected(&["*@eu-west-1*".to_owned()], &pool) && !is_zone_id(&pool.zone_id));
     }
 
     #[test]
@@ -346,12 +347,12 @@ mod tests {
             "m4*1a/spot",
             "*east*",
         ] {
-            assert!(chosen(&[pattern.to_owned()], &pool), "{pattern}");
+            assert!(is_selected(&[pattern.to_owned()], &pool), "{pattern}");
         }
         for pattern in ["m4", "*1b", "m4.10xlarge@us-west*", "*/on-demand"] {
-            assert!(!chosen(&[pattern.to_owned()], &pool), "{pattern}");
+            assert!(!is_selected(&[pattern.to_owned()], &pool), "{pattern}");
         }
-        assert!(chosen(&[], &pool));
+        assert!(is_selected(&[], &pool));
     }
 
     #[test]
@@ -365,7 +366,7 @@ mod tests {
             ("*@us-east-2*", false),
             ("*@us-east-1/on-demand", false),
         ] {
-            assert_eq!(chosen(&[pattern.to_owned()], &pool), fits, "{pattern}");
+            assert_eq!(is_selected(&[pattern.to_owned()], &pool), fits, "{pattern}");
         }
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::advisor::Advice;
 use crate::book::{NotBuyable, Offer, PriceBook};
 use crate::catalogue::Catalogue;
-use crate::eligible::{Barred, Limits};
+use crate::eligible::{Exclusion, Limits};
 use crate::limits::{AWAY_SAVING_PERMILLE, LAUNCH_RETRY, LOST_PER_INTERRUPTION, MACHINE_LIFE};
 use crate::money::ratio;
 use crate::pool;
@@ -38,7 +38,7 @@ pub struct Photos {
 
 /// The data from which pools are ranked.
 #[derive(Clone, Copy, Debug)]
-pub struct Known<'a> {
+pub struct RankInputs<'a> {
     /// Facts about instance types.
     pub catalogue: &'a Catalogue,
     /// Measured speeds of machines.
@@ -93,13 +93,13 @@ pub struct Ranking {
     /// Usable pools, cheapest first.
     pub rows: Vec<Row>,
     /// Excluded pools, in the order in which they were passed in, each with the first reason to exclude it.
-    pub barred: Vec<(Pool, Barred)>,
+    pub excluded: Vec<(Pool, Exclusion)>,
 }
 
 /// In which region to process photos.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Place {
+pub enum RegionChoice {
     /// In the photos' own region: no other region is sufficiently cheaper.
     Home,
     /// In another region: the saving outweighs transfer, NAT and latency.
@@ -122,7 +122,7 @@ pub fn candidates(book: &PriceBook) -> Vec<Pool> {
 
 /// Ranks `pools` for photos at time `at`. `price` returns the price of a pool, from a book or from a feed's quote.
 pub fn rank(
-    market: &Known<'_>,
+    market: &RankInputs<'_>,
     limits: &Limits,
     need: &Need,
     photos: &Photos,
@@ -134,7 +134,7 @@ pub fn rank(
     for pool in pools {
         match row(market, limits, need, photos, pool, at, price) {
             Ok(row) => ranking.rows.push(row),
-            Err(barred) => ranking.barred.push((pool.clone(), barred)),
+            Err(barred) => ranking.excluded.push((pool.clone(), barred)),
         }
     }
     ranking
@@ -145,26 +145,26 @@ pub fn rank(
 }
 
 fn row(
-    market: &Known<'_>,
+    market: &RankInputs<'_>,
     limits: &Limits,
     need: &Need,
     photos: &Photos,
     pool: &Pool,
     at: Time,
     price: &dyn Fn(&Pool) -> Result<Offer, NotBuyable>,
-) -> Result<Row, Barred> {
+) -> Result<Row, Exclusion> {
     let facts = limits.allow(pool, need, market.catalogue)?;
-    let offer = price(pool).map_err(Barred::Price)?;
+    let offer = price(pool).map_err(Exclusion::Price)?;
     let speed = market
         .throughputs
         .speed(need, &pool.instance_type, &facts)
-        .ok_or(Barred::Memory(facts.memory_mib))?;
+        .ok_or(Exclusion::Memory(facts.memory_mib))?;
     let way = match &photos.region {
         None => Cost::default(),
         Some(region) => market
             .transfers
             .of_thousand(region, &pool.region, photos.bytes, photos.nat)
-            .map_err(Barred::Transfer)?,
+            .map_err(Exclusion::Transfer)?,
     };
     let risk = market.risks.of_pool(pool, market.advice, at);
     let machine_k = machine(offer.price, &speed);
@@ -247,7 +247,7 @@ fn price_for(row: &Row, total: MicroUsd) -> MicroUsd {
 
 /// Chooses where to process photos that are stored in `region`. Another region is preferred only if it saves at least
 /// [`AWAY_SAVING_PERMILLE`].
-pub fn place(rows: &[Row], region: &str) -> Place {
+pub fn choose_region(rows: &[Row], region: &str) -> RegionChoice {
     let best = |home: bool| {
         rows.iter()
             .filter(|row| (row.pool.region == region) == home)
@@ -255,11 +255,13 @@ pub fn place(rows: &[Row], region: &str) -> Place {
             .min()
     };
     match (best(true), best(false)) {
-        (None, None) => Place::Nowhere,
-        (None, Some(_)) => Place::HomeDry,
-        (Some(_), None) => Place::Home,
-        (Some(home), Some(away)) if away > ratio(home, 1_000 - AWAY_SAVING_PERMILLE, 1_000) => Place::Home,
-        _ => Place::Away,
+        (None, None) => RegionChoice::Nowhere,
+        (None, Some(_)) => RegionChoice::HomeDry,
+        (Some(_), None) => RegionChoice::Home,
+        (Some(home), Some(away)) if away > ratio(home, 1_000 - AWAY_SAVING_PERMILLE, 1_000) => {
+            RegionChoice::Home
+        }
+        _ => RegionChoice::Away,
     }
 }
 

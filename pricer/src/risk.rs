@@ -12,7 +12,7 @@ use rebound_core::types::{Market, Pool, Time};
 use serde::Serialize;
 
 use crate::advisor::{Advice, failures_of, interruptions_of};
-use crate::decay::{Fading, UNIT};
+use crate::decay::{DecayingCount, UNIT};
 use crate::limits::{
     INTERRUPTION_HALF_LIFE, INTERRUPTION_PRIOR_MINUTES, LAUNCH_HALF_LIFE, LAUNCH_PRIOR_LAUNCHES,
     LAUNCH_PRIOR_ON_DEMAND, RISKS_MAX,
@@ -27,10 +27,10 @@ const MINUTE: u64 = 60_000_000;
 /// The cluster's own counts of a pool's interruptions and launches. They decay over time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 struct Counts {
-    interrupted: Fading,
-    minutes: Fading,
-    failed: Fading,
-    launched: Fading,
+    interrupted: DecayingCount,
+    minutes: DecayingCount,
+    failed: DecayingCount,
+    launched: DecayingCount,
     touched: Time,
 }
 
@@ -61,7 +61,7 @@ pub struct Risks {
 
 impl Risks {
     /// Records that a machine of `pool` ran for `ran` µs up to `now`.
-    pub fn note_running(&mut self, pool: &Pool, ran: u64, now: Time) {
+    pub fn record_running(&mut self, pool: &Pool, ran: u64, now: Time) {
         let trials = ratio(ran, UNIT, MINUTE);
         self.of(pool, now)
             .minutes
@@ -69,14 +69,14 @@ impl Risks {
     }
 
     /// Records that EC2 took a machine of `pool` back at `now`.
-    pub fn note_interruption(&mut self, pool: &Pool, now: Time) {
+    pub fn record_interruption(&mut self, pool: &Pool, now: Time) {
         self.of(pool, now)
             .interrupted
             .add(UNIT, now, INTERRUPTION_HALF_LIFE);
     }
 
     /// Records a launch into `pool` at `now`: `started` of `asked` machines started.
-    pub fn note_launch(&mut self, pool: &Pool, asked: u32, started: u32, now: Time) {
+    pub fn record_launch(&mut self, pool: &Pool, asked: u32, started: u32, now: Time) {
         let failed = asked.saturating_sub(started);
         let counts = self.of(pool, now);
         let units = |machines: u32| u64::from(machines) * UNIT;
@@ -89,10 +89,10 @@ impl Risks {
         let counts = self.counts.get(pool).copied().unwrap_or_default();
         let band = advice.band(&pool.region, &pool.instance_type);
         let score = advice.score(&pool.zone_id, &pool.instance_type);
-        let interrupted = counts.interrupted.left(now, INTERRUPTION_HALF_LIFE);
-        let minutes = counts.minutes.left(now, INTERRUPTION_HALF_LIFE);
-        let failed = counts.failed.left(now, LAUNCH_HALF_LIFE);
-        let launched = counts.launched.left(now, LAUNCH_HALF_LIFE);
+        let interrupted = counts.interrupted.value_at(now, INTERRUPTION_HALF_LIFE);
+        let minutes = counts.minutes.value_at(now, INTERRUPTION_HALF_LIFE);
+        let failed = counts.failed.value_at(now, LAUNCH_HALF_LIFE);
+        let launched = counts.launched.value_at(now, LAUNCH_HALF_LIFE);
         // Bands and scores apply to spot only. On-demand machines are not interrupted, and few of their launches fail.
         let (taken, refused) = match pool.market {
             Market::Spot => (interruptions_of(band), failures_of(score)),
@@ -175,8 +175,8 @@ mod tests {
             (unknown.interruptions_ppm_hour, unknown.launch_failures_ppm),
             (222, 100_000)
         );
-        advice.note_band("eu-west-1", "c5.large", 0).unwrap();
-        advice.note_score("euw1-az1", "c5.large", 10, 10).unwrap();
+        advice.record_band("eu-west-1", "c5.large", 0).unwrap();
+        advice.record_score("euw1-az1", "c5.large", 10, 10).unwrap();
         let told = risks.of_pool(&pool(), &advice, T0);
         assert_eq!(
             (told.interruptions_ppm_hour, told.launch_failures_ppm),
@@ -187,11 +187,11 @@ mod tests {
     #[test]
     fn own_experience_wins_and_fades() {
         let mut advice = Advice::default();
-        advice.note_band("eu-west-1", "c5.large", 0).unwrap();
+        advice.record_band("eu-west-1", "c5.large", 0).unwrap();
         let mut risks = Risks::default();
         for hour in 1..=400 {
-            risks.note_running(&pool(), 5 * HOUR, after(hour * HOUR / 4));
-            risks.note_interruption(&pool(), after(hour * HOUR / 4));
+            risks.record_running(&pool(), 5 * HOUR, after(hour * HOUR / 4));
+            risks.record_interruption(&pool(), after(hour * HOUR / 4));
         }
         let now = after(100 * HOUR);
         let hot = risks.of_pool(&pool(), &advice, now).interruptions_ppm_hour;
@@ -206,10 +206,10 @@ mod tests {
     fn failed_launches_are_forgotten_within_an_hour_or_two() {
         let advice = Advice::default();
         let mut risks = Risks::default();
-        risks.note_launch(&pool(), 10, 0, T0);
+        risks.record_launch(&pool(), 10, 0, T0);
         let dry = risks.of_pool(&pool(), &advice, T0).launch_failures_ppm;
         assert!(dry > 800_000, "{dry}");
-        risks.note_launch(&pool(), 20, 20, after(HOUR / 2));
+        risks.record_launch(&pool(), 20, 20, after(HOUR / 2));
         let back = risks
             .of_pool(&pool(), &advice, after(HOUR / 2))
             .launch_failures_ppm;
@@ -226,7 +226,7 @@ mod tests {
             };
             // Adding a pool to a full table scans the table for an entry to evict. Only the last iteration does that,
             // so the test stays fast.
-            risks.note_interruption(&one, after(number));
+            risks.record_interruption(&one, after(number));
         }
         assert_eq!(risks.len(), RISKS_MAX);
         let first = Pool {
@@ -246,28 +246,28 @@ mod tests {
         ) {
             let mut advice = Advice::default();
             if let Some(band) = band {
-                advice.note_band("eu-west-1", "c5.large", band).unwrap();
+                advice.record_band("eu-west-1", "c5.large", band).unwrap();
             }
             let mut risks = Risks::default();
             let mut now = T0;
             for (hours, minutes, asked, started) in told {
                 now = Time(now.0 + hours * HOUR);
-                risks.note_running(&pool(), minutes * MINUTE, now);
-                if minutes % 3 == 0 { risks.note_interruption(&pool(), now); }
-                risks.note_launch(&pool(), asked, started.min(asked), now);
+                risks.record_running(&pool(), minutes * MINUTE, now);
+                if minutes % 3 == 0 { risks.record_interruption(&pool(), now); }
+                risks.record_launch(&pool(), asked, started.min(asked), now);
             }
             let before = risks.of_pool(&pool(), &advice, now);
             prop_assert!(before.launch_failures_ppm <= MILLION);
             prop_assert!(before.interruptions_ppm_hour <= 60 * MILLION);
             let mut worse = risks.clone();
-            worse.note_interruption(&pool(), now);
-            worse.note_launch(&pool(), 1, 0, now);
+            worse.record_interruption(&pool(), now);
+            worse.record_launch(&pool(), 1, 0, now);
             let after = worse.of_pool(&pool(), &advice, now);
             prop_assert!(after.interruptions_ppm_hour >= before.interruptions_ppm_hour);
             prop_assert!(after.launch_failures_ppm >= before.launch_failures_ppm);
             let mut better = risks.clone();
-            better.note_running(&pool(), 100 * HOUR, now);
-            better.note_launch(&pool(), 1, 1, now);
+            better.record_running(&pool(), 100 * HOUR, now);
+            better.record_launch(&pool(), 1, 1, now);
             let after = better.of_pool(&pool(), &advice, now);
             prop_assert!(after.interruptions_ppm_hour <= before.interruptions_ppm_hour);
             prop_assert!(after.launch_failures_ppm <= before.launch_failures_ppm);

@@ -1,5 +1,5 @@
 //! The price of one pool over time: a step function. It grows with each price change; the price book shortens it with
-//! [`Series::keep`].
+//! [`Series::truncate`].
 
 use rebound_core::types::{MicroUsd, Time};
 use serde::Serialize;
@@ -15,7 +15,7 @@ pub struct Point {
 
 /// The effect of recording a price in a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Noted {
+pub enum RecordOutcome {
     /// The price is the pool's first, or differs from the one in force before.
     Changed,
     /// The price was already in force.
@@ -28,31 +28,31 @@ pub enum Noted {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Series {
     points: Vec<Point>,
-    heard: Time,
+    last_reported: Time,
 }
 
 impl Series {
     /// Records that the price was `price` at `at`, unless a later price change is known. Of two prices for the same
     /// time, the later call wins.
-    pub fn note(&mut self, at: Time, price: MicroUsd) -> Noted {
+    pub fn record(&mut self, at: Time, price: MicroUsd) -> RecordOutcome {
         let Some(last) = self.points.last_mut() else {
             self.points.push(Point { at, price });
-            self.heard = at;
-            return Noted::Changed;
+            self.last_reported = at;
+            return RecordOutcome::Changed;
         };
         if at < last.at {
-            return Noted::Late;
+            return RecordOutcome::Late;
         }
-        self.heard = self.heard.max(at);
+        self.last_reported = self.last_reported.max(at);
         if last.price == price {
-            return Noted::Same;
+            return RecordOutcome::Same;
         }
         if last.at == at {
             last.price = price;
         } else {
             self.points.push(Point { at, price });
         }
-        Noted::Changed
+        RecordOutcome::Changed
     }
 
     /// The price in force at `at`, and since when; `None` before the oldest point kept.
@@ -67,8 +67,8 @@ impl Series {
     }
 
     /// The newest time for which any price was reported, even an unchanged one.
-    pub fn heard(&self) -> Time {
-        self.heard
+    pub fn last_reported(&self) -> Time {
+        self.last_reported
     }
 
     /// The kept price changes, oldest first.
@@ -77,7 +77,7 @@ impl Series {
     }
 
     /// Keeps the newest `keep` price changes, but at least one, and returns how many were dropped.
-    pub fn keep(&mut self, keep: usize) -> usize {
+    pub fn truncate(&mut self, keep: usize) -> usize {
         let gone = self.points.len().saturating_sub(keep.max(1));
         self.points.drain(..gone);
         gone
@@ -92,16 +92,16 @@ mod tests {
     #[test]
     fn a_price_holds_until_the_next() {
         let mut series = Series::default();
-        assert_eq!(series.note(Time(10), MicroUsd(5)), Noted::Changed);
-        assert_eq!(series.note(Time(20), MicroUsd(5)), Noted::Same);
-        assert_eq!(series.note(Time(30), MicroUsd(7)), Noted::Changed);
-        assert_eq!(series.note(Time(15), MicroUsd(9)), Noted::Late);
-        assert_eq!(series.note(Time(30), MicroUsd(8)), Noted::Changed);
+        assert_eq!(series.record(Time(10), MicroUsd(5)), RecordOutcome::Changed);
+        assert_eq!(series.record(Time(20), MicroUsd(5)), RecordOutcome::Same);
+        assert_eq!(series.record(Time(30), MicroUsd(7)), RecordOutcome::Changed);
+        assert_eq!(series.record(Time(15), MicroUsd(9)), RecordOutcome::Late);
+        assert_eq!(series.record(Time(30), MicroUsd(8)), RecordOutcome::Changed);
         assert_eq!(series.at(Time(9)), None);
         assert_eq!(series.at(Time(29)).unwrap().price, MicroUsd(5));
         assert_eq!(series.at(Time(31)).unwrap().price, MicroUsd(8));
-        assert_eq!(series.heard(), Time(30));
-        assert_eq!(series.keep(0), 1);
+        assert_eq!(series.last_reported(), Time(30));
+        assert_eq!(series.truncate(0), 1);
         assert_eq!(series.points().len(), 1);
     }
 
@@ -114,15 +114,15 @@ mod tests {
             let mut said: Vec<(u64, u64)> = Vec::new();
             let mut newest_change = 0;
             for (at, price) in words {
-                let noted = series.note(Time(at), MicroUsd(price));
+                let noted = series.record(Time(at), MicroUsd(price));
                 if said.is_empty() || at >= newest_change {
                     if said.last().is_none_or(|(_, last)| *last != price) {
                         newest_change = at;
-                        prop_assert_eq!(noted, Noted::Changed);
+                        prop_assert_eq!(noted, RecordOutcome::Changed);
                     }
                     said.push((at, price));
                 } else {
-                    prop_assert_eq!(noted, Noted::Late);
+                    prop_assert_eq!(noted, RecordOutcome::Late);
                 }
             }
             let wanted = said.iter().rev().find(|(at, _)| *at <= asked).map(|(_, price)| *price);

@@ -6,7 +6,7 @@ use rebound_core::types::Resources;
 use rebound_text::{Row, Table};
 use serde::Serialize;
 
-use crate::catalogue::Facts;
+use crate::catalogue::InstanceSpec;
 use crate::error::FileError;
 use crate::limits::{PRIOR_VCPU_US_PER_PHOTO, PROBE_MAX};
 use crate::money::ratio;
@@ -46,13 +46,13 @@ impl Need {
     }
 
     /// Number of the recogniser's slots that fit on a machine.
-    pub fn slots(&self, facts: &Facts) -> u32 {
+    pub fn slots(&self, spec: &InstanceSpec) -> u32 {
         let machine = Resources {
-            milli_cpu: facts.vcpu.saturating_mul(1_000),
-            memory_mib: facts.memory_mib,
-            gpus: facts.gpus,
+            milli_cpu: spec.vcpu.saturating_mul(1_000),
+            memory_mib: spec.memory_mib,
+            gpus: spec.gpus,
         };
-        machine.holds(&self.slot)
+        machine.fit_count(&self.slot)
     }
 }
 
@@ -106,7 +106,7 @@ impl Throughputs {
             let count = whole(photos, names[2])?;
             let recogniser = row.get(recogniser);
             if row.get(kind) != OTHER {
-                return all.note(recogniser, row.get(kind), count, HOUR_US).map_err(bad);
+                return all.record(recogniser, row.get(kind), count, HOUR_US).map_err(bad);
             }
             let fix = "write how many vCPUs the machine had that was measured";
             let column = vcpus.ok_or_else(|| row.error(VCPUS, "this column is missing", fix))?;
@@ -147,7 +147,7 @@ impl Throughputs {
     /// # Errors
     ///
     /// If the numbers give no valid speed.
-    pub fn note(
+    pub fn record(
         &mut self,
         recogniser: &str,
         instance_type: &str,
@@ -162,8 +162,8 @@ impl Throughputs {
 
     /// The speed that a machine can sustain; for a burstable type, the speed at its CPU baseline. `None` if the machine
     /// is too small for one slot.
-    pub fn speed(&self, need: &Need, instance_type: &str, facts: &Facts) -> Option<Speed> {
-        let slots = need.slots(facts);
+    pub fn speed(&self, need: &Need, instance_type: &str, spec: &InstanceSpec) -> Option<Speed> {
+        let slots = need.slots(spec);
         if slots == 0 || slots == u32::MAX {
             return None;
         }
@@ -171,14 +171,14 @@ impl Throughputs {
         let measured = self.measured.get(&key).copied();
         let full = measured.unwrap_or_else(|| {
             // More slots than vCPUs do not add speed.
-            let parallel = u64::from(slots.min(facts.vcpu)).max(1);
+            let parallel = u64::from(slots.min(spec.vcpu)).max(1);
             let on_vcpus = self.others.get(&need.recogniser).filter(|_| need.slot.gpus == 0);
             on_vcpus
                 .copied()
                 .unwrap_or(need.vcpu_us_per_photo)
                 .div_ceil(parallel)
         });
-        let us_per_photo = ratio(full.max(1), 1_000, u64::from(facts.baseline_permille.max(1)));
+        let us_per_photo = ratio(full.max(1), 1_000, u64::from(spec.baseline_permille.max(1)));
         Some(Speed {
             us_per_photo: us_per_photo.max(1),
             slots,
@@ -206,9 +206,10 @@ impl Throughputs {
 
 /// The time for one photo, in µs.
 fn us_per_photo(photos: u64, machine_us: u64) -> Result<u64, String> {
-    match photos > 0 && machine_us >= photos {
-        true => Ok(ratio(machine_us, 1, photos)),
-        false => Err(format!("{photos} photos in {machine_us} µs is not a speed")),
+    if photos > 0 && machine_us >= photos {
+        Ok(ratio(machine_us, 1, photos))
+    } else {
+        Err(format!("{photos} photos in {machine_us} µs is not a speed"))
     }
 }
 
@@ -218,7 +219,7 @@ mod tests {
     use crate::catalogue::Catalogue;
 
     fn speed(all: &Throughputs, need: &Need, name: &str) -> Option<Speed> {
-        let facts = Catalogue::built_in().unwrap().facts(name).unwrap();
+        let facts = Catalogue::built_in().unwrap().spec(name).unwrap();
         all.speed(need, name, &facts)
     }
 
@@ -231,13 +232,13 @@ mod tests {
             (assumed.us_per_photo, assumed.slots, assumed.cap()),
             (500_000, 4, Some(1))
         );
-        all.note("shelf-text", "c5.xlarge", 10, 4_000_000).unwrap();
+        all.record("shelf-text", "c5.xlarge", 10, 4_000_000).unwrap();
         let measured = speed(&all, &need, "c5.xlarge").unwrap();
         assert_eq!((measured.us_per_photo, measured.cap()), (400_000, None));
         let other = speed(&all, &Need::new("grocery81", 1_024), "c5.xlarge").unwrap();
         assert!(!other.measured, "measured with another recogniser");
         for (photos, machine_us) in [(0, 5), (5, 0), (7, 6)] {
-            assert!(all.note("shelf-text", "c5.xlarge", photos, machine_us).is_err());
+            assert!(all.record("shelf-text", "c5.xlarge", photos, machine_us).is_err());
         }
     }
 
@@ -272,7 +273,7 @@ mod tests {
         let mut all = Throughputs::default();
         let need = Need::new("r", 1_024);
         assert_eq!(speed(&all, &need, "t3.medium").unwrap().us_per_photo, 5_000_000);
-        all.note("r", "t3.medium", 1, 600_000).unwrap();
+        all.record("r", "t3.medium", 1, 600_000).unwrap();
         assert_eq!(speed(&all, &need, "t3.medium").unwrap().us_per_photo, 3_000_000);
     }
 }

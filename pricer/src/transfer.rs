@@ -13,7 +13,7 @@ use rebound_text::Table;
 use serde::{Deserialize, Serialize};
 
 use crate::error::FileError;
-use crate::money::{parse_usd, ratio, shown};
+use crate::money::{parse_usd, ratio, sanitised};
 
 /// The column with the price per GB that leaves a region.
 const OUT: &str = "out_usd_per_gb";
@@ -99,7 +99,7 @@ impl Transfers {
             let out = usd(out, OUT)?;
             let name = row.get(region);
             if !name.contains('-') || !is_region(name) {
-                let problem = format!("`{}` is not a region's code", shown(name));
+                let problem = format!("`{}` is not a region's code", sanitised(name));
                 return Err(row.error("region", problem, fix));
             }
             rates.insert(name.to_owned(), Rates { out, nat });

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::error::FileError;
 use crate::feed::{parse_time, text};
-use crate::money::shown;
+use crate::money::sanitised;
 
 /// Names of the column that holds the start of a billed hour: first in older reports, then in AWS Data Exports.
 const BEGINS: [&str; 2] = ["lineItem/UsageStartDate", "line_item_usage_start_date"];
@@ -64,7 +64,7 @@ pub fn billed(file: &str, bytes: Vec<u8>, cluster: &str) -> Result<BTreeMap<Time
         let dollars = dollars.ok_or_else(|| {
             wrong(
                 COST[0],
-                format!("`{}` is not a number of dollars", shown(row.get(cost))),
+                format!("`{}` is not a number of dollars", sanitised(row.get(cost))),
             )
         })?;
         // Many items cost a fraction of a cent, so add them up before rounding.
@@ -88,7 +88,7 @@ fn is_of(tags: &str, cluster: &str) -> Result<bool, String> {
         return Ok(tags == cluster);
     }
     let all: Value =
-        serde_json::from_str(tags).map_err(|_| format!("`{}` is not a JSON object", shown(tags)))?;
+        serde_json::from_str(tags).map_err(|_| format!("`{}` is not a JSON object", sanitised(tags)))?;
     Ok(all[TAG_KEY] == cluster)
 }
 

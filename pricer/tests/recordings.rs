@@ -14,7 +14,7 @@ use rebound_pricer::feed::{self, Capacity, Format, Parsed, Prices};
 use rebound_pricer::generate::Era;
 use rebound_pricer::generate::fit::{compare_capacity, compare_prices, prices};
 use rebound_pricer::on_demand::{Listed, OnDemand};
-use rebound_pricer::pool::{ZoneNames, chosen};
+use rebound_pricer::pool::{ZoneNames, is_selected};
 use rebound_pricer::series::Series;
 use rebound_pricer::stats;
 
@@ -49,13 +49,13 @@ fn history(prices: &Prices, pattern: &str, listed: OnDemand) -> Series {
         ..Bounds::default()
     });
     book.set_on_demand(listed);
-    for told in &prices.told {
-        book.note(&told.pool, told.at, told.micros, NOW)
+    for told in &prices.reported {
+        book.record(&told.pool, told.at, told.micros, NOW)
             .unwrap_or_else(|why| panic!("line {}: {why}", told.line));
     }
     let mut fitting = book
         .pools()
-        .filter(|(pool, _)| chosen(&[pattern.to_owned()], pool));
+        .filter(|(pool, _)| is_selected(&[pattern.to_owned()], pool));
     let (_, series) = fitting.next().expect("the pool is recorded");
     series.clone()
 }
@@ -82,8 +82,8 @@ fn every_file_is_read_whole() {
     ];
     for (name, rows, pools) in table {
         let all = spot_prices(data.join(name));
-        let seen: std::collections::BTreeSet<_> = all.told.iter().map(|told| &told.pool).collect();
-        assert_eq!((all.told.len(), seen.len()), (rows, pools), "{name}");
+        let seen: std::collections::BTreeSet<_> = all.reported.iter().map(|told| &told.pool).collect();
+        assert_eq!((all.reported.len(), seen.len()), (rows, pools), "{name}");
     }
     let (_, Parsed::OnDemand(listed)) = read(data.join("ec2-on-demand-linux-2025-03.csv.gz")) else {
         panic!("not a list");
@@ -130,7 +130,7 @@ fn the_catalogue_agrees_with_the_advisor() {
         let [name, .., vcpu, gib] = row.as_slice() else {
             panic!("{line}")
         };
-        let Some(facts) = catalogue.facts(name) else {
+        let Some(facts) = catalogue.spec(name) else {
             unknown.push((*name).to_owned());
             continue;
         };
@@ -165,7 +165,7 @@ fn auctions_are_fitted() {
         "m4.10xlarge@us-east-1a",
         listed(&[("m4.10xlarge", on_demand.0)]),
     );
-    let (points, end) = (series.points(), series.heard());
+    let (points, end) = (series.points(), series.last_reported());
     let fitted = prices(Era::Auction, points, end, on_demand).unwrap();
     let mut rng = SmallRng::seed_from_u64(7);
     let both = compare_prices(&fitted, points, end, on_demand, &mut rng).unwrap();
@@ -192,7 +192,7 @@ fn modern_prices_and_capacity_are_fitted() {
     let all = spot_prices(data.join("ec2-2024-eu-west-1.csv.gz"));
     let listed = all.on_demand.clone().unwrap();
     let series = history(&all, "c5.large@*", listed);
-    let (points, end) = (series.points(), series.heard());
+    let (points, end) = (series.points(), series.last_reported());
     let fitted = prices(Era::Modern, points, end, MicroUsd(96_000)).unwrap();
     let mut rng = SmallRng::seed_from_u64(7);
     let both = compare_prices(&fitted, points, end, MicroUsd(96_000), &mut rng).unwrap();

@@ -20,7 +20,7 @@ fn prices(bytes: Vec<u8>) -> Result<Prices, String> {
 
 #[test]
 fn one_recording_of_prices_in_many_forms() {
-    let wanted: Vec<_> = prices(PRICES.into()).unwrap().told;
+    let wanted: Vec<_> = prices(PRICES.into()).unwrap().reported;
     let semicolons = PRICES.replace(',', ";").replace('.', ",").replace("c5,", "c5.");
     let utf16 = |text: &str| {
         format!("\u{feff}{text}")
@@ -37,12 +37,12 @@ fn one_recording_of_prices_in_many_forms() {
     ] {
         let shown = String::from_utf8_lossy(&bytes).into_owned();
         let found = prices(bytes).unwrap_or_else(|error| panic!("{shown:?}: {error}"));
-        assert_eq!(found.told, wanted, "{shown:?}");
+        assert_eq!(found.reported, wanted, "{shown:?}");
     }
     let titled = format!("Prices of January\n\n{PRICES}");
     let lines: Vec<u64> = prices(titled.into())
         .unwrap()
-        .told
+        .reported
         .iter()
         .map(|told| told.line)
         .collect();
@@ -65,11 +65,11 @@ fn prices_of_zones_elsewhere_are_counted_and_left_out() {
     ]
     .map(entry);
     let all = prices(format!("{{\"SpotPriceHistory\": [{}]}}", history.join(",")).into()).unwrap();
-    assert_eq!(all.told.len(), 1);
+    assert_eq!(all.reported.len(), 1);
     assert_eq!(all.skipped.get("local zones"), Some(&2));
     assert_eq!(all.skipped.values().sum::<u64>(), 3);
     let table = PRICES.replace("use1-az1", "use1-bos1-az1");
-    assert_eq!(prices(table.into()).unwrap().told.len(), 1);
+    assert_eq!(prices(table.into()).unwrap().reported.len(), 1);
     let mistake = prices(PRICES.replace("use1-az1", "moon").into()).unwrap_err();
     assert!(
         mistake.starts_with("prices.csv:3: zone: `moon` is not a zone"),

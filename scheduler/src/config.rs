@@ -24,7 +24,7 @@ pub use check::{LOG_KEEP_MIN, MEMBERS_MAX};
 pub use cloudwatch::CloudWatchConfig;
 pub use files::FilesConfig;
 pub(crate) use files::parse_bucket;
-use locate::Locate;
+use locate::FieldLocator;
 pub use market::{CLOCK_RATE_MAX, ClockConfig, CloudConfig, Driver, MarketConfig};
 pub use queue::QueueConfig;
 pub use reports::ReportsConfig;
@@ -228,11 +228,11 @@ pub struct Config {
 impl Config {
     /// Parses and checks a configuration; only error messages use `path`.
     pub fn parse(text: &str, path: &Path) -> Result<Config, ConfigError> {
-        let locate = Locate::new(text, path)?;
-        let config: Config = toml::from_str(text).map_err(|error| locate.serde(&error))?;
+        let locator = FieldLocator::new(text, path)?;
+        let config: Config = toml::from_str(text).map_err(|error| locator.serde(&error))?;
         config
             .check()
-            .map_err(|(field, message)| locate.error(&field, message))?;
+            .map_err(|(field, message)| locator.error(&field, message))?;
         Ok(config)
     }
 

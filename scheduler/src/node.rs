@@ -13,12 +13,12 @@ use bytes::Bytes;
 use rebound_core::limits::{CLOCK_OFF_MAX, PERSISTS_IN_FLIGHT};
 use rebound_core::plan::{PlacementLimits, plan};
 use rebound_core::replica::Replica;
-use rebound_core::replica::{Answer, Input, Output, Question, RaftRole, WorkerReport};
-use rebound_core::reply::Refused;
+use rebound_core::replica::{Answer, ClientRequest, Input, Output, RaftRole, WorkerMessage};
+use rebound_core::reply::RequestError;
 use rebound_core::state::State;
 use rebound_core::types::*;
 use rebound_pricer::experience::Experience;
-use rebound_pricer::teller::RECOGNISERS_MAX;
+use rebound_pricer::tracker::RECOGNISERS_MAX;
 use rebound_proto::v1;
 use rebound_service::backend::{Backup, ReportWork, Users, wall_us};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -26,11 +26,11 @@ use tokio::task::AbortHandle;
 
 use crate::config::ClockConfig;
 use crate::drivers::cloud::Cloud;
-use crate::drivers::flight::Recorder;
 use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
+use crate::drivers::recording::Recorder;
 use crate::drivers::store::thread::{Job, Lane, Queued};
-use crate::telemetry::{self, Sums};
+use crate::telemetry::{self, Totals};
 
 pub mod inbox;
 pub mod link;
@@ -38,11 +38,11 @@ pub mod link;
 mod dispatch;
 mod slow;
 
-use inbox::{Answering, Ask, Waiter};
-pub use inbox::{Control, Handle, Inbox, Received, Senders, leads, queues};
+pub use inbox::{Control, Handle, Inbox, ReceivedSnapshot, Senders, leads, queues};
+use inbox::{QueuedRequest, ReplySender, Waiter};
 use link::Link;
 pub use rebound_service::backend::NodeStatus;
-use slow::{Call, Slow};
+use slow::{Call, SlowCallLog};
 
 /// The node passes inputs to the replica in batches. Once a batch has this many inputs, further messages from servers
 /// and workers wait for the next batch, and so do requests. This keeps each step of the replica short.
@@ -52,7 +52,7 @@ const STANDING_EVERY: Duration = Duration::from_millis(1);
 /// How long a stopping leader waits for another server to take over.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the node updates the metrics of this server and of its queues.
-const FIGURES_EVERY: Duration = Duration::from_millis(500);
+const METRICS_EVERY: Duration = Duration::from_millis(500);
 /// How often the pricer gets what the cluster has learned by running machines, such as measured speeds.
 const EXPERIENCE_EVERY: Duration = Duration::from_secs(1);
 
@@ -97,7 +97,7 @@ impl Clock {
 /// Owns the replica: gives it the queued inputs, and carries out its output.
 pub struct Node {
     replica: Replica,
-    policy: PlacementLimits,
+    placement: PlacementLimits,
     clock: Clock,
     jobs: mpsc::Sender<Queued>,
     cloud: Arc<dyn Cloud>,
@@ -112,20 +112,20 @@ pub struct Node {
     roster_at: (Index, u16),
     inbox: Inbox,
     control: mpsc::UnboundedSender<Control>,
-    standing: watch::Sender<NodeStatus>,
+    status: watch::Sender<NodeStatus>,
     leader: watch::Sender<Option<ReplicaId>>,
-    standing_at: Instant,
-    figures_at: Instant,
+    status_at: Instant,
+    metrics_at: Instant,
     /// True if the cluster's clock and this server's wall clock were too far apart at the last check.
     /// [`Self::watch_clock`] warns only when this becomes true.
     clock_is_off: bool,
-    slow: Slow,
-    next_ask: u64,
-    waiters: BTreeMap<AskId, Waiter>,
+    slow: SlowCallLog,
+    next_request: u64,
+    waiters: BTreeMap<RequestId, Waiter>,
     links: BTreeMap<WorkerId, Arc<Link>>,
     persists_in_flight: usize,
     /// A received snapshot that the replica has not seen yet.
-    staged: Option<Received>,
+    staged: Option<ReceivedSnapshot>,
     /// Handles that abort the tokio tasks that send snapshots to followers.
     sending: Vec<AbortHandle>,
     /// Where to send a backup, for each caller that waits for one.
@@ -141,7 +141,7 @@ pub struct Node {
 }
 
 /// The parts of the server that carry out the replica's output.
-pub struct Outside {
+pub struct Drivers {
     /// Queue of work for the store: the replica's orders, reads and snapshots.
     pub jobs: mpsc::Sender<Queued>,
     /// The cloud, which executes the replica's calls for machines.
@@ -162,13 +162,13 @@ impl Node {
     /// Creates the node; [`Node::run`] starts it.
     pub fn new(
         replica: Replica,
-        policy: PlacementLimits,
+        placement: PlacementLimits,
         clock: Clock,
-        outside: Outside,
+        drivers: Drivers,
         senders: Senders,
         inbox: Inbox,
     ) -> Node {
-        let Outside {
+        let Drivers {
             jobs,
             cloud,
             experience,
@@ -176,16 +176,16 @@ impl Node {
             peers,
             users,
             recorder,
-        } = outside;
+        } = drivers;
         let Senders {
             control,
-            standing,
+            status,
             leader,
             ..
         } = senders;
         Node {
             replica,
-            policy,
+            placement,
             clock,
             jobs,
             cloud,
@@ -197,13 +197,13 @@ impl Node {
             roster_at: (0, 0),
             inbox,
             control,
-            standing,
+            status,
             leader,
-            standing_at: Instant::now(),
-            figures_at: Instant::now(),
+            status_at: Instant::now(),
+            metrics_at: Instant::now(),
             clock_is_off: false,
-            slow: Slow::default(),
-            next_ask: 0,
+            slow: SlowCallLog::default(),
+            next_request: 0,
             waiters: BTreeMap::new(),
             links: BTreeMap::new(),
             persists_in_flight: 0,
@@ -235,14 +235,14 @@ impl Node {
             self.call(inputs).await;
             self.back_up().await;
             self.follow_members();
-            self.tell();
+            self.publish_status();
             self.stop_when_resigned();
         }
         self.stop().await;
     }
 
     /// Waits for the next input of the replica, or until its next timer.
-    async fn wait(&mut self) -> Option<Heard> {
+    async fn wait(&mut self) -> Option<Message> {
         let until = self.replica.wake_at();
         if until <= self.clock.now().mono {
             tokio::task::yield_now().await;
@@ -252,12 +252,12 @@ impl Node {
         let inbox = &mut self.inbox;
         tokio::select! {
             biased;
-            control = inbox.control.recv() => Some(control.map_or(Heard::Control(Control::Stop), Heard::Control)),
-            Some(message) = inbox.peers.recv() => Some(Heard::Peer(message)),
-            Some((worker, link, report)) = inbox.reports.recv() => Some(Heard::Report(worker, link, report)),
-            Some(ask) = inbox.greets.recv() => Some(Heard::Ask(Box::new(ask))),
-            Some(ask) = inbox.asks.recv() => Some(Heard::Ask(Box::new(ask))),
-            Some(received) = inbox.snapshots.recv(), if room_for_snapshot => Some(Heard::Snapshot(received)),
+            control = inbox.control.recv() => Some(control.map_or(Message::Control(Control::Stop), Message::Control)),
+            Some(message) = inbox.peers.recv() => Some(Message::Peer(message)),
+            Some((worker, link, report)) = inbox.reports.recv() => Some(Message::Report(worker, link, report)),
+            Some(ask) = inbox.hellos.recv() => Some(Message::Request(Box::new(ask))),
+            Some(ask) = inbox.requests.recv() => Some(Message::Request(Box::new(ask))),
+            Some(received) = inbox.snapshots.recv(), if room_for_snapshot => Some(Message::Snapshot(received)),
             () = tokio::time::sleep_until(self.clock.instant(until)) => None,
         }
     }
@@ -269,7 +269,7 @@ impl Node {
             inputs.push(Input::Unreachable(id));
         }
         while let Ok(control) = self.inbox.control.try_recv() {
-            self.accept(Heard::Control(control), inputs);
+            self.accept(Message::Control(control), inputs);
         }
         if self.staged.is_none()
             && let Ok(received) = self.inbox.snapshots.try_recv()
@@ -284,44 +284,47 @@ impl Node {
         while inputs.len() < INPUTS_MAX
             && let Ok((worker, link, report)) = self.inbox.reports.try_recv()
         {
-            self.accept(Heard::Report(worker, link, report), inputs);
+            self.accept(Message::Report(worker, link, report), inputs);
         }
         while inputs.len() < INPUTS_MAX
             && let Ok(ask) = self
                 .inbox
-                .greets
+                .hellos
                 .try_recv()
-                .or_else(|_| self.inbox.asks.try_recv())
+                .or_else(|_| self.inbox.requests.try_recv())
         {
-            self.accept(Heard::Ask(Box::new(ask)), inputs);
+            self.accept(Message::Request(Box::new(ask)), inputs);
         }
     }
 
-    fn accept(&mut self, heard: Heard, inputs: &mut Vec<Input>) {
+    fn accept(&mut self, heard: Message, inputs: &mut Vec<Input>) {
         match heard {
-            Heard::Control(Control::Input(input)) => {
+            Message::Control(Control::Input(input)) => {
                 if matches!(input, Input::Persisted(_)) {
                     self.persists_in_flight -= 1;
                 }
                 inputs.push(input);
             }
-            Heard::Control(Control::Backup(answering)) => self.backups.push(answering),
-            Heard::Control(Control::Sums(answering)) => {
+            Message::Control(Control::Backup(answering)) => self.backups.push(answering),
+            Message::Control(Control::Totals(answering)) => {
                 // If the caller has stopped waiting, do not compute the totals. It will ask again later.
                 if !answering.is_closed() {
-                    let _ = answering.send(sums(&self.replica, self.clock.now().mono));
+                    let _ = answering.send(totals(&self.replica, self.clock.now().mono));
                 }
             }
-            Heard::Control(Control::Stop) => self.resign(),
-            Heard::Peer(message) => inputs.push(Input::Peer(message)),
-            Heard::Report(worker, link, report) => {
+            Message::Control(Control::Stop) => self.resign(),
+            Message::Peer(message) => inputs.push(Input::Peer(message)),
+            Message::Report(worker, link, report) => {
                 // Ignore reports from a stream that a newer one has replaced.
                 if self.links.get(&worker).is_some_and(|own| Arc::ptr_eq(own, &link)) {
-                    inputs.push(Input::Worker { worker, report });
+                    inputs.push(Input::Worker {
+                        worker,
+                        message: report,
+                    });
                 }
             }
-            Heard::Ask(ask) => {
-                let Ask {
+            Message::Request(id) => {
+                let QueuedRequest {
                     by,
                     is_tenant,
                     trace,
@@ -330,13 +333,13 @@ impl Node {
                     waiter,
                     since,
                     _weight: _,
-                } = *ask;
-                telemetry::ask_waited(since.elapsed());
-                self.next_ask += 1;
-                let ask = AskId(self.next_ask);
-                self.waiters.insert(ask, waiter);
-                inputs.push(Input::Client(Box::new(Question {
-                    ask,
+                } = *id;
+                telemetry::request_waited(since.elapsed());
+                self.next_request += 1;
+                let id = RequestId(self.next_request);
+                self.waiters.insert(id, waiter);
+                inputs.push(Input::Client(Box::new(ClientRequest {
+                    id,
                     by,
                     is_tenant,
                     trace,
@@ -344,7 +347,7 @@ impl Node {
                     request,
                 })));
             }
-            Heard::Snapshot(received) => self.staged = Some(received),
+            Message::Snapshot(received) => self.staged = Some(received),
         }
     }
 
@@ -354,15 +357,15 @@ impl Node {
         // and the call's output would not say whether the snapshot is installed.
         let mut received = None;
         if self.persists_in_flight < PERSISTS_IN_FLIGHT
-            && let Some(Received {
+            && let Some(ReceivedSnapshot {
                 message,
                 state,
-                aside,
+                staged,
                 installed,
             }) = self.staged.take()
         {
             inputs.push(Input::SnapshotReceived { message, state });
-            received = Some((aside, installed));
+            received = Some((staged, installed));
         }
         let call = Call::begin(&inputs);
         let out = self.replica.handle(self.clock.now(), &mut inputs.into_iter());
@@ -407,16 +410,16 @@ impl Node {
         self.stopping |= handed_over || Instant::now() >= until;
     }
 
-    /// Publishes this server's [`NodeStatus`]. Every [`FIGURES_EVERY`], also updates the metrics of the server and its
+    /// Publishes this server's [`NodeStatus`]. Every [`METRICS_EVERY`], also updates the metrics of the server and its
     /// queues.
-    fn tell(&mut self) {
+    fn publish_status(&mut self) {
         let now = Instant::now();
         let busy = self.replica.wake_at() <= self.clock.now().mono;
-        if busy && now.duration_since(self.standing_at) < STANDING_EVERY {
+        if busy && now.duration_since(self.status_at) < STANDING_EVERY {
             return;
         }
-        self.standing_at = now;
-        self.tell_experience(now);
+        self.status_at = now;
+        self.publish_experience(now);
         let state = self.replica.state();
         let settings = &state.meta().settings;
         let standing = NodeStatus {
@@ -426,29 +429,29 @@ impl Node {
             stale_refused: state.meta().stale_refused,
             tasks_waiting: state.environments.waiting(),
             tasks_waiting_max: settings.photos_waiting_max,
-            tasks_given: state.environments.given(),
+            tasks_assigned: state.environments.assigned(),
             open_bytes: state.jobs.live_bytes(),
             open_bytes_max: settings.open_bytes_max,
         };
-        if now.duration_since(self.figures_at) >= FIGURES_EVERY {
-            self.figures_at = now;
+        if now.duration_since(self.metrics_at) >= METRICS_EVERY {
+            self.metrics_at = now;
             self.links.retain(|_, link| !link.is_closed());
             let queues = telemetry::Queues {
                 peers: self.inbox.peers.len(),
-                asks: self.inbox.asks.len(),
+                requests: self.inbox.requests.len(),
                 reports: self.inbox.reports.len(),
-                open_asks: self.waiters.len(),
+                open_requests: self.waiters.len(),
                 peer_bytes: self.peers.queued_bytes(),
-                ask_bytes: self.inbox.asks_bytes.load(Ordering::Relaxed),
+                request_bytes: self.inbox.request_bytes.load(Ordering::Relaxed),
             };
-            telemetry::standing(&standing, &queues);
+            telemetry::status(&standing, &queues);
             self.watch_clock(standing.status.clock_off);
         }
         let status = &standing.status;
         let leader = status
             .leader
             .filter(|_| status.role != RaftRole::Leader || status.ready);
-        self.standing.send_replace(standing);
+        self.status.send_replace(standing);
         self.leader
             .send_if_modified(|known| std::mem::replace(known, leader) != leader);
     }
@@ -469,7 +472,7 @@ impl Node {
 
     /// Tells the pricer which recognisers have work, and what the cluster has learned by running machines: immediately
     /// when the recognisers change, else every [`EXPERIENCE_EVERY`].
-    fn tell_experience(&mut self, now: Instant) {
+    fn publish_experience(&mut self, now: Instant) {
         let state = self.replica.state();
         let same = state.jobs.unended_specs().eq(self.wanted_of.iter().copied());
         if same && now.duration_since(self.learnt_at) < EXPERIENCE_EVERY {
@@ -499,9 +502,9 @@ impl Node {
         }
         for waiter in self.waiters.into_values() {
             match waiter {
-                Waiter::Call(answering) => drop(answering.send(Err(Refused::Unknown))),
+                Waiter::Call(answering) => drop(answering.send(Err(RequestError::Unknown))),
                 Waiter::Load(_, answering) | Waiter::Agent(_, answering) => {
-                    drop(answering.send(Err(Refused::Unknown)))
+                    drop(answering.send(Err(RequestError::Unknown)))
                 }
             }
         }
@@ -513,25 +516,25 @@ impl Node {
 }
 
 /// A message taken from one of the node's queues.
-enum Heard {
+enum Message {
     Control(Control),
     Peer(Bytes),
-    Report(WorkerId, Arc<Link>, WorkerReport),
-    Ask(Box<Ask>),
-    Snapshot(Received),
+    Report(WorkerId, Arc<Link>, WorkerMessage),
+    Request(Box<QueuedRequest>),
+    Snapshot(ReceivedSnapshot),
 }
 
-/// Computes the [`Sums`] of a replica.
-fn sums(replica: &Replica, at: Mono) -> Sums {
+/// Computes the [`Totals`] of a replica.
+fn totals(replica: &Replica, at: Mono) -> Totals {
     let state = replica.state();
     let all = state.environments.iter().map(|(_, one)| one.counts);
     let (submitted, ended) = all.fold((0, 0), |(submitted, ended), one| {
-        let unended = one.waiting + one.given;
+        let unended = one.waiting + one.assigned;
         (submitted + one.submitted, ended + one.submitted - unended)
     });
     let oldest = state.jobs.oldest_queued().and_then(|job| state.jobs.get(job));
     let committed = state.committed();
-    Sums {
+    Totals {
         at: at.0,
         submitted,
         ended,
@@ -541,15 +544,15 @@ fn sums(replica: &Replica, at: Mono) -> Sums {
         cost: cost(state),
         spent: state.spent(state.now()),
         vcpu: (vcpu(state, Market::Spot), vcpu(state, Market::OnDemand)),
-        lifted: replica.lifted(),
+        uncapped: replica.uncapped(),
     }
 }
 
 /// What the running machines cost now, with their volumes and addresses, in millionths of USD an hour.
 fn cost(state: &State) -> u64 {
-    let beside = state.terms().beside();
+    let beside = state.terms().extras();
     let live = state.machines.live().map(|(_, machine)| machine);
-    let running = live.filter(|one| one.running.is_some() && !one.rests());
+    let running = live.filter(|one| one.running.is_some() && !one.is_parked());
     running.fold(0, |sum: u64, one| {
         sum.saturating_add(one.price.0).saturating_add(beside)
     })
@@ -558,7 +561,7 @@ fn cost(state: &State) -> u64 {
 /// Mean hourly price of a vCPU over the running machines of one market, in millionths of USD.
 fn vcpu(state: &State, market: Market) -> u64 {
     let live = state.machines.live().map(|(_, machine)| machine);
-    let running = live.filter(|one| one.pool.market == market && one.running.is_some() && !one.rests());
+    let running = live.filter(|one| one.pool.market == market && one.running.is_some() && !one.is_parked());
     let (price, vcpus) = running.fold((0, 0), |(price, vcpus): (u64, u64), one| {
         (price.saturating_add(one.price.0), vcpus + u64::from(one.vcpus))
     });

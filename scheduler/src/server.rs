@@ -33,16 +33,16 @@ use crate::drivers::cloud::local::Local;
 use crate::drivers::cloud::{Cloud, NoCloud};
 use crate::drivers::credentials::{self, ServerCredentials};
 use crate::drivers::files::{Files, sweep};
-use crate::drivers::flight::Recorder;
 use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::receivers::ReportReceivers;
+use crate::drivers::recording::Recorder;
 use crate::drivers::store::identity::Identity;
 use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::drivers::store::{Store, StoreError};
-use crate::node::{Clock, Control, Handle, Node, Outside, queues};
-use crate::tasks::market::{self, Watch};
+use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
+use crate::tasks::market::{self, MarketWatcher};
 use crate::tasks::{cloudwatch, notices};
 use crate::telemetry;
 
@@ -90,7 +90,7 @@ impl Server {
         }
         let identity = Identity::found(config.cluster_id().0, config.server, config.founders());
         Store::init(&config.data_dir, &identity, &config.store)?;
-        Ok(credentials::found(config, &identity.cluster)?)
+        Ok(credentials::create_for_founder(config, &identity.cluster)?)
     }
 
     /// Creates the data directory of a server that `rebound operator add` added to a running cluster, and registers it
@@ -153,7 +153,7 @@ impl Server {
         let (orders, ordered) = mpsc::unbounded_channel();
         tokio::spawn(sweep::run(files, service.file_usage(), handle.watch_leader()));
         tokio::spawn(service.make_reports(ordered));
-        let outside = Outside {
+        let drivers = Drivers {
             jobs,
             cloud,
             reports: orders,
@@ -163,7 +163,7 @@ impl Server {
             recorder: Recorder::start(&config.data_dir, config.limits.flight_mib)
                 .map_err(StartError::Thread)?,
         };
-        let node = Node::new(replica, policy, clock, outside, senders, inbox);
+        let node = Node::new(replica, policy, clock, drivers, senders, inbox);
         let node = tokio::spawn(node.run());
 
         let auditing = service.clone();
@@ -177,7 +177,7 @@ impl Server {
         }
         let regions: Vec<String> = config.cloud.region.iter().map(|one| one.name.clone()).collect();
         if !regions.is_empty() {
-            tokio::spawn(notices::look(regions, handle.clone(), control.clone()));
+            tokio::spawn(notices::list_regions(regions, handle.clone(), control.clone()));
         }
         let watched = config.cloud.region.iter().filter(|one| !one.notices.is_empty());
         for region in watched {
@@ -191,7 +191,7 @@ impl Server {
         }
         if let Some(to) = &config.cloudwatch {
             let cluster = roster.cluster().to_owned();
-            tokio::spawn(cloudwatch::tell(to.clone(), cluster, handle.clone()));
+            tokio::spawn(cloudwatch::export(to.clone(), cluster, handle.clone()));
         }
 
         let (stop, stopped) = watch::channel(false);
@@ -492,7 +492,11 @@ fn certificates(config: &Config) -> Result<Option<Certificates>, StartError> {
 }
 
 /// Creates the market watcher, if there is a cloud to buy in.
-fn watch_market(config: &Config, cloud: &Arc<dyn Cloud>, clock: Clock) -> Result<Option<Watch>, StartError> {
+fn watch_market(
+    config: &Config,
+    cloud: &Arc<dyn Cloud>,
+    clock: Clock,
+) -> Result<Option<MarketWatcher>, StartError> {
     if config.cloud.driver == Driver::None {
         return Ok(None);
     }
@@ -507,9 +511,9 @@ fn watch_market(config: &Config, cloud: &Arc<dyn Cloud>, clock: Clock) -> Result
         .region
         .iter()
         .filter(|_| config.cloud.driver == Driver::Ec2);
-    files.places.all = regions.flat_map(Region::places).collect();
+    files.zones.all = regions.flat_map(Region::zones).collect();
     let every = Duration::from_millis(config.cloud.prices_every_ms);
-    Ok(Some(Watch::new(cloud.clone(), clock, files, every)?))
+    Ok(Some(MarketWatcher::new(cloud.clone(), clock, files, every)?))
 }
 
 fn recover(config: &Config, build: &Build, clock: &Clock) -> Result<(Store, Replica), StartError> {

@@ -8,11 +8,11 @@ use std::time::Duration;
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
-use rebound_core::codec::fleet::cap_words;
-use rebound_core::plan::{Capped, Lifted};
+use rebound_core::codec::fleet::cap_name;
+use rebound_core::plan::{Capped, Uncapped};
 use rebound_core::types::{MicroUsd, ReplicaId};
 use rebound_service::backend::NodeStatus;
-use rebound_sqs::reader::Figure;
+use rebound_sqs::reader::Counter;
 
 use crate::config::LoggingConfig;
 
@@ -84,9 +84,10 @@ pub fn logging(config: &LoggingConfig) {
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
     // Tests may have installed another subscriber for log lines; keep it.
-    let _ = match config.json {
-        true => builder.json().try_init(),
-        false => builder.with_ansi(false).try_init(),
+    let _ = if config.json {
+        builder.json().try_init()
+    } else {
+        builder.with_ansi(false).try_init()
     };
 }
 
@@ -223,39 +224,40 @@ fn describe() {
 /// Records how long the store took to carry out an order (a batch of writes from the replica), and how many log entries
 /// the order had.
 pub(crate) fn store_wrote(time: Duration, synced: bool, entries: usize) {
-    let histogram = match synced {
-        true => kept!(
+    let histogram = if synced {
+        kept!(
             Histogram,
             histogram!("rebound_store_write_seconds", "synced" => "true")
-        ),
-        false => kept!(
+        )
+    } else {
+        kept!(
             Histogram,
             histogram!("rebound_store_write_seconds", "synced" => "false")
-        ),
+        )
     };
     histogram.record(time.as_secs_f64());
     kept!(Counter, counter!("rebound_entries_written_total")).increment(entries as u64);
 }
 
 /// Counts SQS messages that announce photos, by what became of them.
-pub(crate) fn queue(figure: Figure, times: usize) {
-    let what = match figure {
-        Figure::Taken => "taken",
-        Figure::Done => "done",
-        Figure::NotUnderstood => "not_understood",
-        Figure::PassedOver => "passed_over",
+pub(crate) fn queue(counter: Counter, times: usize) {
+    let what = match counter {
+        Counter::Taken => "taken",
+        Counter::Done => "done",
+        Counter::NotUnderstood => "not_understood",
+        Counter::PassedOver => "passed_over",
     };
     counter!("rebound_queue_messages_total", "what" => what).increment(times as u64);
 }
 
 /// Counts a batch of metrics that was sent to CloudWatch, or was dropped.
-pub(crate) fn figures_told(taken: bool) {
+pub(crate) fn metrics_exported(taken: bool) {
     let outcome = if taken { "taken" } else { "dropped" };
     counter!("rebound_cloudwatch_calls_total", "outcome" => outcome).increment(1);
 }
 
 /// Records how long a question, which is a caller's request, waited in the queue to the replica.
-pub(crate) fn ask_waited(time: Duration) {
+pub(crate) fn request_waited(time: Duration) {
     kept!(
         Histogram,
         histogram!("rebound_queue_wait_seconds", "queue" => "asks")
@@ -264,7 +266,7 @@ pub(crate) fn ask_waited(time: Duration) {
 }
 
 /// Records how long an order (a batch of writes) or a read waited in the store's queue.
-pub(crate) fn order_waited(time: Duration) {
+pub(crate) fn store_job_waited(time: Duration) {
     kept!(
         Histogram,
         histogram!("rebound_queue_wait_seconds", "queue" => "store")
@@ -289,9 +291,9 @@ pub(crate) fn handled(time: Duration, cpu: Duration, inputs: usize) {
     static LONGEST_US: AtomicU64 = AtomicU64::new(0);
     static MOST_US: AtomicU64 = AtomicU64::new(0);
     kept!(Histogram, histogram!("rebound_handle_seconds")).record(time.as_secs_f64());
-    let grew = |most: &AtomicU64, time: Duration| {
+    let grew = |max: &AtomicU64, time: Duration| {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        most.fetch_max(us, Ordering::Relaxed) < us
+        max.fetch_max(us, Ordering::Relaxed) < us
     };
     if grew(&LONGEST_US, time) {
         gauge!("rebound_handle_seconds_max").set(time.as_secs_f64());
@@ -357,19 +359,19 @@ pub(crate) fn peer_dropped(to: ReplicaId) {
 }
 
 /// Lengths of the queues in front of the replica, and the number of unanswered requests. `peer_bytes` counts the bytes
-/// queued for other servers, and `ask_bytes` the bytes of requests queued for the replica.
+/// queued for other servers, and `request_bytes` the bytes of requests queued for the replica.
 pub(crate) struct Queues {
     pub peers: usize,
-    pub asks: usize,
+    pub requests: usize,
     pub reports: usize,
-    pub open_asks: usize,
+    pub open_requests: usize,
     pub peer_bytes: u64,
-    pub ask_bytes: u64,
+    pub request_bytes: u64,
 }
 
 /// Totals over all environments and machines. They need a scan of the state, so they are computed only on request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sums {
+pub struct Totals {
     /// When these totals were computed, in µs of this server's monotonic clock.
     pub at: u64,
     /// Number of tasks ever submitted.
@@ -390,31 +392,31 @@ pub struct Sums {
     pub vcpu: (u64, u64),
     /// The photos that will be late because of the caps on buying machines, and what the policy would buy without these
     /// caps. `None` if no cap makes photos late, or if this server does not lead.
-    pub lifted: Option<Lifted>,
+    pub uncapped: Option<Uncapped>,
 }
 
 /// Publishes totals, such as the number and the cost of machines. Each read of `/metrics` computes them anew.
-pub(crate) fn sums(sums: &Sums) {
+pub(crate) fn totals(totals: &Totals) {
     let usd = |micros| MicroUsd(micros).dollars();
-    gauge!("rebound_oldest_job_seconds").set(sums.oldest as f64 / 1e6);
-    gauge!("rebound_machines").set(sums.machines as f64);
-    gauge!("rebound_machines_usd_an_hour").set(usd(sums.burn));
-    gauge!("rebound_spent_usd", "in" => "hour").set(usd(sums.spent.0));
-    gauge!("rebound_spent_usd", "in" => "day").set(usd(sums.spent.1));
-    gauge!("rebound_vcpu_usd_an_hour", "market" => "spot").set(usd(sums.vcpu.0));
-    gauge!("rebound_vcpu_usd_an_hour", "market" => "on_demand").set(usd(sums.vcpu.1));
+    gauge!("rebound_oldest_job_seconds").set(totals.oldest as f64 / 1e6);
+    gauge!("rebound_machines").set(totals.machines as f64);
+    gauge!("rebound_machines_usd_an_hour").set(usd(totals.burn));
+    gauge!("rebound_spent_usd", "in" => "hour").set(usd(totals.spent.0));
+    gauge!("rebound_spent_usd", "in" => "day").set(usd(totals.spent.1));
+    gauge!("rebound_vcpu_usd_an_hour", "market" => "spot").set(usd(totals.vcpu.0));
+    gauge!("rebound_vcpu_usd_an_hour", "market" => "on_demand").set(usd(totals.vcpu.1));
     for cap in Capped::ALL {
-        let late = sums
-            .lifted
+        let late = totals
+            .uncapped
             .filter(|one| one.cap == cap)
             .map_or(0, |one| one.photos);
-        gauge!("rebound_capped_photos", "cap" => cap_words(cap)).set(late as f64);
+        gauge!("rebound_capped_photos", "cap" => cap_name(cap)).set(late as f64);
     }
-    gauge!("rebound_capped_usd_an_hour").set(usd(sums.lifted.map_or(0, |one| one.an_hour)));
+    gauge!("rebound_capped_usd_an_hour").set(usd(totals.uncapped.map_or(0, |one| one.per_hour)));
 }
 
 /// Publishes this server's raft indices, role and load, and the sizes of its queues.
-pub(crate) fn standing(standing: &NodeStatus, queues: &Queues) {
+pub(crate) fn status(standing: &NodeStatus, queues: &Queues) {
     let status = &standing.status;
     gauge!("rebound_raft_term").set(status.term as f64);
     for (of, index) in [
@@ -426,7 +428,7 @@ pub(crate) fn standing(standing: &NodeStatus, queues: &Queues) {
     }
     gauge!("rebound_leader").set(if status.ready { 1.0 } else { 0.0 });
     gauge!("rebound_tasks", "state" => "waiting").set(standing.tasks_waiting as f64);
-    gauge!("rebound_tasks", "state" => "given").set(standing.tasks_given as f64);
+    gauge!("rebound_tasks", "state" => "given").set(standing.tasks_assigned as f64);
     gauge!("rebound_tasks_waiting_max").set(standing.tasks_waiting_max as f64);
     gauge!("rebound_open_bytes").set(standing.open_bytes as f64);
     gauge!("rebound_open_bytes_max").set(standing.open_bytes_max as f64);
@@ -445,15 +447,15 @@ pub(crate) fn standing(standing: &NodeStatus, queues: &Queues) {
     agent_connections(0.0);
     let depths = [
         ("peers", queues.peers),
-        ("asks", queues.asks),
+        ("asks", queues.requests),
         ("reports", queues.reports),
-        ("open_asks", queues.open_asks),
+        ("open_asks", queues.open_requests),
     ];
     for (queue, depth) in depths {
         gauge!("rebound_queue_depth", "queue" => queue).set(depth as f64);
     }
     gauge!("rebound_queue_bytes", "queue" => "peers").set(queues.peer_bytes as f64);
-    gauge!("rebound_queue_bytes", "queue" => "asks").set(queues.ask_bytes as f64);
+    gauge!("rebound_queue_bytes", "queue" => "asks").set(queues.request_bytes as f64);
 }
 
 /// Adds `change` to the number of agents' streams that are open on this server.

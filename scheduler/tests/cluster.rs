@@ -7,7 +7,7 @@ use rebound_core::limits::{
 };
 use rebound_core::records::ResultsRecord;
 use rebound_core::records::table::decode;
-use rebound_core::records::{Kept, kept_prefix};
+use rebound_core::records::{KeptTable, kept_prefix};
 use rebound_core::replica::Request;
 use rebound_core::types::{EnvId, JobId};
 use rebound_proto::v1;
@@ -73,7 +73,7 @@ fn servers_compare_their_states_as_they_run() {
         let cluster = Cluster::start().await;
         let leader = cluster.leader().await;
         let origin = Origin::internal("default", "test");
-        let count = |_| cluster.handle(leader).ask(origin.clone(), Request::Count);
+        let count = |_| cluster.handle(leader).ask(origin.clone(), Request::Ping);
         // All servers of this test share one set of metrics.
         let compared = |figures: &str, result: &str, server: u64| {
             let words = [format!("result=\"{result}\""), format!("server=\"{server}\"")];
@@ -120,7 +120,7 @@ fn check_disks(dirs: &[std::path::PathBuf], jobs: &[(u64, u64)], results: Vec<(u
     let env = state.environments.find("default").unwrap();
     for (job, tasks) in jobs {
         let found: u64 = stores[0]
-            .kept_iter(&kept_prefix(Kept::Results, env, JobId(*job)))
+            .kept_iter(&kept_prefix(KeptTable::Results, env, JobId(*job)))
             .map(|record| decode::<ResultsRecord>(&record.unwrap().1).unwrap().rows.len())
             .sum();
         assert_eq!(found, *tasks, "results of job {job}");

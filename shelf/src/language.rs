@@ -142,9 +142,10 @@ impl Texts {
     /// Formats a share from 0 to 1 as a whole percentage. A share strictly between them never rounds to 0 % or 100 %.
     pub fn percent(&self, share: f64) -> String {
         let rounded = (share * 100.0).round();
-        let whole = match () {
-            () if share > 0.0 && share < 1.0 => rounded.clamp(1.0, 99.0),
-            () => rounded,
+        let whole = if share > 0.0 && share < 1.0 {
+            rounded.clamp(1.0, 99.0)
+        } else {
+            rounded
         };
         format!("{whole}{}", self.percent)
     }

@@ -2,7 +2,7 @@
 //!
 //! Everything here is a pure function over data: no clock, no I/O, no randomness. The path of a visit:
 //!
-//! 1. [`seen::Seen`]: what the recogniser recorded for one photo: words and objects with their positions.
+//! 1. [`seen::Recognised`]: what the recogniser recorded for one photo: words and objects with their positions.
 //! 2. [`read::visit`] finds facings, price tags, gaps and displays in each, with the customer's [`catalogue::Catalogue`].
 //! 3. [`merge::merge`] marks what several photos of one shelf show twice.
 //! 4. [`report::Report`] compares all this with what the customer wants: actions, figures, prices, planograms.

@@ -19,7 +19,7 @@ use groups::{Groups, Member};
 use view::{Kind, View};
 
 use crate::report::Overlap;
-use crate::shelf::{Place, Shelf};
+use crate::shelf::{ItemRef, Shelf};
 
 /// The least [certainty](Alignment::certainty) with which photos are merged.
 const CERTAIN: f64 = 6.0;
@@ -116,7 +116,7 @@ fn align(first: &View, second: &View) -> Option<Alignment> {
 fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], group: &[Member]) {
     let quality = |[photo, item]: &&Member| views[*photo].quality(*item);
     let best = group.iter().max_by_key(quality);
-    let place = best.map(|&[photo, item]| Place {
+    let place = best.map(|&[photo, item]| ItemRef {
         photo: photos[photo],
         index: views[photo].items[item].index as u32,
     });

@@ -28,7 +28,7 @@ use crate::catalogue::{Product, Store};
 use crate::read::{Index, Read};
 use crate::report::rules::Rules;
 use crate::seen::Object;
-use crate::shelf::{Candidate, Facing, Place, Shelf};
+use crate::shelf::{Candidate, Facing, ItemRef, Shelf};
 
 /// Maximum number of products that are considered for one pack.
 const CANDIDATES_MAX: usize = 10;
@@ -41,21 +41,21 @@ const SAME_HEIGHT: f64 = 0.8;
 #[derive(Default)]
 pub struct Clues<'a> {
     /// One for each of [`Shelf::facings`].
-    pub packs: Vec<Look<'a>>,
+    pub packs: Vec<PackClues<'a>>,
     /// One for each of [`Shelf::tags`].
-    pub tags: Vec<TagLook>,
+    pub tags: Vec<TagClues>,
     /// True if the packs were compared with the catalogue's pictures.
     pub has_gallery: bool,
 }
 
 /// What was recorded of one pack.
-pub struct Look<'a> {
+pub struct PackClues<'a> {
     pub object: &'a Object,
     pub words: Vec<Read>,
 }
 
 /// What was recorded of one price tag.
-pub struct TagLook {
+pub struct TagClues {
     pub words: Vec<Read>,
     /// True if the price is in so small a print that a digit may be misread.
     pub is_faint: bool,
@@ -84,7 +84,7 @@ impl<'a> Naming<'a> {
     /// `clues` has one entry for each photo of the visit.
     pub fn new(clues: &'a [Clues<'a>], index: &'a Index, store: &Store, day: Date) -> Naming<'a> {
         let catalogue = index.catalogue();
-        let picture = |look: &Look<'_>| {
+        let picture = |look: &PackClues<'_>| {
             let Object {
                 class,
                 confidence,
@@ -179,19 +179,19 @@ impl<'a> Naming<'a> {
         };
         let counted = |photo: usize, pack: usize, facing: &Facing| {
             let (photo, index) = (photo as u32, pack as u32);
-            facing.duplicate_of.unwrap_or(Place { photo, index })
+            facing.duplicate_of.unwrap_or(ItemRef { photo, index })
         };
         let weight = |facing: &Facing| if facing.is_cut { CUT_VIEW } else { 1.0 };
-        let mut same: BTreeMap<Place, Vec<View>> = BTreeMap::new();
+        let mut same: BTreeMap<ItemRef, Vec<View>> = BTreeMap::new();
         for photo in 0..shelves.len() {
             for (pack, (facing, _)) in facings(photo) {
                 let view = (photo, pack, SECOND_VIEW * weight(facing));
                 same.entry(counted(photo, pack, facing)).or_default().push(view);
             }
         }
-        let views = |photo: usize, pack: usize, facing: &Facing, look: &Look<'_>| {
+        let views = |photo: usize, pack: usize, facing: &Facing, clues: &PackClues<'_>| {
             let group = facings(photo).filter(|(other, (theirs, their_look))| {
-                let is_equal = look.object.group.is_some() && look.object.group == their_look.object.group;
+                let is_equal = clues.object.group.is_some() && clues.object.group == their_look.object.group;
                 is_equal && *other != pack && is_same_height(facing, theirs)
             });
             let mut group: Vec<View> = group
@@ -207,7 +207,7 @@ impl<'a> Naming<'a> {
         };
         let of_photo = |photo: usize| {
             facings(photo)
-                .map(|(pack, (it, look))| views(photo, pack, it, look))
+                .map(|(pack, (it, clues))| views(photo, pack, it, clues))
                 .collect()
         };
         (0..shelves.len()).map(of_photo).collect()
@@ -276,9 +276,12 @@ fn decide(facing: &mut Facing, belief: &Belief<'_>, read: Option<(&str, u8)>) {
     };
     facing.candidates = belief.iter().map(candidate).collect();
     let named = belief.best().filter(|(_, probability)| *probability > 0.5);
-    let brands = belief
-        .iter()
-        .map(|(it, _)| (it.brand.as_str(), belief.that(|other| other.brand == it.brand)));
+    let brands = belief.iter().map(|(it, _)| {
+        (
+            it.brand.as_str(),
+            belief.probability(|other| other.brand == it.brand),
+        )
+    });
     let likely = brands
         .filter(|(_, probability)| *probability > 0.5)
         .map(|(brand, it)| (brand, percent(it)))

@@ -205,11 +205,11 @@ fn take_frame<T: DeserializeOwned>(packed: &mut &[u8]) -> Result<T, Unpackable> 
     }
 }
 
-fn inflate(packed: &mut &[u8], most: u64) -> Result<Vec<u8>, Unpackable> {
+fn inflate(packed: &mut &[u8], max: u64) -> Result<Vec<u8>, Unpackable> {
     let mut bytes = Vec::new();
-    let read = ZlibDecoder::new(packed).take(most + 1).read_to_end(&mut bytes);
+    let read = ZlibDecoder::new(packed).take(max + 1).read_to_end(&mut bytes);
     match read {
-        Ok(size) if size as u64 > most => Err(Unpackable::TooLarge),
+        Ok(size) if size as u64 > max => Err(Unpackable::TooLarge),
         Ok(_) => Ok(bytes),
         Err(error) => Err(Unpackable::Damaged(error.to_string())),
     }

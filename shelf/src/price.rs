@@ -31,21 +31,21 @@ impl fmt::Display for Price {
 
 impl Serialize for Price {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        match to.is_human_readable() {
-            true => to.serialize_f64(self.number()),
-            false => to.serialize_u32(self.0),
+        if to.is_human_readable() {
+            to.serialize_f64(self.number())
+        } else {
+            to.serialize_u32(self.0)
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Price {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Price, D::Error> {
-        match from.is_human_readable() {
-            true => {
-                let number = f64::deserialize(from)?;
-                Price::from_number(number).ok_or_else(|| serde::de::Error::custom("not a price"))
-            }
-            false => u32::deserialize(from).map(Price),
+        if from.is_human_readable() {
+            let number = f64::deserialize(from)?;
+            Price::from_number(number).ok_or_else(|| serde::de::Error::custom("not a price"))
+        } else {
+            u32::deserialize(from).map(Price)
         }
     }
 }

@@ -41,7 +41,7 @@ use crate::catalogue::Store;
 use crate::merge::merge;
 use crate::naming::{Clues, Naming};
 use crate::report::Overlap;
-use crate::seen::Seen;
+use crate::seen::Recognised;
 use crate::shelf::{Display, Gap, Shelf};
 use crate::visit::{Outcome, Photo, Visit};
 
@@ -61,21 +61,22 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
 }
 
 /// Finds out what is on a single photo of an unknown store.
-pub fn shelf(seen: &Seen, index: &Index) -> Shelf {
-    let (mut shelves, _) = shelves(&[Some(seen)], index, &Store::default(), Date::MAX);
+pub fn shelf(recognised: &Recognised, index: &Index) -> Shelf {
+    let (mut shelves, _) = shelves(&[Some(recognised)], index, &Store::default(), Date::MAX);
     shelves.pop().flatten().unwrap_or_default()
 }
 
 fn shelves(
-    seen: &[Option<&Seen>],
+    seen: &[Option<&Recognised>],
     index: &Index,
     store: &Store,
     day: Date,
 ) -> (Vec<Option<Shelf>>, Vec<Overlap>) {
     let scenes: Vec<Option<Scene<'_>>> = seen.iter().map(|seen| seen.map(Scene::of)).collect();
     let notation = Notation::of(&index.catalogue().prices, store, scenes.iter().flatten());
-    let read =
-        |(seen, scene): (&Option<&Seen>, _)| Some(photo((*seen)?, Option::as_ref(scene)?, index, notation));
+    let read = |(seen, scene): (&Option<&Recognised>, _)| {
+        Some(photo((*seen)?, Option::as_ref(scene)?, index, notation))
+    };
     let photos = seen.iter().zip(&scenes).map(read);
     let (mut shelves, clues): (Vec<_>, Vec<_>) = photos.map(Option::unzip).unzip();
     let clues: Vec<Clues<'_>> = clues.into_iter().map(Option::unwrap_or_default).collect();
@@ -90,8 +91,13 @@ fn shelves(
 }
 
 /// What is on a photo. If the clues have packs, the facings are still to be named.
-fn photo<'a>(seen: &Seen, scene: &Scene<'a>, index: &Index, notation: Notation) -> (Shelf, Clues<'a>) {
-    let size = seen.photo.unwrap_or_default();
+fn photo<'a>(
+    recognised: &Recognised,
+    scene: &Scene<'a>,
+    index: &Index,
+    notation: Notation,
+) -> (Shelf, Clues<'a>) {
+    let size = recognised.photo.unwrap_or_default();
     let mut shelf = Shelf {
         width: size.width,
         height: size.height,
@@ -99,9 +105,9 @@ fn photo<'a>(seen: &Seen, scene: &Scene<'a>, index: &Index, notation: Notation) 
         ..Shelf::default()
     };
     let mut clues = Clues::default();
-    if seen.compares_packs() {
+    if recognised.compares_packs() {
         clues = boxes::shelf(&mut shelf, scene, index, notation);
-        clues.has_gallery = seen.gallery.is_some();
+        clues.has_gallery = recognised.gallery.is_some();
     } else {
         words::shelf(&mut shelf, scene, index, notation);
     }
@@ -110,7 +116,7 @@ fn photo<'a>(seen: &Seen, scene: &Scene<'a>, index: &Index, notation: Notation) 
         Some(Gap { area, ..*gap })
     };
     shelf.gaps = shelf.gaps.iter().filter_map(free).collect();
-    shelf.faults = faults::faults(seen.photo.as_ref(), scene, &shelf);
+    shelf.faults = faults::faults(recognised.photo.as_ref(), scene, &shelf);
     (shelf, clues)
 }
 

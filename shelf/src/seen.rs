@@ -1,4 +1,4 @@
-//! What a recogniser recorded for one photo. Start with [`Seen::parse`].
+//! What a recogniser recorded for one photo. Start with [`Recognised::parse`].
 
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -12,7 +12,7 @@ use crate::geometry::{Area, pixel};
 /// Fields that are missing were not recorded, for example by an older agent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Seen {
+pub struct Recognised {
     pub words: Vec<Word>,
     pub objects: Vec<Object>,
     /// True if the detector can recognise displays. Only then does a result without displays mean that there are none.
@@ -95,13 +95,13 @@ pub struct Photo {
     pub glare: f64,
 }
 
-impl Seen {
+impl Recognised {
     /// Reads a recorded result. Results of other kinds, such as those of classifiers, have neither words nor objects.
     ///
     /// # Errors
     ///
     /// If the result is not a JSON object with fields of these types.
-    pub fn parse(result: &[u8]) -> Result<Seen, serde_json::Error> {
+    pub fn parse(result: &[u8]) -> Result<Recognised, serde_json::Error> {
         serde_json::from_slice(result)
     }
 
@@ -119,23 +119,33 @@ mod tests {
     #[test]
     fn recorded_results_of_all_kinds_are_read() {
         let words = br#"{"dropped":2,"kind":"words","words":[{"box":[[1,2],[9,3],[9,7],[1,6]],"confidence":0.9,"text":"MILK"}]}"#;
-        let seen = Seen::parse(words).unwrap();
+        let recognised = Recognised::parse(words).unwrap();
         assert_eq!(
-            (seen.words[0].text.as_str(), seen.dropped, seen.photo),
+            (
+                recognised.words[0].text.as_str(),
+                recognised.dropped,
+                recognised.photo
+            ),
             ("MILK", 2, None)
         );
-        assert_eq!(Area::around(&seen.words[0].corners), Area::from([1, 2, 9, 7]));
-        let objects = br#"{"kind":"objects","objects":[{"class":"4711","confidence":0.8,"box":[1,2,3,4]}],"photo":{"width":640,"height":480,"sharpness":0.5,"brightness":0.5,"glare":0}}"#;
-        let seen = Seen::parse(objects).unwrap();
         assert_eq!(
-            (seen.objects[0].class.as_str(), seen.photo.unwrap().width),
+            Area::around(&recognised.words[0].corners),
+            Area::from([1, 2, 9, 7])
+        );
+        let objects = br#"{"kind":"objects","objects":[{"class":"4711","confidence":0.8,"box":[1,2,3,4]}],"photo":{"width":640,"height":480,"sharpness":0.5,"brightness":0.5,"glare":0}}"#;
+        let recognised = Recognised::parse(objects).unwrap();
+        assert_eq!(
+            (
+                recognised.objects[0].class.as_str(),
+                recognised.photo.unwrap().width
+            ),
             ("4711", 640)
         );
         assert_eq!(
-            Seen::parse(br#"{"kind":"labels","top":[]}"#).unwrap(),
-            Seen::default()
+            Recognised::parse(br#"{"kind":"labels","top":[]}"#).unwrap(),
+            Recognised::default()
         );
-        assert!(Seen::parse(b"null").is_err());
+        assert!(Recognised::parse(b"null").is_err());
     }
 
     #[test]
@@ -143,11 +153,11 @@ mod tests {
         let result = br#"{"kind":"objects","gallery":"ab12",
             "objects":[{"class":"product","confidence":0.8,"box":[1164.0,2.4,1200.5,1e30],"group":7,"candidates":[{"sku":"4711","score":0.9}]}],
             "words":[{"box":[[0.6,2],[9,3],[9,7.2],[1,6]],"confidence":0.9,"text":"MILK"}]}"#;
-        let seen = Seen::parse(result).unwrap();
-        let pack = &seen.objects[0];
+        let recognised = Recognised::parse(result).unwrap();
+        let pack = &recognised.objects[0];
         assert_eq!(pack.area, Area::from([1164, 2, 1201, i32::MAX]));
         assert_eq!((pack.group, pack.candidates[0].sku.as_str()), (Some(7), "4711"));
-        assert_eq!(seen.words[0].corners, [[1, 2], [9, 3], [9, 7], [1, 6]]);
-        assert_eq!(seen.gallery.as_deref(), Some("ab12"));
+        assert_eq!(recognised.words[0].corners, [[1, 2], [9, 3], [9, 7], [1, 6]]);
+        assert_eq!(recognised.gallery.as_deref(), Some("ab12"));
     }
 }

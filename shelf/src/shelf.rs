@@ -89,7 +89,7 @@ pub struct Facing {
     pub tag: Option<u32>,
     /// Another photo shows the same facing, which counts there and not here.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub duplicate_of: Option<Place>,
+    pub duplicate_of: Option<ItemRef>,
     /// What the pack may be after all evidence, best first, also if `sku` is `None`. Not written to JSON.
     #[serde(skip)]
     pub candidates: Vec<Candidate>,
@@ -112,7 +112,7 @@ pub struct Candidate {
 /// Refers to a facing, price tag, gap or display on a photo of the visit. `photo` is an index into
 /// [`Report::shelves`](crate::report::Report::shelves), and `index` into that photo's list of such items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Place {
+pub struct ItemRef {
     pub photo: u32,
     pub index: u32,
 }
@@ -128,7 +128,7 @@ pub struct Tag {
     pub row: u32,
     /// Another photo shows the same tag.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub duplicate_of: Option<Place>,
+    pub duplicate_of: Option<ItemRef>,
 }
 
 /// A place on a shelf where a product is missing.
@@ -142,7 +142,7 @@ pub struct Gap {
     pub tag: Option<u32>,
     /// Another photo shows the same place.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub duplicate_of: Option<Place>,
+    pub duplicate_of: Option<ItemRef>,
 }
 
 /// Promotional material, such as a display or poster.
@@ -155,10 +155,10 @@ pub struct Display {
     pub area: Area,
     /// Another photo shows the same display, which counts there and not here.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub duplicate_of: Option<Place>,
+    pub duplicate_of: Option<ItemRef>,
     /// Another photo may show the same display, but that is not certain. Both count.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub maybe_duplicate_of: Option<Place>,
+    pub maybe_duplicate_of: Option<ItemRef>,
 }
 
 /// Why a photo should be taken again.

@@ -4,7 +4,7 @@ use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
 use crate::geometry::Area;
-use crate::seen::Seen;
+use crate::seen::Recognised;
 
 /// One visit of a rep to a store, with all photos that were submitted for it so far.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -55,7 +55,7 @@ pub enum Outcome {
     /// There will be no usable result. The text says why: for example, the recogniser failed for good, or the job was
     /// cancelled.
     Failed(String),
-    Seen(Seen),
+    Seen(Recognised),
 }
 
 /// What a rep answered to an action, a retake or a question of a report.
@@ -128,10 +128,10 @@ impl Verdict {
 }
 
 /// Shortens a photo's URI for [`Visit::replacements`]: drops its query, and then folders from the front until at most
-/// `most` bytes are left. The file's name always stays whole.
-pub fn short_name(uri: &str, most: usize) -> &str {
+/// `max` bytes are left. The file's name always stays whole.
+pub fn short_name(uri: &str, max: usize) -> &str {
     let mut name = uri.split('?').next().unwrap_or_default();
-    while name.len() > most
+    while name.len() > max
         && let Some((_, rest)) = name.split_once('/')
     {
         name = rest;

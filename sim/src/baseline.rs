@@ -15,22 +15,22 @@ use rebound_core::types::{Index, Time};
 
 use crate::play::Scenario;
 
-mod look;
 mod ours;
 mod peak;
 mod pods;
 mod progress;
+mod round;
 mod spot_hedge;
 mod tracking;
 
-use look::Look;
 pub use ours::floor;
+use round::ScalingRound;
 
 /// A baseline's strategy: decides which machines to buy and which to release. It may remember things from one decision
 /// to the next.
 trait Buyer {
     /// Decides which machines to buy and release now.
-    fn decide(&mut self, look: &mut Look);
+    fn decide(&mut self, look: &mut ScalingRound);
 }
 
 /// A parameter of a baseline.
@@ -48,7 +48,7 @@ pub struct Setting {
 
 /// A kind of baseline, as its source describes it.
 #[derive(Debug)]
-pub struct Known {
+pub struct BaselineKind {
     /// The baseline's name.
     pub name: &'static str,
     /// What the baseline does.
@@ -64,7 +64,7 @@ pub struct Known {
 }
 
 /// All kinds of baselines.
-pub const KNOWN: [&Known; 10] = [
+pub const KNOWN: [&BaselineKind; 10] = [
     &peak::ALWAYS,
     &peak::HOURS,
     &tracking::ON_DEMAND,
@@ -101,7 +101,7 @@ impl Settings {
 #[derive(Clone, Debug)]
 pub struct Baseline {
     /// The kind of baseline.
-    pub known: &'static Known,
+    pub kind: &'static BaselineKind,
     /// The baseline's parameter values.
     pub settings: Settings,
 }
@@ -121,9 +121,9 @@ impl Baseline {
 
     /// The policy under which the simulated cluster runs this baseline. For a variant of our own policy, that is the
     /// variant. For all others, it is our policy without its rules for buying, but with its caps.
-    pub fn scaling(&self, ours: &BuyingPolicy) -> BuyingPolicy {
+    pub fn policy(&self, ours: &BuyingPolicy) -> BuyingPolicy {
         let mut own = ours.clone();
-        if let Some(change) = self.known.ours {
+        if let Some(change) = self.kind.ours {
             change(&self.settings, &mut own);
             return own;
         }
@@ -144,7 +144,7 @@ impl Baseline {
         let again = self
             .settings
             .0
-            .get(look::DRY_FOR)
+            .get(round::DRY_FOR)
             .map_or(own.probe_first, |s| (s * 1e6) as u64);
         (own.probe_first, own.probe_max) = (again, again);
         own
@@ -153,14 +153,14 @@ impl Baseline {
     /// Creates the baseline's buyer for a scenario.
     pub fn buyer(&self, scenario: &Scenario) -> Buying {
         Buying {
-            buyer: (self.known.make)(&self.settings, scenario),
+            buyer: (self.kind.make)(&self.settings, scenario),
             until: scenario.until,
             capped: false,
         }
     }
 }
 
-impl Known {
+impl BaselineKind {
     fn set<'a>(&'static self, texts: impl Iterator<Item = &'a str>) -> Result<Baseline, String> {
         let usual = self.settings.iter().map(|one| (one.name, one.usual));
         let mut all: BTreeMap<&'static str, f64> = usual.collect();
@@ -177,14 +177,14 @@ impl Known {
                 .ok_or_else(|| format!("{text:?} has no =: write {}:{}=…", self.name, names()))?;
             let one = self.settings.iter().find(|one| one.name == name);
             let one = one.ok_or_else(|| format!("{} has no {name}; there are {}", self.name, names()))?;
-            let (least, most) = one.bounds;
-            let number = value.parse().ok().filter(|value| (least..=most).contains(value));
+            let (least, max) = one.bounds;
+            let number = value.parse().ok().filter(|value| (least..=max).contains(value));
             let number = number
-                .ok_or_else(|| format!("{name}={value}: {}; it must be {least} to {most}", one.about))?;
+                .ok_or_else(|| format!("{name}={value}: {}; it must be {least} to {max}", one.about))?;
             all.insert(one.name, number);
         }
         Ok(Baseline {
-            known: self,
+            kind: self,
             settings: Settings(all),
         })
     }
@@ -202,15 +202,16 @@ impl Buying {
     /// What the baseline buys and releases, given the state of the fleet. This replaces the decision of our own policy,
     /// which [`capacity`](rebound_core::plan::capacity) computes.
     pub fn scale(&mut self, at: Index, now: Time, fleet: &Fleet) -> Scale {
-        let mut look = Look::new(at, now, fleet);
+        let mut round = ScalingRound::new(at, now, fleet);
         // The simulation ends only when all machines are gone. So release all of them after the last photo, whatever
         // the baseline would keep.
-        match now >= self.until && look.backlog() == 0 {
-            true => look.hold(&[], 0),
-            false => self.buyer.decide(&mut look),
+        if now >= self.until && round.backlog() == 0 {
+            round.resize_to(&[], 0);
+        } else {
+            self.buyer.decide(&mut round);
         }
-        self.capped |= look.capped;
-        look.scale()
+        self.capped |= round.capped;
+        round.scale()
     }
 }
 

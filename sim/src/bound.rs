@@ -123,7 +123,7 @@ pub fn bound(case: &Case) -> Result<Bound, CaseError> {
         return Ok(Bound {
             plain_micro_usd: plain,
             boot_aware_micro_usd: aware.max(plain),
-            solver_micro_usd: (found.most / HOUR as f64) as u64,
+            solver_micro_usd: (found.max / HOUR as f64) as u64,
             late: steps.late,
             rounds: found.rounds,
         });

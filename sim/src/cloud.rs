@@ -1,30 +1,30 @@
 //! A simulated cloud that behaves like EC2: it has idempotency tokens, rate limits, pools that run out, and machines
 //! that are taken back. It learns of the cluster only from the cluster's calls. Most of its faults come in *spells*:
-//! periods of a certain trouble, which [`SimCloud::befall`] starts.
+//! periods of a certain trouble, which [`SimCloud::inject`] starts.
 
 use std::collections::BTreeMap;
 
-use rebound_core::cloud::{CloudCall, CloudOutcome, Found, Labels};
+use rebound_core::cloud::{CloudCall, CloudOutcome, Labels, ListedMachine};
 use rebound_core::state::Started;
-use rebound_core::state::{Choice, Lack, Wanted};
+use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::*;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::rng::Rng;
 
-mod spells;
-mod standstill;
+mod outages;
+mod stop_start;
 
-pub use spells::Trouble;
-use spells::{Manner, Spells};
+pub use outages::CloudFault;
+use outages::{LaunchResponse, Outages};
 
 /// Normal behaviour of the simulated cloud.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Nature {
+pub struct Behaviour {
     /// Longest delay until a new machine appears in answers to list calls, in µs.
     pub lag: u64,
-    /// Maximum number of machines that a pool has at once, unless [`SimCloud::rooms`] has another number for it.
-    pub room: u32,
+    /// Maximum number of machines that a pool has at once, unless [`SimCloud::capacities`] has another number for it.
+    pub capacity: u32,
     /// Maximum number of vCPUs that the account's machines may have at once.
     pub quota: u32,
 }
@@ -47,27 +47,27 @@ const SHOWN: u64 = 3_600 * SECOND;
 
 /// A token bucket, which applies a rate limit.
 #[derive(Clone, Copy, Debug)]
-struct Bucket {
-    most: u64,
-    a_second: u64,
+struct TokenBucket {
+    burst: u64,
+    per_second: u64,
     /// Number of tokens in the bucket, in millionths of a token.
     left: u64,
     at: u64,
 }
 
-impl Bucket {
-    fn new((most, a_second): (u64, u64)) -> Bucket {
-        Bucket {
-            most,
-            a_second,
-            left: most * 1_000_000,
+impl TokenBucket {
+    fn new((burst, per_second): (u64, u64)) -> TokenBucket {
+        TokenBucket {
+            burst,
+            per_second,
+            left: burst * 1_000_000,
             at: 0,
         }
     }
 
     /// Takes `tokens` tokens from the bucket, or none if too few are left.
     fn spend(&mut self, now: u64, tokens: u64) -> bool {
-        self.left = (self.left + now.saturating_sub(self.at) * self.a_second).min(self.most * 1_000_000);
+        self.left = (self.left + now.saturating_sub(self.at) * self.per_second).min(self.burst * 1_000_000);
         self.at = now.max(self.at);
         let has = self.left >= tokens * 1_000_000;
         if has {
@@ -119,7 +119,7 @@ impl Instance {
 
 /// What the cloud remembers for an idempotency token: a hash of the request, and the machines that it started. A retry
 /// gets the same machines, but not the reasons why others could not start.
-struct Answered {
+struct TokenRecord {
     request: u64,
     started: Vec<Started>,
 }
@@ -128,7 +128,7 @@ struct Answered {
 /// another zone belongs to another request: <https://docs.aws.amazon.com/ec2/latest/devguide/ec2-api-idempotency.html>.
 type Scope = (String, Option<String>, String);
 
-fn scope(wanted: &Wanted, token: &str) -> Scope {
+fn scope(wanted: &LaunchSpec, token: &str) -> Scope {
     let mut zones = wanted.choices.iter().map(|choice| &choice.zone_id);
     let zone = zones.next().filter(|first| zones.all(|zone| zone == *first));
     (wanted.region.clone(), zone.cloned(), token.to_owned())
@@ -137,10 +137,10 @@ fn scope(wanted: &Wanted, token: &str) -> Scope {
 /// A simulated cloud; see the module. Its times are simulated, in µs.
 pub struct SimCloud {
     /// The cloud's normal behaviour.
-    pub nature: Nature,
-    /// All live machines, and ended ones until [`SimCloud::forgets`] moves them to `past`.
+    pub behaviour: Behaviour,
+    /// All live machines, and ended ones until [`SimCloud::archive_ended`] moves them to `past`.
     pub instances: BTreeMap<InstanceId, Instance>,
-    /// Ended machines that no list shows any more; [`SimCloud::forgets`] moves them here.
+    /// Ended machines that no list shows any more; [`SimCloud::archive_ended`] moves them here.
     pub past: BTreeMap<InstanceId, Instance>,
     forgot: u64,
     /// Pools that cannot start machines, and until when.
@@ -150,56 +150,57 @@ pub struct SimCloud {
     /// Current spot prices. A machine does not start if its price limit is below its pool's price. In a pool without an
     /// entry here, any limit is accepted.
     pub prices: BTreeMap<Pool, MicroUsd>,
-    /// Capacities of pools that differ from [`Nature::room`].
-    pub rooms: BTreeMap<Pool, u32>,
+    /// Capacities of pools that differ from [`Behaviour::capacity`].
+    pub capacities: BTreeMap<Pool, u32>,
     /// Cost of a stopped machine, which pays only for its volume, in millionths of USD an hour.
     pub volume: MicroUsd,
     /// Counters of calls and their outcomes.
     pub calls: BTreeMap<&'static str, u64>,
-    tokens: BTreeMap<Scope, Answered>,
+    tokens: BTreeMap<Scope, TokenRecord>,
     /// Ended machines that lists still show as running, and until when.
     lingers: BTreeMap<InstanceId, u64>,
-    spells: Spells,
-    fleets: Bucket,
-    starts: Bucket,
-    endings: Bucket,
-    lists: Bucket,
-    machines: Bucket,
+    outages: Outages,
+    fleets: TokenBucket,
+    starts: TokenBucket,
+    endings: TokenBucket,
+    lists: TokenBucket,
+    machines: TokenBucket,
     rng: Rng,
     next: u64,
 }
 
 impl SimCloud {
     /// Creates a cloud without machines.
-    pub fn new(nature: Nature, rng: Rng) -> SimCloud {
+    pub fn new(behaviour: Behaviour, rng: Rng) -> SimCloud {
         SimCloud {
-            nature,
+            behaviour,
             instances: BTreeMap::new(),
             past: BTreeMap::new(),
             forgot: 0,
             dry: BTreeMap::new(),
             full: BTreeMap::new(),
             prices: BTreeMap::new(),
-            rooms: BTreeMap::new(),
+            capacities: BTreeMap::new(),
             volume: MicroUsd(0),
             calls: BTreeMap::new(),
             tokens: BTreeMap::new(),
             lingers: BTreeMap::new(),
-            spells: Spells::new(&rng),
-            fleets: Bucket::new(CREATE_FLEET),
-            starts: Bucket::new(START),
-            endings: Bucket::new(TERMINATE),
-            lists: Bucket::new(DESCRIBE),
-            machines: Bucket::new(MACHINES),
+            outages: Outages::new(&rng),
+            fleets: TokenBucket::new(CREATE_FLEET),
+            starts: TokenBucket::new(START),
+            endings: TokenBucket::new(TERMINATE),
+            lists: TokenBucket::new(DESCRIBE),
+            machines: TokenBucket::new(MACHINES),
             rng,
             next: 0,
         }
     }
 
     /// Starts a spell: a period in which the cloud misbehaves in one way. It lasts until `until`, and affects each call
-    /// or machine with a probability of `ppm` in a million. [`Trouble::Dry`] and [`Trouble::StaleList`] ignore `ppm`.
-    pub fn befall(&mut self, kind: Trouble, until: u64, ppm: u64) {
-        self.spells.befall(kind, until, ppm);
+    /// or machine with a probability of `ppm` in a million. [`CloudFault::Dry`] and [`CloudFault::StaleList`] ignore
+    /// `ppm`.
+    pub fn inject(&mut self, kind: CloudFault, until: u64, ppm: u64) {
+        self.outages.inject(kind, until, ppm);
     }
 
     /// Simulates that other users of the account start many machines. For a moment, this uses up the rate limit for
@@ -209,13 +210,13 @@ impl SimCloud {
     }
 
     /// Whether a spell of this kind of trouble is active.
-    pub fn has(&self, kind: Trouble, now: u64) -> bool {
-        self.spells.has(kind, now)
+    pub fn has(&self, kind: CloudFault, now: u64) -> bool {
+        self.outages.has(kind, now)
     }
 
     /// Ends all trouble: spells, empty pools, zones without free addresses, and high spot prices.
     pub fn heal(&mut self) {
-        self.spells.end();
+        self.outages.end();
         self.dry.clear();
         self.full.clear();
         self.prices.clear();
@@ -223,8 +224,8 @@ impl SimCloud {
 
     /// Decides at random whether a call or machine is affected by this kind of trouble. Never true without a spell of
     /// it.
-    pub fn meets(&mut self, kind: Trouble, now: u64) -> bool {
-        self.spells.strikes(kind, now)
+    pub fn is_affected(&mut self, kind: CloudFault, now: u64) -> bool {
+        self.outages.strikes(kind, now)
     }
 
     fn count(&mut self, what: &'static str) {
@@ -232,7 +233,7 @@ impl SimCloud {
     }
 
     /// Draws the network latency of a call or its answer, in µs.
-    pub fn way(&mut self) -> u64 {
+    pub fn latency(&mut self) -> u64 {
         self.rng.scaled(20 * MILLISECOND, 3 * SECOND)
     }
 
@@ -259,7 +260,7 @@ impl SimCloud {
         if many {
             self.count("launches throttled for their machines");
         }
-        if !takes || many || self.meets(Trouble::Throttle, now) {
+        if !takes || many || self.is_affected(CloudFault::Throttle, now) {
             self.count("calls throttled");
             if matches!(call, CloudCall::Launch { .. }) {
                 self.count("launches throttled");
@@ -286,7 +287,7 @@ impl SimCloud {
         now: u64,
         launch: LaunchId,
         token: &str,
-        (wanted, labels): (&Wanted, &Labels),
+        (wanted, labels): (&LaunchSpec, &Labels),
     ) -> CloudOutcome {
         // Tags are part of the request, so other tags make it another request.
         let request = xxh3_64(format!("{launch} {wanted:?} {labels:?}").as_bytes());
@@ -305,7 +306,7 @@ impl SimCloud {
         let (started, lacked) = self.fleet(now, launch, wanted);
         self.tokens.insert(
             key,
-            Answered {
+            TokenRecord {
                 request,
                 started: started.clone(),
             },
@@ -314,34 +315,35 @@ impl SimCloud {
     }
 
     /// Starts the machines that are available, and gives the reasons for missing ones. During a spell of
-    /// [`Trouble::Dry`], fewer machines may start, and reasons may be missing.
+    /// [`CloudFault::Dry`], fewer machines may start, and reasons may be missing.
     fn fleet(
         &mut self,
         now: u64,
         launch: LaunchId,
-        wanted: &Wanted,
-    ) -> (Vec<Started>, Vec<(String, String, Lack)>) {
-        let manner = self.spells.manner(now);
+        wanted: &LaunchSpec,
+    ) -> (Vec<Started>, Vec<(String, String, ClosureReason)>) {
+        let manner = self.outages.launch_response(now);
         let count = match manner {
-            Manner::Empty => 0,
-            Manner::Half => wanted.count.div_ceil(2),
-            Manner::Plain | Manner::Elsewhere => wanted.count,
+            LaunchResponse::Empty => 0,
+            LaunchResponse::Half => wanted.count.div_ceil(2),
+            LaunchResponse::Plain | LaunchResponse::Elsewhere => wanted.count,
         };
         let (mut started, mut lacked) = (Vec::new(), Vec::new());
-        let elsewhere = manner == Manner::Elsewhere && wanted.choices.len() > 1;
+        let elsewhere = manner == LaunchResponse::Elsewhere && wanted.choices.len() > 1;
         for (at, choice) in wanted.choices.iter().cycle().take(count as usize).enumerate() {
-            let mut one = match elsewhere && at == 0 {
-                true => Err(Lack::Capacity),
-                false => self.start(now, launch, wanted, choice),
+            let mut one = if elsewhere && at == 0 {
+                Err(ClosureReason::Capacity)
+            } else {
+                self.start(now, launch, wanted, choice)
             };
             if let Err(lack) = one {
                 let why = (choice.zone_id.clone(), choice.instance_type.clone(), lack);
                 if !lacked.contains(&why) {
                     lacked.push(why);
                 }
-                // Try the launch's other pools if the zone has no free address, or if the fault `Manner::Elsewhere` is
-                // injected.
-                if elsewhere || lack == Lack::Addresses {
+                // Try the launch's other pools if the zone has no free address, or if the fault
+                // `LaunchResponse::Elsewhere` is injected.
+                if elsewhere || lack == ClosureReason::Addresses {
                     let mut others = wanted.choices.iter().filter(|other| *other != choice);
                     one = others
                         .find_map(|other| self.start(now, launch, wanted, other).ok())
@@ -367,32 +369,36 @@ impl SimCloud {
         &mut self,
         now: u64,
         launch: LaunchId,
-        wanted: &Wanted,
+        wanted: &LaunchSpec,
         choice: &Choice,
-    ) -> Result<Started, Lack> {
+    ) -> Result<Started, ClosureReason> {
         let pool = wanted.pool(choice);
         if self.full.get(&choice.zone_id).is_some_and(|until| now < *until) {
-            return Err(Lack::Addresses);
+            return Err(ClosureReason::Addresses);
         }
         let live = || self.instances.values().filter(|one| one.is_on());
-        if live().map(|one| one.vcpus).sum::<u32>() + choice.vcpus > self.nature.quota {
-            return Err(Lack::Quota);
+        if live().map(|one| one.vcpus).sum::<u32>() + choice.vcpus > self.behaviour.quota {
+            return Err(ClosureReason::Quota);
         }
         let there = live().filter(|one| one.pool == pool).count() as u32;
-        let room = self.rooms.get(&pool).copied().unwrap_or(self.nature.room);
+        let room = self
+            .capacities
+            .get(&pool)
+            .copied()
+            .unwrap_or(self.behaviour.capacity);
         let too_dear = self.prices.get(&pool).is_some_and(|price| *price > choice.bound);
         if too_dear || there >= room || self.dry.get(&pool).is_some_and(|until| now < *until) {
-            return Err(Lack::Capacity);
+            return Err(ClosureReason::Capacity);
         }
         self.next += 1;
         let id = InstanceId(format!("i-{:017x}", self.next));
-        let lag = now + self.rng.within(0, self.nature.lag);
+        let lag = now + self.rng.within(0, self.behaviour.lag);
         let instance = Instance {
             pool,
             vcpus: choice.vcpus,
             launch,
             began: now,
-            shown: self.spells.delays(Trouble::StaleList, now).max(lag),
+            shown: self.outages.delay(CloudFault::StaleList, now).max(lag),
             runs: now + self.rng.within(2 * SECOND, 20 * SECOND),
             stopped: None,
             ran: Vec::new(),
@@ -416,7 +422,7 @@ impl SimCloud {
         CloudOutcome::Terminating
     }
 
-    fn list(&mut self, now: u64, region: &str, wall: impl Fn(u64) -> Time) -> Vec<Found> {
+    fn list(&mut self, now: u64, region: &str, wall: impl Fn(u64) -> Time) -> Vec<ListedMachine> {
         let mut found = Vec::new();
         let (mut lacks, mut lingers) = (false, false);
         for (id, one) in &self.instances {
@@ -432,7 +438,7 @@ impl SimCloud {
                 zone_id: one.pool.zone_id.clone(),
                 instance_type: one.pool.instance_type.clone(),
             };
-            found.push(Found {
+            found.push(ListedMachine {
                 started,
                 pool: one.pool.clone(),
                 launch: one.launch,
@@ -444,7 +450,7 @@ impl SimCloud {
                     .map(|(at, reclaimed)| (wall(at), reclaimed)),
             });
         }
-        let stale = self.spells.has(Trouble::StaleList, now);
+        let stale = self.outages.has(CloudFault::StaleList, now);
         if lacks && stale {
             self.count("lists without new machines");
         }
@@ -459,8 +465,8 @@ impl SimCloud {
             return;
         };
         one.ended = Some((now, reclaimed));
-        if self.spells.has(Trouble::StaleList, now) {
-            let until = self.spells.delays(Trouble::StaleList, now);
+        if self.outages.has(CloudFault::StaleList, now) {
+            let until = self.outages.delay(CloudFault::StaleList, now);
             self.lingers.insert(id.clone(), until);
         }
     }
@@ -471,13 +477,13 @@ impl SimCloud {
     }
 
     /// Ends a machine because it failed or shut itself down.
-    pub fn breaks(&mut self, now: u64, id: &InstanceId) {
+    pub fn fail_machine(&mut self, now: u64, id: &InstanceId) {
         self.end(now, id, false);
     }
 
     /// Once an hour, moves ended machines that list calls no longer return to `past`. This keeps launches fast: each
     /// scans all of `instances`, and a simulation of months has thousands of ended machines.
-    pub fn forgets(&mut self, now: u64) {
+    pub fn archive_ended(&mut self, now: u64) {
         if now < self.forgot + SHOWN {
             return;
         }
@@ -487,7 +493,7 @@ impl SimCloud {
     }
 
     /// All machines that ever existed.
-    pub fn ever(&self) -> impl Iterator<Item = (&InstanceId, &Instance)> {
+    pub fn all_machines(&self) -> impl Iterator<Item = (&InstanceId, &Instance)> {
         self.past.iter().chain(&self.instances)
     }
 

@@ -203,14 +203,15 @@ fn covered(hours: &[f64], unit: usize) -> f64 {
 /// The number of units of a commitment that saves the most. A unit saves money if its utilisation is above
 /// `break_even`.
 fn units(hours: &[f64], break_even: f64) -> usize {
-    let most = hours.iter().copied().fold(0.0, f64::max).ceil() as usize;
+    let max = hours.iter().copied().fold(0.0, f64::max).ceil() as usize;
     // Binary search: each further unit is used less than the one before.
-    let (mut low, mut high) = (0, most);
+    let (mut low, mut high) = (0, max);
     while low < high {
         let middle = (low + high).div_ceil(2);
-        match covered(hours, middle) > break_even {
-            true => low = middle,
-            false => high = middle - 1,
+        if covered(hours, middle) > break_even {
+            low = middle;
+        } else {
+            high = middle - 1;
         }
     }
     low

@@ -5,16 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_core::command::{Allot, Command, Deadline, Entry, Join, Open, Report};
+use rebound_core::command::{Command, Deadline, Entry, Join, Open, SetQuota, TaskResults};
 use rebound_core::event::Cause;
-use rebound_core::limits::{JOB_BYTES, PHOTO_BYTES, REGIVES_MAX};
-use rebound_core::plan::Regive;
+use rebound_core::limits::{JOB_BYTES, PHOTO_BYTES, REASSIGNMENTS_MAX};
+use rebound_core::plan::Reassign;
 use rebound_core::records::Photos;
 use rebound_core::state::Phase;
 use rebound_core::state::Settings;
 use rebound_core::state::State;
-use rebound_core::state::{Allotment, Counts};
-use rebound_core::types::{EntryId, Given, Index, JobId, Time, WorkerId};
+use rebound_core::state::{Counts, Quota};
+use rebound_core::types::{EntryId, Fence, Index, JobId, Time, WorkerId};
 
 mod access;
 mod clock;
@@ -25,16 +25,16 @@ use clock::Clock;
 use machines::Machines;
 
 /// The limits of an environment that has none of its own: 0 means that the cluster's setting applies.
-pub const PLAIN: Allotment = Allotment {
+pub const PLAIN: Quota = Quota {
     weight: 1,
     waiting: 0,
     jobs: 0,
-    given: 0,
+    assigned: 0,
 };
 
 /// A job's state at one point of the log: what a client was told, or what the model expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct JobState {
     /// Number of photos in the job.
     pub tasks: u64,
     /// Number of photos that have ended.
@@ -44,7 +44,7 @@ pub struct Seen {
 }
 
 /// The deadline rule of a job.
-enum Lasts {
+enum DeadlineRule {
     /// Each photo of the job is due this many µs after it arrives.
     For(u64),
     /// All photos of the job are due at this time; `None`: the job has no deadline.
@@ -70,13 +70,13 @@ pub struct Model {
     /// For each job, one more than the highest task index that was ever assigned. First attempts are assigned in order.
     fresh: BTreeMap<JobId, u64>,
     /// The worker that holds each task, and the fence (the log index of the assignment).
-    held: BTreeMap<(JobId, u64), (Given, WorkerId)>,
+    held: BTreeMap<(JobId, u64), (Fence, WorkerId)>,
     /// Tasks that have ended, each with the fence of the attempt that ended it. A late task that was dropped has the
     /// log index of the entry that dropped it.
-    ended: BTreeMap<(JobId, u64), Given>,
+    ended: BTreeMap<(JobId, u64), Fence>,
     failures: BTreeMap<(JobId, u64), (u32, u32)>,
     /// How many times each task was moved to another worker.
-    regiven: BTreeMap<(JobId, u64), u32>,
+    reassigned: BTreeMap<(JobId, u64), u32>,
     /// How many attempts of each task crashed or ran into the time limit.
     deaths: BTreeMap<(JobId, u64), u64>,
     attempts_allowed: BTreeMap<JobId, u32>,
@@ -87,8 +87,8 @@ pub struct Model {
     clock: Clock,
     settings: Settings,
     /// Limits of individual environments; 0 means that the cluster's setting applies.
-    own: BTreeMap<String, Allotment>,
-    lasts: BTreeMap<JobId, Lasts>,
+    own: BTreeMap<String, Quota>,
+    lasts: BTreeMap<JobId, DeadlineRule>,
     /// Groups of photos that were submitted together, when a job was opened or appended to. The key is the job and the
     /// group's first task; the value is the number of photos and their deadline.
     appends: BTreeMap<(JobId, u64), (u64, Option<Time>)>,
@@ -100,7 +100,7 @@ pub struct Model {
     close_at: BTreeMap<JobId, Time>,
     /// The outcomes that the servers must have recorded, and no others: job, task, fence, and the log index of the
     /// entry that recorded each.
-    pub allowed: Vec<(JobId, u64, Given, Index)>,
+    pub allowed: Vec<(JobId, u64, Fence, Index)>,
     /// Number of reported results that must not count, because the worker no longer held the task under the reported
     /// fence.
     pub refused: u64,
@@ -126,13 +126,13 @@ impl Model {
             // The caller's environment does not own this job, so the command changes nothing.
             Command::Append { job, .. } | Command::Close { job, .. } | Command::Cancel { job }
                 if self.environments.get(job) != Some(&entry.by.environment) => {}
-            Command::Environment(change) => self.allot(change),
+            Command::Environment(change) => self.set_quota(change),
             Command::Append { job, offset, photos } if self.takes_photos(*job) => {
                 let bytes = bytes_of(photos);
                 let room = self.has_room(&entry.by.environment, photos.len(), bytes);
                 if *offset == self.tasks[job] && room {
                     self.grow(*job, photos.len(), bytes);
-                    self.photos_came(*job, *offset, photos.len());
+                    self.on_photos(*job, *offset, photos.len());
                 }
             }
             Command::Close { job, total } if self.tasks.get(job) == Some(total) => {
@@ -158,7 +158,7 @@ impl Model {
             }
             Command::Scale(_)
             | Command::LaunchSettled(_)
-            | Command::Seen(_)
+            | Command::MachinesObserved(_)
             | Command::NeverJoined(_)
             | Command::Freeze { .. } => self.machines_change((index, id), &entry.command),
             Command::WorkerLost { worker } | Command::WorkerLeft { worker } => self.lose(index, *worker),
@@ -168,17 +168,18 @@ impl Model {
             Command::WorkerResume { worker } if !self.machines.has_agent(*worker) => {
                 self.draining.remove(worker);
             }
-            Command::Adopt(plan) => {
-                for piece in &plan.regive {
-                    self.take_back(index, piece);
+            Command::ApplyPlan(plan) => {
+                for piece in &plan.reassign {
+                    self.reassign(index, piece);
                 }
                 for piece in &plan.assign {
-                    self.give(index, piece.worker, piece.job, piece.first, piece.count);
+                    self.assign(index, piece.worker, piece.job, piece.first, piece.count);
                 }
             }
-            Command::Ended { worker, reports } => {
-                for report in reports {
-                    (report.first..report.end()).for_each(|task| self.ended(index, *worker, task, report));
+            Command::RecordResults { worker, results } => {
+                for report in results {
+                    (report.first..report.end())
+                        .for_each(|task| self.record_results(index, *worker, task, report));
                 }
             }
             _ => {}
@@ -194,11 +195,11 @@ impl Model {
         let (environment, photos) = (&entry.by.environment, open.photos.len());
         let live = |job: &&JobId| !self.is_over(**job);
         let jobs = || self.of(environment).filter(live).count() as u64;
-        let most = self.allotment(environment).jobs;
+        let max = self.quota(environment).jobs;
         let labels = open.labels.iter().map(|(key, value)| key.len() + value.len());
         let words = open.name.len() + open.key.len() + labels.sum::<usize>();
         let bytes = JOB_BYTES + words as u64 + bytes_of(&open.photos);
-        if self.tasks.len() as u64 >= most && jobs() >= most || !self.has_room(environment, photos, bytes) {
+        if self.tasks.len() as u64 >= max && jobs() >= max || !self.has_room(environment, photos, bytes) {
             return;
         }
         self.environments.insert(job, environment.clone());
@@ -207,15 +208,15 @@ impl Model {
         let close_at = Time(self.clock.now.0 + self.settings.open_for);
         self.close_at.insert(job, close_at);
         let lasts = match open.deadline {
-            Deadline::In(us) if !open.close => Lasts::For(us),
-            other => Lasts::To(other.instant(self.clock.now)),
+            Deadline::In(us) if !open.close => DeadlineRule::For(us),
+            other => DeadlineRule::To(other.instant(self.clock.now)),
         };
         self.lasts.insert(job, lasts);
         if open.spec.drop_late {
             self.drop_late.insert(job);
         }
         if !open.photos.is_empty() {
-            self.photos_came(job, 0, open.photos.len());
+            self.on_photos(job, 0, open.photos.len());
         }
         if open.spec.max_attempts != 0 {
             self.attempts_allowed.insert(job, open.spec.max_attempts);
@@ -225,21 +226,21 @@ impl Model {
         }
     }
 
-    fn allot(&mut self, change: &Allot) {
+    fn set_quota(&mut self, change: &SetQuota) {
         let own = self.own.entry(change.name.clone()).or_insert(PLAIN);
         own.waiting = change.max_waiting.unwrap_or(own.waiting);
         own.jobs = change.max_jobs.unwrap_or(own.jobs);
-        own.given = change.max_given.unwrap_or(own.given);
+        own.assigned = change.max_assigned.unwrap_or(own.assigned);
     }
 
-    fn allotment(&self, environment: &str) -> Allotment {
+    fn quota(&self, environment: &str) -> Quota {
         let own = self.own.get(environment).copied().unwrap_or(PLAIN);
         let or = |own: u64, setting: u64| if own == 0 { setting } else { own };
-        Allotment {
+        Quota {
             weight: 0,
             waiting: or(own.waiting, self.settings.waiting_max),
             jobs: or(own.jobs, self.settings.live_jobs_max),
-            given: or(own.given, self.settings.given_max),
+            assigned: or(own.assigned, self.settings.given_max),
         }
     }
 
@@ -250,11 +251,11 @@ impl Model {
             return false;
         };
         let holds = |(job, _): &&(JobId, u64)| self.environments.get(job) == Some(environment);
-        self.held.keys().filter(holds).count() as u64 + more <= self.allotment(environment).given
+        self.held.keys().filter(holds).count() as u64 + more <= self.quota(environment).assigned
     }
 
     /// The job's state at this point of the log.
-    pub fn seen(&self, job: JobId) -> Option<Seen> {
+    pub fn job_state(&self, job: JobId) -> Option<JobState> {
         let tasks = *self.tasks.get(&job)?;
         let ended = self.ended.range((job, 0)..(job, u64::MAX)).count() as u64;
         let phase = match (self.cancelled.contains(&job), self.closed.contains(&job)) {
@@ -263,7 +264,7 @@ impl Model {
             (false, true) => Phase::Closed,
             (false, false) => Phase::Open,
         };
-        Some(Seen { tasks, ended, phase })
+        Some(JobState { tasks, ended, phase })
     }
 
     /// Invariant J6: counts an environment's tasks one by one. The counters in the cluster's state must show the same.
@@ -277,34 +278,35 @@ impl Model {
             let ended = self.ended.range(all()).count() as u64;
             let rest = tasks - given - ended;
             counts.submitted += tasks;
-            counts.given += given;
+            counts.assigned += given;
             counts.succeeded += ended;
-            match self.cancelled.contains(job) {
-                true => counts.cancelled += rest,
-                false => counts.waiting += rest,
+            if self.cancelled.contains(job) {
+                counts.cancelled += rest;
+            } else {
+                counts.waiting += rest;
             }
         }
         counts
     }
 
     /// Invariant J6: compares an environment's counters with a recount, and describes any difference.
-    pub fn misbooked(&self, environment: &str, books: &Counts) -> Option<String> {
+    pub fn count_mismatch(&self, environment: &str, books: &Counts) -> Option<String> {
         let right = self.recount(environment);
         let over = |counts: &Counts| counts.succeeded + counts.failed + counts.cancelled + counts.deleted;
-        let all = |counts: &Counts| (counts.submitted, counts.waiting, counts.given, over(counts));
+        let all = |counts: &Counts| (counts.submitted, counts.waiting, counts.assigned, over(counts));
         (all(&right) != all(books)).then(|| format!("{environment} has {books:?}; recounted: {right:?}"))
     }
 
     /// Invariant T2: compares the users, workers and secrets of a state with those that the log allows, and describes
     /// any difference.
-    pub fn misheld(&self, state: &State) -> Option<String> {
+    pub fn access_mismatch(&self, state: &State) -> Option<String> {
         self.access.differs(state)
     }
 
-    fn photos_came(&mut self, job: JobId, first: u64, count: u64) {
+    fn on_photos(&mut self, job: JobId, first: u64, count: u64) {
         let due = match self.lasts.get(&job) {
-            Some(Lasts::For(us)) => Some(Time(self.clock.now.0 + us)),
-            Some(Lasts::To(at)) => *at,
+            Some(DeadlineRule::For(us)) => Some(Time(self.clock.now.0 + us)),
+            Some(DeadlineRule::To(at)) => *at,
             None => None,
         };
         self.appends.insert((job, first), (count, due));
@@ -329,8 +331,8 @@ impl Model {
         }
         for task in (first..first + count).map(|task| (job, task)) {
             if !self.held.contains_key(&task) && !self.ended.contains_key(&task) {
-                self.ended.insert(task, Given(index));
-                self.allowed.push((job, task.1, Given(index), index));
+                self.ended.insert(task, Fence(index));
+                self.allowed.push((job, task.1, Fence(index), index));
             }
         }
     }
@@ -359,9 +361,9 @@ impl Model {
                 return false;
             }
         }
-        let own_most = self.allotment(environment).waiting;
-        let most = own_most.min(self.settings.photos_waiting_max);
-        if more == 0 || self.all_tasks + more <= most {
+        let own_most = self.quota(environment).waiting;
+        let max = own_most.min(self.settings.photos_waiting_max);
+        if more == 0 || self.all_tasks + more <= max {
             return true;
         }
         let own = self.waiting(self.of(environment));
@@ -422,7 +424,7 @@ impl Model {
         }
     }
 
-    fn give(&mut self, index: Index, worker: WorkerId, job: JobId, first: u64, count: u64) {
+    fn assign(&mut self, index: Index, worker: WorkerId, job: JobId, first: u64, count: u64) {
         let tasks = self.tasks.get(&job).copied().unwrap_or(0);
         let free = |task| !self.held.contains_key(&(job, task)) && !self.ended.contains_key(&(job, task));
         let fits = self.workers.contains_key(&worker)
@@ -436,33 +438,37 @@ impl Model {
             let fresh = self.fresh.entry(job).or_default();
             *fresh = (*fresh).max(first + count);
             for task in first..first + count {
-                self.held.insert((job, task), (Given(index), worker));
+                self.held.insert((job, task), (Fence(index), worker));
             }
         }
     }
 
     /// Moves the last tasks of a run to another worker. Does nothing if the current worker no longer holds all of them,
     /// if one is suspect or was moved too often, or if the other worker is unknown or draining.
-    fn take_back(&mut self, index: Index, piece: &Regive) {
+    fn reassign(&mut self, index: Index, piece: &Reassign) {
         let tasks = || (piece.first..piece.first + piece.count).map(|task| (piece.job, task));
-        let holds = |task| self.held.get(&task) == Some(&(piece.given, piece.from));
+        let holds = |task| self.held.get(&task) == Some(&(piece.fence, piece.from));
         let suspect = |task| self.deaths.get(&task).is_some_and(|deaths| *deaths > 0);
-        let often = |task| self.regiven.get(&task).is_some_and(|times| *times >= REGIVES_MAX);
+        let often = |task| {
+            self.reassigned
+                .get(&task)
+                .is_some_and(|times| *times >= REASSIGNMENTS_MAX)
+        };
         let fits = self.workers.contains_key(&piece.to)
             && !self.draining.contains(&piece.to)
             && piece.to != piece.from
             && tasks().all(|task| holds(task) && !suspect(task) && !often(task));
         if fits {
             for task in tasks() {
-                self.held.insert(task, (Given(index), piece.to));
-                *self.regiven.entry(task).or_default() += 1;
+                self.held.insert(task, (Fence(index), piece.to));
+                *self.reassigned.entry(task).or_default() += 1;
             }
         }
     }
 
-    fn ended(&mut self, index: Index, worker: WorkerId, task: u64, report: &Report) {
+    fn record_results(&mut self, index: Index, worker: WorkerId, task: u64, report: &TaskResults) {
         let task = (report.job, task);
-        if self.held.get(&task) != Some(&(report.given, worker)) {
+        if self.held.get(&task) != Some(&(report.fence, worker)) {
             self.refused += 1;
             return;
         }
@@ -476,23 +482,21 @@ impl Model {
         let (attempts, losses) = self.failures.entry(task).or_default();
         let allowed = self.attempts_allowed.get(&task.0).copied().map(u64::from);
         let allowed = allowed.unwrap_or(self.settings.max_attempts);
-        let over = match cause.is_loss() {
-            true => {
-                *losses += 1;
-                u64::from(*losses) > self.settings.max_losses
-            }
-            false => {
-                *attempts += 1;
-                cause.is_final() || u64::from(*attempts) >= allowed
-            }
+        let over = if cause.is_loss() {
+            *losses += 1;
+            u64::from(*losses) > self.settings.max_losses
+        } else {
+            *attempts += 1;
+            cause.is_final() || u64::from(*attempts) >= allowed
         };
         let deaths = self.deaths.entry(task).or_default();
         *deaths += u64::from(matches!(cause, Cause::Crashed | Cause::Timeout));
         let quarantined = !cause.is_loss() && *deaths >= self.settings.max_deaths;
         let dropped = self.drop_late.contains(&task.0) && task.1 < self.late_to(task.0);
-        match over || quarantined || dropped {
-            true => self.end(index, task),
-            false => drop(self.held.remove(&task)),
+        if over || quarantined || dropped {
+            self.end(index, task);
+        } else {
+            self.held.remove(&task);
         }
     }
 

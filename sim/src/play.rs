@@ -9,16 +9,16 @@ pub mod arrivals;
 pub mod bill;
 pub mod capacity;
 pub mod generated;
-mod hand;
 mod least;
 pub mod load;
+pub mod market;
 mod outcome;
 mod paid;
-pub mod played;
 mod remarks;
 mod run;
 pub mod split;
 pub mod week;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,18 +27,18 @@ use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::limits::WORKER_HEARTBEAT;
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::types::{MILLISECOND, Pool, Resources, SECOND, Time};
-use rebound_pricer::catalogue::{Catalogue, Facts, Kind};
-use rebound_pricer::teller::{Beforehand, SLOT_MIB};
+use rebound_pricer::catalogue::{Catalogue, InstanceSpec, Kind};
 use rebound_pricer::throughput::{Need, Throughputs};
+use rebound_pricer::tracker::{MarketSetup, SLOT_MIB};
 
 pub use least::{least, whole};
 pub use load::Wave;
-pub use outcome::{Aged, Day, Moment, Outcome};
-pub use played::{Era, Played, PlayedError, crossings};
+pub use market::{Era, MarketError, SimMarket, crossings};
+pub use outcome::{AgePercentiles, Day, Outcome, Sample};
 pub use week::Week;
 
 use crate::baseline::Baseline;
-use crate::cloud::{Nature, SimCloud};
+use crate::cloud::{Behaviour, SimCloud};
 
 /// The recogniser of all simulated photos.
 pub const RECOGNISER: &str = "noop";
@@ -51,7 +51,7 @@ pub const QUOTA: u32 = 10_000;
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// Prices and capacity of the pools.
-    pub market: Arc<Played>,
+    pub market: Arc<SimMarket>,
     /// The earliest time at which photos may arrive.
     pub from: Time,
     /// No wave of photos begins after this time.
@@ -82,7 +82,7 @@ pub struct Scenario {
     /// A baseline that decides instead of the policy. The policy's caps and billing terms still apply.
     pub baseline: Option<Baseline>,
     /// Normal behaviour of the cloud.
-    pub nature: Nature,
+    pub behaviour: Behaviour,
     /// Time step in µs: photos that arrive within a step are submitted together, and results are reported together. See
     /// [`step`].
     pub step: u64,
@@ -142,38 +142,38 @@ pub fn step(deadline: u64, length: u64) -> u64 {
 }
 
 /// Settings for a simulated cloud without faults: it fulfils all requests, up to its capacity and quota.
-pub fn kind() -> Nature {
-    Nature {
-        room: POOL_ROOM,
+pub fn faultless_cloud() -> Behaviour {
+    Behaviour {
+        capacity: POOL_ROOM,
         quota: QUOTA,
-        ..Nature::default()
+        ..Behaviour::default()
     }
 }
 
 /// Resources of a simulated photo. It needs a GPU if all machines of the market have one; otherwise machines with GPUs
 /// are not bought.
-pub fn photo_takes(catalogue: &Catalogue, played: &Played) -> Resources {
-    let facts = |pool: &Pool| catalogue.facts(&pool.instance_type);
+pub fn photo_resources(catalogue: &Catalogue, market: &SimMarket) -> Resources {
+    let facts = |pool: &Pool| catalogue.spec(&pool.instance_type);
     let has_gpu = |pool| facts(pool).is_some_and(|facts| facts.kind == Kind::Gpu);
     Resources {
-        gpus: played.spot.keys().all(has_gpu).into(),
+        gpus: market.spot.keys().all(has_gpu).into(),
         ..Resources::default()
     }
 }
 
 /// The data of an instance type (vCPUs, memory and GPUs) and its number of slots, one for each GPU if it has any.
 /// `None` if no photo fits.
-pub fn slots(catalogue: &Catalogue, instance_type: &str) -> Option<(Facts, u32)> {
-    let facts = catalogue.facts(instance_type)?;
+pub fn slots(catalogue: &Catalogue, instance_type: &str) -> Option<(InstanceSpec, u32)> {
+    let facts = catalogue.spec(instance_type)?;
     let slots = need(RECOGNISER, &facts).slots(&facts);
     let slots = slots.min(rebound_core::limits::SLOTS_MAX);
     (slots > 0).then_some((facts, slots))
 }
 
 /// What a photo needs on a machine: a GPU if the machine has any.
-fn need(recogniser: &str, facts: &Facts) -> Need {
+fn need(recogniser: &str, spec: &InstanceSpec) -> Need {
     let mut need = Need::new(recogniser, SLOT_MIB);
-    need.slot.gpus = (facts.kind == Kind::Gpu).into();
+    need.slot.gpus = (spec.kind == Kind::Gpu).into();
     need
 }
 
@@ -200,19 +200,19 @@ pub fn measured_photo(
 /// # Errors
 ///
 /// If an instance type is unknown, or no photo fits on it.
-pub fn beforehand(played: &Played, photo: impl Fn(&str) -> u64) -> Result<Beforehand, PlayedError> {
-    let catalogue = Catalogue::built_in().map_err(|error| PlayedError(error.to_string()))?;
-    let mut known = Beforehand::default();
+pub fn market_setup(market: &SimMarket, photo: impl Fn(&str) -> u64) -> Result<MarketSetup, MarketError> {
+    let catalogue = Catalogue::built_in().map_err(|error| MarketError(error.to_string()))?;
+    let mut known = MarketSetup::default();
     let mut speeds = "instance_type,recogniser,photos_per_hour\n".to_owned();
-    for (pool, price) in &played.on_demand {
+    for (pool, price) in &market.on_demand {
         let kind = &pool.instance_type;
         let listed = rebound_pricer::on_demand::Listed::Price(*price);
         known
             .on_demand
             .list(&pool.region, kind, listed)
-            .map_err(PlayedError)?;
+            .map_err(MarketError)?;
         let (_, slots) = slots(&catalogue, kind).ok_or_else(|| {
-            PlayedError(format!(
+            MarketError(format!(
                 "{kind} is not a known instance type, or has no room for a photo"
             ))
         })?;
@@ -223,7 +223,7 @@ pub fn beforehand(played: &Played, photo: impl Fn(&str) -> u64) -> Result<Before
         }
     }
     known.throughputs =
-        Throughputs::parse("speeds", &speeds).map_err(|error| PlayedError(error.to_string()))?;
+        Throughputs::parse("speeds", &speeds).map_err(|error| MarketError(error.to_string()))?;
     Ok(known)
 }
 
@@ -236,22 +236,22 @@ pub fn beforehand(played: &Played, photo: impl Fn(&str) -> u64) -> Result<Before
 /// # Panics
 ///
 /// If an invariant is violated, which is a bug.
-pub fn play(scenario: &Scenario) -> Result<Outcome, PlayedError> {
-    run::Play::new(scenario)?.run()
+pub fn play(scenario: &Scenario) -> Result<Outcome, MarketError> {
+    run::Simulation::new(scenario)?.run()
 }
 
 /// A function that passes a call to the cloud and returns its outcome. The number is the current time in µs.
-pub type Carry<'a> = dyn FnMut(&mut SimCloud, u64, &CloudCall) -> CloudOutcome + 'a;
+pub type Transport<'a> = dyn FnMut(&mut SimCloud, u64, &CloudCall) -> CloudOutcome + 'a;
 
 /// Like [`play`], but `carry` passes each call to the cloud. It can lose calls or answers on the way.
 ///
 /// # Errors
 ///
 /// See [`play`].
-pub fn play_over<'a>(scenario: &'a Scenario, carry: &'a mut Carry<'a>) -> Result<Outcome, PlayedError> {
-    let mut play = run::Play::new(scenario)?;
-    play.carry = Some(carry);
-    play.run()
+pub fn play_over<'a>(scenario: &'a Scenario, carry: &'a mut Transport<'a>) -> Result<Outcome, MarketError> {
+    let mut simulation = run::Simulation::new(scenario)?;
+    simulation.transport = Some(carry);
+    simulation.run()
 }
 
 #[cfg(test)]

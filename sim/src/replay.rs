@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_core::leader::flight::{Came, Look, Noted};
-use rebound_core::leader::{Difference, TrialBook};
+use rebound_core::leader::recording::{Arrival, Record, ScalingRound};
+use rebound_core::leader::{Difference, TrialLog};
 use rebound_core::plan::Unit;
 use rebound_core::plan::{Basis, Speed};
 use rebound_core::plan::{Scale, capacity};
@@ -19,8 +19,8 @@ use rebound_core::state::Trial;
 use rebound_core::types::{Market, MicroUsd, Pool, Time};
 
 use crate::commitments::{Base, ran};
-use crate::play::played::era_of;
-use crate::play::{Played, PlayedError, Timing, Wave};
+use crate::play::market::era_of;
+use crate::play::{MarketError, SimMarket, Timing, Wave};
 
 /// Maximum number of differences between the decisions of the two policies that a replay keeps.
 const DIFFERENCES_MAX: usize = 10_000;
@@ -34,16 +34,16 @@ pub struct Replay {
     /// The policy to compare with; `None` compares nothing.
     other: Option<BuyingPolicy>,
     /// Number of looks that were read. A look is a recorded decision: what the policy saw, and what it decided.
-    pub looks: u64,
+    pub rounds: u64,
     /// Number of looks (recorded decisions) that are missing from the recording.
     pub missed: u64,
     /// Number of looks (recorded decisions) that this build would decide differently.
-    pub unlike: u64,
+    pub mismatches: u64,
     /// The first look (recorded decision) that this build decides differently: its time, the recorded decision, and the
     /// one of this build.
-    pub first_unlike: Option<(Time, Scale, Scale)>,
+    pub first_mismatch: Option<(Time, Scale, Scale)>,
     /// Compares the decisions of the alternative policy (`other`) with the recorded decisions.
-    pub book: TrialBook,
+    pub trial: TrialLog,
     /// The looks at which the alternative policy (`other`) would have decided differently. Only the first
     /// `DIFFERENCES_MAX` are kept.
     pub differences: Vec<Difference>,
@@ -51,7 +51,7 @@ pub struct Replay {
     pub paid: u64,
     /// Recorded use of on-demand machines in each hour.
     pub base: Base,
-    /// Times of the first and the last look.
+    /// Times of the first and the last scaling round.
     pub span: Option<(Time, Time)>,
     /// The policy that was in force at the end of the recording.
     pub policy: BuyingPolicy,
@@ -62,7 +62,7 @@ pub struct Replay {
     measured: BTreeMap<String, (u64, u64)>,
     /// Times from a machine's state `running` until its agent joined, in µs, by instance type.
     boots: BTreeMap<String, BTreeSet<u64>>,
-    came: Vec<Came>,
+    arrivals: Vec<Arrival>,
     spot: BTreeMap<Pool, BTreeMap<Time, MicroUsd>>,
     on_demand: BTreeMap<Pool, MicroUsd>,
     speeds: BTreeMap<String, BTreeMap<Pool, Speed>>,
@@ -78,66 +78,66 @@ impl Replay {
     }
 
     /// Processes the next entry of the recording. Entries must be in order of time.
-    pub fn add(&mut self, noted: Noted) {
-        match noted {
-            Noted::Missed(count) => self.missed += count,
-            Noted::Came(came) => self.came.push(came),
-            Noted::Paid { micro_usd, .. } => self.paid += micro_usd,
-            Noted::Look(look) => self.look(&look),
+    pub fn add(&mut self, record: Record) {
+        match record {
+            Record::Missed(count) => self.missed += count,
+            Record::Arrival(came) => self.arrivals.push(came),
+            Record::Paid { micro_usd, .. } => self.paid += micro_usd,
+            Record::Round(round) => self.replay_round(&round),
         }
     }
 
-    fn look(&mut self, look: &Look) {
-        self.looks += 1;
-        let (first, last) = self.span.unwrap_or((look.now, look.now));
+    fn replay_round(&mut self, round: &ScalingRound) {
+        self.rounds += 1;
+        let (first, last) = self.span.unwrap_or((round.now, round.now));
         for (pool, price) in std::mem::take(&mut self.ran) {
-            ran(&mut self.base, &pool, price, first, (last, look.now));
+            ran(&mut self.base, &pool, price, first, (last, round.now));
         }
         let runs = |unit: &&Unit| unit.pool.market == Market::OnDemand && unit.worker.is_some();
-        let units = look.fleet.units.iter().filter(runs);
+        let units = round.fleet.units.iter().filter(runs);
         self.ran = units.map(|unit| (unit.pool.clone(), unit.price)).collect();
-        self.time(look);
-        self.span = Some((first, look.now));
-        let again = look.again();
-        if again != look.scale {
-            self.unlike += 1;
-            self.first_unlike
-                .get_or_insert_with(|| (look.now, look.scale.clone(), again));
+        self.time(round);
+        self.span = Some((first, round.now));
+        let again = round.replay();
+        if again != round.scale {
+            self.mismatches += 1;
+            self.first_mismatch
+                .get_or_insert_with(|| (round.now, round.scale.clone(), again));
         }
-        self.learn(look);
-        let scaling = &look.fleet.control.scaling;
-        if self.policy != *scaling {
-            self.policy = scaling.clone();
+        self.learn(round);
+        let policy = &round.fleet.control.policy;
+        if self.policy != *policy {
+            self.policy = policy.clone();
         }
         if let Some(other) = self.other.clone() {
-            self.compare(look, other);
+            self.compare(round, other);
         }
     }
 
-    fn compare(&mut self, look: &Look, other: BuyingPolicy) {
-        let mut fleet = look.fleet.clone();
-        let same = fleet.control.scaling == other;
+    fn compare(&mut self, round: &ScalingRound, other: BuyingPolicy) {
+        let mut fleet = round.fleet.clone();
+        let same = fleet.control.policy == other;
         fleet.control.shadow = Some(Trial {
             by: String::new(),
-            at: look.now,
+            at: round.now,
             since: OTHER,
-            scaling: other,
+            policy: other,
         });
         // `fleet` says which spot pools the recorded policy had marked as dear. The alternative policy must see its own
-        // marks instead, which `book` keeps. If both policies are the same, use the recorded marks.
-        let seen = self.book.fleet(&fleet).filter(|_| !same).unwrap_or(fleet);
-        let scale = capacity(look.at, look.now, &seen);
-        let before = self.book.differed;
-        self.book.note(OTHER, look.now, &look.scale, &scale);
-        let last = self.book.last.back().filter(|_| self.book.differed > before);
+        // marks instead, which `trial` keeps. If both policies are the same, use the recorded marks.
+        let seen = self.trial.fleet(&fleet).filter(|_| !same).unwrap_or(fleet);
+        let scale = capacity(round.at, round.now, &seen);
+        let before = self.trial.differed;
+        self.trial.record(OTHER, round.now, &round.scale, &scale);
+        let last = self.trial.last.back().filter(|_| self.trial.differed > before);
         if self.differences.len() < DIFFERENCES_MAX {
             self.differences.extend(last.cloned());
         }
     }
 
-    /// Collects from this look (a recorded decision) how long boots and photos took.
-    fn time(&mut self, look: &Look) {
-        for unit in look
+    /// Collects from this scaling round how long boots and photos took.
+    fn time(&mut self, round: &ScalingRound) {
+        for unit in round
             .fleet
             .units
             .iter()
@@ -149,16 +149,16 @@ impl Replay {
                 *all = (all.0 + us * u64::from(unit.slots), all.1 + 1);
             }
         }
-        for (pool, record) in &look.fleet.pools {
+        for (pool, record) in &round.fleet.pools {
             let boots = record.ready.iter().map(|ready| ready.boot + ready.agent);
             let all = self.boots.entry(pool.instance_type.clone()).or_default();
             all.extend(boots);
         }
     }
 
-    /// Collects the prices and speeds that this look (a recorded decision) contains.
-    fn learn(&mut self, look: &Look) {
-        let market = &look.fleet.market;
+    /// Collects the prices and speeds that this scaling round contains.
+    fn learn(&mut self, round: &ScalingRound) {
+        let market = &round.fleet.market;
         let spot = |(pool, _): &(&Pool, _)| pool.market == Market::Spot;
         for (pool, quote) in market.pools.iter().filter(spot) {
             if quote.basis != Basis::Live {
@@ -167,13 +167,13 @@ impl Replay {
             let steps = self.spot.entry(pool.clone()).or_default();
             let known = steps.last_key_value().map(|(at, _)| *at);
             let new = quote
-                .lately
+                .recent
                 .iter()
                 .rev()
                 .take_while(|(at, _)| known.is_none_or(|known| *at > known));
             steps.extend(new.copied());
             if steps.is_empty() {
-                steps.insert(look.now, quote.price);
+                steps.insert(round.now, quote.price);
             }
             self.on_demand.insert(pool.clone(), quote.on_demand);
         }
@@ -189,7 +189,7 @@ impl Replay {
     /// # Errors
     ///
     /// If no look contains a spot price.
-    pub fn market(&self) -> Result<Played, PlayedError> {
+    pub fn market(&self) -> Result<SimMarket, MarketError> {
         let spot = self.spot.iter().map(|(pool, steps)| {
             let step = |(at, price): (&Time, &MicroUsd)| Step {
                 at: *at,
@@ -199,15 +199,15 @@ impl Replay {
         });
         let spot: BTreeMap<_, _> = spot.collect();
         let Some(span) = self.span.filter(|_| !spot.is_empty()) else {
-            return Err(PlayedError(
+            return Err(MarketError(
                 "the recording contains no spot prices, so these hours cannot be simulated".to_owned(),
             ));
         };
-        Ok(Played {
+        Ok(SimMarket {
             era: era_of(span.1),
             spot,
             on_demand: self.on_demand.clone(),
-            rooms: BTreeMap::new(),
+            capacities: BTreeMap::new(),
             terms: self.policy.billing,
             span,
         })
@@ -215,22 +215,22 @@ impl Replay {
 
     /// The recorded arrivals of photos.
     pub fn waves(&self) -> Vec<Wave> {
-        let wave = |came: &Came| Wave {
-            at: came.at,
-            photos: came.photos,
+        let wave = |arrival: &Arrival| Wave {
+            at: arrival.at,
+            photos: arrival.photos,
             over: 0,
         };
-        self.came.iter().map(wave).collect()
+        self.arrivals.iter().map(wave).collect()
     }
 
     /// Median time from the arrival of photos to their deadline, in µs. Photos without a deadline count with the
     /// policy's target time, `within`.
     pub fn deadline(&self) -> u64 {
-        let due = |came: &Came| match came.due {
-            Some(due) => due.0.saturating_sub(came.at.0),
+        let due = |arrival: &Arrival| match arrival.due {
+            Some(due) => due.0.saturating_sub(arrival.at.0),
             None => self.policy.within,
         };
-        let mut all: Vec<u64> = self.came.iter().map(due).collect();
+        let mut all: Vec<u64> = self.arrivals.iter().map(due).collect();
         all.sort_unstable();
         all.get(all.len() / 2).copied().unwrap_or(self.policy.within)
     }
@@ -255,11 +255,11 @@ impl Replay {
     /// How long a photo takes in a slot, in µs: the median over all pools, for the recogniser with the most photos.
     pub fn photo(&self) -> Option<u64> {
         let mut photos: BTreeMap<&str, u64> = BTreeMap::new();
-        for came in &self.came {
+        for came in &self.arrivals {
             *photos.entry(&came.recogniser).or_default() += came.photos;
         }
-        let (most, _) = photos.into_iter().max_by_key(|(_, photos)| *photos)?;
-        let speeds = self.speeds.get(most)?.values();
+        let (max, _) = photos.into_iter().max_by_key(|(_, photos)| *photos)?;
+        let speeds = self.speeds.get(max)?.values();
         let mut all: Vec<u64> = speeds
             .map(|speed| speed.us_per_photo.saturating_mul(speed.slots.into()))
             .collect();
@@ -281,7 +281,7 @@ impl Replay {
 mod tests {
     use std::sync::Arc;
 
-    use rebound_core::plan::{Fleet, Need, Place};
+    use rebound_core::plan::{Fleet, Locality, Need};
     use rebound_core::plan::{MarketView as Offers, Quote};
     use rebound_core::types::{EnvId, Resources, SECOND, SpecId};
 
@@ -304,7 +304,7 @@ mod tests {
             let quote = Quote {
                 price: MicroUsd(price),
                 on_demand: MicroUsd(100_000),
-                lately: vec![(Time(SECOND), MicroUsd(price))],
+                recent: vec![(Time(SECOND), MicroUsd(price))],
                 vcpus: 2,
                 ..Quote::default()
             };
@@ -322,12 +322,12 @@ mod tests {
             market: Arc::new(market),
             ..Fleet::default()
         };
-        fleet.control.scaling.mode = Mode::Act;
+        fleet.control.policy.mode = Mode::Act;
         fleet.control.proven = 1;
         fleet.needs.push(Need {
             spec: SpecId(1),
             env: EnvId(1),
-            place: Place::default(),
+            locality: Locality::default(),
             recogniser: "noop".into(),
             resources: Resources::default(),
             due: vec![(Some(Time(at.0 + 900 * SECOND)), 5_000)],
@@ -335,38 +335,41 @@ mod tests {
         fleet
     }
 
-    fn look(at: u64) -> Noted {
+    fn look(at: u64) -> Record {
         let (now, fleet) = (Time(at * SECOND), fleet(Time(at * SECOND)));
         let scale = capacity(at, now, &fleet);
         assert!(!scale.buy.is_empty(), "there is something to decide");
-        Noted::Look(Box::new(Look::new(at, now, fleet, scale)))
+        Record::Round(Box::new(ScalingRound::new(at, now, fleet, scale)))
     }
 
     #[test]
     fn the_same_policy_decides_the_same_and_another_one_what_it_would() {
-        let mut same = Replay::new(Some(fleet(Time(9)).control.scaling));
+        let mut same = Replay::new(Some(fleet(Time(9)).control.policy));
         same.add(look(100));
         same.add(look(101));
-        assert_eq!((same.looks, same.unlike, same.book.differed), (2, 0, 0));
-        let mut dear = fleet(Time(9)).control.scaling;
+        assert_eq!((same.rounds, same.mismatches, same.trial.differed), (2, 0, 0));
+        let mut dear = fleet(Time(9)).control.policy;
         dear.spot = false;
         let mut other = Replay::new(Some(dear));
         other.add(look(100));
-        other.add(Noted::Missed(4));
-        assert_eq!((other.unlike, other.missed, other.differences.len()), (0, 4, 1));
-        assert!(other.book.trial.on_demand > 0 && other.book.live.on_demand == 0);
+        other.add(Record::Missed(4));
+        assert_eq!(
+            (other.mismatches, other.missed, other.differences.len()),
+            (0, 4, 1)
+        );
+        assert!(other.trial.trial.on_demand > 0 && other.trial.live.on_demand == 0);
     }
 
     #[test]
     fn a_decision_that_is_not_made_again_is_shown() {
-        let Noted::Look(mut changed) = look(100) else {
+        let Record::Round(mut changed) = look(100) else {
             panic!("it is a look");
         };
         changed.scale.buy.clear();
         let mut replay = Replay::new(None);
-        replay.add(Noted::Look(changed));
-        let (at, was, again) = replay.first_unlike.unwrap();
-        assert_eq!((at, replay.unlike, was.buy.len()), (Time(100 * SECOND), 1, 0));
+        replay.add(Record::Round(changed));
+        let (at, was, again) = replay.first_mismatch.unwrap();
+        assert_eq!((at, replay.mismatches, was.buy.len()), (Time(100 * SECOND), 1, 0));
         assert!(!again.buy.is_empty());
     }
 
@@ -375,7 +378,7 @@ mod tests {
         let mut replay = Replay::new(None);
         assert!(replay.market().is_err(), "nothing was seen");
         replay.add(look(100));
-        replay.add(Noted::Came(Came {
+        replay.add(Record::Arrival(Arrival {
             at: Time(100 * SECOND),
             recogniser: "noop".into(),
             photos: 7,

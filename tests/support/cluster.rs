@@ -10,16 +10,16 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::binary::binary;
-use crate::gate::Gate;
 use crate::port::free_ports;
 use crate::process::{Finished, Process, alone, run};
-use crate::wait::{Deadline, look_until};
+use crate::proxy::Proxy;
+use crate::wait::{Deadline, poll_until};
 
 /// Number of servers with which each cluster begins.
 pub const SERVERS: usize = 3;
 /// Longest wait for a condition in most tests, in seconds. On an idle machine a second or two is usually enough; a busy
 /// one needs more.
-pub const PATIENCE_S: u64 = 60;
+pub const TIMEOUT_S: u64 = 60;
 /// How many lines at the end of each log are printed when a test fails.
 const LOG_LINES_SHOWN: usize = 25;
 /// Words in the log of a process that panicked, or that ended because of a panic.
@@ -30,8 +30,8 @@ const PANIC_WORDS: [&str; 2] = ["panicked at", "panic: this server ends"];
 pub struct Options {
     /// TOML lines to add to each server's configuration.
     pub server_toml: String,
-    /// Whether agents reach each server through a [`Gate`], a proxy that the test can shut.
-    pub gates: bool,
+    /// Whether agents reach each server through a [`Proxy`], a proxy that the test can shut.
+    pub proxies: bool,
 }
 
 /// The servers, three at first, their agents, and the folder with their files.
@@ -39,7 +39,7 @@ pub struct Options {
 pub struct Cluster {
     servers: Vec<Server>,
     agents: Vec<Agent>,
-    gates: Vec<Gate>,
+    proxies: Vec<Proxy>,
     /// The index of the server that `rebound` asks first.
     first: usize,
     dir: TempDir,
@@ -70,7 +70,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// If there is no leader within [`PATIENCE_S`].
+    /// If there is no leader within [`TIMEOUT_S`].
     pub fn start() -> Cluster {
         Cluster::start_with(&Options::default())
     }
@@ -80,9 +80,9 @@ impl Cluster {
         let alone = alone();
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
         let ports: [u16; SERVERS * 3] = free_ports();
-        let gate = |at| Gate::before(&client_address(&ports, at));
-        let gates: Vec<Gate> = (0..if options.gates { SERVERS } else { 0 }).map(gate).collect();
-        let announced: Vec<String> = gates.iter().map(Gate::address).collect();
+        let gate = |at| Proxy::in_front_of(&client_address(&ports, at));
+        let proxies: Vec<Proxy> = (0..if options.proxies { SERVERS } else { 0 }).map(gate).collect();
+        let announced: Vec<String> = proxies.iter().map(Proxy::address).collect();
         let servers = (0..SERVERS).map(|at| {
             let config = dir.path().join(format!("server-{}.toml", at + 1));
             let data = dir.path().join(format!("data-{}", at + 1));
@@ -106,7 +106,7 @@ impl Cluster {
         let mut cluster = Cluster {
             servers: servers.collect(),
             agents: Vec::new(),
-            gates,
+            proxies,
             first: 0,
             dir,
             _alone: alone,
@@ -134,7 +134,7 @@ impl Cluster {
     }
 
     /// Makes `rebound` ask the server at this index first.
-    pub fn ask_first(&mut self, at: usize) {
+    pub fn prefer_server(&mut self, at: usize) {
         self.first = at;
     }
 
@@ -192,12 +192,12 @@ impl Cluster {
     }
 
     /// The proxy through which agents reach the server at this index. A test can shut it.
-    pub fn gate(&mut self, at: usize) -> &mut Gate {
-        &mut self.gates[at]
+    pub fn proxy(&mut self, at: usize) -> &mut Proxy {
+        &mut self.proxies[at]
     }
 
     /// Tells this test helper whether to treat the server at this index as a member. Does not change the real members.
-    pub fn belongs(&mut self, at: usize, belongs: bool) {
+    pub fn set_member(&mut self, at: usize, belongs: bool) {
         self.servers[at].outside = !belongs;
     }
 
@@ -211,7 +211,7 @@ impl Cluster {
     #[track_caller]
     pub fn server_ended(&mut self, at: usize) -> Option<i32> {
         let mut process = self.servers[at].process.take().expect("the server runs");
-        process.wait(Deadline::seconds(PATIENCE_S)).code()
+        process.wait(Deadline::seconds(TIMEOUT_S)).code()
     }
 
     /// Starts the server at this index. `more` holds additional command-line arguments.
@@ -256,7 +256,7 @@ impl Cluster {
     pub fn stop_server(&mut self, at: usize) -> Option<i32> {
         let mut process = self.servers[at].process.take().expect("the server runs");
         process.signal(libc::SIGTERM);
-        process.wait(Deadline::seconds(PATIENCE_S)).code()
+        process.wait(Deadline::seconds(TIMEOUT_S)).code()
     }
 
     /// The answer of `operator status` as JSON; null if there is none.
@@ -268,20 +268,20 @@ impl Cluster {
     /// Waits for a leader that accepts calls. Returns its index, from 0.
     #[track_caller]
     pub fn leader(&self) -> usize {
-        let look = || {
+        let poll = || {
             let status = self.status();
             let leader = status["leader"].as_u64()?;
             let ready = |server: &&Value| server["server"] == leader && server["ready"] == true;
             status["servers"].as_array()?.iter().find(ready)?;
             usize::try_from(leader).ok()?.checked_sub(1)
         };
-        self.wait_for(look, "a leader that is ready")
+        self.wait_for(poll, "a leader that is ready")
     }
 
     /// Waits until all servers of the cluster have applied the same entry, and checks that their digests are equal.
     #[track_caller]
     pub fn converge(&self) {
-        let look = || {
+        let poll = || {
             let status = self.status();
             let servers = status["servers"].as_array()?.clone();
             let first = servers.first()?;
@@ -293,7 +293,7 @@ impl Cluster {
             let count = self.servers.iter().filter(|server| !server.outside).count();
             (servers.len() == count && same("applied")).then(|| (same("digest"), servers.clone()))
         };
-        let (equal, servers) = self.wait_for(look, "all servers at the same entry");
+        let (equal, servers) = self.wait_for(poll, "all servers at the same entry");
         assert!(equal, "their digests differ: {servers:#?}");
     }
 
@@ -329,10 +329,11 @@ impl Cluster {
     /// The command that starts an agent of this cluster, for tests that change it first.
     pub fn agent_command(&self, name: &str, slots: u32, recognisers: Option<&Path>) -> Command {
         let mut command = command("rebound-agent", self.dir());
-        let gates: Vec<String> = self.gates.iter().map(Gate::address).collect();
-        let servers = match gates.is_empty() {
-            true => self.addresses(),
-            false => gates.join(","),
+        let gates: Vec<String> = self.proxies.iter().map(Proxy::address).collect();
+        let servers = if gates.is_empty() {
+            self.addresses()
+        } else {
+            gates.join(",")
         };
         command.args(["run", "--server", &servers, "--name", name]);
         command.args(["--slots", &slots.to_string()]);
@@ -364,7 +365,7 @@ impl Cluster {
     /// Waits until the agent with this name has ended. Returns its exit code.
     #[track_caller]
     pub fn agent_ended(&mut self, name: &str) -> Option<i32> {
-        let code = self.agent(name).wait(Deadline::seconds(PATIENCE_S)).code();
+        let code = self.agent(name).wait(Deadline::seconds(TIMEOUT_S)).code();
         self.agents
             .iter_mut()
             .find(|agent| agent.name == name)
@@ -386,7 +387,7 @@ impl Cluster {
     pub fn rebound(&self, args: &[&str]) -> Finished {
         let mut command = command("rebound", self.dir());
         command.env("REBOUND_SERVERS", self.addresses()).args(args);
-        run(&mut command, Deadline::seconds(2 * PATIENCE_S))
+        run(&mut command, Deadline::seconds(2 * TIMEOUT_S))
     }
 
     /// Like [`Cluster::rebound`], but with `-o json`. Checks the exit code, and returns the program's answer.
@@ -425,18 +426,18 @@ impl Cluster {
         }
     }
 
-    /// Waits until `condition` holds, for at most [`PATIENCE_S`].
+    /// Waits until `condition` holds, for at most [`TIMEOUT_S`].
     #[track_caller]
     pub fn wait_until(&self, mut condition: impl FnMut() -> bool, what: &str) {
         self.wait_for(|| condition().then_some(()), what);
     }
 
-    /// Waits until `look` returns something, for at most [`PATIENCE_S`].
+    /// Waits until `poll` returns something, for at most [`TIMEOUT_S`].
     #[track_caller]
-    pub fn wait_for<T>(&self, look: impl FnMut() -> Option<T>, what: &str) -> T {
-        match look_until(look, Deadline::seconds(PATIENCE_S)) {
+    pub fn wait_for<T>(&self, poll: impl FnMut() -> Option<T>, what: &str) -> T {
+        match poll_until(poll, Deadline::seconds(TIMEOUT_S)) {
             Some(found) => found,
-            None => panic!("waited {PATIENCE_S} s for {what}; status: {:#}", self.status()),
+            None => panic!("waited {TIMEOUT_S} s for {what}; status: {:#}", self.status()),
         }
     }
 

@@ -1,5 +1,5 @@
 //! Evaluates AWS policies as AWS does: a request needs a statement that allows it, and none that refuses it. Start with
-//! [`answer`].
+//! [`decide`].
 //!
 //! This module only knows the features that the policies in `deploy/aws` use. Anything else is an error: ignoring an
 //! unknown condition would make a policy look better than it is.
@@ -59,7 +59,7 @@ pub struct Request<'a> {
 
 /// The decision on a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Decision {
     /// A policy allows the request.
     Allowed,
     /// None of the policies allows the request, and none refuses it.
@@ -73,20 +73,20 @@ pub enum Answer {
 /// # Errors
 ///
 /// If a policy or the request uses a feature that is not known here.
-pub fn answer(policies: &[&Value], request: &Request<'_>) -> Result<Answer, String> {
+pub fn decide(policies: &[&Value], request: &Request<'_>) -> Result<Decision, String> {
     for (key, _) in &request.context {
         if !says(request.action, request.resource, key) {
             let Request { action, resource, .. } = request;
             return Err(format!("AWS says no {key} of {action} on {resource}"));
         }
     }
-    let mut found = Answer::NotAllowed;
+    let mut found = Decision::NotAllowed;
     for policy in policies {
         for statement in statements(policy)? {
             match (applies(statement, request)?, text(statement, "Effect")?) {
                 (false, "Allow" | "Deny") => {}
-                (true, "Deny") => return Ok(Answer::Refused),
-                (true, "Allow") => found = Answer::Allowed,
+                (true, "Deny") => return Ok(Decision::Refused),
+                (true, "Allow") => found = Decision::Allowed,
                 (_, other) => return Err(format!("Effect: {other}")),
             }
         }
@@ -100,7 +100,7 @@ pub fn answer(policies: &[&Value], request: &Request<'_>) -> Result<Answer, Stri
 /// # Errors
 ///
 /// If the policy uses a feature that is not known here.
-pub fn vain(policy: &Value) -> Result<Vec<String>, String> {
+pub fn ineffective_conditions(policy: &Value) -> Result<Vec<String>, String> {
     let mut found = Vec::new();
     for statement in statements(policy)? {
         let Some(actions) = statement.get("Action") else {

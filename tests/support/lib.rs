@@ -3,7 +3,6 @@
 
 pub mod binary;
 pub mod cluster;
-pub mod gate;
 pub mod layers;
 pub mod links;
 pub mod load;
@@ -12,6 +11,7 @@ pub mod old_data;
 pub mod photo;
 pub mod port;
 pub mod process;
+pub mod proxy;
 pub mod queue;
 pub mod recogniser;
 pub mod rules;

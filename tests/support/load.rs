@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use crate::cluster::{PATIENCE_S, command};
+use crate::cluster::{TIMEOUT_S, command};
 use crate::{Deadline, run};
 
 /// The URI of a photo of [`submit_all`]. Both numbers count from 0.
@@ -40,7 +40,7 @@ pub fn submit_all(
             timeout,
         ]);
         submit.args((0..photos).map(|photo| uri(number, photo)));
-        let done = run(&mut submit, Deadline::seconds(2 * PATIENCE_S));
+        let done = run(&mut submit, Deadline::seconds(2 * TIMEOUT_S));
         assert_eq!(done.code, Some(0), "job {number} was not acknowledged: {done:?}");
         let answer: Value = serde_json::from_str(&done.stdout).expect("JSON was asked for");
         let job = answer[0]["job"].as_u64().expect("a job has an id");

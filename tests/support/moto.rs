@@ -61,14 +61,14 @@ impl Account {
     }
 
     /// Sends a command to the account. `tests/reference/moto_account.py` describes the commands.
-    pub fn tell(&mut self, what: &Value) {
+    pub fn send(&mut self, what: &Value) {
         let to = self.process.stdin.as_mut().expect("it is open");
         writeln!(to, "{what}").expect("it reads");
     }
 
     /// Sends a command to the account, and returns the account's answer.
-    pub fn ask(&mut self, dir: &Path, what: &Value) -> Value {
-        self.tell(what);
+    pub fn request(&mut self, dir: &Path, what: &Value) -> Value {
+        self.send(what);
         read(&mut self.says, dir)
     }
 

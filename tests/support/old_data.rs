@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{PATIENCE_S, command, spawn_logged};
+use crate::cluster::{TIMEOUT_S, command, spawn_logged};
 use crate::{Deadline, Finished, Process, free_ports, run, tree, wait_until};
 
 /// The folders of `tests/old-data`, one for each earlier build.
@@ -37,7 +37,7 @@ impl OldCluster {
         tar.arg("-xzf")
             .arg(folder.join("data.tar.gz"))
             .current_dir(dir.path());
-        let done = run(&mut tar, Deadline::seconds(PATIENCE_S));
+        let done = run(&mut tar, Deadline::seconds(TIMEOUT_S));
         assert_eq!(done.code, Some(0), "{done:?}");
 
         let [client, peer, http] = free_ports().map(|port| format!("127.0.0.1:{port}"));
@@ -78,14 +78,14 @@ impl OldCluster {
             assert!(!ended, "{}", fs::read_to_string(&log).unwrap_or_default());
             self.rebound("job list").code == Some(0)
         };
-        wait_until(serves, Deadline::seconds(PATIENCE_S), "the server");
+        wait_until(serves, Deadline::seconds(TIMEOUT_S), "the server");
         self.server = Some(server);
     }
 
     /// Runs `rebound` with the words of `line` against this cluster.
     #[track_caller]
     pub fn rebound(&self, line: &str) -> Finished {
-        run(&mut self.command(line), Deadline::seconds(PATIENCE_S))
+        run(&mut self.command(line), Deadline::seconds(TIMEOUT_S))
     }
 
     /// Like [`OldCluster::rebound`], but with `-o json`. The command must succeed.

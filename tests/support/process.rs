@@ -7,7 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use rebound_needs::Need;
 
-use crate::wait::{Deadline, look_until};
+use crate::wait::{Deadline, poll_until};
 
 /// How long a dropped process has after SIGTERM to stop its own children, in seconds.
 const DROP_GRACE_S: u64 = 5;
@@ -86,7 +86,7 @@ impl Process {
     /// If it still runs at `deadline`.
     #[track_caller]
     pub fn wait(&mut self, deadline: Deadline) -> ExitStatus {
-        match look_until(|| self.ended(), deadline) {
+        match poll_until(|| self.ended(), deadline) {
             Some(status) => status,
             None => panic!(
                 "{} (process {}) has not ended by its deadline",
@@ -100,7 +100,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.signal(libc::SIGTERM);
-        if look_until(|| self.ended(), Deadline::seconds(DROP_GRACE_S)).is_none() {
+        if poll_until(|| self.ended(), Deadline::seconds(DROP_GRACE_S)).is_none() {
             self.kill();
         }
     }
@@ -134,7 +134,7 @@ pub fn run(command: &mut Command, deadline: Deadline) -> Finished {
     command.stdout(stdout.try_clone().expect("a file can be cloned"));
     command.stderr(stderr.try_clone().expect("a file can be cloned"));
     let mut process = Process::spawn(&name, command);
-    let Some(status) = look_until(|| process.ended(), deadline) else {
+    let Some(status) = poll_until(|| process.ended(), deadline) else {
         let heard = contents(&mut stderr);
         panic!("{name} has not ended by its deadline ({command:?}); its standard error:\n{heard}");
     };
@@ -242,6 +242,6 @@ mod tests {
         let other = File::open(&path).expect("the lock's file is there");
         assert!(other.try_lock().is_err(), "held by the first");
         drop(held);
-        look_until(|| other.try_lock().ok(), Deadline::seconds(60)).expect("free again");
+        poll_until(|| other.try_lock().ok(), Deadline::seconds(60)).expect("free again");
     }
 }

@@ -100,13 +100,13 @@ impl State {
         self.came.notify_all();
     }
 
-    fn take(&self, url: &str, most: usize) -> Vec<Value> {
+    fn take(&self, url: &str, max: usize) -> Vec<Value> {
         let shown = |messages: &Messages, now: Instant| -> Vec<u64> {
             let own = messages
                 .all
                 .iter()
                 .filter(|(_, (of, _, at))| of == url && *at <= now);
-            own.map(|(number, _)| *number).take(most).collect()
+            own.map(|(number, _)| *number).take(max).collect()
         };
         let none = |messages: &mut Messages| shown(messages, Instant::now()).is_empty();
         let waited = self.came.wait_timeout_while(self.lock(), WAIT, none);
@@ -158,8 +158,8 @@ fn act(action: &str, asked: &Value, state: &State) -> Value {
     let url = asked["QueueUrl"].as_str().unwrap_or_default();
     match action.trim_start_matches("AmazonSQS.") {
         "ReceiveMessage" => {
-            let most = asked["MaxNumberOfMessages"].as_u64().unwrap_or(1);
-            json!({"Messages": state.take(url, most as usize)})
+            let max = asked["MaxNumberOfMessages"].as_u64().unwrap_or(1);
+            json!({"Messages": state.take(url, max as usize)})
         }
         "SendMessage" => {
             let body = asked["MessageBody"].as_str().unwrap_or_default();

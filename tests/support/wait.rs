@@ -53,14 +53,14 @@ pub fn wait_until(mut condition: impl FnMut() -> bool, deadline: Deadline, what:
     wait_for(|| condition().then_some(()), deadline, what);
 }
 
-/// Waits until `look` returns something, and returns that.
+/// Waits until `poll` returns something, and returns that.
 ///
 /// # Panics
 ///
 /// If `deadline` passes first. `what` completes the message "waited 10 s for …".
 #[track_caller]
-pub fn wait_for<T>(look: impl FnMut() -> Option<T>, deadline: Deadline, what: &str) -> T {
-    match look_until(look, deadline) {
+pub fn wait_for<T>(poll: impl FnMut() -> Option<T>, deadline: Deadline, what: &str) -> T {
+    match poll_until(poll, deadline) {
         Some(found) => found,
         None => panic!("waited {:?} for {what}", deadline.given),
     }
@@ -68,7 +68,7 @@ pub fn wait_for<T>(look: impl FnMut() -> Option<T>, deadline: Deadline, what: &s
 
 /// Like [`wait_for`], but returns `None` when the deadline has passed. Checks once more after the deadline, so that a
 /// test does not fail just because the whole machine was paused between two checks.
-pub fn look_until<T>(mut look: impl FnMut() -> Option<T>, deadline: Deadline) -> Option<T> {
+pub fn poll_until<T>(mut look: impl FnMut() -> Option<T>, deadline: Deadline) -> Option<T> {
     loop {
         let last = deadline.passed();
         let found = look();
@@ -101,7 +101,7 @@ mod tests {
     fn a_passed_deadline_still_gets_one_look() {
         let deadline = Deadline::within(Duration::ZERO);
         assert!(deadline.passed());
-        assert_eq!(look_until(|| Some(1), deadline), Some(1));
+        assert_eq!(poll_until(|| Some(1), deadline), Some(1));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use rebound_tests::cluster::{Options, PATIENCE_S, command, server_toml};
+use rebound_tests::cluster::{Options, TIMEOUT_S, command, server_toml};
 use rebound_tests::{Cluster, Deadline, Finished, free_port, free_ports, recogniser, run};
 
 /// A valid job specification. Each case changes one line of it.
@@ -229,7 +229,7 @@ fn two_servers_of_three_gone_is_no_leader() {
 fn start_server(cluster: &Cluster, config: &Path, more: &[&str]) -> Finished {
     let mut command = command("rebound", cluster.dir());
     command.args(["server", "--config", path(config)]).args(more);
-    run(&mut command, Deadline::seconds(PATIENCE_S))
+    run(&mut command, Deadline::seconds(TIMEOUT_S))
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn start_agent(cluster: &Cluster, folder: &Path, name: &str, variables: &[(&str,
     let mut command = cluster.agent_command("stranger", 1, Some(folder));
     command.args(["--recogniser", name]);
     command.envs(variables.iter().copied());
-    run(&mut command, Deadline::seconds(PATIENCE_S))
+    run(&mut command, Deadline::seconds(TIMEOUT_S))
 }
 
 #[test]

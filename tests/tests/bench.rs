@@ -1,7 +1,7 @@
 //! Short runs of the benchmarks. They must finish, check what they read, and print consistent figures. The speed itself
 //! is not checked.
 
-use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::{Deadline, alone, run};
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ fn bench(args: &[&str]) -> Value {
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let mut bench = command("rebound", dir.path());
     bench.arg("bench").args(args).args(["-o", "json"]);
-    let done = run(&mut bench, Deadline::seconds(4 * PATIENCE_S));
+    let done = run(&mut bench, Deadline::seconds(4 * TIMEOUT_S));
     assert_eq!(done.code, Some(0), "{done:?}");
     serde_json::from_str(&done.stdout).expect("JSON was asked for")
 }
@@ -195,7 +195,7 @@ fn what_cannot_be_run_is_refused() {
     ] {
         let mut bench = command("rebound", dir.path());
         bench.arg("bench").args(args).args(["-o", "json"]);
-        let done = run(&mut bench, Deadline::seconds(PATIENCE_S));
+        let done = run(&mut bench, Deadline::seconds(TIMEOUT_S));
         assert_eq!(done.code, Some(2), "{done:?}");
         let refused: Value = serde_json::from_str(&done.stdout).expect("JSON was asked for");
         assert_eq!(refused["error"]["field"], flag, "{done:?}");

@@ -2,7 +2,7 @@
 //! campaign that lacks root or a tool skips itself and says why.
 
 use rebound_needs::Need;
-use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::{Deadline, alone, run};
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ pub fn campaign(args: &[&str]) -> Option<Value> {
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let mut campaign = command("rebound", dir.path());
     campaign.arg("campaign").args(args).args(["-o", "json"]);
-    let done = run(&mut campaign, Deadline::seconds(6 * PATIENCE_S));
+    let done = run(&mut campaign, Deadline::seconds(6 * TIMEOUT_S));
     assert_eq!(done.code, Some(0), "{done:?}");
     let report: Value = serde_json::from_str(&done.stdout).expect("JSON was asked for");
     if let Some(why) = report["skipped"].as_str() {

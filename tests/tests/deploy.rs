@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 #[path = "../support/iam.rs"]
 mod iam;
 
-use iam::{Answer, Request, answer};
+use iam::{Decision, Request, decide};
 
 /// The values that Terraform fills into the policies, for one region.
 const FILLED: [(&str, &str); 12] = [
@@ -228,10 +228,11 @@ fn policy(who: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{who}: {error}"))
 }
 
-fn asked(policies: &[&Value], (_, action, resource, said, _): &Row) -> Answer {
-    let resource = match resource.starts_with("arn:") || *resource == "*" {
-        true => (*resource).to_owned(),
-        false => format!("arn:aws:ec2:eu-west-1:123456789012:{resource}"),
+fn asked(policies: &[&Value], (_, action, resource, said, _): &Row) -> Decision {
+    let resource = if resource.starts_with("arn:") || *resource == "*" {
+        (*resource).to_owned()
+    } else {
+        format!("arn:aws:ec2:eu-west-1:123456789012:{resource}")
     };
     let mut context = said.to_vec();
     if !said.contains(&ELSEWHERE) {
@@ -252,13 +253,13 @@ fn asked(policies: &[&Value], (_, action, resource, said, _): &Row) -> Answer {
         resource: &resource,
         context,
     };
-    answer(policies, &request).unwrap_or_else(|error| panic!("{request:?}: {error}"))
+    decide(policies, &request).unwrap_or_else(|error| panic!("{request:?}: {error}"))
 }
 
 /// The rows of [`ROWS`] for which the policy gives another answer than expected.
 fn wrong(who: &str, policy: &Value) -> Vec<&'static Row> {
     let own = ROWS.iter().filter(|row| row.0 == who);
-    own.filter(|row| (asked(&[policy], row) == Answer::Allowed) != row.4)
+    own.filter(|row| (asked(&[policy], row) == Decision::Allowed) != row.4)
         .collect()
 }
 
@@ -268,7 +269,11 @@ fn each_role_may_do_its_work_and_nothing_else() {
         let policy = policy(who);
         let wrong = wrong(who, &policy);
         assert!(wrong.is_empty(), "{wrong:#?}");
-        assert_eq!(iam::vain(&policy), Ok(Vec::new()), "{who}: it could never launch");
+        assert_eq!(
+            iam::ineffective_conditions(&policy),
+            Ok(Vec::new()),
+            "{who}: it could never launch"
+        );
         assert!(
             policy.to_string().len() <= POLICY_MAX,
             "{who}: AWS would not take it"
@@ -332,12 +337,12 @@ fn who_observes_changes_nothing_whatever_else_it_is_allowed() {
         "ec2:CreateTags",
         "ec2:ModifyInstanceAttribute",
     ] {
-        assert_eq!(asked(action, "instance/i-1"), Answer::Refused, "{action}");
+        assert_eq!(asked(action, "instance/i-1"), Decision::Refused, "{action}");
     }
-    assert_eq!(asked("ec2:DescribeVolumes", "*"), Answer::Allowed);
+    assert_eq!(asked("ec2:DescribeVolumes", "*"), Decision::Allowed);
     assert_eq!(
         asked("s3:PutObject", "arn:aws:s3:::logs/a"),
-        Answer::Allowed,
+        Decision::Allowed,
         "it is of EC2 alone"
     );
 }
@@ -352,9 +357,9 @@ fn what_is_not_known_of_a_policy_is_an_error() {
             resource: "*",
             context: Vec::new(),
         };
-        answer(&[&policy], &request)
+        decide(&[&policy], &request)
     };
-    assert_eq!(with("Sid", json!("a")), Ok(Answer::NotAllowed));
+    assert_eq!(with("Sid", json!("a")), Ok(Decision::NotAllowed));
     for (field, value) in [
         ("NotResource", json!("*")),
         ("Effect", json!("allow")),

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use rebound_tests::cluster::PATIENCE_S;
+use rebound_tests::cluster::TIMEOUT_S;
 use rebound_tests::load::{StopOnDrop, submit_all, uri};
 use rebound_tests::{Cluster, Deadline, recogniser};
 use sha2::{Digest, Sha256};
@@ -86,7 +86,7 @@ fn jobs_submitted_while_leaders_are_killed_all_end() {
 }
 
 fn cluster_wait(condition: impl FnMut() -> bool, what: &str) {
-    rebound_tests::wait_until(condition, Deadline::within(Duration::from_secs(PATIENCE_S)), what);
+    rebound_tests::wait_until(condition, Deadline::within(Duration::from_secs(TIMEOUT_S)), what);
 }
 
 /// The script of a recogniser that answers only once the test has created the file `gate`.

@@ -96,7 +96,7 @@ fn pictures_and_gallery_survive_the_death_of_a_server() {
 
     let lost = cluster.leader();
     cluster.kill_server(lost);
-    cluster.belongs(lost, false);
+    cluster.set_member(lost, false);
     fs::remove_dir_all(cluster.data_dir(lost)).unwrap();
     cluster.start_agent("b", 1, Some(&all), &[]);
     assert_eq!(gallery(&cluster), first);
@@ -211,7 +211,7 @@ fn files_in_a_bucket_need_no_folder_and_old_galleries_are_deleted_there() {
     let dir = tempfile::tempdir().unwrap();
     let mut account = Account::open(&python, dir.path());
     // Other objects under the same prefix must stay.
-    account.tell(&json!({"photos": [1, 1]}));
+    account.send(&json!({"photos": [1, 1]}));
     let address = account.has["address"].as_str().unwrap();
     // The cloud's address is also that of S3. The cluster buys nothing.
     let server_toml = format!(

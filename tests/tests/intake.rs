@@ -145,9 +145,10 @@ fn messages() -> Vec<String> {
         if photo > 0 && rng.random_ratio(1, 20) {
             all.push((at + rng.random_range(0..1_000), body.clone()));
         }
-        let moved = match photo > 0 && rng.random_ratio(1, 10) {
-            true => rng.random_range(0..1_000),
-            false => 0,
+        let moved = if photo > 0 && rng.random_ratio(1, 10) {
+            rng.random_range(0..1_000)
+        } else {
+            0
         };
         all.push((at + moved, body));
     }
@@ -193,10 +194,10 @@ fn a_hundred_thousand_messages_of_moto_are_each_photo_once_though_the_leader_die
     std::fs::write(dir.path().join("messages"), messages.join("\n")).expect("written");
     // Kill the leader while messages arrive.
     let half = json!({"messages": ["messages", messages.len() / 2]});
-    assert_eq!(account.ask(dir.path(), &half)["sends"], true);
+    assert_eq!(account.request(dir.path(), &half)["sends"], true);
     let leader = cluster.leader();
     cluster.kill_server(leader);
-    let left = account.ask(dir.path(), &json!({"read_within": READ_WITHIN_S}));
+    let left = account.request(dir.path(), &json!({"read_within": READ_WITHIN_S}));
     assert_eq!(left["left"], 0, "messages are left");
     cluster.restart_server(leader);
 

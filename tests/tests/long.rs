@@ -2,7 +2,7 @@
 //! [`planning`](crate::planning) replays a market, and [`campaigns`](crate::campaigns) runs other fault campaigns.
 
 use rebound_needs::Need;
-use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::{Deadline, alone, run};
 use serde_json::Value;
 
@@ -174,7 +174,7 @@ fn ten_times_the_peak_is_refused_and_the_rest_is_done() {
         "2",
     ]);
     campaign.args(["--after", "6", "--deadline", "4", "-o", "json"]);
-    let done = run(&mut campaign, Deadline::seconds(6 * PATIENCE_S));
+    let done = run(&mut campaign, Deadline::seconds(6 * TIMEOUT_S));
     let report: Value = serde_json::from_str(&done.stdout).unwrap_or_else(|_| panic!("{done:?}"));
     if let Some(why) = report["skipped"].as_str() {
         Need::CAMPAIGN_TOOLS.skip(why);

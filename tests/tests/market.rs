@@ -10,7 +10,7 @@ use serde_json::Value;
 /// When the replayed market's first price begins, in seconds since 1970: a day in 2016.
 pub const BEGINS: u64 = 1_456_400_000;
 /// When the spot price becomes high, in seconds after [`BEGINS`].
-const DEAR: u64 = 3_600 + 300;
+const OVERPRICED: u64 = 3_600 + 300;
 /// When the spot price becomes low again, in seconds after [`BEGINS`].
 const CHEAP: u64 = 3_600 + 1_200;
 
@@ -18,7 +18,7 @@ const CHEAP: u64 = 3_600 + 1_200;
 /// cheap again.
 pub fn market() -> String {
     let mut csv = "instance_type,zone,epoch_s,usd_per_hour\n".to_owned();
-    for (after, price) in [(0, 0.5), (DEAR, 3.0), (CHEAP, 0.4), (30_000, 0.5)] {
+    for (after, price) in [(0, 0.5), (OVERPRICED, 3.0), (CHEAP, 0.4), (30_000, 0.5)] {
         writeln!(csv, "m4.10xlarge,us-east-1a,{},{price}", BEGINS + after).expect("a string takes it");
     }
     csv

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
-use rebound_tests::cluster::PATIENCE_S;
+use rebound_tests::cluster::TIMEOUT_S;
 use rebound_tests::load::{StopOnDrop, submit_all};
 use rebound_tests::port::free_ports;
 use rebound_tests::{Cluster, Deadline, wait_until};
@@ -62,13 +62,13 @@ fn a_server_lost_for_good_is_replaced_under_load() {
             let count = || acknowledged.lock().expect("nobody panics with it").len();
             let before = count();
             let enough = || count() >= before + JOBS_EACH || submitter.is_finished();
-            wait_until(enough, Deadline::seconds(PATIENCE_S), "more jobs");
+            wait_until(enough, Deadline::seconds(TIMEOUT_S), "more jobs");
             assert!(!submitter.is_finished(), "a job was not acknowledged");
         };
         more();
         let lost = cluster.leader();
         cluster.kill_server(lost);
-        cluster.belongs(lost, false);
+        cluster.set_member(lost, false);
         more();
         let new = cluster.one_more_server(4);
         let (peer, client) = cluster.server_addresses(new);
@@ -89,7 +89,7 @@ fn a_server_lost_for_good_is_replaced_under_load() {
             || !ids(&cluster).contains(&(lost as u64 + 1)),
             "the lost one to go",
         );
-        cluster.belongs(new, true);
+        cluster.set_member(new, true);
         more();
         lost
     });
@@ -192,7 +192,7 @@ fn a_disk_that_is_lost_is_not_taken_for_the_old_one() {
     let seen = || member(&cluster, follower + 1).is_some_and(|member| !member["other_disk"].is_null());
     cluster.wait_until(seen, "operators to see it");
     // Replace the follower by a new server on the same machine.
-    cluster.belongs(follower, false);
+    cluster.set_member(follower, false);
     let new = cluster.one_more_server(4);
     let (peer, client) = cluster.server_addresses(new);
     let (peer, client) = (peer.to_owned(), client.to_owned());
@@ -202,7 +202,7 @@ fn a_disk_that_is_lost_is_not_taken_for_the_old_one() {
     let living = cluster.server_addresses(leader).1.to_owned();
     cluster.start_server(new, &["--join", &living]);
     cluster.wait_until(|| has_role(&cluster, 4, "voter"), "server 4 to vote");
-    cluster.belongs(new, true);
+    cluster.set_member(new, true);
     cluster.wait_until(|| ids(&cluster).len() == 3, "the lost one to go");
     cluster.finish();
 }
@@ -232,7 +232,7 @@ fn leaders_hand_over_and_are_removed() {
     let answer = cluster.json(0, &["operator", "remove", &id, "--timeout", "60s"]);
     assert_eq!(answer["role"], "removed");
     assert_eq!(cluster.server_ended(removed), DISMISSED);
-    cluster.belongs(removed, false);
+    cluster.set_member(removed, false);
     assert_eq!(ids(&cluster).len(), 2);
     let unknown = cluster.json(4, &["operator", "remove", "9"]);
     assert_eq!(unknown["error"]["kind"], "not_found", "{unknown}");
@@ -245,9 +245,10 @@ fn copy(from: &Path, to: &Path) {
     for entry in fs::read_dir(from).expect("the folder can be read") {
         let entry = entry.expect("the folder can be read");
         let (path, to) = (entry.path(), to.join(entry.file_name()));
-        match path.is_dir() {
-            true => copy(&path, &to),
-            false => drop(fs::copy(&path, &to).expect("a file can be copied")),
+        if path.is_dir() {
+            copy(&path, &to);
+        } else {
+            fs::copy(&path, &to).expect("a file can be copied");
         }
     }
 }

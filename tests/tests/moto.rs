@@ -57,7 +57,7 @@ fn photos_in_a_bucket_buy_their_machines_and_leave_results_behind() {
     let Some(python) = python() else { return };
     let dir = tempfile::tempdir().expect("a folder");
     let mut account = Account::open(&python, dir.path());
-    account.tell(&json!({"spot": {"c5.large": "0.035"}}));
+    account.send(&json!({"spot": {"c5.large": "0.035"}}));
     let options = Options {
         server_toml: sections(&account.has, dir.path()),
         ..Options::default()
@@ -67,7 +67,7 @@ fn photos_in_a_bucket_buy_their_machines_and_leave_results_behind() {
     recogniser::script(&folder, "reads", "printf '\"%s\"' \"$(cat \"$0\")\"", "", "");
     let folder = folder.display().to_string();
     let agent = command("rebound-agent", dir.path());
-    account.tell(&json!({"staff": [
+    account.send(&json!({"staff": [
         &agent.get_program().to_string_lossy(),
         "run",
         "--server",
@@ -91,7 +91,7 @@ fn photos_in_a_bucket_buy_their_machines_and_leave_results_behind() {
     let products = dir.path().join("products.csv");
     std::fs::write(&products, "sku,name\n4711,Oat biscuits 200 g\n").expect("written");
     cluster.json(0, &["catalogue", "import", &products.display().to_string()]);
-    account.tell(&json!({"photos": [PHOTOS, VISITS]}));
+    account.send(&json!({"photos": [PHOTOS, VISITS]}));
     let machines = || cluster.json(0, &["scale", "status"])["machines"].clone();
     let works = |machines: Value| {
         machines
@@ -99,7 +99,7 @@ fn photos_in_a_bucket_buy_their_machines_and_leave_results_behind() {
             .is_some_and(|all| all.iter().any(|one| one["state"] == "serving"))
     };
     cluster.wait_until(|| works(machines()), "a machine to work");
-    let taken = account.ask(dir.path(), &json!({"take_back": true}))["machine"].clone();
+    let taken = account.request(dir.path(), &json!({"take_back": true}))["machine"].clone();
     let noticed = |one: &Value| one["what"] == "notice" && one["machine"] == taken;
     let events = || cluster.json(0, &["scale", "events"]);
     let is_known = || events().as_array().is_some_and(|all| all.iter().any(noticed));

@@ -25,7 +25,7 @@ fn direct(cluster: &Cluster) -> usize {
 #[test]
 fn an_agent_cut_off_from_the_leader_alone_works_on_through_another_server() {
     let options = Options {
-        gates: true,
+        proxies: true,
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&options);
@@ -36,8 +36,8 @@ fn an_agent_cut_off_from_the_leader_alone_works_on_through_another_server() {
     assert!(session.is_u64(), "{session}");
 
     let leader = cluster.leader();
-    cluster.ask_first(leader);
-    cluster.gate(leader).shut();
+    cluster.prefer_server(leader);
+    cluster.proxy(leader).shut();
     cluster.wait_until(|| relayed(&cluster) >= 1, "the stream to be relayed");
     photos_are_done(&cluster);
     let through = cluster.worker("a").expect("it is there");
@@ -54,17 +54,17 @@ fn an_agent_cut_off_from_the_leader_alone_works_on_through_another_server() {
         0,
         &["operator", "transfer-leader", "--to", &(next + 1).to_string()],
     );
-    cluster.ask_first(next);
+    cluster.prefer_server(next);
     photos_are_done(&cluster);
     cluster.wait_until(|| direct(&cluster) > streams, "a stream to the new leader itself");
 
     // Cut the agent off from the new leader too, and then let it through again. The agent must stop using the relay by
     // itself.
     let (before, streams) = (relayed(&cluster), direct(&cluster));
-    cluster.gate(next).shut();
+    cluster.proxy(next).shut();
     cluster.wait_until(|| relayed(&cluster) > before, "the stream to be relayed again");
     photos_are_done(&cluster);
-    cluster.gate(next).open();
+    cluster.proxy(next).open();
     cluster.wait_until(
         || direct(&cluster) > streams,
         "the agent to go back to the leader",
@@ -72,6 +72,6 @@ fn an_agent_cut_off_from_the_leader_alone_works_on_through_another_server() {
     photos_are_done(&cluster);
     let last = cluster.worker("a").expect("it is there");
     assert_eq!(last["worker"], session, "one session all along");
-    cluster.gate(leader).open();
+    cluster.proxy(leader).open();
     cluster.finish();
 }

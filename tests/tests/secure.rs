@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::process::can_make_hosts;
 use rebound_tests::process::{Finished, alone, run};
 use rebound_tests::{Cluster, Deadline, tree};
@@ -33,7 +33,7 @@ impl Person {
     fn rebound(&self, args: &[&str]) -> Finished {
         let mut command = command("rebound", &self.home);
         command.env("REBOUND_SERVERS", &self.servers).args(args);
-        run(&mut command, Deadline::seconds(2 * PATIENCE_S))
+        run(&mut command, Deadline::seconds(2 * TIMEOUT_S))
     }
 
     /// Checks that the servers refuse a command, with these words.

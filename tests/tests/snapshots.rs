@@ -77,7 +77,7 @@ fn a_large_snapshot_comes_to_a_new_server_through_little_memory() {
         peak < MEMORY && MEMORY < bytes,
         "{peak} bytes for a snapshot of {bytes}"
     );
-    cluster.belongs(new, true);
+    cluster.set_member(new, true);
     cluster.converge();
     let log = cluster.server_log(new);
     assert!(log.contains("snapshot received"), "{log}");

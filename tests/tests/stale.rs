@@ -5,14 +5,14 @@ use rebound_tests::cluster::{SERVERS, command};
 use rebound_tests::{Cluster, Deadline, Finished, run};
 
 /// Timeout for one run of `rebound`, in seconds. It must leave `rebound` time to find out that there is no leader.
-const PATIENCE_S: u64 = 30;
+const TIMEOUT_S: u64 = 30;
 
 /// Runs `rebound` with these arguments, and with only the server at this index in its settings.
 fn ask(cluster: &Cluster, at: usize, args: &[&str]) -> Finished {
     let mut ask = command("rebound", cluster.dir());
     ask.env("REBOUND_SERVERS", cluster.server_addresses(at).1);
     ask.args(args).args(["--timeout", "2s"]);
-    run(&mut ask, Deadline::seconds(PATIENCE_S))
+    run(&mut ask, Deadline::seconds(TIMEOUT_S))
 }
 
 #[test]

@@ -22,9 +22,9 @@ use rebound_core::state::Founder;
 use rebound_core::types::{ClusterId, Now, ReplicaId};
 use rebound_scheduler::config::StoreConfig;
 use rebound_scheduler::drivers::store::Store;
-use rebound_scheduler::drivers::store::aside::Aside;
 use rebound_scheduler::drivers::store::identity::Identity;
 use rebound_scheduler::drivers::store::pairs::{KEPT_FAMILY, chunks};
+use rebound_scheduler::drivers::store::staging::StagedSnapshot;
 use rebound_sim::rng::Rng;
 use rebound_world::disk::Loss;
 use tempfile::TempDir;
@@ -37,7 +37,7 @@ mod model;
 mod reads;
 
 use history::{Step, step};
-use model::{Found, Model, Piece};
+use model::{DiskContents, Model, Piece};
 
 /// How many cases a run tries by default, each with a seed of its own. Each takes about a third of a second.
 const CASES: u64 = 48;
@@ -69,7 +69,7 @@ enum Op {
 }
 
 fn op() -> impl Strategy<Value = Op> {
-    let steps = |most| prop::collection::vec(step(), 1..most);
+    let steps = |max| prop::collection::vec(step(), 1..max);
     prop_oneof![
         6 => steps(12).prop_map(Op::Work),
         3 => (0u64..5, steps(5), 0..PAD_MAX).prop_map(|(back, steps, pad)| Op::Append { back, steps, pad }),
@@ -156,7 +156,7 @@ impl Pair<'_> {
 
     /// Writes one batch to RocksDB and to the model. `received` is the snapshot that the batch installs, if it installs
     /// one.
-    fn write(&mut self, piece: Piece, received: Option<Aside>) {
+    fn write(&mut self, piece: Piece, received: Option<StagedSnapshot>) {
         if piece.is_empty() {
             return;
         }
@@ -217,16 +217,16 @@ impl Pair<'_> {
         make(&dir.path().join("data"));
         let mut other = open(&dir.path().join("data"), false);
         other.write(&whole.persist(), None);
-        let mut aside = Aside::begin(self.store().disk()).expect("no other is there");
-        let sent = chunks(other.disk(), || {}, |chunk| aside.add(&chunk, 1 << 30).is_ok());
-        assert!(sent.expect("readable") && aside.is_whole());
-        self.write(piece, Some(aside));
+        let mut snapshot = StagedSnapshot::begin(self.store().disk()).expect("no other is there");
+        let sent = chunks(other.disk(), || {}, |chunk| snapshot.add(&chunk, 1 << 30).is_ok());
+        assert!(sent.expect("readable") && snapshot.is_whole());
+        self.write(piece, Some(snapshot));
         count(&self.tally.snapshots, true);
         self.model.installed();
     }
 
     /// Everything that RocksDB holds now.
-    fn found(&mut self) -> Found {
+    fn found(&mut self) -> DiskContents {
         let store = self.store();
         let disk = store.recover().expect("it can be gone on from");
         let mut kept = BTreeMap::new();
@@ -240,7 +240,7 @@ impl Pair<'_> {
             },
         );
         assert!(sent.expect("readable"));
-        Found::new(&disk, kept)
+        DiskContents::new(&disk, kept)
     }
 
     /// Checks that a replica can start from RocksDB's data, and that reads return the same as on the simulated disk.
@@ -315,11 +315,11 @@ impl Pair<'_> {
             .expect("three");
         let (durable, all) = (self.model.durable, self.model.pieces.len());
         self.model.live.crash(loss, rng);
-        let found = Found::of(&self.model.live);
+        let contents = DiskContents::of(&self.model.live);
         let least = if loss == Loss::Nothing { all } else { durable };
         assert!(
-            (least..=all).any(|k| found == self.model.found(k)),
-            "{loss:?}: no beginning of {all} writes, {durable} of them synced: {found:?}"
+            (least..=all).any(|k| contents == self.model.found(k)),
+            "{loss:?}: no beginning of {all} writes, {durable} of them synced: {contents:?}"
         );
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rebound_core::version::{Build, FIRST, NEXT, Versions};
 use rebound_scheduler::{Config, End, Start, server};
-use rebound_tests::cluster::{PATIENCE_S, command};
+use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::{Deadline, alone, binary, run};
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ fn servers_go_to_the_next_version_and_back_until_it_is_finalized() {
     let next = next_build(dir.path());
     let mut campaign = command("rebound", dir.path());
     campaign.args(["campaign", "upgrade", "--rate", "20", "-o", "json", "--next"]);
-    let done = run(campaign.arg(next), Deadline::seconds(6 * PATIENCE_S));
+    let done = run(campaign.arg(next), Deadline::seconds(6 * TIMEOUT_S));
     assert_eq!(done.code, Some(0), "{done:?}");
     let report: Value = serde_json::from_str(&done.stdout).expect("JSON was asked for");
     assert_eq!(report["held"], true, "{report}");

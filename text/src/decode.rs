@@ -42,9 +42,10 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, Undecodable> {
         [0, second, ..] if *second != 0 => utf16(&bytes, u16::from_be_bytes)?,
         _ => utf8(bytes)?,
     };
-    Ok(match text.contains('\r') && !text.contains('\n') {
-        true => text.replace('\r', "\n"),
-        false => text,
+    Ok(if text.contains('\r') && !text.contains('\n') {
+        text.replace('\r', "\n")
+    } else {
+        text
     })
 }
 

@@ -41,15 +41,19 @@ pub fn marks(text: &str) -> Marks {
     };
     let can_be_decimal = matches!(last, '.' | ',');
     match found.as_slice() {
-        [_] if can_be_decimal => match are_thousands(&parts) && exponent.is_empty() {
-            true => Marks::Either(last),
-            false => Marks::Decimal(last),
-        },
+        [_] if can_be_decimal => {
+            if are_thousands(&parts) && exponent.is_empty() {
+                Marks::Either(last)
+            } else {
+                Marks::Decimal(last)
+            }
+        }
         [others @ .., _] if can_be_decimal && !others.contains(&last) => {
             let is_one = others.iter().all(|other| *other == others[0]);
-            match is_one && are_thousands(&parts[..parts.len() - 1]) {
-                true => Marks::Decimal(last),
-                false => Marks::None,
+            if is_one && are_thousands(&parts[..parts.len() - 1]) {
+                Marks::Decimal(last)
+            } else {
+                Marks::None
             }
         }
         all if all.iter().all(|mark| *mark == last) && are_thousands(&parts) => Marks::Thousands,

@@ -140,20 +140,15 @@ impl<'a> Table<'a> {
         Self { is_free, ..self }
     }
 
-    /// Finds the first row that `is_first` accepts. `most` is the maximum number of non-empty lines to try.
-    fn search(
-        file: &'a str,
-        text: &'a str,
-        most: usize,
-        is_first: impl Fn(&Row<'a>) -> bool,
-    ) -> Option<Self> {
+    /// Finds the first row that `is_first` accepts. `max` is the maximum number of non-empty lines to try.
+    fn search(file: &'a str, text: &'a str, max: usize, is_first: impl Fn(&Row<'a>) -> bool) -> Option<Self> {
         let mut at = 0;
         let all = text.split_inclusive('\n').enumerate().map(|(above, line)| {
             at += line.len();
             (above as u64, at - line.len(), line)
         });
         let written = all.filter(|(.., line)| !line.trim().is_empty());
-        for (above, at, _) in written.take(most) {
+        for (above, at, _) in written.take(max) {
             for separator in SEPARATORS {
                 let source = Rc::new(Source {
                     file,

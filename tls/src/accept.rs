@@ -37,7 +37,7 @@ pub async fn accept(stream: TcpStream, live: &Live) -> io::Result<(Stream, Proof
     let stream = TlsAcceptor::from(config.clone()).accept(stream).await?;
     let proof = match stream.get_ref().1.peer_certificates() {
         None | Some([]) => Proof::Anonymous,
-        Some(chain) => match loaded.judge(chain) {
+        Some(chain) => match loaded.verify(chain) {
             Ok(certificate) => Proof::Certificate(Box::new(certificate)),
             Err(refusal) => Proof::Refused(refusal),
         },

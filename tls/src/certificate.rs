@@ -142,9 +142,10 @@ impl Certificate {
 /// Converts a certificate's serial number to `u64`. Returns 0 if it is longer than 64 bits.
 fn number(bytes: &[u8]) -> u64 {
     let digits = bytes.iter().skip_while(|byte| **byte == 0);
-    match digits.clone().count() <= 8 {
-        true => digits.fold(0, |number, byte| number << 8 | u64::from(*byte)),
-        false => 0,
+    if digits.clone().count() <= 8 {
+        digits.fold(0, |number, byte| number << 8 | u64::from(*byte))
+    } else {
+        0
     }
 }
 

@@ -51,7 +51,7 @@ pub enum EnrolError {
 
 /// What a worker says about itself when it asks for a certificate.
 #[derive(Clone, Debug, Default)]
-pub struct Asks {
+pub struct WorkerClaims {
     /// For workers: the machine's name.
     pub machine: String,
     /// For workers on EC2: the document that EC2 signed for the machine.
@@ -60,31 +60,35 @@ pub struct Asks {
 
 /// Gets a first certificate with an invitation. Asks the invitation's servers, and the leader that they name, until one
 /// grants or refuses a certificate, or `limit` has passed. The new private key is not sent.
-pub async fn enrol(invitation: &Invitation, asks: Asks, limit: Duration) -> Result<Enrolled, EnrolError> {
+pub async fn enrol(
+    invitation: &Invitation,
+    claims: WorkerClaims,
+    limit: Duration,
+) -> Result<Enrolled, EnrolError> {
     let live = Arc::new(Live::first(invitation.fingerprint.clone()));
     let secret = if invitation.secret == EC2 {
         ""
     } else {
         &invitation.secret
     };
-    ask(&invitation.servers, live, secret, asks, limit).await
+    ask(&invitation.servers, live, secret, claims, limit).await
 }
 
 /// Gets a new certificate. The caller proves its identity with its current certificate, which is in `live`.
 pub async fn renew(
     servers: &[String],
     live: Arc<Live>,
-    asks: Asks,
+    claims: WorkerClaims,
     limit: Duration,
 ) -> Result<Enrolled, EnrolError> {
-    ask(servers, live, "", asks, limit).await
+    ask(servers, live, "", claims, limit).await
 }
 
 async fn ask(
     servers: &[String],
     live: Arc<Live>,
     secret: &str,
-    asks: Asks,
+    claims: WorkerClaims,
     limit: Duration,
 ) -> Result<Enrolled, EnrolError> {
     let unusable = |why: String| EnrolError::Unusable(why);
@@ -93,8 +97,8 @@ async fn ask(
         timeout_us: ANSWER_TIMEOUT.as_micros() as u64,
         request: request.der.clone().into(),
         secret: secret.to_owned(),
-        machine: asks.machine,
-        identity: asks.identity,
+        machine: claims.machine,
+        identity: claims.identity,
     };
     let reply = reply(servers, &Security::Tls(live), &message, Instant::now() + limit).await?;
     let certificates = |all: Vec<_>| {
@@ -102,13 +106,12 @@ async fn ask(
             .map(|one: bytes::Bytes| CertificateDer::from(one.to_vec()))
             .collect()
     };
-    let authority = match reply.issuer.is_empty() {
-        true => None,
-        false => {
-            let key = PrivatePkcs8KeyDer::from(reply.issuer_key.to_vec()).into();
-            let issuer = CertificateDer::from(reply.issuer.to_vec());
-            Some(Authority::load(issuer, &key).map_err(|error| unusable(error.to_string()))?)
-        }
+    let authority = if reply.issuer.is_empty() {
+        None
+    } else {
+        let key = PrivatePkcs8KeyDer::from(reply.issuer_key.to_vec()).into();
+        let issuer = CertificateDer::from(reply.issuer.to_vec());
+        Some(Authority::load(issuer, &key).map_err(|error| unusable(error.to_string()))?)
     };
     let credentials = Credentials {
         authorities: certificates(reply.authorities),
@@ -143,9 +146,9 @@ async fn reply(
                 };
                 match asked {
                     Ok(reply) => return Ok(reply),
-                    Err(Asked::Refused(why)) => return Err(EnrolError::Refused(why)),
-                    Err(Asked::Leads(leader)) => target = leader,
-                    Err(Asked::Failed(why)) => {
+                    Err(EnrolFailure::Refused(why)) => return Err(EnrolError::Refused(why)),
+                    Err(EnrolFailure::Leads(leader)) => target = leader,
+                    Err(EnrolFailure::Failed(why)) => {
                         said = format!("{target}: {why}");
                         break;
                     }
@@ -160,7 +163,7 @@ async fn reply(
 }
 
 /// How one server answered, if not with a certificate.
-enum Asked {
+enum EnrolFailure {
     /// It refused for good.
     Refused(String),
     /// The server at this address leads.
@@ -173,28 +176,30 @@ async fn one(
     address: &str,
     security: &Security,
     message: &v1::EnrolRequest,
-) -> Result<v1::EnrolReply, Asked> {
+) -> Result<v1::EnrolReply, EnrolFailure> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
-    let endpoint = endpoint.map_err(|_| Asked::Failed("not an address".to_owned()))?;
+    let endpoint = endpoint.map_err(|_| EnrolFailure::Failed("not an address".to_owned()))?;
     let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).timeout(ANSWER_TIMEOUT);
     let channel = connect(&endpoint, security, None).await;
-    let channel = channel.map_err(|error| Asked::Failed(root_cause(&error)))?;
+    let channel = channel.map_err(|error| EnrolFailure::Failed(root_cause(&error)))?;
     let reply = AccessClient::new(channel).enrol(message.clone()).await;
     reply
         .map(tonic::Response::into_inner)
-        .map_err(|status| judged(&status))
+        .map_err(|status| classify(&status))
 }
 
-fn judged(status: &Status) -> Asked {
+fn classify(status: &Status) -> EnrolFailure {
     let refusal = v1::Refusal::decode(status.details()).unwrap_or_default();
     let why = status.message().to_owned();
     match (refusal.kind(), status.code()) {
-        (v1::refusal::Kind::NotLeader, _) if !refusal.leader.is_empty() => Asked::Leads(refusal.leader),
-        (v1::refusal::Kind::Rejected | v1::refusal::Kind::NotFound, _) => Asked::Refused(why),
-        (_, Code::Unauthenticated | Code::PermissionDenied | Code::InvalidArgument | Code::Unimplemented) => {
-            Asked::Refused(why)
+        (v1::refusal::Kind::NotLeader, _) if !refusal.leader.is_empty() => {
+            EnrolFailure::Leads(refusal.leader)
         }
-        _ => Asked::Failed(why),
+        (v1::refusal::Kind::Rejected | v1::refusal::Kind::NotFound, _) => EnrolFailure::Refused(why),
+        (_, Code::Unauthenticated | Code::PermissionDenied | Code::InvalidArgument | Code::Unimplemented) => {
+            EnrolFailure::Refused(why)
+        }
+        _ => EnrolFailure::Failed(why),
     }
 }
 

@@ -33,9 +33,10 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
         return Err("it is not a regular file".to_owned());
     }
     let size = found.len();
-    match size <= FILE_BYTES_MAX {
-        true => fs::read(path).map_err(|error| error.to_string()),
-        false => Err(format!("it has {size} bytes; at most {FILE_BYTES_MAX} are read")),
+    if size <= FILE_BYTES_MAX {
+        fs::read(path).map_err(|error| error.to_string())
+    } else {
+        Err(format!("it has {size} bytes; at most {FILE_BYTES_MAX} are read"))
     }
 }
 

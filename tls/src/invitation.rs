@@ -87,13 +87,14 @@ impl FromStr for Invitation {
             && fingerprint.len() == 64
             && fingerprint.bytes().all(|byte| byte.is_ascii_hexdigit())
             && !secret.is_empty();
-        match fits {
-            true => Ok(Invitation {
+        if fits {
+            Ok(Invitation {
                 servers,
                 fingerprint: fingerprint.to_ascii_lowercase(),
                 secret: secret.to_owned(),
-            }),
-            false => Err(InvitationError),
+            })
+        } else {
+            Err(InvitationError)
         }
     }
 }
@@ -128,9 +129,10 @@ impl Authority {
             id.parse().map_err(|_| FORGED)?,
             until.parse().map_err(|_| FORGED)?,
         );
-        match seconds(now) <= until {
-            true => Ok(id),
-            false => Err("the token has expired; ask for a new one with `rebound operator add`"),
+        if seconds(now) <= until {
+            Ok(id)
+        } else {
+            Err("the token has expired; ask for a new one with `rebound operator add`")
         }
     }
 

@@ -29,7 +29,7 @@ pub use certificate::{Certificate, REPLACED, Refusal, fingerprint};
 pub use connect::{Security, connect, is_distrust};
 pub use credentials::{Credentials, CredentialsError, Trust};
 #[cfg(feature = "grpc")]
-pub use enrol::{Asks, EnrolError, Enrolled, enrol, renew, root_cause};
+pub use enrol::{EnrolError, Enrolled, WorkerClaims, enrol, renew, root_cause};
 pub use files::write as write_private;
 pub use invitation::{EC2, Invitation, InvitationError};
 pub use live::Live;

@@ -20,7 +20,7 @@ use crate::credentials::{Credentials, CredentialsError, Trust};
 use crate::name::Who;
 
 /// How often the credential files are checked for changes.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// gRPC's protocol.
 const GRPC: &[u8] = b"h2";
 /// The protocols that servers accept (ALPN), in order of preference. A client that offers both is taken to want
@@ -120,7 +120,7 @@ impl Live {
     pub async fn follow(self: Arc<Self>) {
         let mut said = String::new();
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(RELOAD_INTERVAL).await;
             match self.reload() {
                 Ok(false) => {}
                 Ok(true) => {
@@ -171,7 +171,7 @@ impl Loaded {
     /// The settings for one connection to a server. `id`: the other end must be the server with this id; `None`: any
     /// server of the cluster.
     pub fn client(&self, id: Option<u64>) -> Result<ClientConfig, Error> {
-        let expects = Expects {
+        let verifier = ServerVerifier {
             trust: self.trust.clone(),
             cluster: self.own.as_ref().map(|own| own.name.cluster.clone()),
             id,
@@ -180,7 +180,7 @@ impl Loaded {
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(expects));
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match &self.credentials.key {
             Some(key) => builder.with_client_auth_cert(self.credentials.chain.clone(), key.clone_key())?,
             None => builder.with_no_client_auth(),
@@ -190,8 +190,9 @@ impl Loaded {
         Ok(config)
     }
 
-    /// Verifies the certificate chain that a client presented. The handshake itself does not: see [`Anyone`].
-    pub fn judge(&self, chain: &[CertificateDer<'_>]) -> Result<Certificate, Refusal> {
+    /// Verifies the certificate chain that a client presented. The handshake itself does not: see
+    /// [`OptionalClientAuth`].
+    pub fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<Certificate, Refusal> {
         let found = self.trust.verify(chain, Side::Client, UnixTime::now())?;
         same_cluster(&found, self.own.as_ref().map(|own| own.name.cluster.as_str()))?;
         Ok(found)
@@ -214,11 +215,11 @@ fn server(
             chain.push(authority.clone());
         }
     }
-    let anyone = Anyone { provider: provider() };
+    let auth = OptionalClientAuth { provider: provider() };
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| error.to_string())?
-        .with_client_cert_verifier(Arc::new(anyone))
+        .with_client_cert_verifier(Arc::new(auth))
         .with_single_cert(chain, key)
         .map_err(|error| error.to_string())?;
     // A resumed session would skip the check of the certificate, which may have expired meanwhile.
@@ -240,15 +241,15 @@ fn same_cluster(found: &Certificate, expected: Option<&str>) -> Result<(), Refus
 
 /// What a client expects of the server that it calls.
 #[derive(Debug)]
-struct Expects {
+struct ServerVerifier {
     trust: Trust,
     cluster: Option<String>,
     id: Option<u64>,
     provider: Arc<CryptoProvider>,
 }
 
-impl Expects {
-    fn judge(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
+impl ServerVerifier {
+    fn verify(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Refusal> {
         let found = self.trust.verify(chain, Side::Server, now)?;
         same_cluster(&found, self.cluster.as_deref())?;
         match (&found.name.who, self.id) {
@@ -264,7 +265,7 @@ impl Expects {
     }
 }
 
-impl ServerCertVerifier for Expects {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -275,7 +276,7 @@ impl ServerCertVerifier for Expects {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let chain: Vec<CertificateDer<'_>> = std::iter::once(own).chain(between).cloned().collect();
-        let judged = self.judge(&chain, now);
+        let judged = self.verify(&chain, now);
         judged.map_err(|refusal| Error::Other(OtherError(Arc::new(refusal))))?;
         Ok(ServerCertVerified::assertion())
     }
@@ -315,14 +316,14 @@ fn only_tls13() -> Error {
 }
 
 /// Lets a client finish the handshake without a certificate, or with any certificate whose key it holds.
-/// [`Loaded::judge`] verifies the certificate afterwards. This way a refused client gets a readable reason in the
+/// [`Loaded::verify`] verifies the certificate afterwards. This way a refused client gets a readable reason in the
 /// answer to its call. An aborted handshake could give it only a TLS alert code.
 #[derive(Debug)]
-struct Anyone {
+struct OptionalClientAuth {
     provider: Arc<CryptoProvider>,
 }
 
-impl ClientCertVerifier for Anyone {
+impl ClientCertVerifier for OptionalClientAuth {
     fn client_auth_mandatory(&self) -> bool {
         false
     }

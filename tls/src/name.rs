@@ -147,12 +147,13 @@ impl FromStr for Name {
             _ => return Err(wrong()),
         };
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        match !cluster.is_empty() && cluster.bytes().all(fits) {
-            true => Ok(Name {
+        if !cluster.is_empty() && cluster.bytes().all(fits) {
+            Ok(Name {
                 cluster: cluster.to_owned(),
                 who,
-            }),
-            false => Err(wrong()),
+            })
+        } else {
+            Err(wrong())
         }
     }
 }

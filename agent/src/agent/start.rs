@@ -26,8 +26,8 @@ use crate::imds::ImdsError;
 use crate::link::Link;
 use crate::machine::NOOP;
 use crate::recognise::manifest::{self, Kind, Manifest};
-use crate::recognise::tree::end_marked;
-use crate::results::Results;
+use crate::recognise::tree::kill_marked;
+use crate::results::ResultCopier;
 use crate::runner::{Runner, RunnerConfig};
 use crate::spool::SpoolError;
 
@@ -119,13 +119,13 @@ pub(super) fn buckets(config: &Config) -> Arc<Buckets> {
 /// that agent and its recognisers were killed together. A marker in their environment variables identifies them.
 /// Returns the marker, so that this agent's recognisers can carry it too. It consists of the lock file's device and
 /// inode numbers, because the same path could name different directories in different containers.
-pub(super) fn end_earlier(lock: &File) -> Result<String, StartError> {
+pub(super) fn kill_leftover_processes(lock: &File) -> Result<String, StartError> {
     let file = lock.metadata().map_err(|error| StartError::System {
         what: "the data directory's lock file cannot be examined",
         error,
     })?;
     let mark = format!("{}-{}", file.dev(), file.ino());
-    match end_marked(&format!("{mark}/")) {
+    match kill_marked(&format!("{mark}/")) {
         0 => {}
         processes => warn!(
             processes,
@@ -136,9 +136,9 @@ pub(super) fn end_earlier(lock: &File) -> Result<String, StartError> {
 }
 
 /// Prepares the copying of results to S3; `None` if `--results` is not set.
-pub(super) fn open_results(config: &Config, buckets: Arc<Buckets>, alarms: &Alarms) -> Option<Results> {
+pub(super) fn open_results(config: &Config, buckets: Arc<Buckets>, alarms: &Alarms) -> Option<ResultCopier> {
     let to = config.results.clone()?;
-    Some(Results::new(to, buckets, alarms.clone()))
+    Some(ResultCopier::new(to, buckets, alarms.clone()))
 }
 
 /// Creates the fetcher of photos, which keeps downloaded ones in the data directory.

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::Measured;
+use super::BenchResult;
 
 /// Instance type of the fallback row, which applies to all types that have no row of their own.
 pub const OTHER: &str = "other";
@@ -25,11 +25,12 @@ const MAX_TYPE_BYTES: usize = 64;
 /// If the name is empty or too long, or has characters other than lower-case letters, digits, `.` and `-`.
 pub fn check_type(name: &str) -> Result<(), String> {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '-');
-    match !name.is_empty() && name.len() <= MAX_TYPE_BYTES && name.chars().all(plain) {
-        true => Ok(()),
-        false => Err(format!(
+    if !name.is_empty() && name.len() <= MAX_TYPE_BYTES && name.chars().all(plain) {
+        Ok(())
+    } else {
+        Err(format!(
             "--type: {name:?} is not an instance type; give one such as c7i.xlarge"
-        )),
+        ))
     }
 }
 
@@ -39,28 +40,28 @@ pub fn check_type(name: &str) -> Result<(), String> {
 /// # Errors
 ///
 /// If the file cannot be read or written, or has a different header line.
-pub fn write(path: &Path, measured: &Measured) -> Result<(), String> {
+pub fn write(path: &Path, result: &BenchResult) -> Result<(), String> {
     let wrong = |problem: String| format!("--out: {}: {problem}", path.display());
     let before = match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
         read => read.map_err(|error| wrong(error.to_string()))?,
     };
-    let table = with_row(&before, measured).map_err(wrong)?;
+    let table = with_row(&before, result).map_err(wrong)?;
     fs::write(path, table).map_err(|error| wrong(error.to_string()))
 }
 
-fn with_row(before: &str, measured: &Measured) -> Result<String, String> {
+fn with_row(before: &str, result: &BenchResult) -> Result<String, String> {
     let mut lines = before.lines();
     if lines.next().is_some_and(|header| header != HEADER) {
         return Err(format!(
             "is not a table of speeds: its first line is not {HEADER}"
         ));
     }
-    let key = format!("{},{},", measured.instance_type, measured.recogniser);
-    let fastest = measured.rows.last().map_or(0.0, |row| row.photos_per_second);
+    let key = format!("{},{},", result.instance_type, result.recogniser);
+    let fastest = result.rows.last().map_or(0.0, |row| row.photos_per_second);
     let photos_per_hour = (fastest * 3_600.0).round().max(1.0);
-    let processor = measured.processor.replace([',', '"'], " ");
-    let row = format!("{key}{photos_per_hour},{},{processor}", measured.vcpus);
+    let processor = result.processor.replace([',', '"'], " ");
+    let row = format!("{key}{photos_per_hour},{},{processor}", result.vcpus);
     let others = lines.filter(|line| !line.starts_with(&key) && !line.is_empty());
     let mut rows: Vec<&str> = others.chain([row.as_str()]).collect();
     rows.sort_unstable();
@@ -68,20 +69,20 @@ fn with_row(before: &str, measured: &Measured) -> Result<String, String> {
 }
 
 /// The measurement as a table for people.
-pub fn shown(measured: &Measured) -> String {
+pub fn text_table(result: &BenchResult) -> String {
     let mut text = format!(
         "{} on {} processors ({}), {} different photos\n\n{:>5} {:>9} {:>14} {:>11} {:>15}\n",
-        measured.recogniser,
-        measured.vcpus,
-        measured.processor,
-        measured.photos,
+        result.recogniser,
+        result.vcpus,
+        result.processor,
+        result.photos,
         "SLOTS",
         "PHOTOS/S",
         "CPU S A PHOTO",
         "MEMORY MIB",
         "FIRST RESULT S"
     );
-    for row in &measured.rows {
+    for row in &result.rows {
         let memory = row.memory_mib.map_or("-".to_owned(), |mib| mib.to_string());
         let _ = writeln!(
             text,
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
     use crate::bench::Row;
 
-    fn measured(instance_type: &str, photos_per_second: f64) -> Measured {
+    fn measured(instance_type: &str, photos_per_second: f64) -> BenchResult {
         let row = |slots, photos_per_second| Row {
             slots,
             photos_per_second,
@@ -107,7 +108,7 @@ mod tests {
             recognised: 9,
             others: 0.0,
         };
-        Measured {
+        BenchResult {
             recogniser: "shelf-text".into(),
             digest: String::new(),
             instance_type: instance_type.into(),

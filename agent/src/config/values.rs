@@ -14,12 +14,12 @@ pub(super) fn in_range<T: PartialOrd + std::fmt::Display>(
     flag: &'static str,
     value: T,
     least: T,
-    most: T,
+    max: T,
 ) -> Result<T, ConfigError> {
-    if value < least || value > most {
+    if value < least || value > max {
         return Err(wrong(
             flag,
-            format!("{value} is out of range; give {least} to {most}"),
+            format!("{value} is out of range; give {least} to {max}"),
         ));
     }
     Ok(value)

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::FETCH_TIMEOUT;
 use super::folders::{FileId, Folders, id, private};
-use super::web::shown;
+use super::web::redacted;
 use crate::machine::Failure;
 
 /// Longest path of a photo, in bytes: Linux's own limit.
@@ -29,7 +29,7 @@ pub fn path_of(uri: &str) -> Result<PathBuf, Failure> {
     let wrong = |why: &str| {
         Failure::new(
             Cause::Input,
-            format!("\"{}\" {why}; give file:///path/of/the/photo", shown(uri)),
+            format!("\"{}\" {why}; give file:///path/of/the/photo", redacted(uri)),
         )
     };
     let rest = uri
@@ -119,13 +119,13 @@ impl Local {
 
 impl Files {
     /// Checks the photo of a `file://` URI.
-    pub async fn look(self: Arc<Files>, uri: &str) -> Result<Local, Failure> {
+    pub async fn check_uri(self: Arc<Files>, uri: &str) -> Result<Local, Failure> {
         let path = path_of(uri)?;
-        in_time(&path.clone(), move || self.look_at(&path)).await?
+        in_time(&path.clone(), move || self.check_path(&path)).await?
     }
 
     /// Every check is made on the open file, so that nobody can put another in its place meanwhile.
-    fn look_at(&self, named: &Path) -> Result<Local, Failure> {
+    fn check_path(&self, named: &Path) -> Result<Local, Failure> {
         let name = named.display();
         let gone = |error: io::Error| Failure::new(Cause::Fetch, format!("{name} cannot be read: {error}"));
         let input = |message: String| Err(Failure::new(Cause::Input, message));
@@ -152,12 +152,12 @@ impl Files {
         if meta.nlink() == 0 || !fs::symlink_metadata(&real).is_ok_and(|there| is_unchanged(&meta, &there)) {
             return Err(gone(io::Error::other("it is being changed")));
         }
-        let (bytes, most) = (meta.len(), self.max_photo_bytes);
+        let (bytes, max) = (meta.len(), self.max_photo_bytes);
         if bytes == 0 {
             return input(format!("{name} is empty"));
         }
-        if bytes > most {
-            return input(format!("{name} has {bytes} bytes; at most {most} are taken"));
+        if bytes > max {
+            return input(format!("{name} has {bytes} bytes; at most {max} are taken"));
         }
         let file = File::open(path_to(&handle).map_err(gone)?).map_err(gone)?;
         // SAFETY: the call only gives advice on an open descriptor and touches no memory of this process.

@@ -73,7 +73,7 @@ impl Host {
     }
 
     fn look(&self, name: &str) -> Result<Local, Failure> {
-        self.files.look_at(&self.path(name))
+        self.files.check_path(&self.path(name))
     }
 
     /// Puts a link to the key in the place of a photo.

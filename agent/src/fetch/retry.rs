@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::FETCH_TIMEOUT;
-use super::web::{Loaded, Room, Web, shown};
+use super::web::{Download, Downloader, SpaceRequest, redacted};
 use crate::alarms::Alarms;
 use crate::machine::Failure;
 
@@ -56,7 +56,7 @@ impl From<Failure> for Fault {
 
 /// Downloads photos, and knows the sources for which some are waiting.
 pub(super) struct Sources {
-    pub web: Web,
+    pub web: Downloader,
     /// For how long a photo is tried again.
     patience: Duration,
     alarms: Alarms,
@@ -93,9 +93,9 @@ impl Troubled {
 }
 
 impl Sources {
-    pub fn new(web: Web, patience: Duration, alarms: Alarms) -> Sources {
+    pub fn new(downloader: Downloader, patience: Duration, alarms: Alarms) -> Sources {
         Sources {
-            web,
+            web: downloader,
             patience,
             alarms,
             troubled: Mutex::default(),
@@ -106,9 +106,9 @@ impl Sources {
     pub async fn load(
         &self,
         uri: &str,
-        asked: Room,
+        asked: SpaceRequest,
         delayed: impl Future<Output = ()>,
-    ) -> Result<Loaded, Failure> {
+    ) -> Result<Download, Failure> {
         let known = self.lock().get(&origin(uri)).and_then(Weak::upgrade);
         let mut fault = if known.is_some_and(|source| source.hangs()) {
             drop(asked);
@@ -136,7 +136,7 @@ impl Sources {
             if source.hangs() && Instant::now() >= until {
                 break;
             }
-            fault = match self.try_once(uri, self.web.ask_for_room()).await {
+            fault = match self.try_once(uri, self.web.request_space()).await {
                 Err(fault) if fault.outlook != Outlook::Lasting => fault,
                 ended => {
                     source.hangs.store(false, Ordering::Relaxed);
@@ -153,10 +153,10 @@ impl Sources {
         Err(Failure::new(Cause::Fetch, why))
     }
 
-    async fn try_once(&self, uri: &str, asked: Room) -> Result<Loaded, Fault> {
+    async fn try_once(&self, uri: &str, asked: SpaceRequest) -> Result<Download, Fault> {
         // Waiting for disk space has no time limit: the space is freed by recognisers that finish other photos.
-        let room = self.web.room(asked).await?;
-        let loaded = timeout(FETCH_TIMEOUT, self.web.load(uri, room)).await;
+        let room = self.web.await_space(asked).await?;
+        let loaded = timeout(FETCH_TIMEOUT, self.web.download(uri, room)).await;
         loaded.unwrap_or_else(|_| Err(unanswered(uri)))
     }
 
@@ -183,7 +183,7 @@ impl Sources {
 fn unanswered(uri: &str) -> Fault {
     let why = format!(
         "{} cannot be loaded: its source does not answer in time",
-        shown(uri)
+        redacted(uri)
     );
     Fault {
         failure: Failure::new(Cause::Fetch, why),
@@ -193,5 +193,5 @@ fn unanswered(uri: &str) -> Fault {
 
 /// The scheme with the host or bucket, such as `s3://shelf`.
 fn origin(uri: &str) -> String {
-    shown(uri).split('/').take(3).collect::<Vec<_>>().join("/")
+    redacted(uri).split('/').take(3).collect::<Vec<_>>().join("/")
 }

@@ -1,5 +1,5 @@
 //! Downloads photos with `http://`, `https://` and `s3://` URIs into the agent's own files. S3 objects are requested
-//! with URLs that are signed for a short time. [`Web::load`] downloads one photo.
+//! with URLs that are signed for a short time. [`Downloader::download`] downloads one photo.
 //!
 //! Security: whoever submits a job chooses the URLs, and the agent can reach services that this person cannot reach,
 //! for example the machine's metadata service. Therefore only URLs below those of `--allow-url` are loaded, redirects
@@ -15,7 +15,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
 
 use percent_encoding::percent_decode_str;
-use rebound_aws::places::{self, Refusal};
+use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::{self, Buckets};
 use rebound_aws::{Proxy, chain};
 use rebound_proto::v1::Cause;
@@ -96,19 +96,19 @@ pub fn parse_allowed(text: &str) -> Result<Url, String> {
 }
 
 /// The URL as messages show it: without its signature, and truncated.
-pub fn shown(uri: &str) -> String {
+pub fn redacted(uri: &str) -> String {
     let plain = rebound_text::hide_signature(uri);
     plain[..plain.floor_char_boundary(SHOWN_BYTES)].to_owned()
 }
 
 /// A downloaded photo. Its file is deleted when this is dropped.
 #[derive(Debug)]
-pub struct Loaded {
+pub struct Download {
     path: TempPath,
     _room: OwnedSemaphorePermit,
 }
 
-impl Loaded {
+impl Download {
     /// Path of the downloaded file.
     pub fn path(&self) -> &Path {
         &self.path
@@ -117,13 +117,13 @@ impl Loaded {
 
 /// A pending or granted request for disk space for one photo. The photo's size is not known yet, so the request is for
 /// the largest size allowed.
-pub struct Room(Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>);
+pub struct SpaceRequest(Pin<Box<dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send>>);
 
 /// The request for a photo, and for S3 the region that it is signed for.
 type Request = (RequestBuilder, Option<String>);
 
 /// Downloads photos into the agent's own folder.
-pub struct Web {
+pub struct Downloader {
     client: Client,
     s3_client: Client,
     buckets: Arc<Buckets>,
@@ -134,7 +134,7 @@ pub struct Web {
     room: Arc<Semaphore>,
 }
 
-impl Web {
+impl Downloader {
     /// Creates a downloader for URLs below `allowed`. The photos in `folder` take at most `max_loaded_bytes` at a time,
     /// but one photo of `max_photo_bytes` always fits.
     pub fn open(
@@ -143,7 +143,7 @@ impl Web {
         buckets: Arc<Buckets>,
         max_photo_bytes: u64,
         max_loaded_bytes: u64,
-    ) -> Result<Web, WebError> {
+    ) -> Result<Downloader, WebError> {
         // Ignore the error: it means that a TLS provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = client(None)?;
@@ -153,7 +153,7 @@ impl Web {
         };
         let units = units(max_loaded_bytes.max(max_photo_bytes)) as usize;
         let room = Arc::new(Semaphore::new(units.min(Semaphore::MAX_PERMITS)));
-        Ok(Web {
+        Ok(Downloader {
             client,
             s3_client,
             buckets,
@@ -165,16 +165,16 @@ impl Web {
     }
 
     /// Asks for disk space for one photo. Space is granted in the order of the requests.
-    pub fn ask_for_room(&self) -> Room {
-        let most = units(self.max_photo_bytes);
-        let mut asked = Box::pin(self.room.clone().acquire_many_owned(most));
+    pub fn request_space(&self) -> SpaceRequest {
+        let max = units(self.max_photo_bytes);
+        let mut asked = Box::pin(self.room.clone().acquire_many_owned(max));
         // Poll once now, because only that puts the request into the semaphore's queue. A no-op waker is enough:
         // whoever awaits the future polls it again.
         let found = match asked.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(found) => Some(found),
             Poll::Pending => None,
         };
-        Room(match found {
+        SpaceRequest(match found {
             Some(found) => Box::pin(ready(found)),
             None => asked,
         })
@@ -182,13 +182,13 @@ impl Web {
 
     /// Waits for the requested disk space. There is no timeout, because space becomes free only when recognisers finish
     /// earlier photos.
-    pub async fn room(&self, asked: Room) -> Result<OwnedSemaphorePermit, Failure> {
+    pub async fn await_space(&self, asked: SpaceRequest) -> Result<OwnedSemaphorePermit, Failure> {
         let room = asked.0.await;
         room.map_err(|_| Failure::new(Cause::Fetch, "the agent takes no more photos"))
     }
 
     /// Downloads one photo into the disk space reserved for it. The caller must apply a timeout.
-    pub async fn load(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Loaded, Fault> {
+    pub async fn download(&self, uri: &str, mut room: OwnedSemaphorePermit) -> Result<Download, Fault> {
         let mut response = self.get(uri).await?;
         if let Some(bytes) = response.content_length() {
             self.check_size(uri, bytes)?;
@@ -196,7 +196,7 @@ impl Web {
         }
         let mut sum = s3::parse(uri).and_then(|_| {
             let headers = response.headers();
-            s3::Sum::of(|name| headers.get(name)?.to_str().ok())
+            s3::ChecksumVerifier::of(|name| headers.get(name)?.to_str().ok())
         });
         let mut file = NamedTempFile::with_prefix_in("photo-", &self.folder).map_err(disk)?;
         let mut bytes = 0;
@@ -211,14 +211,14 @@ impl Web {
             file.write_all(&piece).map_err(disk)?;
         }
         if bytes == 0 {
-            return Err(Failure::new(Cause::Input, format!("{} is empty", shown(uri))).into());
+            return Err(Failure::new(Cause::Input, format!("{} is empty", redacted(uri))).into());
         }
-        if sum.is_some_and(|sum| !sum.is_right()) {
+        if sum.is_some_and(|sum| !sum.matches()) {
             let why = "came damaged: its checksum is not the one that S3 has";
-            return Err(Failure::new(Cause::Fetch, format!("{} {why}", shown(uri))).into());
+            return Err(Failure::new(Cause::Fetch, format!("{} {why}", redacted(uri))).into());
         }
         shrink(&mut room, bytes);
-        Ok(Loaded {
+        Ok(Download {
             path: file.into_temp_path(),
             _room: room,
         })
@@ -250,7 +250,7 @@ impl Web {
         // Refuse keys with the segments `.` or `..`: HTTP clients remove them, so the URL would name another object.
         if key.split('/').any(|part| matches!(part, "." | "..")) {
             let why = "has a path segment . or .., which a URL cannot contain";
-            return Err(Failure::new(Cause::Input, format!("{} {why}", shown(uri))));
+            return Err(Failure::new(Cause::Input, format!("{} {why}", redacted(uri))));
         }
         let begins = |place: &Url| {
             let path = place.path();
@@ -258,12 +258,15 @@ impl Web {
             place.scheme() == "s3" && place.host_str() == Some(bucket) && key.starts_with(&*prefix)
         };
         if !self.allowed.iter().any(begins) {
-            return Err(Failure::new(Cause::Fetch, format!("{} {ELSEWHERE}", shown(uri))));
+            return Err(Failure::new(
+                Cause::Fetch,
+                format!("{} {ELSEWHERE}", redacted(uri)),
+            ));
         }
         let signed = self.buckets.url(bucket, key).await.map_err(|why| {
             Failure::new(
                 Cause::Fetch,
-                format!("no signed URL can be made for {}: {why}", shown(uri)),
+                format!("no signed URL can be made for {}: {why}", redacted(uri)),
             )
         })?;
         let request = self.s3_client.get(signed.url);
@@ -278,31 +281,33 @@ impl Web {
             return self.signed(uri, bucket, key).await;
         }
         let url = Url::parse(uri).map_err(|error| {
-            Failure::new(Cause::Input, format!("\"{}\" is not a URL: {error}", shown(uri)))
+            Failure::new(
+                Cause::Input,
+                format!("\"{}\" is not a URL: {error}", redacted(uri)),
+            )
         })?;
-        places::check(&url, &self.allowed).map_err(|refusal| match refusal {
+        allowlist::check(&url, &self.allowed).map_err(|refusal| match refusal {
             // The user name in the URL may be a secret, so the message shows only the host.
             Refusal::UserName => {
                 let host = url.host_str().unwrap_or_default();
                 Failure::new(Cause::Input, format!("{host} {refusal}"))
             }
-            Refusal::Dots => Failure::new(Cause::Input, format!("{} {refusal}", shown(uri))),
-            Refusal::Elsewhere => Failure::new(Cause::Fetch, format!("{} {ELSEWHERE}", shown(uri))),
+            Refusal::Dots => Failure::new(Cause::Input, format!("{} {refusal}", redacted(uri))),
+            Refusal::Elsewhere => Failure::new(Cause::Fetch, format!("{} {ELSEWHERE}", redacted(uri))),
         })?;
         Ok((self.client.get(url), None))
     }
 
     fn check_size(&self, uri: &str, bytes: u64) -> Result<(), Failure> {
-        match bytes > self.max_photo_bytes {
-            false => Ok(()),
-            true => {
-                let why = format!(
-                    "{} has {bytes} bytes or more; at most {} are taken",
-                    shown(uri),
-                    self.max_photo_bytes
-                );
-                Err(Failure::new(Cause::Input, why))
-            }
+        if bytes > self.max_photo_bytes {
+            let why = format!(
+                "{} has {bytes} bytes or more; at most {} are taken",
+                redacted(uri),
+                self.max_photo_bytes
+            );
+            Err(Failure::new(Cause::Input, why))
+        } else {
+            Ok(())
         }
     }
 }
@@ -328,7 +333,11 @@ fn broken(uri: &str, error: reqwest::Error) -> Fault {
     } else {
         Outlook::Passing(Duration::ZERO)
     };
-    let why = format!("{} cannot be loaded: {}", shown(uri), chain(&error.without_url()));
+    let why = format!(
+        "{} cannot be loaded: {}",
+        redacted(uri),
+        chain(&error.without_url())
+    );
     let failure = Failure::new(Cause::Fetch, why);
     Fault { failure, outlook }
 }
@@ -405,7 +414,7 @@ impl Refused {
         let code = self.code.map(|code| format!(" ({code})")).unwrap_or_default();
         let failure = Failure::new(
             cause,
-            format!("{} answered {}{code}{hint}", shown(uri), self.status),
+            format!("{} answered {}{code}{hint}", redacted(uri), self.status),
         );
         Fault { failure, outlook }
     }

@@ -38,15 +38,18 @@ fn status(line: &str) -> String {
     format!("HTTP/1.1 {line}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
 }
 
-fn web(dir: &Path, allowed: &str, max_photo: u64, max_loaded: u64) -> Web {
+fn web(dir: &Path, allowed: &str, max_photo: u64, max_loaded: u64) -> Downloader {
     let allowed = vec![parse_allowed(allowed).expect("a place")];
     let buckets = Arc::new(Buckets::new("eu-west-1", Access::default()));
-    Web::open(dir.to_owned(), allowed, buckets, max_photo, max_loaded).expect("a folder")
+    Downloader::open(dir.to_owned(), allowed, buckets, max_photo, max_loaded).expect("a folder")
 }
 
-async fn load(web: &Web, uri: &str) -> Result<Loaded, Failure> {
-    let room = web.room(web.ask_for_room()).await?;
-    web.load(uri, room).await.map_err(|fault| fault.failure)
+async fn load(downloader: &Downloader, uri: &str) -> Result<Download, Failure> {
+    let room = downloader.await_space(downloader.request_space()).await?;
+    downloader
+        .download(uri, room)
+        .await
+        .map_err(|fault| fault.failure)
 }
 
 fn files(dir: &Path) -> usize {
@@ -170,11 +173,14 @@ async fn room_is_had_in_the_order_of_asking() {
     let place = serve(|_| ok(&"x".repeat(1500))).await;
     let web = web(dir.path(), &format!("{place}/"), 2048, 2048);
     let uri = format!("{place}/1.jpg");
-    let (first, second, third) = (web.ask_for_room(), web.ask_for_room(), web.ask_for_room());
+    let (first, second, third) = (web.request_space(), web.request_space(), web.request_space());
     // The space is granted in the order of the requests, even if the third one is awaited first.
-    let (third, second) = (web.room(third), web.room(second));
+    let (third, second) = (web.await_space(third), web.await_space(second));
     tokio::pin!(third, second);
-    let held = web.load(&uri, web.room(first).await.unwrap()).await.unwrap();
+    let held = web
+        .download(&uri, web.await_space(first).await.unwrap())
+        .await
+        .unwrap();
     let early = tokio::time::timeout(Duration::from_millis(50), &mut third).await;
     assert!(early.is_err());
     drop(held);
@@ -210,8 +216,8 @@ fn places_are_beginnings_of_urls() {
 fn web_uris_are_told_from_others() {
     assert!(is_web("https://a/") && is_web("HTTP://a/"));
     assert!(!is_web("file:///http://a") && !is_web("http:/a") && !is_web("é"));
-    assert_eq!(shown("https://a/b?sign=x#y"), "https://a/b");
-    assert_eq!(shown(&"é".repeat(200)).len(), SHOWN_BYTES);
+    assert_eq!(redacted("https://a/b?sign=x#y"), "https://a/b");
+    assert_eq!(redacted(&"é".repeat(200)).len(), SHOWN_BYTES);
 }
 
 #[tokio::test]
@@ -237,21 +243,25 @@ async fn objects_are_asked_for_with_a_signature_and_where_their_bucket_is() {
     };
     let allowed = vec![parse_allowed("s3://shelf/visits/").expect("a place")];
     let buckets = Arc::new(Buckets::new("eu-west-1", access));
-    let web = Web::open(dir.path().to_owned(), allowed, buckets, 100, 100).expect("a folder");
-    let photo = load(&web, "s3://shelf/visits/a b.jpg").await.unwrap();
+    let downloader = Downloader::open(dir.path().to_owned(), allowed, buckets, 100, 100).expect("a folder");
+    let photo = load(&downloader, "s3://shelf/visits/a b.jpg").await.unwrap();
     assert_eq!(std::fs::read_to_string(photo.path()).unwrap(), "photo");
     drop(photo);
-    let damaged = load(&web, "s3://shelf/visits/damaged.jpg").await.unwrap_err();
+    let damaged = load(&downloader, "s3://shelf/visits/damaged.jpg")
+        .await
+        .unwrap_err();
     assert_eq!(damaged.cause, Cause::Fetch);
     assert!(damaged.message.contains("came damaged"), "{}", damaged.message);
-    let dots = load(&web, "s3://shelf/visits/../other/a.jpg").await.unwrap_err();
+    let dots = load(&downloader, "s3://shelf/visits/../other/a.jpg")
+        .await
+        .unwrap_err();
     assert_eq!(dots.cause, Cause::Input);
     for other in ["s3://shelf/other/a.jpg", "s3://other/visits/a.jpg"] {
-        let failure = load(&web, other).await.unwrap_err();
+        let failure = load(&downloader, other).await.unwrap_err();
         assert_eq!(failure.cause, Cause::Fetch);
         assert!(failure.message.contains("--allow-url"), "{}", failure.message);
     }
-    let failure = load(&web, "s3://shelf/visits/gone.jpg").await.unwrap_err();
+    let failure = load(&downloader, "s3://shelf/visits/gone.jpg").await.unwrap_err();
     assert!(!failure.message.contains("Signature"), "{}", failure.message);
 }
 
@@ -260,14 +270,14 @@ fn s3_error(line: &str, body: &str) -> String {
 }
 
 /// A downloader for the bucket `shelf` at a fake S3.
-fn bucket_at(dir: &Path, place: String) -> Web {
+fn bucket_at(dir: &Path, place: String) -> Downloader {
     let access = Access {
         endpoint: Some(place),
         keys: Some(("id".to_owned(), "secret".to_owned())),
     };
     let allowed = vec![parse_allowed("s3://shelf/").expect("a place")];
     let buckets = Arc::new(Buckets::new("eu-west-1", access));
-    Web::open(dir.to_owned(), allowed, buckets, 100, 100_000).expect("a folder")
+    Downloader::open(dir.to_owned(), allowed, buckets, 100, 100_000).expect("a folder")
 }
 
 #[tokio::test]
@@ -307,7 +317,7 @@ async fn a_refusal_of_s3_shows_its_code_and_nothing_else_of_the_answer() {
 
 /// Loads a photo with a URL of 4 KiB from a server that gives these answers in turn, and then the last one for ever.
 /// Also returns whether the photo was delayed.
-async fn patiently(answers: Vec<String>, patience: Duration) -> (Result<Loaded, Failure>, bool) {
+async fn patiently(answers: Vec<String>, patience: Duration) -> (Result<Download, Failure>, bool) {
     let (dir, asked) = (tempfile::tempdir().unwrap(), AtomicUsize::new(0));
     let place =
         serve(move |_| answers[asked.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)].clone()).await;
@@ -319,7 +329,7 @@ async fn patiently(answers: Vec<String>, patience: Duration) -> (Result<Loaded, 
     let uri = format!("{:s<4096}", format!("{place}/1.jpg?sign=secret"));
     let mut is_delayed = false;
     let loaded = sources
-        .load(&uri, sources.web.ask_for_room(), async { is_delayed = true })
+        .load(&uri, sources.web.request_space(), async { is_delayed = true })
         .await;
     (loaded, is_delayed)
 }

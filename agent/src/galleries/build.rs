@@ -16,7 +16,7 @@ use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use super::Shared;
-use super::cache::Stored;
+use super::cache::CachedGallery;
 use super::remote::{Remote, disk};
 use crate::machine::Failure;
 use crate::recognise::frame::Action;
@@ -48,11 +48,11 @@ struct Problem {
 }
 
 /// A gallery that could not be uploaded. It is kept, so that the next try need not describe its pictures again.
-pub(super) struct Unsent {
+pub(super) struct PendingUpload {
     recogniser_digest: String,
     basis: Bytes,
     about: v1::Gallery,
-    file: Arc<Stored>,
+    file: Arc<CachedGallery>,
 }
 
 /// Has a recogniser's process describe one picture. Tries again once if the process dies or hangs, because the picture
@@ -109,7 +109,7 @@ impl Builder<'_> {
             let edges = order.edges[..].try_into();
             let edges =
                 edges.map_err(|_| Failure::new(Cause::Input, "the place does not have four edges"))?;
-            let fetch = || fetcher.fetch(&order.photo, fetcher.ask(&order.photo), async {});
+            let fetch = || fetcher.fetch(&order.photo, fetcher.request_space(&order.photo), async {});
             let photo = match fetch().await {
                 Err(failure) if failure.cause == Cause::Fetch => fetch().await,
                 photo => photo,
@@ -143,11 +143,11 @@ impl Builder<'_> {
         let unsent = || self.shared.unsent.lock().unwrap_or_else(PoisonError::into_inner);
         let same = unsent().take_if(|one| one.basis == basis && one.recogniser_digest == recogniser_digest);
         let (about, file) = match same {
-            Some(Unsent { about, file, .. }) => (about, file),
+            Some(PendingUpload { about, file, .. }) => (about, file),
             None => self.make(order).await?,
         };
         if let Err(status) = self.remote.put(&file.digest, &file.path).await {
-            *unsent() = Some(Unsent {
+            *unsent() = Some(PendingUpload {
                 recogniser_digest,
                 basis,
                 about,
@@ -163,7 +163,7 @@ impl Builder<'_> {
     }
 
     /// Writes the gallery's file. Describes only the pictures that the previous gallery lacks.
-    async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<Stored>), Status> {
+    async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<CachedGallery>), Status> {
         let (begun, recogniser) = (Instant::now(), &self.manifest.name);
         let mut known = self.previous(&order.previous).await?;
         let new: BTreeSet<Key> = order
@@ -194,7 +194,7 @@ impl Builder<'_> {
             let (gallery, mut about) = assemble(order.pictures, &known);
             about.digest = gallery.write(&path)?.digest;
             let (digest, bytes) = (about.digest.clone(), std::fs::metadata(&path)?.len());
-            Ok((about, Arc::new(Stored { digest, path, bytes })))
+            Ok((about, Arc::new(CachedGallery { digest, path, bytes })))
         })
         .await?;
         let took_ms = begun.elapsed().as_millis() as u64;

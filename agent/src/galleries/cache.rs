@@ -19,13 +19,13 @@ const GALLERIES_MAX: usize = 64;
 const GALLERY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// A gallery's file. Dropping this deletes it.
-pub(super) struct Stored {
+pub(super) struct CachedGallery {
     pub digest: String,
     pub path: TempPath,
     pub bytes: u64,
 }
 
-impl Stored {
+impl CachedGallery {
     pub fn gallery(&self) -> GalleryFile {
         GalleryFile {
             digest: self.digest.clone(),
@@ -35,14 +35,14 @@ impl Stored {
 }
 
 /// Has a gallery once it is on the disk.
-type Place = Arc<OnceCell<Arc<Stored>>>;
+type CacheSlot = Arc<OnceCell<Arc<CachedGallery>>>;
 
 /// The galleries that were used last. A gallery gets here only by its digest, which the leader names for one
 /// environment's photos.
 pub(super) struct Cache {
     folder: PathBuf,
     /// By digest, the one that was used last first.
-    places: Mutex<Vec<(String, Place)>>,
+    slots: Mutex<Vec<(String, CacheSlot)>>,
 }
 
 impl Cache {
@@ -51,7 +51,7 @@ impl Cache {
         crate::data_dir::empty(&folder)?;
         Ok(Cache {
             folder: std::path::absolute(folder)?,
-            places: Mutex::default(),
+            slots: Mutex::default(),
         })
     }
 
@@ -63,24 +63,24 @@ impl Cache {
     }
 
     /// The gallery with this digest. Downloads it if need be, once for all callers.
-    pub async fn get(&self, remote: &Remote, digest: &str) -> Result<Arc<Stored>, Status> {
+    pub async fn get(&self, remote: &Remote, digest: &str) -> Result<Arc<CachedGallery>, Status> {
         let download = || async {
             let (digest, path) = (digest.to_owned(), self.new_file()?);
             let bytes = remote.get(&digest, &path, GALLERY_BYTES_MAX).await?;
-            Ok(Arc::new(Stored { digest, path, bytes }))
+            Ok(Arc::new(CachedGallery { digest, path, bytes }))
         };
-        self.place(digest).get_or_try_init(download).await.cloned()
+        self.slot(digest).get_or_try_init(download).await.cloned()
     }
 
     /// Adds a gallery that this worker has built.
-    pub fn add(&self, stored: Arc<Stored>) {
+    pub fn add(&self, stored: Arc<CachedGallery>) {
         // This fails only if the cache has the same gallery already.
-        let _ = self.place(&stored.digest).set(stored);
+        let _ = self.slot(&stored.digest).set(stored);
     }
 
     /// The place of a gallery, which becomes the one that was used last. Drops those for which there is no room.
-    fn place(&self, digest: &str) -> Place {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+    fn slot(&self, digest: &str) -> CacheSlot {
+        let mut places = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let at = places.iter().position(|(known, _)| known == digest);
         let place = at.map(|at| places.remove(at).1).unwrap_or_default();
         places.insert(0, (digest.to_owned(), place.clone()));
@@ -103,7 +103,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path().join("galleries")).unwrap();
         let add = |digest: &str| {
-            let stored = Arc::new(Stored {
+            let stored = Arc::new(CachedGallery {
                 digest: digest.to_owned(),
                 path: cache.new_file().unwrap(),
                 bytes: CACHE_BYTES_MAX / 2,
@@ -112,10 +112,10 @@ mod tests {
             stored
         };
         let (a, b) = (add("a").gallery().path, add("b"));
-        cache.place("a");
+        cache.slot("a");
         add("c");
-        cache.place("c");
-        assert!(a.exists() && cache.place("b").get().is_none());
+        cache.slot("c");
+        assert!(a.exists() && cache.slot("b").get().is_none());
         let path = b.gallery().path;
         assert!(path.exists());
         drop(b);

@@ -148,12 +148,12 @@ impl Remote {
                 Err(_) => Status::deadline_exceeded(format!("no answer within {} s", limit.as_secs())),
             };
             tries += 1;
-            let most = if status.code() == Code::Unavailable {
+            let max = if status.code() == Code::Unavailable {
                 TRIES_IF_UNAVAILABLE
             } else {
                 TRIES
             };
-            if tries >= most
+            if tries >= max
                 || matches!(
                     status.code(),
                     Code::NotFound | Code::OutOfRange | Code::Unimplemented

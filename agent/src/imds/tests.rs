@@ -10,13 +10,13 @@ use super::*;
 
 /// The fake service's answers by path, and the token that it accepts.
 #[derive(Default)]
-struct Said {
+struct FakeResponses {
     paths: BTreeMap<String, String>,
     token: u32,
     asked: u32,
 }
 
-async fn service(said: Arc<Mutex<Said>>) -> Url {
+async fn service(said: Arc<Mutex<FakeResponses>>) -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     tokio::spawn(async move {
@@ -48,23 +48,23 @@ async fn service(said: Arc<Mutex<Said>>) -> Url {
     Url::parse(&format!("http://{address}/")).expect("an address")
 }
 
-fn answer(said: &mut Said, request: &str) -> (&'static str, String) {
-    said.asked += 1;
+fn answer(responses: &mut FakeResponses, request: &str) -> (&'static str, String) {
+    responses.asked += 1;
     let mut words = request.split_whitespace();
     let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
     if method == "put" && path == "/latest/api/token" && request.contains("token-ttl-seconds: 3600") {
-        return ("200 OK", format!("token-{}", said.token));
+        return ("200 OK", format!("token-{}", responses.token));
     }
-    if !request.contains(&format!("metadata-token: token-{}", said.token)) {
+    if !request.contains(&format!("metadata-token: token-{}", responses.token)) {
         return ("401 Unauthorized", String::new());
     }
-    match said.paths.get(path) {
+    match responses.paths.get(path) {
         Some(body) => ("200 OK", body.clone()),
         None => ("404 Not Found", String::new()),
     }
 }
 
-fn says(said: &Mutex<Said>, path: &str, body: &str) {
+fn says(said: &Mutex<FakeResponses>, path: &str, body: &str) {
     said.lock()
         .expect("unpoisoned")
         .paths
@@ -73,7 +73,7 @@ fn says(said: &Mutex<Said>, path: &str, body: &str) {
 
 #[tokio::test]
 async fn a_notice_is_told_once_and_a_newer_one_again() {
-    let said = Arc::new(Mutex::new(Said::default()));
+    let said = Arc::new(Mutex::new(FakeResponses::default()));
     let mut imds = Imds::new(service(said.clone()).await).expect("a client");
     assert_eq!(imds.notice().await.expect("an answer"), None);
     says(&said, REBALANCE, r#"{"noticeTime": "2026-11-23T05:55:00Z"}"#);
@@ -94,7 +94,7 @@ async fn a_notice_is_told_once_and_a_newer_one_again() {
 
 #[tokio::test]
 async fn a_machine_is_what_its_document_and_its_signature_say() {
-    let said = Arc::new(Mutex::new(Said::default()));
+    let said = Arc::new(Mutex::new(FakeResponses::default()));
     let mut imds = Imds::new(service(said.clone()).await).expect("a client");
     says(&said, DOCUMENT, "{}");
     assert_eq!(
@@ -112,7 +112,7 @@ async fn a_machine_is_what_its_document_and_its_signature_say() {
 
 #[tokio::test]
 async fn a_token_that_is_refused_is_asked_for_anew() {
-    let said = Arc::new(Mutex::new(Said::default()));
+    let said = Arc::new(Mutex::new(FakeResponses::default()));
     let mut imds = Imds::new(service(said.clone()).await).expect("a client");
     says(&said, "latest/meta-data/instance-id", "i-0123");
     let id = imds.get("latest/meta-data/instance-id").await.expect("an answer");
@@ -131,7 +131,7 @@ async fn a_token_that_is_refused_is_asked_for_anew() {
 
 #[tokio::test]
 async fn what_is_no_answer_is_told_with_its_path() {
-    let said = Arc::new(Mutex::new(Said::default()));
+    let said = Arc::new(Mutex::new(FakeResponses::default()));
     let mut imds = Imds::new(service(said.clone()).await).expect("a client");
     for (body, word) in [
         ("", "EOF"),

@@ -1,4 +1,4 @@
-//! The agent's connections to servers. Start at [`Idle`].
+//! The agent's connections to servers. Start at [`IdleConnections`].
 
 use std::time::Duration;
 
@@ -53,9 +53,9 @@ pub(super) struct Connection {
 /// Open connections without a stream, at most one for each server. They save TLS handshakes: after a failover,
 /// thousands of handshakes at once would keep the servers too busy to elect a leader.
 #[derive(Default)]
-pub(super) struct Idle(Vec<Connection>);
+pub(super) struct IdleConnections(Vec<Connection>);
 
-impl Idle {
+impl IdleConnections {
     /// Takes the idle connection to `server`, or connects if there is none.
     pub async fn take(&mut self, server: &Address, security: &Security) -> Result<Connection, Error> {
         match self.0.iter().position(|one| one.server == *server) {
@@ -125,6 +125,6 @@ pub(super) fn certificate(security: &Security) -> Option<Certificate> {
     security.live()?.own()
 }
 
-fn random((least, most): (Duration, Duration)) -> Duration {
-    rand::rng().random_range(least..most)
+fn random((least, max): (Duration, Duration)) -> Duration {
+    rand::rng().random_range(least..max)
 }

@@ -7,7 +7,7 @@ use rebound_tls::write_private;
 use tracing::{info, warn};
 
 use super::MAX_SERVERS;
-use crate::address::{Address, Reach};
+use crate::address::{Address, AllowedAddresses};
 use crate::data_dir::{self, SERVERS_FILE};
 
 /// The addresses in the agent's settings, and those that servers have named. The latter are stored, so that the agent
@@ -26,7 +26,7 @@ impl Members {
         let parse = |text: &str| {
             let lines = text.lines().take(MAX_SERVERS);
             let all: Result<Vec<_>, _> = lines
-                .map(|line| Address::parse(line, Reach::Everywhere))
+                .map(|line| Address::parse(line, AllowedAddresses::Everywhere))
                 .collect();
             all.map_err(|_| "a line is no address")
         };
@@ -60,7 +60,7 @@ impl Members {
     pub fn replace(&self, servers: &[String]) {
         let parsed = servers
             .iter()
-            .filter_map(|text| Address::parse(text, Reach::Everywhere).ok());
+            .filter_map(|text| Address::parse(text, AllowedAddresses::Everywhere).ok());
         self.store(parsed.take(MAX_SERVERS).collect());
     }
 

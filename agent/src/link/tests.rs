@@ -1,10 +1,10 @@
 use super::*;
 
-fn search(servers: u16) -> Search {
+fn search(servers: u16) -> LeaderSearch {
     let servers = (1..=servers)
         .map(|port| Address::new("127.0.0.1", port))
         .collect();
-    Search::new(servers, Security::Plain)
+    LeaderSearch::new(servers, Security::Plain)
 }
 
 fn not_leader(leader: &str) -> tonic::Status {
@@ -98,7 +98,7 @@ fn the_rate_of_attempts_is_bounded_and_a_round_of_three_takes_less_than_a_second
     for failures in [0, 1, 10, 1000, u32::MAX] {
         search.failures = failures;
         for _ in 0..100 {
-            let spacing = search.spacing();
+            let spacing = search.backoff();
             assert!(spacing >= ATTEMPT_SPACING.mul_f64(0.7), "{spacing:?}");
             assert!(spacing * 3 < Duration::from_secs(1), "{spacing:?}");
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::limits::{MAX_DESIRED_TASKS, MAX_PREFETCH_PER_SLOT, MAX_SPECS};
-use super::work::State;
+use super::work::TaskState;
 use super::{Machine, TaskKey};
 
 impl Machine {
@@ -24,12 +24,12 @@ impl Machine {
         assert_eq!(self.work.slots.len(), self.config.slots as usize);
         assert!(self.work.tasks() <= MAX_DESIRED_TASKS);
         assert!(self.work.specs.len() <= MAX_SPECS);
-        let ahead = self.work.count(&[State::Fetching, State::Ready]);
+        let ahead = self.work.count(&[TaskState::Fetching, TaskState::Ready]);
         assert!(
             ahead <= self.work.slots.len() * MAX_PREFETCH_PER_SLOT,
             "more photos ahead than slots"
         );
-        self.paces.check(self.work.count(&[State::Fetching]));
+        self.timings.check(self.work.count(&[TaskState::Fetching]));
         assert!(
             self.session.is_some() || self.work.runs.is_empty(),
             "work without a session"
@@ -37,9 +37,9 @@ impl Machine {
     }
 
     fn check_slots(&self) {
-        for held in self.work.slots.held().filter(|held| !held.stopping) {
+        for held in self.work.slots.attempts().filter(|held| !held.stopping) {
             let state = self.work.state(held.task);
-            assert_eq!(state, Some(State::Running), "a slot runs what nobody wants");
+            assert_eq!(state, Some(TaskState::Running), "a slot runs what nobody wants");
         }
     }
 
@@ -47,7 +47,7 @@ impl Machine {
         let held: BTreeSet<TaskKey> = self
             .work
             .slots
-            .held()
+            .attempts()
             .filter(|held| !held.stopping)
             .map(|held| held.task)
             .collect();
@@ -56,12 +56,12 @@ impl Machine {
             for (at, state) in run.states.iter().enumerate() {
                 let key = run.key(at);
                 assert_eq!(
-                    *state == State::Running,
+                    *state == TaskState::Running,
                     held.contains(&key),
                     "{key} and its slot"
                 );
                 assert!(
-                    *state == State::Over || !self.outbox.contains(key),
+                    *state == TaskState::Over || !self.outbox.contains(key),
                     "a result, and not over"
                 );
             }

@@ -7,7 +7,7 @@ use rebound_proto::v1;
 use super::{Attempt, TaskKey};
 
 /// Sorts attempts and groups consecutive tasks with the same fence into runs.
-pub(crate) fn together(mut attempts: Vec<&Attempt>) -> Vec<v1::ResultRun> {
+pub(crate) fn pack(mut attempts: Vec<&Attempt>) -> Vec<v1::ResultRun> {
     attempts.sort_unstable_by_key(|one| one.task);
     let consecutive = |a: &&Attempt, b: &&Attempt| a.task.precedes(b.task);
     attempts.chunk_by(consecutive).map(run).collect()
@@ -15,13 +15,13 @@ pub(crate) fn together(mut attempts: Vec<&Attempt>) -> Vec<v1::ResultRun> {
 
 fn run(attempts: &[&Attempt]) -> v1::ResultRun {
     let count = attempts.len();
-    let TaskKey { job, given, task } = attempts[0].task;
+    let TaskKey { job, fence, task } = attempts[0].task;
     let bytes = attempts.iter().map(|one| one.output.len()).sum();
     let mut outputs = BytesMut::with_capacity(bytes);
     let mut columns = v1::ResultRun {
         job,
         first: task,
-        given,
+        given: fence,
         count: count as u32,
         output_bytes: Vec::with_capacity(count),
         started_us: Vec::with_capacity(count),
@@ -51,7 +51,7 @@ fn run(attempts: &[&Attempt]) -> v1::ResultRun {
 }
 
 /// Splits a run into its attempts; `None` if its columns are inconsistent.
-pub(crate) fn apart(run: v1::ResultRun) -> Option<Vec<Attempt>> {
+pub(crate) fn unpack(run: v1::ResultRun) -> Option<Vec<Attempt>> {
     let count = run.count as usize;
     let fits = [run.output_bytes.len(), run.started_us.len(), run.took_us.len()] == [count; 3]
         && (run.causes.is_empty() || run.causes.len() == count)
@@ -72,7 +72,7 @@ pub(crate) fn apart(run: v1::ResultRun) -> Option<Vec<Attempt>> {
         attempts.push(Attempt {
             task: TaskKey {
                 job: run.job,
-                given: run.given,
+                fence: run.given,
                 task: run.first + at as u64,
             },
             cause: v1::Cause::try_from(cause).unwrap_or(v1::Cause::Recogniser),
@@ -93,9 +93,9 @@ mod tests {
     fn attempt() -> impl Strategy<Value = Attempt> {
         let key = (0..2u64, 0..2u64, 0..9u64);
         let times = (any::<u64>(), 0..9u64);
-        (key, 0..4i32, 0..5usize, times).prop_map(|((job, given, task), cause, size, (started_us, took))| {
+        (key, 0..4i32, 0..5usize, times).prop_map(|((job, fence, task), cause, size, (started_us, took))| {
             Attempt {
-                task: TaskKey { job, given, task },
+                task: TaskKey { job, fence, task },
                 cause: v1::Cause::try_from(cause).unwrap(),
                 output: vec![task as u8; size].into(),
                 started_us,
@@ -110,8 +110,8 @@ mod tests {
             let mut attempts = attempts;
             attempts.sort_by_key(|one| one.task);
             attempts.dedup_by_key(|one| one.task);
-            let runs = together(attempts.iter().collect());
-            let again: Vec<Attempt> = runs.into_iter().flat_map(|run| apart(run).unwrap()).collect();
+            let runs = pack(attempts.iter().collect());
+            let again: Vec<Attempt> = runs.into_iter().flat_map(|run| unpack(run).unwrap()).collect();
             prop_assert_eq!(again, attempts);
         }
     }
@@ -127,7 +127,7 @@ mod tests {
             took_us: vec![1, 1],
             ..v1::ResultRun::default()
         };
-        assert_eq!(apart(good.clone()).unwrap().len(), 2);
+        assert_eq!(unpack(good.clone()).unwrap().len(), 2);
         let change = |change: fn(&mut v1::ResultRun)| {
             let mut run = good.clone();
             change(&mut run);
@@ -141,7 +141,7 @@ mod tests {
             change(|run| run.first = u64::MAX),
             change(|run| run.took_us.clear()),
         ] {
-            assert!(apart(bad.clone()).is_none(), "{bad:?}");
+            assert!(unpack(bad.clone()).is_none(), "{bad:?}");
         }
     }
 }

@@ -3,13 +3,13 @@
 use rebound_proto::v1;
 use rebound_proto::v1::agent_message::Body as Say;
 
+use super::completion::truncate_message;
 use super::limits::{LEAVE_ANSWERS_US, LEAVE_WORK_US};
-use super::session::{Link, say};
-use super::settle::cut;
-use super::work::State;
+use super::session::{LinkState, send};
+use super::work::TaskState;
 use super::{Action, Failure, Machine, Now, TaskKey};
 
-pub(super) struct Leave {
+pub(super) struct Departure {
     why: String,
     /// Deadline for running attempts, in µs on the monotonic clock. It is set on SIGTERM, because a service manager
     /// soon kills the process, and on a notice that the cloud takes the machine back. It is `u64::MAX` (no deadline) if
@@ -18,15 +18,15 @@ pub(super) struct Leave {
     /// Since when all recognisers have been idle, in µs on the monotonic clock; `None` while any of them is working.
     idle_us: Option<u64>,
     /// When the cloud will take the machine back, in µs on the monotonic clock; `None`: there was no notice.
-    taken_us: Option<u64>,
+    reclaimed_at_us: Option<u64>,
     /// True once the process was asked to end (SIGTERM or SIGINT). The next such request ends it at once.
-    told: bool,
+    announced: bool,
 }
 
-impl Leave {
+impl Departure {
     /// Whether the worker leaves only because the cluster drained it.
     fn is_drain(&self) -> bool {
-        self.work_until_us == u64::MAX && self.taken_us.is_none()
+        self.work_until_us == u64::MAX && self.reclaimed_at_us.is_none()
     }
 }
 
@@ -47,8 +47,8 @@ impl Machine {
     }
 
     /// The cluster has cancelled the drain: the worker stays, unless it has another reason to leave.
-    pub(super) fn stay(&mut self) {
-        if self.leave.as_ref().is_some_and(Leave::is_drain) {
+    pub(super) fn cancel_drain(&mut self) {
+        if self.leave.as_ref().is_some_and(Departure::is_drain) {
             self.leave = None;
         }
     }
@@ -56,69 +56,70 @@ impl Machine {
     /// Starts to leave the cluster. `hurried` is true if the process was asked to end, and false if the cluster drained
     /// the worker. After a second request to end, the process exits at once.
     pub(super) fn leave(&mut self, now: Now, why: String, hurried: bool, out: &mut Vec<Action>) {
-        let work_until_us = match hurried {
-            true => now.mono_us.saturating_add(LEAVE_WORK_US),
-            false => u64::MAX,
+        let work_until_us = if hurried {
+            now.mono_us.saturating_add(LEAVE_WORK_US)
+        } else {
+            u64::MAX
         };
         if let Some(leave) = &mut self.leave {
-            if leave.told {
+            if leave.announced {
                 return self.exit(out);
             }
             // The worker is already leaving, after a drain or a notice from the cloud. Keep the existing deadline if it
             // is earlier than the new one.
             let was_drain = leave.is_drain();
             leave.work_until_us = leave.work_until_us.min(work_until_us);
-            leave.told = hurried;
+            leave.announced = hurried;
             if was_drain && hurried {
                 // During a drain, the worker waits without a time limit for its last results to be acknowledged. After
                 // a signal, that wait has a time limit. Restart its timer, so that the time already waited does not
                 // count.
                 leave.idle_us = None;
                 // Tell the leader that this agent leaves for good, so that the leader does not try to cancel the drain.
-                self.say_leaving(now, out);
+                self.announce_leaving(now, out);
             }
             return;
         }
-        self.leave = Some(Leave {
-            why: cut(why),
+        self.leave = Some(Departure {
+            why: truncate_message(why),
             work_until_us,
             idle_us: None,
-            taken_us: None,
-            told: hurried,
+            reclaimed_at_us: None,
+            announced: hurried,
         });
-        self.say_leaving(now, out);
+        self.announce_leaving(now, out);
     }
 
     /// The cloud will take the machine back: accept nothing new, finish what fits into the time left, and leave.
-    pub(super) fn noticed(&mut self, now: Now, within_us: u64, out: &mut Vec<Action>) {
+    pub(super) fn on_interruption_notice(&mut self, now: Now, within_us: u64, out: &mut Vec<Action>) {
         let taken_us = now.mono_us.saturating_add(within_us);
         let work_until_us = taken_us
             .saturating_sub(self.config.notice_margin_us)
             .max(now.mono_us);
-        let leave = self.leave.get_or_insert_with(|| Leave {
+        let leave = self.leave.get_or_insert_with(|| Departure {
             why: "its machine will be taken back".to_owned(),
             work_until_us,
             idle_us: None,
-            taken_us: None,
-            told: false,
+            reclaimed_at_us: None,
+            announced: false,
         });
         leave.work_until_us = leave.work_until_us.min(work_until_us);
-        if leave.taken_us.is_none_or(|before| taken_us < before) {
-            leave.taken_us = Some(taken_us);
-            self.say_leaving(now, out);
+        if leave.reclaimed_at_us.is_none_or(|before| taken_us < before) {
+            leave.reclaimed_at_us = Some(taken_us);
+            self.announce_leaving(now, out);
         }
     }
 
     /// Tells the leader that this worker leaves, and when its machine will be taken back. Repeated on each new stream.
-    pub(super) fn say_leaving(&mut self, now: Now, out: &mut Vec<Action>) {
-        if self.link == Link::Up
+    pub(super) fn announce_leaving(&mut self, now: Now, out: &mut Vec<Action>) {
+        if self.link == LinkState::Up
             && let Some(leave) = &self.leave
         {
-            if let Some(taken_us) = leave.taken_us {
+            if let Some(taken_us) = leave.reclaimed_at_us {
                 let within_us = taken_us.saturating_sub(now.mono_us);
-                out.push(say(Say::Noticed(v1::Noticed { within_us })));
+                out.push(send(Say::Noticed(v1::Noticed { within_us })));
             }
-            out.push(say(Say::Leaving(v1::Leaving {
+            out.push(send(Say::Leaving(v1::Leaving {
                 why: leave.why.clone(),
                 empty: false,
                 drained: leave.is_drain(),
@@ -130,7 +131,9 @@ impl Machine {
     /// `work_until_us`. Their tasks are handed back to the cluster like tasks that never started.
     pub(super) fn stop_late(&mut self, now: Now, out: &mut Vec<Action>) {
         let Some(leave) = &mut self.leave else { return };
-        let Some(taken_us) = leave.taken_us else { return };
+        let Some(taken_us) = leave.reclaimed_at_us else {
+            return;
+        };
         if now.mono_us >= leave.work_until_us && leave.work_until_us < taken_us {
             // From now until the machine is taken back, the worker only waits for the answers to its last results.
             leave.work_until_us = taken_us;
@@ -144,27 +147,27 @@ impl Machine {
     pub(super) fn release_waiting(&mut self, now: Now, out: &mut Vec<Action>) {
         let Some(leave) = &self.leave else { return };
         let message = format!("the worker leaves: {}", leave.why);
-        let mut unstarted: Vec<(TaskKey, State)> = Vec::new();
+        let mut unstarted: Vec<(TaskKey, TaskState)> = Vec::new();
         if self.work.has_waiting() {
             for run in &self.work.runs {
                 let tasks = run.states.iter().enumerate();
                 let tasks = tasks.map(|(at, state)| (run.key(at), *state));
-                unstarted.extend(tasks.filter(|(key, _)| !run.alone || !self.work.slots.is_held(*key)));
+                unstarted.extend(tasks.filter(|(key, _)| !run.alone || !self.work.slots.is_running(*key)));
             }
         }
-        unstarted.retain(|(_, state)| !matches!(state, State::Running | State::Over));
+        unstarted.retain(|(_, state)| !matches!(state, TaskState::Running | TaskState::Over));
         // Tasks whose photo is fetched or being fetched come first: they have already reserved their room in the spool.
-        unstarted.sort_by_key(|(_, state)| *state == State::Waiting);
+        unstarted.sort_by_key(|(_, state)| *state == TaskState::Waiting);
         for (key, state) in unstarted {
-            if state == State::Waiting && !self.has_room() {
+            if state == TaskState::Waiting && !self.has_room() {
                 break;
             }
-            if state != State::Waiting {
-                self.paces.forget(key);
+            if state != TaskState::Waiting {
+                self.timings.forget(key);
                 out.push(Action::Forget { task: key });
             }
             let failure = Failure::new(v1::Cause::Released, message.clone());
-            self.settle(now, key, now.wall_us, Err(failure), out);
+            self.spool_result(now, key, now.wall_us, Err(failure), out);
         }
     }
 
@@ -172,7 +175,7 @@ impl Machine {
     /// [`Self::stop_late`] stops the running attempts and sets a later deadline. `None` if the worker is not leaving.
     /// Also `None` if it is only being drained: it then waits without a timeout until its last results are
     /// acknowledged.
-    pub(super) fn leave_until(&self) -> Option<u64> {
+    pub(super) fn leave_deadline(&self) -> Option<u64> {
         let leave = self.leave.as_ref().filter(|leave| !leave.is_drain())?;
         let answers = leave
             .idle_us
@@ -183,21 +186,21 @@ impl Machine {
     /// Ends the process of a leaving worker when nothing is left to do, or when its time is up.
     pub(super) fn end_leaving(&mut self, now: Now, out: &mut Vec<Action>) {
         let idle = self.running() == 0;
-        let is_up = self.link == Link::Up;
+        let is_up = self.link == LinkState::Up;
         let empty = idle && self.outbox.len() == 0 && !self.work.has_waiting();
         let Some(leave) = self.leave.as_mut() else { return };
         if idle {
             leave.idle_us.get_or_insert(now.mono_us);
         }
         if empty && is_up {
-            out.push(say(Say::Leaving(v1::Leaving {
+            out.push(send(Say::Leaving(v1::Leaving {
                 why: leave.why.clone(),
                 empty: true,
                 drained: leave.is_drain(),
             })));
         }
         let nobody_to_tell = self.session.is_none() && self.outbox.len() == 0;
-        let late = self.leave_until().is_some_and(|until| now.mono_us >= until);
+        let late = self.leave_deadline().is_some_and(|until| now.mono_us >= until);
         if (empty && (is_up || nobody_to_tell)) || late {
             self.exit(out);
         }

@@ -128,12 +128,12 @@ impl Outbox {
     }
 
     /// Removes the results of the tasks in `range`, which the leader has acknowledged. Returns how many were removed.
-    pub fn answered(&mut self, range: &TaskRange, now_us: u64) -> usize {
+    pub fn acknowledge(&mut self, range: &TaskRange, now_us: u64) -> usize {
         let here = self.entries.range(range.first_key()..=range.last_key());
         let here: Vec<TaskKey> = here.map(|(task, _)| *task).collect();
         for task in &here {
             if let Some(sent_us) = self.remove(*task).and_then(|removed| removed.done) {
-                self.answer.note(now_us.saturating_sub(sent_us));
+                self.answer.record(now_us.saturating_sub(sent_us));
             }
         }
         if !here.is_empty() {
@@ -143,7 +143,7 @@ impl Outbox {
     }
 
     /// Moving average of the time from sending results to their answer, in µs; 0: none was answered yet.
-    pub fn answer_us(&self) -> u64 {
+    pub fn ack_latency_us(&self) -> u64 {
         self.answer.us()
     }
 
@@ -165,18 +165,18 @@ impl Outbox {
     }
 
     /// Removes the results of tasks that a cluster other than `cluster` assigned, and returns those tasks.
-    pub fn keep_only(&mut self, cluster: &str) -> Vec<TaskRange> {
+    pub fn retain_cluster(&mut self, cluster: &str) -> Vec<TaskRange> {
         let foreign = |entry: &&Entry| *entry.spooled.cluster != *cluster;
         let keys = self.entries.values().filter(foreign);
         let keys: Vec<TaskKey> = keys.map(|entry| entry.spooled.attempt.task).collect();
         for task in &keys {
             self.remove(*task);
         }
-        TaskRange::together(&keys)
+        TaskRange::coalesce(&keys)
     }
 
     /// Marks all results as unsent: the stream is new, or answers took too long.
-    pub fn send_again(&mut self) {
+    pub fn resend_all(&mut self) {
         self.batches.clear();
         self.sent_bytes = 0;
         let mut all: Vec<(u64, TaskKey)> = Vec::with_capacity(self.entries.len());
@@ -205,9 +205,10 @@ impl Outbox {
         let sent: usize = self.batches.values().map(|batch| batch.unanswered).sum();
         let fills =
             self.entries.len() - sent >= MAX_BATCH_RESULTS || self.bytes - self.sent_bytes >= MAX_BATCH_BYTES;
-        match fills {
-            true => self.batches.len() < MAX_BATCHES_IN_FLIGHT,
-            false => self.batches.len() < SMALL_BATCHES_IN_FLIGHT,
+        if fills {
+            self.batches.len() < MAX_BATCHES_IN_FLIGHT
+        } else {
+            self.batches.len() < SMALL_BATCHES_IN_FLIGHT
         }
     }
 
@@ -246,7 +247,7 @@ impl Outbox {
         self.batches.insert(self.next_batch, batch);
         self.next_batch += 1;
         let entries = tasks.iter().filter_map(|task| self.entries.get(task));
-        Some(columns::together(
+        Some(columns::pack(
             entries.map(|entry| &entry.spooled.attempt).collect(),
         ))
     }

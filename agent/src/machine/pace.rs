@@ -19,7 +19,7 @@ const FAILS_FAST_US: u64 = 1_000_000;
 pub(super) struct Ewma(u64);
 
 impl Ewma {
-    pub fn note(&mut self, us: u64) {
+    pub fn record(&mut self, us: u64) {
         let us = us.clamp(1, MAX_PACE_US);
         self.0 = match self.0 {
             0 => us,
@@ -34,15 +34,15 @@ impl Ewma {
 
 /// Durations measured in the current session.
 #[derive(Debug, Default)]
-pub(super) struct Paces {
+pub(super) struct Timings {
     fetch: Ewma,
     service: BTreeMap<u64, Ewma>,
     /// When each fetch in progress started, in µs on the monotonic clock.
     fetching: BTreeMap<TaskKey, u64>,
 }
 
-impl Paces {
-    pub fn fetch_begins(&mut self, task: TaskKey, now_us: u64) {
+impl Timings {
+    pub fn start_fetch(&mut self, task: TaskKey, now_us: u64) {
         self.fetching.insert(task, now_us);
     }
 
@@ -50,13 +50,13 @@ impl Paces {
     /// both the average and [`FAILS_FAST_US`], because quick failures say nothing about download speed. Slow failures
     /// count on purpose: while one photo server hangs, the average rises and the leader assigns more photos in advance,
     /// so that photos from other servers can fill the slots.
-    pub fn fetched(&mut self, task: TaskKey, now_us: u64, good: bool) {
+    pub fn record_fetch(&mut self, task: TaskKey, now_us: u64, good: bool) {
         let Some(began) = self.fetching.remove(&task) else {
             return;
         };
         let took = now_us.saturating_sub(began);
         if good || took > self.fetch.us().max(FAILS_FAST_US) {
-            self.fetch.note(took);
+            self.fetch.record(took);
         }
     }
 
@@ -66,11 +66,11 @@ impl Paces {
     }
 
     /// Records how long a photo of this spec was in its slot.
-    pub fn served(&mut self, spec: u64, us: u64) {
+    pub fn record_service(&mut self, spec: u64, us: u64) {
         if self.service.len() >= MAX_PACES && !self.service.contains_key(&spec) {
             self.service.pop_first();
         }
-        self.service.entry(spec).or_default().note(us);
+        self.service.entry(spec).or_default().record(us);
     }
 
     pub fn fetch_us(&self) -> u64 {
@@ -85,7 +85,7 @@ impl Paces {
     /// The durations per spec that a heartbeat reports. `now` maps each spec to how long its oldest running attempt has
     /// run so far, in µs. From that the leader can see a hanging attempt, which the averages do not include until it
     /// ends.
-    pub fn said(&self, now: &BTreeMap<u64, u64>) -> Vec<v1::Pace> {
+    pub fn for_heartbeat(&self, now: &BTreeMap<u64, u64>) -> Vec<v1::Pace> {
         let specs: BTreeSet<u64> = now.keys().chain(self.service.keys()).copied().collect();
         let pace = |spec| v1::Pace {
             spec,
@@ -112,29 +112,29 @@ mod tests {
     fn averages_follow_what_changes() {
         let mut ewma = Ewma::default();
         assert_eq!(ewma.us(), 0);
-        ewma.note(0);
+        ewma.record(0);
         assert_eq!(ewma.us(), 1, "measured, however short");
         ewma = Ewma::default();
-        ewma.note(1_000);
+        ewma.record(1_000);
         assert_eq!(ewma.us(), 1_000, "the first counts whole");
-        ewma.note(9_000);
+        ewma.record(9_000);
         assert_eq!(ewma.us(), 2_000);
-        (0..100).for_each(|_| ewma.note(u64::MAX));
+        (0..100).for_each(|_| ewma.record(u64::MAX));
         assert!(ewma.us() <= MAX_PACE_US);
     }
 
     #[test]
     fn fetches_that_hang_count_although_they_fail() {
-        let mut paces = Paces::default();
+        let mut timings = Timings::default();
         let mut fetch = |us, good| {
             let task = TaskKey {
                 job: 1,
-                given: 1,
+                fence: 1,
                 task: 1,
             };
-            paces.fetch_begins(task, 0);
-            paces.fetched(task, us, good);
-            paces.fetch_us()
+            timings.start_fetch(task, 0);
+            timings.record_fetch(task, us, good);
+            timings.fetch_us()
         };
         assert_eq!(fetch(1_000, false), 0, "an error that comes at once says nothing");
         assert_eq!(fetch(9_000, true), 9_000);
@@ -143,12 +143,12 @@ mod tests {
 
     #[test]
     fn what_hangs_shows_before_it_ends_and_specs_are_bounded() {
-        let mut paces = Paces::default();
-        paces.served(1, 1_000);
-        let said = paces.said(&BTreeMap::from([(2, 5_000_000)]));
+        let mut timings = Timings::default();
+        timings.record_service(1, 1_000);
+        let said = timings.for_heartbeat(&BTreeMap::from([(2, 5_000_000)]));
         let said = said.iter().map(|one| (one.spec, one.service_us, one.running_us));
         assert_eq!(said.collect::<Vec<_>>(), [(1, 1_000, 0), (2, 0, 5_000_000)]);
-        (0..500).for_each(|spec| paces.served(spec, 5));
-        assert_eq!(paces.said(&BTreeMap::new()).len(), MAX_PACES);
+        (0..500).for_each(|spec| timings.record_service(spec, 5));
+        assert_eq!(timings.for_heartbeat(&BTreeMap::new()).len(), MAX_PACES);
     }
 }

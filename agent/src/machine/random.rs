@@ -122,7 +122,7 @@ impl World {
             for one in answers.runs.iter().filter(|one| one.verdict != 0) {
                 let range = TaskRange {
                     job: one.job,
-                    given: one.given,
+                    fence: one.given,
                     first: one.first,
                     last: one.first + u64::from(one.count) - 1,
                 };

@@ -3,15 +3,15 @@
 use rebound_proto::v1;
 
 use super::limits::{MAX_PREFETCH_PER_SLOT, PREFETCH_PER_SLOT};
-use super::slots::Held;
-use super::work::State;
+use super::slots::RunningAttempt;
+use super::work::TaskState;
 use super::{Action, Failure, Machine, Now};
 
 impl Machine {
     /// True if the spool has room for the result of one more task, besides those of the tasks in progress.
     pub(super) fn has_room(&self) -> bool {
         self.outbox
-            .has_room_for(self.work.claims() + 1, self.result_bytes_max)
+            .has_room_for(self.work.results_expected() + 1, self.result_bytes_max)
     }
 
     /// True if the spool is full: the worker begins no further task until the leader acknowledges a result.
@@ -58,27 +58,27 @@ impl Machine {
     }
 
     fn has_arrived(&self) -> bool {
-        self.work.count(&[State::Arrived]) > 0
+        self.work.count(&[TaskState::Arrived]) > 0
     }
 
     fn start_next_of(&mut self, run: usize, now: Now, out: &mut Vec<Action>) -> Next {
         let (index, run) = (run, &self.work.runs[run]);
-        let arrived = || run.states.iter().position(|state| *state == State::Arrived);
+        let arrived = || run.states.iter().position(|state| *state == TaskState::Arrived);
         let at = self.has_arrived().then(arrived).flatten().unwrap_or(run.begun);
         let task = run.key(at);
         let Some(known) = self.work.specs.get(&run.spec) else {
             return Next::Blocked;
         };
         let can = match run.states.get(at) {
-            Some(State::Ready | State::Arrived) => true,
-            Some(State::Waiting) => known.is_noop && self.has_room(),
+            Some(TaskState::Ready | TaskState::Arrived) => true,
+            Some(TaskState::Waiting) => known.is_noop && self.has_room(),
             _ => false,
         };
         // Start a suspect only if a leader was heard recently. Otherwise the cluster may already have given it to
         // another worker.
         let cut_off = run.alone && self.now_us >= self.suspects_until();
         // A task that was stopped but is wanted again must wait until its old slot is free.
-        if !can || cut_off || self.work.slots.is_held(task) {
+        if !can || cut_off || self.work.slots.is_running(task) {
             return Next::Blocked;
         }
         let resources = known.spec.resources.unwrap_or_default();
@@ -86,7 +86,7 @@ impl Machine {
             return Next::NoResources;
         }
         let (spec, uri, alone) = (known.spec.clone(), run.uri(at), run.alone);
-        let held = Held {
+        let attempt = RunningAttempt {
             task,
             resources,
             spec: run.spec,
@@ -94,10 +94,10 @@ impl Machine {
             started_us: now.mono_us,
             stopping: false,
         };
-        let Some(slot) = self.work.slots.hold(held) else {
+        let Some(slot) = self.work.slots.occupy(attempt) else {
             return Next::Blocked;
         };
-        self.work.set_at(index, at, State::Running);
+        self.work.set_at(index, at, TaskState::Running);
         out.push(Action::Start {
             slot: slot as u32,
             task,
@@ -109,7 +109,7 @@ impl Machine {
     }
 
     fn fetch_ahead(&mut self, now: Now, out: &mut Vec<Action>) {
-        if self.work.count(&[State::Waiting]) == 0 {
+        if self.work.count(&[TaskState::Waiting]) == 0 {
             return;
         }
         for run in self.work.open_from..self.work.runs.len() {
@@ -118,21 +118,21 @@ impl Machine {
                 continue;
             }
             let failure = self.cannot_run(spec);
-            let most = self.work.slots.len() * self.prefetch_per_slot(spec);
+            let max = self.work.slots.len() * self.prefetch_per_slot(spec);
             while self.work.runs[run].fetched < self.work.runs[run].states.len() {
-                let ahead = self.work.count(&[State::Fetching, State::Ready]);
-                if ahead >= most || !self.has_room() {
+                let ahead = self.work.count(&[TaskState::Fetching, TaskState::Ready]);
+                if ahead >= max || !self.has_room() {
                     return;
                 }
                 let at = self.work.runs[run].fetched;
                 let task = self.work.runs[run].key(at);
                 if let Some(failure) = &failure {
-                    self.settle(now, task, now.wall_us, Err(failure.clone()), out);
+                    self.spool_result(now, task, now.wall_us, Err(failure.clone()), out);
                     continue;
                 }
                 let uri = self.work.runs[run].uri(at);
-                self.work.set_at(run, at, State::Fetching);
-                self.paces.fetch_begins(task, now.mono_us);
+                self.work.set_at(run, at, TaskState::Fetching);
+                self.timings.start_fetch(task, now.mono_us);
                 out.push(Action::Fetch { task, uri });
             }
         }
@@ -140,8 +140,8 @@ impl Machine {
 
     /// How many photos to fetch ahead per slot, so that the next photo is there when a slot becomes free.
     fn prefetch_per_slot(&self, spec: u64) -> usize {
-        let longer = self.paces.fetch_us().saturating_sub(1);
-        let times = longer.checked_div(self.paces.service_us(spec)).unwrap_or(0);
+        let longer = self.timings.fetch_us().saturating_sub(1);
+        let times = longer.checked_div(self.timings.service_us(spec)).unwrap_or(0);
         let times = usize::try_from(times).unwrap_or(usize::MAX);
         PREFETCH_PER_SLOT.saturating_add(times).min(MAX_PREFETCH_PER_SLOT)
     }

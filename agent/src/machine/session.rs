@@ -12,22 +12,22 @@ use super::limits::{
     DEFAULT_RESULT_BYTES, HEARTBEAT_RANGE_US, MAX_CLUSTER_BYTES, MAX_DELAYED_JOBS, MAX_RESULT_BYTES,
     MIN_SILENCE_US, ORPHAN_FOR_RANGE_US, PROTOCOL, SILENT_HEARTBEATS, SUSPECT_SILENCE_US,
 };
-use super::pace::Paces;
+use super::pace::Timings;
 use super::{Action, Config, Machine, Now, TaskRange};
 
 /// State of the stream to the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Link {
+pub(super) enum LinkState {
     Down,
     /// Hello was sent; the agent waits for the leader's Welcome.
-    Greeting,
+    Handshake,
     Up,
 }
 
 /// The agent's session, as saved on disk. The cluster accepts a result only from the worker that holds the task. So
 /// after a crash, the next process resumes the session to deliver the results in the spool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct SavedSession {
     /// Id of the cluster.
     pub cluster: String,
     /// The worker's id.
@@ -51,21 +51,21 @@ pub(super) struct Session {
     pub worker: u64,
 }
 
-pub(super) fn say(body: Say) -> Action {
+pub(super) fn send(body: Say) -> Action {
     Action::Send(v1::AgentMessage { body: Some(body) })
 }
 
 impl Machine {
-    /// Resumes a saved session if the spool holds results, [`Kept::ends`] is false, and [`Kept::offer`] is unchanged.
-    /// Otherwise the worker joins again. Call this before the first input.
+    /// Resumes a saved session if the spool holds results, [`SavedSession::ends`] is false, and [`SavedSession::offer`]
+    /// is unchanged. Otherwise the worker joins again. Call this before the first input.
     #[must_use]
-    pub fn resume(mut self, kept: Kept) -> Machine {
+    pub fn resume(mut self, kept: SavedSession) -> Machine {
         if kept.ends || self.outbox.len() == 0 || kept.offer != self.offer() {
             return self;
         }
         // Drop the results of other clusters, but only from memory: this function cannot return the action that deletes
         // them from disk. They stay there until a later process begins a new session or the spool is compacted.
-        let _ = self.outbox.keep_only(&kept.cluster);
+        let _ = self.outbox.retain_cluster(&kept.cluster);
         self.config.boot_nonce = kept.boot_nonce;
         self.session = Some(Session {
             cluster: kept.cluster.into(),
@@ -76,9 +76,9 @@ impl Machine {
     }
 
     /// The current session, to be saved on disk. `None` before the worker has joined.
-    pub fn kept(&self) -> Option<Kept> {
+    pub fn saved_session(&self) -> Option<SavedSession> {
         let session = self.session.as_ref()?;
-        Some(Kept {
+        Some(SavedSession {
             cluster: session.cluster.to_string(),
             worker: session.worker,
             boot_nonce: self.config.boot_nonce,
@@ -101,13 +101,13 @@ impl Machine {
         format!("{:?}", (name, slots, resources, pool, recognisers, version))
     }
 
-    pub(super) fn connected(&mut self, now: Now, out: &mut Vec<Action>) {
-        self.link = Link::Greeting;
+    pub(super) fn on_connected(&mut self, now: Now, out: &mut Vec<Action>) {
+        self.link = LinkState::Handshake;
         self.stream_us = now.mono_us;
         self.work.forget_unused_specs();
-        self.outbox.send_again();
+        self.outbox.resend_all();
         let session = self.session.clone();
-        out.push(say(Say::Hello(v1::Hello {
+        out.push(send(Say::Hello(v1::Hello {
             protocol: PROTOCOL,
             protocol_min: PROTOCOL,
             name: self.config.name.clone(),
@@ -124,30 +124,30 @@ impl Machine {
         })));
     }
 
-    pub(super) fn server(&mut self, now: Now, message: v1::ServerMessage, out: &mut Vec<Action>) {
-        if self.link == Link::Down {
+    pub(super) fn on_server_message(&mut self, now: Now, message: v1::ServerMessage, out: &mut Vec<Action>) {
+        if self.link == LinkState::Down {
             return;
         }
         self.stream_us = now.mono_us;
-        self.heard_us = now.mono_us;
+        self.last_heard_us = now.mono_us;
         match (self.link, message.body) {
-            (Link::Greeting, Some(Heard::Welcome(welcome))) => self.welcome(now, welcome, out),
-            (Link::Greeting, _) => self.give_up("the server spoke before its Welcome", out),
-            (_, Some(Heard::Welcome(_))) => self.give_up("a second Welcome on one stream", out),
-            (_, Some(Heard::Desired(desired))) => self.desired(now, desired, out),
-            (_, Some(Heard::Answers(answers))) => self.answers(now, answers, out),
+            (LinkState::Handshake, Some(Heard::Welcome(welcome))) => self.on_welcome(now, welcome, out),
+            (LinkState::Handshake, _) => self.disconnect("the server spoke before its Welcome", out),
+            (_, Some(Heard::Welcome(_))) => self.disconnect("a second Welcome on one stream", out),
+            (_, Some(Heard::Desired(desired))) => self.on_desired(now, desired, out),
+            (_, Some(Heard::Answers(answers))) => self.on_verdicts(now, answers, out),
             (_, None) => {}
         }
     }
 
-    fn give_up(&mut self, why: impl Into<String>, out: &mut Vec<Action>) {
-        self.link = Link::Down;
+    fn disconnect(&mut self, why: impl Into<String>, out: &mut Vec<Action>) {
+        self.link = LinkState::Down;
         out.push(Action::Disconnect { why: why.into() });
     }
 
-    fn welcome(&mut self, now: Now, welcome: v1::Welcome, out: &mut Vec<Action>) {
+    fn on_welcome(&mut self, now: Now, welcome: v1::Welcome, out: &mut Vec<Action>) {
         if welcome.cluster.is_empty() || welcome.cluster.len() > MAX_CLUSTER_BYTES {
-            return self.give_up("a Welcome whose cluster id is empty or too long", out);
+            return self.disconnect("a Welcome whose cluster id is empty or too long", out);
         }
         let same_cluster = self
             .session
@@ -158,7 +158,7 @@ impl Machine {
                 "the server's term {} is outdated: term {} was seen",
                 welcome.term, self.term
             );
-            return self.give_up(why, out);
+            return self.disconnect(why, out);
         }
         self.term = welcome.term;
         let session = Session {
@@ -168,7 +168,7 @@ impl Machine {
         if self.session.as_ref() != Some(&session) {
             self.begin_session(now, session, out);
         }
-        self.link = Link::Up;
+        self.link = LinkState::Up;
         self.orphaned = false;
         let (shortest, longest) = HEARTBEAT_RANGE_US;
         self.heartbeat_us = welcome.heartbeat_us.clamp(shortest, longest);
@@ -178,7 +178,7 @@ impl Machine {
             (welcome.result_bytes_max as usize).clamp(DEFAULT_RESULT_BYTES, MAX_RESULT_BYTES);
         // Send a heartbeat at once: the leader needs to know the progress of each run.
         self.next_heartbeat_us = now.mono_us;
-        self.say_leaving(now, out);
+        self.announce_leaving(now, out);
     }
 
     /// Starts a session with a new worker id or in another cluster. Drops the old session's work, and results of other
@@ -186,11 +186,11 @@ impl Machine {
     fn begin_session(&mut self, now: Now, session: Session, out: &mut Vec<Action>) {
         self.work.clear(out);
         // Forget all measured durations: they are stored by spec id, and these ids are only valid in one cluster.
-        self.paces = Paces::default();
-        self.taken = None;
+        self.timings = Timings::default();
+        self.applied_generation = None;
         // Drop the results of other clusters. Their fence (`given`) is a log index, which refers to other work in this
         // cluster.
-        let foreign = self.outbox.keep_only(&session.cluster);
+        let foreign = self.outbox.retain_cluster(&session.cluster);
         if !foreign.is_empty() {
             let results: u64 = foreign.iter().map(|range| range.last - range.first + 1).sum();
             self.counts.dropped_results += results;
@@ -202,16 +202,16 @@ impl Machine {
         self.leave_again(now);
     }
 
-    fn desired(&mut self, now: Now, desired: v1::Desired, out: &mut Vec<Action>) {
+    fn on_desired(&mut self, now: Now, desired: v1::Desired, out: &mut Vec<Action>) {
         if self
             .session
             .as_ref()
             .is_none_or(|session| *session.cluster != *desired.cluster)
         {
-            return self.give_up("a desired set of another cluster", out);
+            return self.disconnect("a desired set of another cluster", out);
         }
         let age = (desired.term, desired.generation);
-        if self.taken.is_some_and(|taken| age < taken) {
+        if self.applied_generation.is_some_and(|taken| age < taken) {
             self.counts.desired_refused += 1;
             return;
         }
@@ -221,15 +221,15 @@ impl Machine {
         self.forget_fetches(&out[told..]);
         match taken {
             Ok(()) => {
-                self.taken = Some(age);
+                self.applied_generation = Some(age);
                 self.term = self.term.max(age.0);
-                match drain {
-                    true if self.leave.is_none() => self.leave(now, "it was drained".into(), false, out),
-                    true => {}
-                    false => self.stay(),
+                if !drain {
+                    self.cancel_drain();
+                } else if self.leave.is_none() {
+                    self.leave(now, "it was drained".into(), false, out);
                 }
             }
-            Err(fault) => self.give_up(fault, out),
+            Err(fault) => self.disconnect(fault, out),
         }
     }
 
@@ -237,12 +237,12 @@ impl Machine {
     fn forget_fetches(&mut self, said: &[Action]) {
         for action in said {
             if let Action::Forget { task } = action {
-                self.paces.forget(*task);
+                self.timings.forget(*task);
             }
         }
     }
 
-    fn answers(&mut self, now: Now, answers: v1::Answers, out: &mut Vec<Action>) {
+    fn on_verdicts(&mut self, now: Now, answers: v1::Answers, out: &mut Vec<Action>) {
         let mut gone = Vec::new();
         for run in answers.runs {
             let last = run.first.checked_add(u64::from(run.count).saturating_sub(1));
@@ -251,14 +251,14 @@ impl Machine {
             };
             let range = TaskRange {
                 job: run.job,
-                given: run.given,
+                fence: run.given,
                 first: run.first,
                 last,
             };
             // Any verdict acknowledges the results, even one that this version does not know. Only a missing verdict
             // does not.
             let answers = run.verdict != i32::from(v1::Verdict::Unspecified);
-            if answers && self.outbox.answered(&range, now.mono_us) > 0 {
+            if answers && self.outbox.acknowledge(&range, now.mono_us) > 0 {
                 gone.push(range);
             }
         }
@@ -269,9 +269,9 @@ impl Machine {
 
     /// Handles timeouts: closes a silent stream, notices that no leader is heard, stops suspects, and resends
     /// unanswered results.
-    pub(super) fn watch(&mut self, now: Now, out: &mut Vec<Action>) {
-        if self.link != Link::Down && now.mono_us >= self.silent_at() {
-            self.give_up("the server has been silent for too long", out);
+    pub(super) fn check_timeouts(&mut self, now: Now, out: &mut Vec<Action>) {
+        if self.link != LinkState::Down && now.mono_us >= self.silent_at() {
+            self.disconnect("the server has been silent for too long", out);
         }
         if self.session.is_some() && now.mono_us >= self.orphan_at() {
             self.orphaned = true;
@@ -279,9 +279,9 @@ impl Machine {
         if now.mono_us >= self.suspects_until() && self.work.runs_suspect() {
             self.work.stop_suspects(out);
         }
-        if self.link == Link::Up && now.mono_us >= self.outbox.resend_at() {
+        if self.link == LinkState::Up && now.mono_us >= self.outbox.resend_at() {
             self.counts.resends += 1;
-            self.outbox.send_again();
+            self.outbox.resend_all();
         }
     }
 
@@ -294,21 +294,21 @@ impl Machine {
     }
 
     fn orphan_at(&self) -> u64 {
-        self.heard_us.saturating_add(self.orphan_for_us)
+        self.last_heard_us.saturating_add(self.orphan_for_us)
     }
 
     /// The time at which suspects must stop unless a leader is heard first, in µs on the monotonic clock. After that
     /// time the cluster may declare this worker lost and assign its suspects to another worker.
     pub(super) fn suspects_until(&self) -> u64 {
-        self.heard_us.saturating_add(SUSPECT_SILENCE_US)
+        self.last_heard_us.saturating_add(SUSPECT_SILENCE_US)
     }
 
     pub(super) fn session_wake_at(&self) -> u64 {
         let mut at = u64::MAX;
-        if self.link != Link::Down {
+        if self.link != LinkState::Down {
             at = at.min(self.silent_at());
         }
-        if self.link == Link::Up {
+        if self.link == LinkState::Up {
             at = at.min(self.next_heartbeat_us).min(self.outbox.resend_at());
         }
         if self.session.is_some() && !self.orphaned {
@@ -322,13 +322,13 @@ impl Machine {
 
     /// Sends waiting results, as far as the limit of messages in flight allows.
     pub(super) fn send_results(&mut self, now: Now, out: &mut Vec<Action>) {
-        if self.link != Link::Up {
+        if self.link != LinkState::Up {
             return;
         }
         while let Some(runs) = self.outbox.next_batch(now.mono_us) {
             let running = self.running() as u32;
             let spooled = self.outbox.len() as u32;
-            out.push(say(Say::Results(v1::Results {
+            out.push(send(Say::Results(v1::Results {
                 runs,
                 running,
                 spooled,
@@ -337,15 +337,16 @@ impl Machine {
     }
 
     /// Sends a heartbeat when it is due, or at once when the spool has become full or has room again.
-    pub(super) fn beat(&mut self, now: Now, out: &mut Vec<Action>) {
+    pub(super) fn send_heartbeat(&mut self, now: Now, out: &mut Vec<Action>) {
         let full = self.is_full();
-        if self.link != Link::Up || (now.mono_us < self.next_heartbeat_us && full == self.said_full) {
+        if self.link != LinkState::Up || (now.mono_us < self.next_heartbeat_us && full == self.reported_full)
+        {
             return;
         }
         self.next_heartbeat_us = now.mono_us.saturating_add(self.heartbeat_us);
-        self.said_full = full;
-        let (fetch_us, answer_us) = (self.paces.fetch_us(), self.outbox.answer_us());
-        let paces = self.paces.said(&self.in_slots(now));
+        self.reported_full = full;
+        let (fetch_us, answer_us) = (self.timings.fetch_us(), self.outbox.ack_latency_us());
+        let paces = self.timings.for_heartbeat(&self.in_slots(now));
         let work = &self.work;
         let cursors = work.runs.iter().map(|run| (run, run.cursor()));
         let started = cursors
@@ -353,18 +354,18 @@ impl Machine {
             .map(|(run, next)| v1::Started {
                 job: run.job,
                 first: run.first,
-                given: run.given,
+                given: run.fence,
                 next,
             });
         let delayed = work
             .delayed()
             .into_iter()
             .map(|(job, count)| v1::Delayed { job, count });
-        out.push(say(Say::Heartbeat(v1::Heartbeat {
+        out.push(send(Say::Heartbeat(v1::Heartbeat {
             running: work.slots.running() as u32,
             spooled: self.outbox.len() as u32,
             spool_full: full,
-            generation: self.taken.map_or(0, |(_, generation)| generation),
+            generation: self.applied_generation.map_or(0, |(_, generation)| generation),
             started: started.collect(),
             answer_us,
             fetch_us,
@@ -378,7 +379,7 @@ impl Machine {
     /// count.
     fn in_slots(&self, now: Now) -> BTreeMap<u64, u64> {
         let mut oldest = BTreeMap::new();
-        for held in self.work.slots.held().filter(|held| !held.stopping) {
+        for held in self.work.slots.attempts().filter(|held| !held.stopping) {
             let age = now.mono_us.saturating_sub(held.started_us);
             let of_spec: &mut u64 = oldest.entry(held.spec).or_default();
             *of_spec = (*of_spec).max(age);

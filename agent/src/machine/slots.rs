@@ -7,7 +7,7 @@ use rebound_proto::v1;
 use super::TaskKey;
 
 /// The attempt in a slot.
-pub(super) struct Held {
+pub(super) struct RunningAttempt {
     pub task: TaskKey,
     pub resources: v1::Resources,
     pub spec: u64,
@@ -19,7 +19,7 @@ pub(super) struct Held {
 }
 
 pub(super) struct Slots {
-    slots: Vec<Option<Held>>,
+    slots: Vec<Option<RunningAttempt>>,
     free: BTreeSet<usize>,
     busy: BTreeMap<TaskKey, usize>,
     /// Resources that the attempts in all slots reserve: thousandths of a CPU, MiB of memory, GPUs.
@@ -44,7 +44,7 @@ impl Slots {
         self.slots.len()
     }
 
-    pub fn held(&self) -> impl Iterator<Item = &Held> {
+    pub fn attempts(&self) -> impl Iterator<Item = &RunningAttempt> {
         self.slots.iter().flatten()
     }
 
@@ -56,23 +56,23 @@ impl Slots {
         !self.free.is_empty()
     }
 
-    pub fn is_held(&self, task: TaskKey) -> bool {
+    pub fn is_running(&self, task: TaskKey) -> bool {
         self.busy.contains_key(&task)
     }
 
     /// Puts an attempt into the first free slot; `None` if all slots are taken.
-    pub fn hold(&mut self, held: Held) -> Option<usize> {
+    pub fn occupy(&mut self, attempt: RunningAttempt) -> Option<usize> {
         let slot = self.free.pop_first()?;
-        self.busy.insert(held.task, slot);
-        for (sum, one) in self.used.iter_mut().zip(amounts(&held.resources)) {
+        self.busy.insert(attempt.task, slot);
+        for (sum, one) in self.used.iter_mut().zip(amounts(&attempt.resources)) {
             *sum += one;
         }
-        self.slots[slot] = Some(held);
+        self.slots[slot] = Some(attempt);
         Some(slot)
     }
 
     /// Frees the slot of a task and returns what was in it.
-    pub fn release(&mut self, task: TaskKey) -> Option<Held> {
+    pub fn release(&mut self, task: TaskKey) -> Option<RunningAttempt> {
         let slot = self.busy.remove(&task)?;
         self.free.insert(slot);
         let held = self.slots[slot].take()?;

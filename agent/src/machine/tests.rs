@@ -43,8 +43,8 @@ pub(super) fn config(slots: u32) -> Config {
     }
 }
 
-pub(super) fn key(job: u64, task: u64, given: u64) -> TaskKey {
-    TaskKey { job, task, given }
+pub(super) fn key(job: u64, task: u64, fence: u64) -> TaskKey {
+    TaskKey { job, task, fence }
 }
 
 pub(super) fn spec(id: u64, recogniser: &str, milli_cpu: u32) -> v1::Spec {
@@ -129,7 +129,7 @@ pub(super) fn answer(verdict: v1::Verdict, keys: &[TaskKey]) -> Input {
         job: key.job,
         first: key.task,
         count: 1,
-        given: key.given,
+        given: key.fence,
         verdict: verdict.into(),
     });
     message(Heard::Answers(v1::Answers { runs: runs.collect() }))
@@ -138,7 +138,7 @@ pub(super) fn answer(verdict: v1::Verdict, keys: &[TaskKey]) -> Input {
 /// Unpacks a message of results into its individual attempts.
 pub(super) fn attempts(results: &v1::Results) -> Vec<Attempt> {
     let runs = results.runs.iter().cloned();
-    runs.flat_map(|run| columns::apart(run).unwrap()).collect()
+    runs.flat_map(|run| columns::unpack(run).unwrap()).collect()
 }
 
 pub(super) fn spooled(cluster: &str, task: TaskKey) -> Spooled {

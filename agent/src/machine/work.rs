@@ -12,7 +12,7 @@ use super::slots::Slots;
 use super::{Action, NOOP, TaskKey};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum TaskState {
     Waiting,
     Fetching,
     /// The task's photo was fetched.
@@ -28,18 +28,23 @@ pub(super) enum State {
 
 const STATES: usize = 7;
 
-impl State {
+impl TaskState {
     /// The states of a task whose photo is on this machine or on its way, and that has not started.
-    pub const WITH_PHOTO: [State; 4] = [State::Fetching, State::Ready, State::Delayed, State::Arrived];
+    pub const WITH_PHOTO: [TaskState; 4] = [
+        TaskState::Fetching,
+        TaskState::Ready,
+        TaskState::Delayed,
+        TaskState::Arrived,
+    ];
 
     /// True if later tasks of the run may start.
     fn is_passed(self) -> bool {
-        !matches!(self, State::Waiting | State::Fetching | State::Ready)
+        !matches!(self, TaskState::Waiting | TaskState::Fetching | TaskState::Ready)
     }
 }
 
 /// A spec that the leader has sent, with a cached flag that says whether its recogniser is `noop`.
-pub(super) struct Known {
+pub(super) struct CachedSpec {
     pub spec: Arc<v1::Spec>,
     /// True if the spec names the built-in recogniser `noop`, which needs no photo.
     pub is_noop: bool,
@@ -48,13 +53,13 @@ pub(super) struct Known {
 /// A run of the desired set. Its tasks are started in order.
 pub(super) struct Run {
     pub job: u64,
-    pub given: u64,
+    pub fence: u64,
     pub first: u64,
     pub spec: u64,
     /// True if the run consists of suspects. They run only while the agent is in contact with a leader.
     pub alone: bool,
     /// State of each task of the run, in order.
-    pub states: Vec<State>,
+    pub states: Vec<TaskState>,
     pub photos: Arc<Photos>,
     /// Number of tasks at the start of the run that are running, finished or were delayed. It is also the offset of the
     /// next task to start in order.
@@ -64,12 +69,12 @@ pub(super) struct Run {
     pub fetched: usize,
 }
 
-/// Sort key of a run: job, fence (`given`), first task.
-type Place = (u64, u64, u64);
+/// Sort key of a run: job, fence (`fence`), first task.
+type RunKey = (u64, u64, u64);
 
 impl Run {
-    fn place(&self) -> Place {
-        (self.job, self.given, self.first)
+    fn sort_key(&self) -> RunKey {
+        (self.job, self.fence, self.first)
     }
 
     pub fn end(&self) -> u64 {
@@ -79,7 +84,7 @@ impl Run {
     pub fn key(&self, at: usize) -> TaskKey {
         TaskKey {
             job: self.job,
-            given: self.given,
+            fence: self.fence,
             task: self.first + at as u64,
         }
     }
@@ -90,7 +95,7 @@ impl Run {
 
     /// Index in the job after the last task that has started in order. The leader may take back the tasks from there on.
     pub fn cursor(&self) -> u64 {
-        let started = |state: &State| matches!(state, State::Running | State::Over);
+        let started = |state: &TaskState| matches!(state, TaskState::Running | TaskState::Over);
         let last = self.states[..self.begun].iter().rposition(started);
         self.first + last.map_or(0, |at| at as u64 + 1)
     }
@@ -111,22 +116,22 @@ impl Run {
 
     fn count_off(&mut self) {
         let first =
-            |passes: fn(State) -> bool| self.states.iter().take_while(|state| passes(**state)).count();
-        self.begun = first(State::is_passed);
-        self.fetched = first(|state| state != State::Waiting);
+            |passes: fn(TaskState) -> bool| self.states.iter().take_while(|state| passes(**state)).count();
+        self.begun = first(TaskState::is_passed);
+        self.fetched = first(|state| state != TaskState::Waiting);
     }
 }
 
 pub(super) struct Work {
     /// Runs in the order of the desired set.
     pub runs: Vec<Run>,
-    places: BTreeMap<Place, usize>,
+    run_keys: BTreeMap<RunKey, usize>,
     /// Number of tasks in each state.
     counts: [usize; STATES],
     /// All runs before this index have no tasks left to start in order.
     pub open_from: usize,
     /// Specs sent on this stream, and older ones that are still in use.
-    pub specs: BTreeMap<u64, Known>,
+    pub specs: BTreeMap<u64, CachedSpec>,
     pub slots: Slots,
 }
 
@@ -134,7 +139,7 @@ impl Work {
     pub fn new(slots: u32) -> Work {
         Work {
             runs: Vec::new(),
-            places: BTreeMap::new(),
+            run_keys: BTreeMap::new(),
             counts: [0; STATES],
             open_from: 0,
             specs: BTreeMap::new(),
@@ -143,7 +148,7 @@ impl Work {
     }
 
     /// Number of tasks in any of these states.
-    pub fn count(&self, states: &[State]) -> usize {
+    pub fn count(&self, states: &[TaskState]) -> usize {
         states.iter().map(|state| self.counts[*state as usize]).sum()
     }
 
@@ -152,20 +157,20 @@ impl Work {
     }
 
     pub fn has_waiting(&self) -> bool {
-        self.count(&[State::Waiting]) + self.count(&State::WITH_PHOTO) > 0
+        self.count(&[TaskState::Waiting]) + self.count(&TaskState::WITH_PHOTO) > 0
     }
 
     /// How many results the work in progress may still produce.
-    pub fn claims(&self) -> usize {
-        self.count(&State::WITH_PHOTO) + self.count(&[State::Running])
+    pub fn results_expected(&self) -> usize {
+        self.count(&TaskState::WITH_PHOTO) + self.count(&[TaskState::Running])
     }
 
     /// For each job with delayed photos, how many it has.
     pub fn delayed(&self) -> BTreeMap<u64, u32> {
         let mut jobs = BTreeMap::new();
-        if self.count(&[State::Delayed]) > 0 {
+        if self.count(&[TaskState::Delayed]) > 0 {
             for run in &self.runs {
-                for _ in run.states.iter().filter(|state| **state == State::Delayed) {
+                for _ in run.states.iter().filter(|state| **state == TaskState::Delayed) {
                     *jobs.entry(run.job).or_default() += 1;
                 }
             }
@@ -175,30 +180,33 @@ impl Work {
 
     /// Index of a task's run, and of the task in that run.
     pub fn find(&self, key: TaskKey) -> Option<(usize, usize)> {
-        let (_, run) = self.places.range(..=(key.job, key.given, key.task)).next_back()?;
+        let (_, run) = self
+            .run_keys
+            .range(..=(key.job, key.fence, key.task))
+            .next_back()?;
         let found = &self.runs[*run];
-        let here = found.job == key.job && found.given == key.given && key.task < found.end();
+        let here = found.job == key.job && found.fence == key.fence && key.task < found.end();
         here.then(|| (*run, (key.task - found.first) as usize))
     }
 
-    pub fn state(&self, key: TaskKey) -> Option<State> {
+    pub fn state(&self, key: TaskKey) -> Option<TaskState> {
         self.find(key).map(|(run, at)| self.runs[run].states[at])
     }
 
-    pub fn set(&mut self, key: TaskKey, state: State) {
+    pub fn set(&mut self, key: TaskKey, state: TaskState) {
         if let Some((run, at)) = self.find(key) {
             self.set_at(run, at, state);
         }
     }
 
-    pub fn set_at(&mut self, run: usize, at: usize, state: State) {
+    pub fn set_at(&mut self, run: usize, at: usize, state: TaskState) {
         let run = &mut self.runs[run];
         let before = std::mem::replace(&mut run.states[at], state);
         self.counts[before as usize] -= 1;
         self.counts[state as usize] += 1;
         let states = &run.states;
         let begun = |at: &usize| states.get(*at).is_some_and(|state| state.is_passed());
-        let fetched = |at: &usize| states.get(*at).is_some_and(|state| *state != State::Waiting);
+        let fetched = |at: &usize| states.get(*at).is_some_and(|state| *state != TaskState::Waiting);
         run.begun += (run.begun..).take_while(begun).count();
         run.fetched += (run.fetched..).take_while(fetched).count();
         while self
@@ -224,12 +232,12 @@ impl Work {
         for run in self.runs.iter_mut().filter(|run| which(run)) {
             for at in 0..run.states.len() {
                 let task = run.key(at);
-                if run.states[at] == State::Running
+                if run.states[at] == TaskState::Running
                     && let Some(slot) = self.slots.stop(task)
                 {
                     let slot = slot as u32;
                     out.push(Action::Stop { slot, task });
-                    run.states[at] = State::Waiting;
+                    run.states[at] = TaskState::Waiting;
                 }
             }
             run.count_off();
@@ -239,7 +247,7 @@ impl Work {
 
     /// True if a recogniser is working on a suspect.
     pub fn runs_suspect(&self) -> bool {
-        let runs = |run: &Run| run.alone && run.states.contains(&State::Running);
+        let runs = |run: &Run| run.alone && run.states.contains(&TaskState::Running);
         self.runs.iter().any(runs)
     }
 
@@ -253,11 +261,11 @@ impl Work {
         for (at, state) in run.states.iter().enumerate() {
             let task = run.key(at);
             match state {
-                State::Waiting | State::Over => {}
-                State::Fetching | State::Ready | State::Delayed | State::Arrived => {
+                TaskState::Waiting | TaskState::Over => {}
+                TaskState::Fetching | TaskState::Ready | TaskState::Delayed | TaskState::Arrived => {
                     out.push(Action::Forget { task })
                 }
-                State::Running => {
+                TaskState::Running => {
                     if let Some(slot) = self.slots.stop(task) {
                         let slot = slot as u32;
                         out.push(Action::Stop { slot, task });
@@ -276,7 +284,7 @@ impl Work {
     }
 
     /// The first error in a desired set, if any.
-    fn fault(&self, desired: &v1::Desired) -> Option<String> {
+    fn validate(&self, desired: &v1::Desired) -> Option<String> {
         let tasks: u64 = desired.runs.iter().map(|run| u64::from(run.count)).sum();
         if tasks > MAX_DESIRED_TASKS as u64 {
             return Some(format!(
@@ -287,11 +295,14 @@ impl Work {
         if self.specs.len() + desired.specs.iter().filter(new).count() > MAX_SPECS {
             return Some(format!("more than {MAX_SPECS} specs on one stream"));
         }
-        let fault = desired.runs.iter().find_map(|run| self.run_fault(run, desired));
+        let fault = desired
+            .runs
+            .iter()
+            .find_map(|run| self.validate_run(run, desired));
         fault.or_else(|| overlap(&desired.runs))
     }
 
-    fn run_fault(&self, run: &v1::Run, desired: &v1::Desired) -> Option<String> {
+    fn validate_run(&self, run: &v1::Run, desired: &v1::Desired) -> Option<String> {
         let job = run.job;
         let known =
             self.specs.contains_key(&run.spec) || desired.specs.iter().any(|spec| spec.id == run.spec);
@@ -308,7 +319,7 @@ impl Work {
         };
         let first = TaskKey {
             job,
-            given: run.given,
+            fence: run.given,
             task: run.first,
         };
         let held = self.find(first).is_some_and(|(at, _)| end <= self.runs[at].end());
@@ -323,7 +334,7 @@ impl Work {
         is_spooled: impl Fn(TaskKey) -> bool,
         out: &mut Vec<Action>,
     ) -> Result<(), String> {
-        if let Some(fault) = self.fault(&desired) {
+        if let Some(fault) = self.validate(&desired) {
             return Err(fault);
         }
         let mut said = Vec::with_capacity(desired.runs.len());
@@ -334,10 +345,10 @@ impl Work {
             said.push(photos.transpose().map_err(fault)?);
         }
         for spec in desired.specs {
-            self.specs.insert(spec.id, known(spec));
+            self.specs.insert(spec.id, cached_spec(spec));
         }
         let before = std::mem::take(&mut self.runs);
-        let mut before: BTreeMap<Place, Run> = before.into_iter().map(|run| (run.place(), run)).collect();
+        let mut before: BTreeMap<RunKey, Run> = before.into_iter().map(|run| (run.sort_key(), run)).collect();
         for (run, photos) in desired.runs.iter().zip(said) {
             let run = assemble(run, photos, &mut before, &is_spooled, out);
             self.runs.push(run);
@@ -349,7 +360,7 @@ impl Work {
 
     fn index(&mut self) {
         let places = self.runs.iter().enumerate();
-        self.places = places.map(|(at, run)| (run.place(), at)).collect();
+        self.run_keys = places.map(|(at, run)| (run.sort_key(), at)).collect();
         self.counts = [0; STATES];
         for state in self.runs.iter().flat_map(|run| &run.states) {
             self.counts[*state as usize] += 1;
@@ -360,15 +371,15 @@ impl Work {
 
     pub fn check(&self) {
         self.slots.check();
-        assert_eq!(self.places.len(), self.runs.len());
+        assert_eq!(self.run_keys.len(), self.runs.len());
         let mut counts = [0; STATES];
         for (at, run) in self.runs.iter().enumerate() {
-            assert_eq!(self.places.get(&run.place()), Some(&at));
+            assert_eq!(self.run_keys.get(&run.sort_key()), Some(&at));
             let states = &run.states;
             states.iter().for_each(|state| counts[*state as usize] += 1);
-            let begun = |state: &&State| state.is_passed();
+            let begun = |state: &&TaskState| state.is_passed();
             assert_eq!(run.begun, states.iter().take_while(begun).count());
-            let fetched = |state: &&State| **state != State::Waiting;
+            let fetched = |state: &&TaskState| **state != TaskState::Waiting;
             assert_eq!(run.fetched, states.iter().take_while(fetched).count());
             assert!(at >= self.open_from || run.begun == states.len());
         }
@@ -376,9 +387,9 @@ impl Work {
     }
 }
 
-fn known(spec: v1::Spec) -> Known {
+fn cached_spec(spec: v1::Spec) -> CachedSpec {
     let name = spec.recogniser.split('@').next();
-    Known {
+    CachedSpec {
         is_noop: name == Some(NOOP),
         spec: Arc::new(spec),
     }
@@ -386,12 +397,12 @@ fn known(spec: v1::Spec) -> Known {
 
 /// Looks for two runs that share a task; returns an error message if there are any.
 fn overlap(runs: &[v1::Run]) -> Option<String> {
-    let mut places: Vec<(Place, u32)> = runs
+    let mut places: Vec<(RunKey, u32)> = runs
         .iter()
         .map(|run| ((run.job, run.given, run.first), run.count))
         .collect();
     places.sort_unstable();
-    let meet = |pair: &&[(Place, u32)]| {
+    let meet = |pair: &&[(RunKey, u32)]| {
         let [((job, given, first), count), (next, _)] = pair else {
             return false;
         };
@@ -406,7 +417,7 @@ fn overlap(runs: &[v1::Run]) -> Option<String> {
 fn assemble(
     wanted: &v1::Run,
     said: Option<Arc<Photos>>,
-    before: &mut BTreeMap<Place, Run>,
+    before: &mut BTreeMap<RunKey, Run>,
     is_spooled: &impl Fn(TaskKey) -> bool,
     out: &mut Vec<Action>,
 ) -> Run {
@@ -415,7 +426,7 @@ fn assemble(
         Some(part) => part,
         None => Run {
             job: wanted.job,
-            given: wanted.given,
+            fence: wanted.given,
             first: wanted.first,
             spec: wanted.spec,
             alone: wanted.alone,
@@ -433,9 +444,10 @@ fn assemble(
             Some(part) => run.states.extend(part.states),
             None => {
                 let task = run.key(run.states.len());
-                run.states.push(match is_spooled(task) {
-                    true => State::Over,
-                    false => State::Waiting,
+                run.states.push(if is_spooled(task) {
+                    TaskState::Over
+                } else {
+                    TaskState::Waiting
                 });
             }
         }
@@ -450,19 +462,19 @@ fn assemble(
 /// Ensures that a run's photos are fetched in order. After the first task in the state `Waiting`, cancels all fetches
 /// and drops all fetched photos; those tasks go back to `Waiting`.
 fn keep_in_order(run: &mut Run, out: &mut Vec<Action>) {
-    let waits = |state: &State| *state == State::Waiting;
+    let waits = |state: &TaskState| *state == TaskState::Waiting;
     let from = run.states.iter().position(waits).unwrap_or(run.states.len());
     for at in from..run.states.len() {
-        if matches!(run.states[at], State::Fetching | State::Ready) {
+        if matches!(run.states[at], TaskState::Fetching | TaskState::Ready) {
             out.push(Action::Forget { task: run.key(at) });
-            run.states[at] = State::Waiting;
+            run.states[at] = TaskState::Waiting;
         }
     }
 }
 
 /// Removes from `before` the part of an old run that starts at index `task`, and returns it. The part stops before
 /// index `end`, or earlier if the old run ends earlier.
-fn take_out(wanted: &v1::Run, task: u64, end: u64, before: &mut BTreeMap<Place, Run>) -> Option<Run> {
+fn take_out(wanted: &v1::Run, task: u64, end: u64, before: &mut BTreeMap<RunKey, Run>) -> Option<Run> {
     let place = before
         .range((wanted.job, wanted.given, 0)..=(wanted.job, wanted.given, task))
         .next_back()
@@ -475,7 +487,7 @@ fn take_out(wanted: &v1::Run, task: u64, end: u64, before: &mut BTreeMap<Place, 
     }
     if end < run.end() {
         let rest = run.split_off(end);
-        before.insert(rest.place(), rest);
+        before.insert(rest.sort_key(), rest);
     }
     Some(run)
 }

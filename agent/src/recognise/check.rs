@@ -58,8 +58,8 @@ fn check_limits(file: &Path, document: &Document) -> Result<(), ManifestError> {
             u32::MAX.into(),
         ),
     ];
-    for (field, value, most) in ranges {
-        in_range(file, field, value, 1, most)?;
+    for (field, value, max) in ranges {
+        in_range(file, field, value, 1, max)?;
     }
     Ok(())
 }
@@ -186,15 +186,15 @@ pub(super) fn in_range(
     field: &str,
     value: u64,
     least: u64,
-    most: u64,
+    max: u64,
 ) -> Result<(), ManifestError> {
-    if (least..=most).contains(&value) {
+    if (least..=max).contains(&value) {
         return Ok(());
     }
     Err(ManifestError::new(
         file,
         field,
         format!("{value} is out of range"),
-        format!("give {least} to {most}"),
+        format!("give {least} to {max}"),
     ))
 }

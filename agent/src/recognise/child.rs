@@ -51,8 +51,8 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
         eprintln!("rebound-agent recognise: {message}");
         return ExitCode::FAILURE;
     }
-    give_way();
-    be_named();
+    lower_priority();
+    set_process_name();
     let mut output = match keep_stdout_for_frames() {
         Ok(output) => output,
         Err(error) => {
@@ -61,7 +61,7 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
         }
     };
     let begun = Instant::now();
-    let said = match Worker::load(args) {
+    let said = match LoadedRecogniser::load(args) {
         Ok((manifest, mut worker)) => {
             let load_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
             let ready = FromChild::Ready {
@@ -95,10 +95,10 @@ pub fn child_main(args: &ChildArgs) -> ExitCode {
     }
 }
 
-fn serve(worker: &mut Worker, output: &mut File) -> Result<(), FrameError> {
+fn serve(recogniser: &mut LoadedRecogniser, output: &mut File) -> Result<(), FrameError> {
     let mut input = BufReader::new(io::stdin().lock());
     while let Some(request) = frame::read::<Request>(&mut input)? {
-        let outcome = match worker.answer(&request) {
+        let outcome = match recogniser.answer(&request) {
             Ok(value) => Outcome::Ok(value),
             Err(failure) => Outcome::Error(failure),
         };
@@ -114,8 +114,8 @@ fn serve(worker: &mut Worker, output: &mut File) -> Result<(), FrameError> {
 }
 
 /// The loaded recogniser, which answers requests.
-enum Worker {
-    OnPixels(Loaded),
+enum LoadedRecogniser {
+    OnPixels(PixelRecogniser),
     Program {
         settings: CommandSettings,
         dir: PathBuf,
@@ -123,7 +123,7 @@ enum Worker {
     },
 }
 
-impl Worker {
+impl LoadedRecogniser {
     fn load(args: &ChildArgs) -> Result<(Manifest, Self), String> {
         if !(1..=MAX_THREADS).contains(&args.threads) {
             return Err(format!("--threads {}: give 1 to {MAX_THREADS}", args.threads));
@@ -145,17 +145,17 @@ impl Worker {
             Settings::Classifier(settings) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = Classifier::load(&manifest, settings, &environment, args.threads)?;
-                Self::OnPixels(tried(loaded)?)
+                Self::OnPixels(warm_up(loaded)?)
             }
             Settings::Shelf(settings, words) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = Shelf::load(&manifest, settings, words, &environment, args.threads)?;
-                Self::OnPixels(tried(loaded)?)
+                Self::OnPixels(warm_up(loaded)?)
             }
             Settings::ShelfText(detector, reader) => {
                 let environment = session::environment_on(args.gpu)?;
                 let loaded = ShelfText::load(&manifest, detector, reader, &environment, args.threads)?;
-                Self::OnPixels(tried(loaded)?)
+                Self::OnPixels(warm_up(loaded)?)
             }
             Settings::Detector(settings, words) => {
                 let environment = session::environment_on(args.gpu)?;
@@ -164,7 +164,7 @@ impl Worker {
                 };
                 let reader = words.as_ref().map(load).transpose()?;
                 let loaded = Detector::load(&manifest, settings, reader, &environment, args.threads)?;
-                Self::OnPixels(tried(loaded)?)
+                Self::OnPixels(warm_up(loaded)?)
             }
         };
         Ok((manifest, worker))
@@ -195,7 +195,7 @@ impl Worker {
                 let timeout = if asked.is_zero() { *timeout } else { asked };
                 outlive_parent();
                 let answer = command::run(settings, dir, &request.path, timeout, io::stdin().as_raw_fd());
-                tree::end_children();
+                tree::kill_children();
                 end_with_parent().map_err(Failure::recogniser)?;
                 answer?
             }
@@ -210,12 +210,12 @@ impl Worker {
 }
 
 /// A recogniser that works on decoded photos, and the digest of the gallery that it has.
-struct Loaded {
+struct PixelRecogniser {
     recogniser: Box<dyn Recogniser>,
     gallery: Option<String>,
 }
 
-impl Loaded {
+impl PixelRecogniser {
     fn answer(
         &mut self,
         action: &Action,
@@ -270,12 +270,12 @@ impl Loaded {
 
 /// Warms up the recogniser on a black photo. That way a broken model fails at startup, and the first real photo does
 /// not have to wait for one-time setup.
-fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Loaded, String> {
+fn warm_up(mut recogniser: impl Recogniser + 'static) -> Result<PixelRecogniser, String> {
     /// Width and height of the black photo used for warm-up, in pixels.
     const SIDE: u32 = 256;
     let tried = recogniser.recognise(&RgbImage::new(SIDE, SIDE), MAX_RESULT_BYTES);
     tried.map_err(|failure| failure.message)?;
-    Ok(Loaded {
+    Ok(PixelRecogniser {
         recogniser: Box::new(recogniser),
         gallery: None,
     })
@@ -283,7 +283,7 @@ fn tried(mut recogniser: impl Recogniser + 'static) -> Result<Loaded, String> {
 
 /// Lowers the priority of this process. A recogniser uses all the CPU that it can get, and must not delay the agent or
 /// a server on the same machine.
-fn give_way() {
+fn lower_priority() {
     /// Niceness of a recogniser process; 19 would be the lowest priority. It is kept small: at 10, the kernel preempts
     /// the process even when another CPU is idle, which costs 8 % of throughput with one slot on two CPUs.
     const NICENESS: libc::c_int = 2;
@@ -293,7 +293,7 @@ fn give_way() {
 
 /// Sets the name that tools such as `top` show for this process. Otherwise it would be `exe`, because the agent starts
 /// its children as `/proc/self/exe`.
-fn be_named() {
+fn set_process_name() {
     // SAFETY: the kernel copies the name, which ends with a zero byte.
     unsafe { libc::prctl(libc::PR_SET_NAME, c"rebound-agent".as_ptr()) };
 }

@@ -59,17 +59,17 @@ pub fn run(
         .map_err(|error| Failure::recogniser(format!("{} cannot be started: {error}", program.display())))?;
     let name = program.display();
     let until = Instant::now() + timeout;
-    match gather(running, until, agent) {
-        Err(Stop::Late) => {
+    match collect_output(running, until, agent) {
+        Err(StopReason::Late) => {
             let message = format!("{name} did not end within {} ms", timeout.as_millis());
             Err(Failure::new(FailureCause::Timeout, message))
         }
-        Err(Stop::Unwanted) => Err(Failure::recogniser("the agent no longer waits for the answer")),
-        Err(Stop::TooMuch) => {
+        Err(StopReason::Unwanted) => Err(Failure::recogniser("the agent no longer waits for the answer")),
+        Err(StopReason::TooMuch) => {
             let message = format!("{name} printed more than {MAX_RESULT_BYTES} bytes");
             Err(Failure::new(FailureCause::ResultTooLarge, message))
         }
-        Err(Stop::Io(error)) => Err(Failure::recogniser(format!(
+        Err(StopReason::Io(error)) => Err(Failure::recogniser(format!(
             "the output of {name} cannot be read: {error}"
         ))),
         Ok((status, _, stderr)) if !status.success() => {
@@ -124,14 +124,14 @@ fn failed(name: &dyn std::fmt::Display, status: ExitStatus, stderr: &[u8]) -> St
     }
 }
 
-enum Stop {
+enum StopReason {
     Late,
     TooMuch,
     Unwanted,
     Io(io::Error),
 }
 
-impl From<io::Error> for Stop {
+impl From<io::Error> for StopReason {
     fn from(error: io::Error) -> Self {
         Self::Io(error)
     }
@@ -139,11 +139,11 @@ impl From<io::Error> for Stop {
 
 /// Reads the program's stdout and stderr until it exits, the deadline `until` passes, or the pipe `agent` is closed. In
 /// every case the program and its process group have ended on return.
-fn gather(
+fn collect_output(
     mut program: Program,
     until: Instant,
     agent: RawFd,
-) -> Result<(ExitStatus, Vec<u8>, Vec<u8>), Stop> {
+) -> Result<(ExitStatus, Vec<u8>, Vec<u8>), StopReason> {
     let mut stdout = Pipe::new(program.stdout.take());
     let mut stderr = Pipe::new(program.stderr.take());
     let mut ended = false;
@@ -155,9 +155,9 @@ fn gather(
             ended = true;
             program.kill_group();
         }
-        let more = stdout.take_some()? | stderr.take_some()?;
+        let more = stdout.read_available()? | stderr.read_available()?;
         if stdout.bytes.len() > MAX_RESULT_BYTES {
-            return Err(Stop::TooMuch);
+            return Err(StopReason::TooMuch);
         }
         let spare = stderr.bytes.len().saturating_sub(STDERR_TAIL_BYTES);
         stderr.bytes.drain(..spare);
@@ -187,7 +187,7 @@ impl Pipe {
     }
 
     /// Reads the output that is available. Returns whether there was any.
-    fn take_some(&mut self) -> io::Result<bool> {
+    fn read_available(&mut self) -> io::Result<bool> {
         let Some(from) = &mut self.from else {
             return Ok(false);
         };
@@ -216,10 +216,10 @@ fn wait_readable(
     program: RawFd,
     agent: RawFd,
     until: Instant,
-) -> Result<bool, Stop> {
+) -> Result<bool, StopReason> {
     let left = until.saturating_duration_since(Instant::now());
     if left.is_zero() {
-        return Err(Stop::Late);
+        return Err(StopReason::Late);
     }
     // Watch the agent's pipe only for being closed, not for data: the agent's next request is read later. `poll`
     // reports a closed pipe even if the event mask is 0.
@@ -247,7 +247,7 @@ fn wait_readable(
         };
     }
     match polled.map(|polled| polled.revents != 0) {
-        [.., true] => Err(Stop::Unwanted),
+        [.., true] => Err(StopReason::Unwanted),
         [.., end, _] => Ok(end),
     }
 }

@@ -82,8 +82,7 @@ impl Gallery {
             hash.update(bytes);
             file.write_all(bytes)
         };
-        let length =
-            |length: usize, most: usize| checked(length, most).map(|_| (length as u32).to_le_bytes());
+        let length = |length: usize, max: usize| checked(length, max).map(|_| (length as u32).to_le_bytes());
         put(MAGIC)?;
         put(&length(self.entries.len(), MAX_ENTRIES)?)?;
         for entry in &self.entries {
@@ -122,14 +121,14 @@ fn field(from: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn length(from: &mut impl Read, most: usize) -> io::Result<usize> {
-    checked(u32::from_le_bytes(array(from)?) as usize, most)
+fn length(from: &mut impl Read, max: usize) -> io::Result<usize> {
+    checked(u32::from_le_bytes(array(from)?) as usize, max)
 }
 
-fn checked(length: usize, most: usize) -> io::Result<usize> {
-    if length > most {
+fn checked(length: usize, max: usize) -> io::Result<usize> {
+    if length > max {
         return Err(invalid(&format!(
-            "it has a length of {length} where at most {most} is allowed"
+            "it has a length of {length} where at most {max} is allowed"
         )));
     }
     Ok(length)

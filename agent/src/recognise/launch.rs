@@ -71,9 +71,10 @@ impl Launch<'_> {
         let dir = text(self.dir.as_os_str())?;
         let null = File::options().read(true).write(true).open("/dev/null")?;
         let (stderr, stderr_end) = pipe()?;
-        let (stdout, stdout_end) = match self.stdout {
-            true => pipe().map(|(ours, its)| (Some(ours), Some(its)))?,
-            false => (None, None),
+        let (stdout, stdout_end) = if self.stdout {
+            pipe().map(|(ours, its)| (Some(ours), Some(its)))?
+        } else {
+            (None, None)
         };
         let out = stdout_end
             .as_ref()

@@ -327,7 +327,7 @@ pub fn discover(dir: &Path) -> Vec<Result<Manifest, ManifestError>> {
     folders.iter().map(|folder| Manifest::load(folder)).collect()
 }
 
-fn read_bounded(path: &Path, field: &str, most: u64) -> Result<Vec<u8>, ManifestError> {
+fn read_bounded(path: &Path, field: &str, max: u64) -> Result<Vec<u8>, ManifestError> {
     let gone = |error: std::io::Error| {
         let fix = if field.is_empty() {
             "name a recogniser's folder"
@@ -347,13 +347,13 @@ fn read_bounded(path: &Path, field: &str, most: u64) -> Result<Vec<u8>, Manifest
     }
     let mut bytes = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(most + 1).read_to_end(&mut bytes))
+        .and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
         .map_err(gone)?;
-    if bytes.len() as u64 > most {
+    if bytes.len() as u64 > max {
         return Err(ManifestError::new(
             path,
             field,
-            format!("is larger than {most} bytes"),
+            format!("is larger than {max} bytes"),
             "use a smaller file",
         ));
     }

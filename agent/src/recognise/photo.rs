@@ -148,9 +148,10 @@ fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Resul
     let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
     let mut photo = DynamicImage::from_decoder(decoder).map_err(|error| refused(format, &error))?;
     photo.apply_orientation(orientation);
-    match photo.color().has_alpha() {
-        true => Ok(on_white(&photo.into_rgba8())),
-        false => Ok(photo.into_rgb8()),
+    if photo.color().has_alpha() {
+        Ok(on_white(&photo.into_rgba8()))
+    } else {
+        Ok(photo.into_rgb8())
     }
 }
 

@@ -84,8 +84,8 @@ pub struct ClassifierSettings {
 
 impl ClassifierSettings {
     pub(super) fn check(&self, file: &Path) -> Result<(), ManifestError> {
-        let most = MAX_INPUT_SIDE.into();
-        in_range(file, "classifier.shorter_side", self.shorter_side.into(), 1, most)?;
+        let max = MAX_INPUT_SIDE.into();
+        in_range(file, "classifier.shorter_side", self.shorter_side.into(), 1, max)?;
         in_range(
             file,
             "classifier.width",
@@ -358,14 +358,14 @@ impl CommandSettings {
     }
 }
 
-fn fraction(file: &Path, field: &str, value: f32, most: f32) -> Result<(), ManifestError> {
-    if (0.0..=most).contains(&value) {
+fn fraction(file: &Path, field: &str, value: f32, max: f32) -> Result<(), ManifestError> {
+    if (0.0..=max).contains(&value) {
         return Ok(());
     }
     Err(ManifestError::new(
         file,
         field,
         format!("{value} is out of range"),
-        format!("give 0 to {most}"),
+        format!("give 0 to {max}"),
     ))
 }

@@ -1,8 +1,8 @@
 //! Ends all processes that a recogniser's program has started, including those that left its process group or session.
 //!
 //! The recogniser process adopts the orphans below it with [`adopt_orphans`], and kills them after each photo with
-//! [`end_children`]. If the recogniser process is itself killed, it can no longer end them. The agent then finds them
-//! by a mark in their environment, and kills them with [`end_marked`].
+//! [`kill_children`]. If the recogniser process is itself killed, it can no longer end them. The agent then finds them
+//! by a mark in their environment, and kills them with [`kill_marked`].
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,7 +29,7 @@ pub fn adopt_orphans() -> io::Result<()> {
 
 /// Kills the children of this process, including orphans that it adopts meanwhile, until none is left. Gives up on
 /// children that belong to another user. Costs one system call if there are no children.
-pub fn end_children() {
+pub fn kill_children() {
     // SAFETY: the calls do not touch this process's memory.
     let wait = |flags| unsafe { libc::waitpid(-1, ptr::null_mut(), flags) };
     // SAFETY: the call only reads this process's id.
@@ -53,7 +53,7 @@ pub fn end_children() {
 
 /// Kills all processes whose [`MARK`] begins with this text, and waits up to 2 s until they have ended. Returns how
 /// many there were. Leaves out processes whose environment it may not read.
-pub fn end_marked(mark: &str) -> usize {
+pub fn kill_marked(mark: &str) -> usize {
     let mark = format!("{MARK}={mark}");
     let is_marked = |pid: &libc::pid_t| {
         let variables = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

@@ -13,7 +13,7 @@ use super::gpus::Gpu;
 use super::{LOAD_TIMEOUT, MIN_CHILD_MEMORY_MIB, RunnerConfig, TREE_GRACE};
 use crate::recognise::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
 use crate::recognise::manifest::{Kind, Manifest};
-use crate::recognise::tree::{self, end_marked};
+use crate::recognise::tree::{self, kill_marked};
 
 /// Environment variables with the agent's AWS credentials. Only recognisers of kind `command` inherit them.
 const AWS_KEYS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
@@ -38,18 +38,18 @@ pub(super) struct Child {
 }
 
 /// Why a child cannot answer any more.
-pub(super) enum Ended {
+pub(super) enum ChildError {
     /// The child's pipe is closed.
     Gone,
     /// The child broke the protocol, in the way that the text describes.
-    Nonsense(String),
+    BadReply(String),
 }
 
-impl From<FrameError> for Ended {
-    fn from(error: FrameError) -> Ended {
+impl From<FrameError> for ChildError {
+    fn from(error: FrameError) -> ChildError {
         match error {
-            FrameError::Io(_) => Ended::Gone,
-            other => Ended::Nonsense(other.to_string()),
+            FrameError::Io(_) => ChildError::Gone,
+            other => ChildError::BadReply(other.to_string()),
         }
     }
 }
@@ -62,15 +62,15 @@ impl Child {
         gpu: Option<Gpu>,
     ) -> Result<Child, String> {
         let mut child = Child::spawn(config, manifest, gpu)?;
-        match timeout(LOAD_TIMEOUT, child.hear()).await {
+        match timeout(LOAD_TIMEOUT, child.read_reply()).await {
             Ok(Ok(FromChild::Ready { load_ms, digest, .. })) => {
                 (child.load_ms, child.digest) = (load_ms, digest);
                 Ok(child)
             }
             Ok(Ok(FromChild::Fatal { message })) => Err(message),
             Ok(Ok(FromChild::Reply(_))) => Err("it answered before it was asked".to_string()),
-            Ok(Err(Ended::Gone)) => Err(format!("its process {} while it loaded", child.wait().await)),
-            Ok(Err(Ended::Nonsense(why))) => Err(why),
+            Ok(Err(ChildError::Gone)) => Err(format!("its process {} while it loaded", child.wait().await)),
+            Ok(Err(ChildError::BadReply(why))) => Err(why),
             Err(_) => {
                 child.kill().await;
                 Err(format!("it was not ready within {} s", LOAD_TIMEOUT.as_secs()))
@@ -138,7 +138,7 @@ impl Child {
 
     /// Sends a photo to the child and waits for the answer. After an error, or if this future is dropped, the child
     /// must be killed.
-    pub async fn ask(&mut self, request: Request) -> Result<Outcome, Ended> {
+    pub async fn request(&mut self, request: Request) -> Result<Outcome, ChildError> {
         let id = self.next_id;
         self.next_id += 1;
         if matches!(request.action, Action::Recognise | Action::RecogniseWith(_)) {
@@ -147,18 +147,18 @@ impl Child {
         let frame = frame::encode(&Request { id, ..request })?;
         self.stdin.write_all(&frame).await.map_err(FrameError::Io)?;
         self.stdin.flush().await.map_err(FrameError::Io)?;
-        match self.hear().await? {
+        match self.read_reply().await? {
             FromChild::Reply(reply) if reply.id == id => Ok(reply.outcome),
-            FromChild::Reply(reply) => Err(Ended::Nonsense(format!(
+            FromChild::Reply(reply) => Err(ChildError::BadReply(format!(
                 "it answered {} when asked {id}",
                 reply.id
             ))),
-            FromChild::Fatal { message } => Err(Ended::Nonsense(message)),
-            FromChild::Ready { .. } => Err(Ended::Nonsense("it said ready twice".to_string())),
+            FromChild::Fatal { message } => Err(ChildError::BadReply(message)),
+            FromChild::Ready { .. } => Err(ChildError::BadReply("it said ready twice".to_string())),
         }
     }
 
-    async fn hear(&mut self) -> Result<FromChild, Ended> {
+    async fn read_reply(&mut self) -> Result<FromChild, ChildError> {
         let mut header = [0; HEADER_BYTES];
         self.stdout
             .read_exact(&mut header)
@@ -195,13 +195,13 @@ impl Child {
         if programs.is_some()
             && let Ok(Ok(status)) = timeout(TREE_GRACE, process.wait()).await
         {
-            return end_left_behind(status, programs).await;
+            return kill_leftovers(status, programs).await;
         }
         if let Err(error) = process.kill().await {
             warn!(%error, "a recogniser's process cannot be ended");
         }
         if let Ok(status) = process.wait().await {
-            end_left_behind(status, programs).await;
+            kill_leftovers(status, programs).await;
         }
     }
 
@@ -209,7 +209,7 @@ impl Child {
     /// lives on.
     pub async fn wait(mut self) -> String {
         if let Ok(Ok(status)) = timeout(super::LOAD_RETRY_WAIT, self.process.wait()).await {
-            end_left_behind(status, self.programs).await;
+            kill_leftovers(status, self.programs).await;
             return describe(status);
         }
         self.kill().await;
@@ -218,11 +218,11 @@ impl Child {
 }
 
 /// Ends the processes that the child's programs left behind, if the child was killed and could not end them itself.
-async fn end_left_behind(status: ExitStatus, programs: Option<String>) {
+async fn kill_leftovers(status: ExitStatus, programs: Option<String>) {
     if let (Some(_), Some(mark)) = (status.signal(), programs) {
         // The search for marked processes reads a file for each process on the machine, so it runs on its own thread.
         // Ignore the result: the only possible error is a panic, which would already have ended the agent.
-        let _ = tokio::task::spawn_blocking(move || end_marked(&mark)).await;
+        let _ = tokio::task::spawn_blocking(move || kill_marked(&mark)).await;
     }
 }
 

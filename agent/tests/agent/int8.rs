@@ -15,7 +15,7 @@ async fn quantised_models_are_used_if_they_read_the_same() {
         ("never", "Milk", "a.jpg", false),
     ];
     for (when, word, photo, chosen) in cases {
-        let place = Place::new();
+        let place = TestDirs::new();
         let cluster = Cluster::start(1).await;
         let [float, int8] = [("shelf", "Milk"), ("shelf-int8", word)].map(|(name, word)| {
             let dir = place.path("recognisers").join(name);

@@ -48,7 +48,7 @@ impl Logged {
 
 #[tokio::test]
 async fn photos_of_a_busy_source_wait_without_failing_while_others_are_done() {
-    let (place, cluster) = (Place::new(), Cluster::start(1).await);
+    let (place, cluster) = (TestDirs::new(), Cluster::start(1).await);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let source = format!("http://{}/", listener.local_addr().unwrap());
     let (recover, is_well) = watch::channel(false);
@@ -104,7 +104,7 @@ async fn photos_of_a_busy_source_wait_without_failing_while_others_are_done() {
 
 #[tokio::test]
 async fn the_agents_own_files_reach_no_recogniser_but_a_linked_photo_does() {
-    let (place, cluster) = (Place::new(), Cluster::start(1).await);
+    let (place, cluster) = (TestDirs::new(), Cluster::start(1).await);
     fs::write(place.path("agent.toml"), "threads_per_slot = 1").unwrap();
     place.photo("a.jpg");
     std::os::unix::fs::symlink(place.path("photos/a.jpg"), place.path("photos/link.jpg")).unwrap();
@@ -149,7 +149,7 @@ async fn damaged_files_are_kept_aside() {
     ];
     let as_folders = ["lock", "spool", "session", "servers"];
     for (start, names) in [&as_files[..], &as_folders].into_iter().enumerate() {
-        let place = Place::new();
+        let place = TestDirs::new();
         fs::create_dir(place.path("data")).unwrap();
         for path in names.iter().map(|name| place.path("data").join(name)) {
             if start == 0 {
@@ -172,7 +172,7 @@ async fn damaged_files_are_kept_aside() {
 
 #[tokio::test]
 async fn a_restarted_agent_finds_the_servers_that_it_was_told_of() {
-    let (place, old, new) = (Place::new(), Cluster::start(1).await, Cluster::start(1).await);
+    let (place, old, new) = (TestDirs::new(), Cluster::start(1).await, Cluster::start(1).await);
     old.state().members = vec![new.servers()];
     let mut command = place.command(&old, 1);
     Logged::start(&mut command)
@@ -185,7 +185,7 @@ async fn a_restarted_agent_finds_the_servers_that_it_was_told_of() {
 
 #[tokio::test]
 async fn what_keeps_the_agent_from_its_work_is_logged_with_its_cause() {
-    let (place, cluster) = (Place::new(), Cluster::start(1).await);
+    let (place, cluster) = (TestDirs::new(), Cluster::start(1).await);
     cluster.state().answers = false;
     cluster
         .state()

@@ -87,18 +87,19 @@ impl State {
     fn record(&mut self, run: v1::ResultRun) -> Vec<v1::AnswerRun> {
         let mut answers = Vec::new();
         for result in attempts(run) {
-            let TaskKey { job, given, task } = result.task;
-            let key = (job, task, given);
+            let TaskKey { job, fence, task } = result.task;
+            let key = (job, task, fence);
             *self.reports.entry(key).or_default() += 1;
-            let verdict = match self.recorded.contains_key(&key) {
-                true => v1::Verdict::AlreadyRecorded,
-                false => v1::Verdict::Recorded,
+            let verdict = if self.recorded.contains_key(&key) {
+                v1::Verdict::AlreadyRecorded
+            } else {
+                v1::Verdict::Recorded
             };
             answers.push(v1::AnswerRun {
                 job,
                 first: task,
                 count: 1,
-                given,
+                given: fence,
                 verdict: verdict.into(),
             });
             self.recorded.entry(key).or_insert(result);
@@ -115,7 +116,7 @@ fn attempts(run: v1::ResultRun) -> Vec<Attempt> {
         Attempt {
             task: TaskKey {
                 job: run.job,
-                given: run.given,
+                fence: run.given,
                 task: run.first + at as u64,
             },
             cause: v1::Cause::try_from(run.causes.get(at).copied().unwrap_or_default()).unwrap(),

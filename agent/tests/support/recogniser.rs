@@ -12,7 +12,7 @@ use rebound_agent::recognise::runtime;
 use rebound_needs::Need;
 
 /// Longest wait for one answer of the recogniser process.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Folder of a recogniser that belongs to the project.
 pub fn recogniser(name: &str) -> PathBuf {
@@ -51,7 +51,7 @@ pub fn command_recogniser(dir: &Path, script: &str) -> PathBuf {
 }
 
 /// The next event from the recogniser process.
-pub enum Said {
+pub enum ChildEvent {
     Message(FromChild),
     End,
 }
@@ -60,7 +60,7 @@ pub enum Said {
 pub struct Child {
     process: std::process::Child,
     to: Option<ChildStdin>,
-    from: mpsc::Receiver<Said>,
+    from: mpsc::Receiver<ChildEvent>,
     next_id: u64,
 }
 
@@ -87,11 +87,11 @@ impl Child {
         let (say, from) = mpsc::channel();
         std::thread::spawn(move || {
             while let Ok(Some(message)) = frame::read::<FromChild>(&mut output) {
-                if say.send(Said::Message(message)).is_err() {
+                if say.send(ChildEvent::Message(message)).is_err() {
                     return;
                 }
             }
-            let _ = say.send(Said::End);
+            let _ = say.send(ChildEvent::End);
         });
         let to = process.stdin.take();
         Self {
@@ -111,14 +111,14 @@ impl Child {
     pub fn ready_with(folder: &Path, arguments: &[&str]) -> Self {
         let mut child = Self::start(folder, arguments, &[]);
         match child.next() {
-            Said::Message(FromChild::Ready { name, .. }) => {
+            ChildEvent::Message(FromChild::Ready { name, .. }) => {
                 assert_eq!(
                     Some(name.as_str()),
                     folder.file_name().and_then(|name| name.to_str())
                 );
             }
-            Said::Message(other) => panic!("it said {other:?} first"),
-            Said::End => panic!("it ended before it was ready"),
+            ChildEvent::Message(other) => panic!("it said {other:?} first"),
+            ChildEvent::End => panic!("it ended before it was ready"),
         }
         child
     }
@@ -127,15 +127,15 @@ impl Child {
     pub fn fatal(folder: &Path, variables: &[(&str, &str)]) -> (String, Option<i32>) {
         let mut child = Self::start(folder, &[], variables);
         match child.next() {
-            Said::Message(FromChild::Fatal { message }) => (message, child.close()),
-            Said::Message(other) => panic!("it said {other:?}"),
-            Said::End => panic!("it ended without a word"),
+            ChildEvent::Message(FromChild::Fatal { message }) => (message, child.close()),
+            ChildEvent::Message(other) => panic!("it said {other:?}"),
+            ChildEvent::End => panic!("it ended without a word"),
         }
     }
 
-    pub fn next(&mut self) -> Said {
+    pub fn next(&mut self) -> ChildEvent {
         self.from
-            .recv_timeout(PATIENCE)
+            .recv_timeout(TIMEOUT)
             .expect("the recogniser says nothing")
     }
 
@@ -179,12 +179,12 @@ impl Child {
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {
-            Said::Message(FromChild::Reply(reply)) => {
+            ChildEvent::Message(FromChild::Reply(reply)) => {
                 assert_eq!(reply.id, id);
                 reply.outcome
             }
-            Said::Message(other) => panic!("it said {other:?}"),
-            Said::End => panic!("it ended while it held {}", path.display()),
+            ChildEvent::Message(other) => panic!("it said {other:?}"),
+            ChildEvent::End => panic!("it ended while it held {}", path.display()),
         }
     }
 
@@ -195,7 +195,7 @@ impl Child {
     /// Closes the process's stdin and returns its exit status.
     pub fn close(mut self) -> Option<i32> {
         self.to = None;
-        while !matches!(self.next(), Said::End) {}
+        while !matches!(self.next(), ChildEvent::End) {}
         self.process.wait().unwrap().code()
     }
 }

@@ -44,14 +44,15 @@ impl Context {
 
     /// A client for reads. If the user gave `--stale`, it accepts an older state from any server.
     pub fn reader(&self, stale: Stale) -> Client {
-        match stale.stale {
-            true => self.client().stale(),
-            false => self.client(),
+        if stale.stale {
+            self.client().stale()
+        } else {
+            self.client()
         }
     }
 
     /// Prints how old the data that `client` read may be, if the user allowed stale reads.
-    pub fn note_age(&mut self, client: &Client) {
+    pub fn print_staleness(&mut self, client: &Client) {
         let Some(seen) = client.seen() else { return };
         let age = seen
             .age

@@ -4,7 +4,7 @@ use std::io;
 
 use rebound_client::ClientError;
 use rebound_pricer::error::FileError;
-use rebound_pricer::money::shown;
+use rebound_pricer::money::sanitised;
 use serde::Serialize;
 
 use crate::output::Format;
@@ -151,9 +151,10 @@ pub fn sentence(field: &str, why: &str) -> String {
     const GOES_ON: [&str; 12] = [
         "and", "are", "has", "have", "is", "makes", "must", "names", "need", "needs", "of", "wants",
     ];
-    match GOES_ON.contains(&why.split(' ').next().unwrap_or(why)) {
-        true => format!("{field} {why}"),
-        false => format!("{field}: {why}"),
+    if GOES_ON.contains(&why.split(' ').next().unwrap_or(why)) {
+        format!("{field} {why}")
+    } else {
+        format!("{field}: {why}")
     }
 }
 
@@ -196,7 +197,7 @@ impl From<FileError> for Failure {
             .replace(|c: char| c != '\n' && c.is_control(), "");
         Self {
             kind: "file",
-            field: (!error.field.is_empty()).then(|| shown(&error.field)),
+            field: (!error.field.is_empty()).then(|| sanitised(&error.field)),
             ..Self::usage(message)
         }
     }

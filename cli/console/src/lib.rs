@@ -3,12 +3,10 @@
 //! Start with [`context::Context`], which every command gets, and [`exit::Failure`], which a failed command returns.
 //! [`program::main`] parses the command line and runs the command.
 
-pub mod beside;
 pub mod context;
 pub mod exit;
 pub mod limits;
 pub mod login;
-mod mistake;
 pub mod output;
 pub mod photo;
 pub mod plant;
@@ -16,6 +14,8 @@ pub mod policy;
 pub mod program;
 pub mod settings;
 pub mod shown;
+pub mod sibling;
 pub mod tree;
+mod usage_error;
 pub mod version;
 pub mod wait;

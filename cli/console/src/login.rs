@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use rebound_client::{Asks, Credentials, Live, Security, Token, renew};
+use rebound_client::{Credentials, Live, Security, Token, WorkerClaims, renew};
 
 use crate::exit::Failure;
 use crate::settings::{Origin, Setting};
@@ -56,7 +56,7 @@ impl Login {
         if lock.is_none() {
             return;
         }
-        let renewed = renew(servers, live.clone(), Asks::default(), RENEW_WITHIN).await;
+        let renewed = renew(servers, live.clone(), WorkerClaims::default(), RENEW_WITHIN).await;
         let enrolled = match renewed {
             Ok(enrolled) => enrolled,
             Err(error) => {
@@ -118,9 +118,10 @@ pub fn open(
         return Ok((read(folder)?, servers));
     }
     let is_meant = |server: &String| known.contains(server) || !is_here(server);
-    match servers.value.iter().all(is_meant) {
-        true => Ok((read(folder)?, servers)),
-        false => Ok((Login::default(), servers)),
+    if servers.value.iter().all(is_meant) {
+        Ok((read(folder)?, servers))
+    } else {
+        Ok((Login::default(), servers))
     }
 }
 

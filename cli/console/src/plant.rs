@@ -20,11 +20,12 @@ impl PlantArgs {
     /// An error message that says how to get a build with planted bugs, and how to choose a bug in it.
     pub fn check(&self) -> Result<(), String> {
         let name = &self.plant;
-        match name.is_empty() {
-            true => Ok(()),
-            false => Err(format!(
+        if name.is_empty() {
+            Ok(())
+        } else {
+            Err(format!(
                 "this build has no planted bug named {name:?}; programs of `make planted` take REBOUND_PLANT={name}"
-            )),
+            ))
         }
     }
 }

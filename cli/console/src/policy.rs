@@ -8,7 +8,7 @@ use rebound_core::policy::EnvRule;
 use rebound_core::policy::Schedule;
 use rebound_core::policy::{BuyingPolicy, Commitment, Escape, Foresight, Mode, Spares, Threshold};
 use rebound_core::policy::{Terms, volume_price};
-use rebound_core::reply::Rejected;
+use rebound_core::reply::CommandError;
 use rebound_core::types::MicroUsd;
 use rebound_pricer::catalogue::Catalogue;
 use serde::Deserialize;
@@ -37,7 +37,7 @@ enum ModeName {
 }
 
 impl ModeName {
-    fn own(self) -> Mode {
+    fn to_core(self) -> Mode {
         match self {
             ModeName::Off => Mode::Off,
             ModeName::Observe => Mode::Observe,
@@ -99,7 +99,7 @@ struct BillingTable {
 }
 
 impl BillingTable {
-    fn own(&self, or: Terms) -> Result<Terms, Wrong> {
+    fn to_core(&self, or: Terms) -> Result<Terms, FieldError> {
         let by_size = self.volume_gib.map_or(or.volume, volume_price);
         Ok(Terms {
             volume: MicroUsd(amount("billing.volume_usd", self.volume_usd, by_size.0)?),
@@ -120,7 +120,7 @@ struct SparesTable {
 }
 
 impl SparesTable {
-    fn own(&self) -> Result<Spares, Wrong> {
+    fn to_core(&self) -> Result<Spares, FieldError> {
         Ok(Spares {
             recogniser: self.recogniser.clone(),
             photos: self.photos,
@@ -186,7 +186,7 @@ struct ScheduleTable {
 }
 
 impl ScheduleTable {
-    fn own(&self) -> Result<Schedule, Wrong> {
+    fn to_core(&self) -> Result<Schedule, FieldError> {
         Ok(Schedule {
             name: self.name.clone(),
             cron: self.cron.clone(),
@@ -195,16 +195,16 @@ impl ScheduleTable {
             recogniser: self.recogniser.clone(),
             at_least: self.at_least,
             at_most: self.at_most,
-            types: known(&self.types)?,
+            types: check_instance_types(&self.types)?,
         })
     }
 }
 
 /// Checks that all instance types of a schedule are known: a mistyped type would silently never be bought.
-fn known(types: &[String]) -> Result<Vec<String>, Wrong> {
+fn check_instance_types(types: &[String]) -> Result<Vec<String>, FieldError> {
     let field = "schedule.types";
     let catalogue = Catalogue::built_in().map_err(|error| (field, error.to_string()))?;
-    match types.iter().find(|one| catalogue.facts(one).is_none()) {
+    match types.iter().find(|one| catalogue.spec(one).is_none()) {
         Some(one) => Err((field, format!("have {one:?}, which is not a known instance type"))),
         None => Ok(types.to_vec()),
     }
@@ -252,16 +252,16 @@ struct BreakerTable {
 
 /// A policy as read from its file. The policy's mode (`off`, `observe` or `act`) decides whether the cluster buys
 /// machines. A file that omits the mode must not turn buying on or off, so the caller passes a fallback mode to
-/// [`Loaded::or`].
+/// [`LoadedPolicy::or`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Loaded {
-    scaling: BuyingPolicy,
+pub struct LoadedPolicy {
+    policy: BuyingPolicy,
     mode: Option<Mode>,
     /// Which caps the file sets: on machines, on vCPUs, on dollars an hour and on dollars a day.
     caps: [bool; 4],
 }
 
-impl Loaded {
+impl LoadedPolicy {
     /// The mode that the policy file sets; none if it sets none.
     pub fn mode(&self) -> Option<Mode> {
         self.mode
@@ -270,8 +270,8 @@ impl Loaded {
     /// The policy that results from applying this file to a cluster whose current policy is `now`. If the file omits
     /// the mode, or a cap on machines, vCPUs or money, the current value stays. Otherwise a newer build with higher
     /// default caps would let the cluster spend more.
-    pub fn after(mut self, now: &BuyingPolicy) -> BuyingPolicy {
-        let (own, now_caps) = (&mut self.scaling.caps, &now.caps);
+    pub fn applied_to(mut self, now: &BuyingPolicy) -> BuyingPolicy {
+        let (own, now_caps) = (&mut self.policy.caps, &now.caps);
         let [instances, vcpus, hour, day] = self.caps;
         own.instances = if instances {
             own.instances
@@ -284,8 +284,8 @@ impl Loaded {
         self.or(now.mode)
     }
 
-    /// True if the file sets its mode and all caps, so that [`after`](Self::after) takes nothing from the policy in
-    /// force.
+    /// True if the file sets its mode and all caps, so that [`after`](Self::applied_to) takes nothing from the policy
+    /// in force.
     pub fn is_whole(&self) -> bool {
         self.mode.is_some() && self.caps == [true; 4]
     }
@@ -294,13 +294,13 @@ impl Loaded {
     pub fn or(self, mode: Mode) -> BuyingPolicy {
         BuyingPolicy {
             mode: self.mode.unwrap_or(mode),
-            ..self.scaling
+            ..self.policy
         }
     }
 }
 
 /// A field with an invalid value, and why it is invalid.
-type Wrong = (&'static str, String);
+type FieldError = (&'static str, String);
 
 /// Loads a policy from a file, or one that ships with the program by its name. Changes of single fields may follow the
 /// name of a shipped policy: `default:keep_percent=50`.
@@ -308,7 +308,7 @@ type Wrong = (&'static str, String);
 /// # Errors
 ///
 /// What is wrong with the file or the policy.
-pub fn load(name: &str) -> Result<Loaded, Failure> {
+pub fn load(name: &str) -> Result<LoadedPolicy, Failure> {
     let shipped = |name: &str| {
         SHIPPED
             .iter()
@@ -339,9 +339,10 @@ pub fn text_of(path: &Path) -> Result<String, String> {
     let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     let read = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
-    match read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
-        true => Err(format!("has more than {FILE_BYTES_MAX} bytes")),
-        false => rebound_text::decode(bytes).map_err(|error| format!("line {}: {error}", error.line)),
+    if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
+        Err(format!("has more than {FILE_BYTES_MAX} bytes"))
+    } else {
+        rebound_text::decode(bytes).map_err(|error| format!("line {}: {error}", error.line))
     }
 }
 
@@ -350,29 +351,29 @@ pub fn text_of(path: &Path) -> Result<String, String> {
 /// # Errors
 ///
 /// As [`load`].
-pub fn parse(text: &str, name: &str) -> Result<Loaded, Failure> {
+pub fn parse(text: &str, name: &str) -> Result<LoadedPolicy, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
         let line = error
             .span()
             .map_or(1, |span| text[..span.start].matches('\n').count() + 1);
         Failure::usage(format!("{name}:{line}: {}", error.message().replace('\n', " ")))
     })?;
-    let scaling = file.scaling().and_then(|scaling| match scaling.check() {
-        Ok(()) => Ok(scaling),
-        Err(Rejected::Invalid { field, why }) => Err((named(field), why)),
-        Err(Rejected::TooMany { field, limit, .. }) => {
+    let policy = file.to_policy().and_then(|policy| match policy.check() {
+        Ok(()) => Ok(policy),
+        Err(CommandError::Invalid { field, why }) => Err((named(field), why)),
+        Err(CommandError::TooMany { field, limit, .. }) => {
             Err((field, format!("is given more than {limit} times")))
         }
         Err(other) => Err(("mode", other.to_string())),
     });
-    let scaling = scaling.map_err(|(field, why)| {
+    let policy = policy.map_err(|(field, why)| {
         let line = line_of(text, field);
         Failure::usage(format!("{name}:{line}: {}", sentence(field, &why))).at(field)
     })?;
-    let mode = file.mode.map(ModeName::own);
+    let mode = file.mode.map(ModeName::to_core);
     let caps = &file.caps;
-    Ok(Loaded {
-        scaling,
+    Ok(LoadedPolicy {
+        policy,
         mode,
         caps: [
             caps.instances.is_some(),
@@ -427,42 +428,44 @@ pub fn line_of(text: &str, field: &str) -> usize {
     1
 }
 
-fn time(field: &'static str, text: Option<&String>, else_: u64) -> Result<u64, Wrong> {
+fn time(field: &'static str, text: Option<&String>, else_: u64) -> Result<u64, FieldError> {
     let Some(text) = text else { return Ok(else_) };
     let parsed = parse_duration(text).map_err(|why| (field, why))?;
     u64::try_from(parsed.as_micros()).map_err(|_| (field, "is too long".to_owned()))
 }
 
 /// Converts a field's percentage to thousandths of the whole. A missing value becomes `else_`.
-fn percent(field: &'static str, value: Option<f64>, else_: u32) -> Result<u32, Wrong> {
+fn percent(field: &'static str, value: Option<f64>, else_: u32) -> Result<u32, FieldError> {
     let Some(value) = value else { return Ok(else_) };
-    match (0.0..=PERCENT_MAX).contains(&value) {
-        true => Ok((value * 10.0).round() as u32),
-        false => Err((field, format!("is {value}: write percent, 0 to {PERCENT_MAX}"))),
+    if (0.0..=PERCENT_MAX).contains(&value) {
+        Ok((value * 10.0).round() as u32)
+    } else {
+        Err((field, format!("is {value}: write percent, 0 to {PERCENT_MAX}")))
     }
 }
 
 /// Converts a field's dollars to millionths of USD. A missing value becomes `else_`.
-fn amount(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, Wrong> {
+fn amount(field: &'static str, value: Option<f64>, else_: u64) -> Result<u64, FieldError> {
     let Some(value) = value else { return Ok(else_) };
-    match (0.0..=USD_MAX).contains(&value) {
-        true => Ok(MicroUsd::from_dollars(value).0),
-        false => Err((field, format!("is {value}: write dollars, 0 or more"))),
+    if (0.0..=USD_MAX).contains(&value) {
+        Ok(MicroUsd::from_dollars(value).0)
+    } else {
+        Err((field, format!("is {value}: write dollars, 0 or more")))
     }
 }
 
 /// Converts a field from dollars to millionths of USD. The field says how much it is worth to finish a thousand photos
 /// one minute sooner.
-fn minute(field: &'static str, value: Option<f64>) -> Result<Option<MicroUsd>, Wrong> {
+fn minute(field: &'static str, value: Option<f64>) -> Result<Option<MicroUsd>, FieldError> {
     let given = value.map(|value| amount(field, Some(value), 0));
     Ok(given.transpose()?.map(MicroUsd))
 }
 
 impl File {
-    fn scaling(&self) -> Result<BuyingPolicy, Wrong> {
+    fn to_policy(&self) -> Result<BuyingPolicy, FieldError> {
         let mut own = BuyingPolicy::default();
         // A policy file without a mode may be used in any mode, so check it as strictly as for `act`.
-        own.mode = self.mode.map_or(Mode::Act, ModeName::own);
+        own.mode = self.mode.map_or(Mode::Act, ModeName::to_core);
         own.template = self.template.unwrap_or(own.template);
         own.spot = self.spot.unwrap_or(own.spot);
         own.on_demand = self.on_demand.unwrap_or(own.on_demand);
@@ -477,7 +480,7 @@ impl File {
         own.probe_max = time("probe_max", self.probe_max.as_ref(), own.probe_max)?;
         own.keep = percent("keep_percent", self.keep_percent, own.keep)?;
         own.stale_after = time("stale_after", self.stale_after.as_ref(), own.stale_after)?;
-        own.threshold = self.threshold.as_ref().map(ThresholdTable::own).transpose()?;
+        own.threshold = self.threshold.as_ref().map(ThresholdTable::to_core).transpose()?;
         let caps = &self.caps;
         own.caps.instances = caps.instances.unwrap_or(own.caps.instances);
         own.caps.vcpus = caps.vcpus.unwrap_or(own.caps.vcpus);
@@ -504,8 +507,8 @@ impl File {
         own.breaker.share = percent("breaker.share_percent", breaker.share_percent, own.breaker.share)?;
         own.breaker.within = time("breaker.within", breaker.within.as_ref(), own.breaker.within)?;
         own.breaker.rest = time("breaker.rest", breaker.rest.as_ref(), own.breaker.rest)?;
-        let schedules = self.schedule.iter().map(ScheduleTable::own);
-        own.schedules = schedules.collect::<Result<_, Wrong>>()?;
+        let schedules = self.schedule.iter().map(ScheduleTable::to_core);
+        own.schedules = schedules.collect::<Result<_, FieldError>>()?;
         own.foresight = match self.foresight {
             None => own.foresight,
             Some(ForesightName::Off) => Foresight::Off,
@@ -521,7 +524,7 @@ impl File {
 impl File {
     /// Copies the policy file's remaining fields into the policy `own`; the method `scaling` converts the other fields.
     /// Most of the fields here decide in which pools machines are bought.
-    fn choice(&self, own: &mut BuyingPolicy) -> Result<(), Wrong> {
+    fn choice(&self, own: &mut BuyingPolicy) -> Result<(), FieldError> {
         own.photo_kb = self.photo_kb.unwrap_or(own.photo_kb);
         own.away_saving = percent("away_saving_percent", self.away_saving_percent, own.away_saving)?;
         let escape = |name: &EscapeName| match name {
@@ -549,17 +552,21 @@ impl File {
                 minute: minute("environment.minute_usd", one.minute_usd)?,
             })
         };
-        own.environments = self.environment.iter().map(rule).collect::<Result<_, Wrong>>()?;
+        own.environments = self
+            .environment
+            .iter()
+            .map(rule)
+            .collect::<Result<_, FieldError>>()?;
         own.environments.sort_by(|a, b| a.name.cmp(&b.name));
-        own.spares = self.spares.as_ref().map(SparesTable::own).transpose()?;
-        own.billing = self.billing.own(own.billing)?;
+        own.spares = self.spares.as_ref().map(SparesTable::to_core).transpose()?;
+        own.billing = self.billing.to_core(own.billing)?;
         own.minute = minute("minute_usd", self.minute_usd)?;
         Ok(())
     }
 }
 
 impl ThresholdTable {
-    fn own(&self) -> Result<Threshold, Wrong> {
+    fn to_core(&self) -> Result<Threshold, FieldError> {
         Ok(Threshold {
             high: percent("threshold.high_percent", Some(self.high_percent), 0)?,
             high_for: time("threshold.high_for", Some(&self.high_for), 0)?,

@@ -8,10 +8,10 @@ use clap::error::ErrorKind;
 
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use crate::mistake;
 use crate::output::{self, Format};
 use crate::settings::{self, Global};
 use crate::tree::{self, Tree};
+use crate::usage_error;
 
 /// The name with which error messages begin.
 const NAME: &str = "rebound";
@@ -54,12 +54,12 @@ pub fn main<C: CommandLine>(run: impl FnOnce(&mut Context, C::Command) -> Result
                 .err()
                 .unwrap_or(error);
             let words: Vec<String> = words().collect();
-            return bad_command_line(NAME, &mistake::explained(error, &C::command(), &words));
+            return bad_command_line(NAME, &usage_error::explained(error, &C::command(), &words));
         }
     };
-    let settings = match settings::settle(&global, &|name| std::env::var(name).ok()) {
+    let settings = match settings::resolve(&global, &|name| std::env::var(name).ok()) {
         Ok(settings) => settings,
-        Err(failure) => return end(Err(failure), asked_format()),
+        Err(failure) => return end(Err(failure), requested_format()),
     };
     let format = settings.output.value;
     if format == Format::Html && !C::has_pages(&command) {
@@ -96,7 +96,7 @@ pub fn bad_command_line(program: &str, error: &clap::Error) -> ExitCode {
         let _ = error.print();
         return Exit::Ok.into();
     }
-    if matches!(asked_format(), Format::Table | Format::Html) {
+    if matches!(requested_format(), Format::Table | Format::Html) {
         let _ = error.print();
         return Exit::Usage.into();
     }
@@ -104,7 +104,7 @@ pub fn bad_command_line(program: &str, error: &clap::Error) -> ExitCode {
     end_as(
         program,
         Err(Failure::usage(text.trim().trim_start_matches("error: "))),
-        asked_format(),
+        requested_format(),
     )
 }
 
@@ -114,8 +114,8 @@ fn words() -> impl Iterator<Item = String> {
 }
 
 /// The output format that the user asked for, when the command line as a whole cannot be parsed.
-pub fn asked_format() -> Format {
+pub fn requested_format() -> Format {
     let args: Vec<String> = words().collect();
     let env = std::env::var("REBOUND_OUTPUT").unwrap_or_default();
-    output::asked(&args, &env)
+    output::requested_format(&args, &env)
 }

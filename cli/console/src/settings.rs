@@ -1,5 +1,5 @@
 //! Merges options, environment variables and settings files. The order of precedence is: options, environment
-//! variables, the working directory's file, the user's file, the system's file. Start with [`settle`].
+//! variables, the working directory's file, the user's file, the system's file. Start with [`resolve`].
 
 use std::fs::File;
 use std::io::Read;
@@ -137,36 +137,36 @@ struct SettingsFile {
 }
 
 /// Decides the value of every setting. `env` looks up an environment variable.
-pub fn settle(flags: &Global, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, Failure> {
+pub fn resolve(flags: &Global, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, Failure> {
     let files = read_files(env)?;
     let layers = Layers { env, files: &files };
     let text = |text: &str| Ok(text.to_string());
-    let servers = layers.settle(
+    let servers = layers.resolve(
         ("--server", flags.server.clone()),
         ("REBOUND_SERVERS", &text),
         |file| file.servers.as_ref().map(|servers| servers.join(",")),
         SERVER_DEFAULT.to_string(),
     )?;
-    let output = layers.settle(
+    let output = layers.resolve(
         ("--output", flags.output.map(|format| format.name().to_string())),
         ("REBOUND_OUTPUT", &text),
         |file| file.output.clone(),
         Format::Table.name().to_string(),
     )?;
-    let timeout = layers.settle(
+    let timeout = layers.resolve(
         ("--timeout", flags.timeout.clone()),
         ("REBOUND_TIMEOUT", &text),
         |file| file.timeout.clone(),
         format!("{}s", CALL_TIMEOUT.as_secs()),
     )?;
     let path = |text: &str| Ok(Some(PathBuf::from(text)));
-    let credentials = layers.settle(
+    let credentials = layers.resolve(
         ("--credentials", flags.credentials.clone().map(Some)),
         ("REBOUND_CREDENTIALS", &path),
         |file| file.credentials.clone().map(Some),
         None,
     )?;
-    let environment = layers.settle(
+    let environment = layers.resolve(
         ("--in-environment", flags.in_environment.clone()),
         ("REBOUND_ENVIRONMENT", &text),
         |file| file.environment.clone(),
@@ -197,19 +197,19 @@ pub fn settle(flags: &Global, env: &dyn Fn(&str) -> Option<String>) -> Result<Se
         environment: checked(environment, "environment", |text| environment_name(&text))?,
         output: checked(output, "output", |text| format(&text))?,
         timeout: checked(timeout, "timeout", |text| call_timeout(&text))?,
-        color: layers.settle(
+        color: layers.resolve(
             ("--no-color", flags.no_color.then_some(false)),
             ("NO_COLOR", &off),
             |file| file.color,
             true,
         )?,
-        quiet: layers.settle(
+        quiet: layers.resolve(
             ("--quiet", flags.quiet.then_some(true)),
-            ("REBOUND_TERSE", &truth),
+            ("REBOUND_TERSE", &parse_bool),
             |file| file.quiet,
             false,
         )?,
-        verbose: layers.settle(
+        verbose: layers.resolve(
             ("--verbose", (flags.verbose > 0).then_some(flags.verbose)),
             ("REBOUND_VERBOSE", &verbosity),
             |file| file.verbose,
@@ -227,7 +227,7 @@ struct Layers<'a> {
 type ReadEnv<'a, T> = (&'static str, &'a dyn Fn(&str) -> Result<T, String>);
 
 impl Layers<'_> {
-    fn settle<T>(
+    fn resolve<T>(
         &self,
         (flag, given): (&'static str, Option<T>),
         (name, read): ReadEnv<'_, T>,
@@ -276,7 +276,7 @@ fn checked<T>(
     }
 }
 
-fn truth(text: &str) -> Result<bool, String> {
+fn parse_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "true" | "yes" => Ok(true),
         "0" | "false" | "no" => Ok(false),

@@ -8,7 +8,7 @@ fn settle_with(flags: &Global, vars: &[(&str, &str)]) -> Result<Settings, String
             .find(|(n, _)| *n == name)
             .map(|(_, value)| value.to_string())
     };
-    settle(flags, &env).map_err(|failure| failure.message)
+    resolve(flags, &env).map_err(|failure| failure.message)
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::io;
 use percent_encoding::percent_decode_str;
 use rebound_api::decisions::ReasonView;
 use rebound_api::jobs::JobView;
-use rebound_api::policy::{TallyView, WouldView};
+use rebound_api::policy::{DryRunTotalsView, TallyView};
 use serde_json::Value;
 
 use crate::output::{Align, Out, Table, counted, duration, to_the_second};
@@ -68,7 +68,7 @@ pub fn reason_lines(one: &ReasonView) -> Vec<String> {
 }
 
 /// What an observing policy would have done, as one line for people.
-pub fn would_words(would: &WouldView) -> String {
+pub fn would_words(would: &DryRunTotalsView) -> String {
     let Some(since) = &would.since else {
         return "nothing yet: the policy observes, and has not looked at machines".to_owned();
     };

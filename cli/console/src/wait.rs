@@ -18,7 +18,7 @@ use crate::output::{Format, Out, duration};
 use rebound_api::jobs::is_ended;
 
 /// How the progress of jobs is shown on stderr.
-enum Show {
+enum ProgressDisplay {
     /// A progress bar that is redrawn, when stderr is a terminal.
     Bar(ProgressBar),
     /// A new line from time to time, when stderr is not a terminal.
@@ -29,7 +29,7 @@ enum Show {
 
 /// The progress of the jobs that a command waits for.
 struct Progress {
-    show: Show,
+    show: ProgressDisplay,
     jobs: BTreeMap<u64, Counts>,
 }
 
@@ -75,7 +75,7 @@ pub async fn until_ended(
         None => all.await,
         Some(limit) => match tokio::time::timeout(limit, all).await {
             Ok(ended) => ended,
-            Err(_) => Err(over(jobs, limit, heard.load(Ordering::Relaxed))),
+            Err(_) => Err(timed_out(jobs, limit, heard.load(Ordering::Relaxed))),
         },
     };
     progress.into_inner().unwrap_or_else(|e| e.into_inner()).finish();
@@ -93,7 +93,7 @@ pub fn named(jobs: &[u64]) -> String {
 }
 
 /// The error for a wait that timed out after `limit`. `heard` is true if a leader answered during the wait.
-fn over(jobs: &[u64], limit: Duration, heard: bool) -> Failure {
+fn timed_out(jobs: &[u64], limit: Duration, heard: bool) -> Failure {
     let limit = duration(limit.as_micros() as u64);
     if !heard {
         return Failure::timeout(format!(
@@ -153,7 +153,7 @@ pub fn exit_of(jobs: &[Job]) -> Exit {
 impl Progress {
     fn new(jobs: &[u64], out: &Out) -> Self {
         let show = if out.quiet || out.format != Format::Table {
-            Show::Nothing
+            ProgressDisplay::Nothing
         } else if std::io::stderr().is_terminal() {
             let bar = ProgressBar::new(0);
             // The bar's template is a constant that a test checks. If parsing it fails anyway, the bar keeps its
@@ -161,9 +161,9 @@ impl Progress {
             if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
                 bar.set_style(style);
             }
-            Show::Bar(bar)
+            ProgressDisplay::Bar(bar)
         } else {
-            Show::Lines { last: None }
+            ProgressDisplay::Lines { last: None }
         };
         Self {
             show,
@@ -189,8 +189,8 @@ impl Progress {
         let cancelled = sum(|c| c.cancelled);
         let all_done = self.jobs.values().all(|counts| counts.done);
         match &mut self.show {
-            Show::Nothing => {}
-            Show::Bar(bar) => {
+            ProgressDisplay::Nothing => {}
+            ProgressDisplay::Bar(bar) => {
                 bar.set_length(tasks);
                 bar.set_position(ended);
                 bar.set_message(if failed > 0 {
@@ -199,7 +199,7 @@ impl Progress {
                     String::new()
                 });
             }
-            Show::Lines { last } => {
+            ProgressDisplay::Lines { last } => {
                 let now = Instant::now();
                 if all_done || last.is_none_or(|last| now - last >= PROGRESS_LINE_PAUSE) {
                     *last = Some(now);
@@ -214,7 +214,7 @@ impl Progress {
     }
 
     fn finish(self) {
-        if let Show::Bar(bar) = self.show {
+        if let ProgressDisplay::Bar(bar) = self.show {
             bar.abandon();
             // End the bar's line, since the bar leaves the cursor on it.
             eprintln!();

@@ -13,7 +13,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted, parse_duration, to_the_second};
 use rebound_core::codec::audit::{link, read};
-use rebound_core::state::audit::{AuditRecord, Link};
+use rebound_core::state::audit::{AuditRecord, ChainHash};
 use rebound_proto::v1;
 use serde::Serialize;
 
@@ -248,11 +248,11 @@ async fn verify(ctx: &mut Context, file: Option<&Path>) -> Result<Exit, Failure>
 /// one.
 struct Chain {
     next: u64,
-    last: Link,
+    last: ChainHash,
 }
 
 impl Chain {
-    fn after(next: u64, last: Link) -> Chain {
+    fn after(next: u64, last: ChainHash) -> Chain {
         Chain { next, last }
     }
 
@@ -287,7 +287,7 @@ fn exported(path: &Path) -> Result<Vec<AuditRecord>, Failure> {
             .record();
         match &mut chain {
             None if record.number > 1 => chain = Some(Chain::after(record.number + 1, record.hash)),
-            None => chain.insert(Chain::after(1, Link::default())).add(&record)?,
+            None => chain.insert(Chain::after(1, ChainHash::default())).add(&record)?,
             Some(chain) => chain.add(&record)?,
         }
         records.push(record);
@@ -300,7 +300,7 @@ mod tests {
     use super::*;
 
     fn records() -> Vec<AuditRecord> {
-        let mut last = Link::default();
+        let mut last = ChainHash::default();
         let record = |number| {
             let mut one = AuditRecord {
                 number,

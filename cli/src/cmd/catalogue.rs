@@ -18,7 +18,7 @@ use rebound_shelf::pack::{pack, unpack};
 use rebound_shelf::report::Language;
 use serde::{Deserialize, Serialize};
 
-use super::select::agrees;
+use super::select::ask_yes_no;
 
 mod pictures;
 
@@ -182,9 +182,12 @@ pub async fn run(ctx: &mut Context, command: CatalogueCommand) -> Result<Exit, F
             let (_, old) = open(ctx, from).await?;
             let (_, new) = open(ctx, to.unwrap_or(0)).await?;
             let changes = between(&old, &new);
-            ctx.out.many(&changes, |out, changes| match changes.is_empty() {
-                true => out.line("Both revisions have the same content."),
-                false => out.table(&mut changes_table(changes)),
+            ctx.out.many(&changes, |out, changes| {
+                if changes.is_empty() {
+                    out.line("Both revisions have the same content.")
+                } else {
+                    out.table(&mut changes_table(changes))
+                }
             })?;
             Ok(Exit::Ok)
         }
@@ -269,7 +272,7 @@ fn confirm(changes: &[Change]) -> Result<(), Failure> {
         change.before,
         change.list.name()
     );
-    if agrees(&question)? {
+    if ask_yes_no(&question)? {
         Ok(())
     } else {
         Err(Failure::failed("Nothing was changed."))

@@ -183,8 +183,9 @@ pub async fn run(ctx: &mut Context, command: CloudCommand) -> Result<Exit, Failu
         }
         out.table(&mut table)
     })?;
-    Ok(match views.iter().all(|view| view.good) {
-        true => Exit::Ok,
-        false => Exit::Failed,
+    Ok(if views.iter().all(|view| view.good) {
+        Exit::Ok
+    } else {
+        Exit::Failed
     })
 }

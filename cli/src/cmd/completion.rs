@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Command, CommandFactory, ValueEnum};
 use clap_complete::{Shell, generate};
-use rebound_console::beside::tree_of;
 use rebound_console::exit::{Exit, Failure};
+use rebound_console::sibling::tree_of;
 
 use crate::args::Cli;
-use crate::cmd::other::{SIM, TRIALS};
+use crate::cmd::delegate::{SIM, TRIALS};
 
 /// Options of `rebound completion`.
 #[derive(Debug, Args)]

@@ -130,7 +130,7 @@ fn check(ctx: &mut Context, file: &Path) -> Result<Exit, Failure> {
         },
         server: config.server,
         members: config.members.len(),
-        cloudwatch_usd_a_month: config.cloudwatch.as_ref().map(|_| cloudwatch::a_month()),
+        cloudwatch_usd_a_month: config.cloudwatch.as_ref().map(|_| cloudwatch::monthly_cost()),
         warning,
     };
     ctx.out.one(&view, |out, view| {

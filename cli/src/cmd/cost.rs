@@ -8,12 +8,12 @@ use rebound_api::costs::CostsView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, duration};
-use rebound_core::limits::DEAR_JOBS_MAX;
+use rebound_core::limits::COSTLIEST_JOBS_MAX;
 use rebound_core::types::Time;
 use rebound_pricer::error::FileError;
 use rebound_pricer::{file, usage};
 
-use super::other::{self, Other};
+use super::delegate::{self, DelegatedArgs};
 
 /// The subcommands of `rebound cost`.
 #[derive(Debug, Subcommand)]
@@ -21,7 +21,7 @@ pub enum CostCommand {
     /// Show costs by hour, pool, environment or job, beside what the same machines would have cost on demand
     Report(ReportArgs),
     /// Show which reservations or savings plan would pay off, if any. Buys nothing
-    Commitments(Other),
+    Commitments(DelegatedArgs),
 }
 
 /// Options of `rebound cost report`.
@@ -33,7 +33,7 @@ pub struct ReportArgs {
     #[arg(long, value_enum, default_value = "pool")]
     by: By,
     /// How many jobs to show, the most expensive first
-    #[arg(long, value_name = "COUNT", default_value_t = JOBS_SHOWN, value_parser = clap::value_parser!(u32).range(1..=i64::from(DEAR_JOBS_MAX)))]
+    #[arg(long, value_name = "COUNT", default_value_t = JOBS_SHOWN, value_parser = clap::value_parser!(u32).range(1..=i64::from(COSTLIEST_JOBS_MAX)))]
     jobs: u32,
     /// AWS's Cost and Usage Report (CSV, gzipped or not), to show what was billed. Repeat the option for each part of
     /// the report
@@ -60,7 +60,7 @@ enum By {
 pub async fn run(ctx: &mut Context, command: CostCommand) -> Result<Exit, Failure> {
     match command {
         CostCommand::Report(args) => reports(ctx, args).await,
-        CostCommand::Commitments(_) => other::run(other::SIM),
+        CostCommand::Commitments(_) => delegate::run(delegate::SIM),
     }
 }
 
@@ -102,7 +102,7 @@ async fn reports(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure> {
         out.line("")?;
         out.table(&mut lines(report, args.by))
     })?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     ctx.out.note(match args.by {
         By::Hour => "The last hour may not be over. --by pool, environment or job shows more.",
         By::Pool => "Totals since the cluster began, including hours that are no longer listed.",

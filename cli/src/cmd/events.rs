@@ -43,7 +43,7 @@ pub async fn list(ctx: &mut Context, stale: Stale, until: Option<&str>) -> Resul
         }
         out.table(&mut table)
     })?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     if views.is_empty() {
         ctx.out
             .note("Nothing was decided about machines in the last week.");
@@ -79,7 +79,7 @@ pub async fn at(ctx: &mut Context, stale: Stale, at: &str) -> Result<Exit, Failu
         }
         Ok(())
     })?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     if shown.is_empty() {
         ctx.out
             .note("No decisions from that time: they are kept for a week.");

@@ -1,7 +1,7 @@
 //! `rebound scale explain`: why machines were launched, and what a policy in mode `observe` would have launched,
 //! started, stopped or released.
 
-use rebound_api::decisions::{ExplainedView, explained};
+use rebound_api::decisions::{ExplanationView, explained};
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::{counted, to_the_second};
@@ -9,16 +9,18 @@ use rebound_console::shown::reason_lines;
 use rebound_proto::v1::ScaleStatusReply;
 
 /// An entry in sentences.
-fn lines(entry: &ExplainedView) -> Vec<String> {
+fn lines(entry: &ExplanationView) -> Vec<String> {
     let (first, reason) = match entry {
-        ExplainedView::Wish(one) => {
-            let cost = match one.usd_per_hour > 0.0 {
-                true => format!("; ${:.4} an hour", one.usd_per_hour),
-                false => String::new(),
+        ExplanationView::Wish(one) => {
+            let cost = if one.usd_per_hour > 0.0 {
+                format!("; ${:.4} an hour", one.usd_per_hour)
+            } else {
+                String::new()
             };
-            let still = match one.until == one.at {
-                true => String::new(),
-                false => format!("; wanted until {}", to_the_second(&one.until)),
+            let still = if one.until == one.at {
+                String::new()
+            } else {
+                format!("; wanted until {}", to_the_second(&one.until))
             };
             (
                 format!(
@@ -30,7 +32,7 @@ fn lines(entry: &ExplainedView) -> Vec<String> {
                 one.reason.as_ref(),
             )
         }
-        ExplainedView::Launched(one) => (
+        ExplanationView::Launched(one) => (
             format!(
                 "{} launch {}: {} of {}; {} came, {}",
                 to_the_second(&one.at),
@@ -44,7 +46,7 @@ fn lines(entry: &ExplainedView) -> Vec<String> {
         ),
     };
     let mut all = vec![first];
-    if let ExplainedView::Launched(one) = entry {
+    if let ExplanationView::Launched(one) = entry {
         all.extend(one.hindered.iter().map(|one| format!("  {one}")));
     }
     all.extend(reason.into_iter().flat_map(reason_lines));
@@ -75,7 +77,7 @@ pub fn show(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> 
 
 #[cfg(test)]
 mod tests {
-    use rebound_api::policy::WouldView;
+    use rebound_api::policy::DryRunTotalsView;
     use rebound_console::shown::would_words;
     use rebound_proto::v1::{Decision, LaunchReason, TrialTally, WouldHave};
 
@@ -125,7 +127,7 @@ mod tests {
             "{lines:?}"
         );
         assert!(lines[2].contains("300 of 500 photos"), "{lines:?}");
-        let would = would_words(&WouldView::of(&reply.would.expect("it observes")));
+        let would = would_words(&DryRunTotalsView::of(&reply.would.expect("it observes")));
         assert!(would.starts_with("launched 4 machines since"), "{would}");
     }
 }

@@ -10,7 +10,7 @@ use rebound_console::output::{Align, Format, Table, clean, counted, parse_durati
 use rebound_console::shown::and_cancelled;
 use rebound_console::wait;
 
-use super::select::{Found, Selection, environment_of};
+use super::select::{MatchedJobs, Selection, environment_of};
 use super::{report, results, retry};
 use crate::limits::LIST_DEFAULT;
 
@@ -138,13 +138,14 @@ async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failur
         JobCommand::Explain { job, stale } => super::why::job(ctx, job, stale).await,
         JobCommand::Watch { job, wait_timeout } => watch(ctx, job, wait_timeout).await,
         JobCommand::Wait { jobs, wait_timeout } => wait_for(ctx, &jobs, wait_timeout).await,
-        JobCommand::Cancel { jobs, which, yes } => match jobs.is_empty() {
-            true => {
+        JobCommand::Cancel { jobs, which, yes } => {
+            if jobs.is_empty() {
                 let chosen = which.find_cancellable(ctx, yes).await?;
                 cancel(ctx, &chosen).await
+            } else {
+                cancel(ctx, &jobs).await
             }
-            false => cancel(ctx, &jobs).await,
-        },
+        }
         JobCommand::Retry { job, failed: _ } => retry::run(ctx, job).await,
         JobCommand::Results(args) => results::run(ctx, &args).await,
         JobCommand::Report(args) => report::run(ctx, &args).await,
@@ -153,12 +154,12 @@ async fn dispatch(ctx: &mut Context, command: JobCommand) -> Result<Exit, Failur
 
 async fn list(ctx: &mut Context, limit: u32, which: &Selection, stale: Stale) -> Result<Exit, Failure> {
     let client = ctx.reader(stale);
-    let Found { jobs, more } = which.find(&client, 0, limit as usize).await?;
+    let MatchedJobs { jobs, more } = which.find(&client, 0, limit as usize).await?;
     let views: Vec<JobView> = jobs.into_iter().map(JobView::from).collect();
     ctx.out.many(&views, |out, views| {
         out.table(&mut table(views, which.all_environments))
     })?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     if more {
         ctx.out.note(&format!(
             "There are older jobs; --limit {} shows more.",
@@ -177,7 +178,7 @@ async fn show(ctx: &mut Context, job: u64, stale: Stale) -> Result<Exit, Failure
         ..JobView::from(job)
     };
     ctx.out.one(&view, |out, view| out.table(&mut facts(view)))?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     Ok(Exit::Ok)
 }
 

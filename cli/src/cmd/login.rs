@@ -4,7 +4,7 @@
 use std::io::Read as _;
 
 use clap::Args;
-use rebound_client::{Asks, EnrolError, Invitation, enrol};
+use rebound_client::{EnrolError, Invitation, WorkerClaims, enrol};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::login::{folder, remember};
@@ -42,7 +42,7 @@ pub async fn run(ctx: &mut Context, args: LoginArgs) -> Result<Exit, Failure> {
     let invitation: Invitation = text
         .parse()
         .map_err(|error: rebound_client::InvitationError| Failure::usage(error.to_string()))?;
-    let enrolled = enrol(&invitation, Asks::default(), ctx.settings.timeout.value).await;
+    let enrolled = enrol(&invitation, WorkerClaims::default(), ctx.settings.timeout.value).await;
     let enrolled = enrolled.map_err(|error| match error {
         EnrolError::Refused(message) => rebound_client::ClientError::Denied { message }.into(),
         EnrolError::Unreached(message) => rebound_client::ClientError::Unreachable { message }.into(),
@@ -56,9 +56,10 @@ pub async fn run(ctx: &mut Context, args: LoginArgs) -> Result<Exit, Failure> {
         .credentials
         .save(&folder)
         .map_err(|error| unsaved(error.to_string()))?;
-    let servers = match enrolled.servers.is_empty() {
-        true => invitation.servers,
-        false => enrolled.servers,
+    let servers = if enrolled.servers.is_empty() {
+        invitation.servers
+    } else {
+        enrolled.servers
     };
     remember(&folder, &servers).map_err(|error| unsaved(error.to_string()))?;
     let own = enrolled.credentials.own().ok().flatten();

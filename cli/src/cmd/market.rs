@@ -64,7 +64,7 @@ pub async fn run(ctx: &mut Context, command: MarketCommand) -> Result<Exit, Fail
         at => format!("Prices as of {}.", time(at)),
     };
     ctx.out.note(&heard);
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     Ok(Exit::Ok)
 }
 

@@ -11,7 +11,7 @@ use rebound_proto::v1;
 use tokio::time::Instant;
 
 /// Pause between two polls of the list of members, while a server is added or removed.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Options of `rebound operator add`.
 #[derive(Debug, Args)]
@@ -58,13 +58,13 @@ pub struct RemoveArgs {
     pub no_wait: bool,
 }
 
-async fn ask(ctx: &Context) -> Result<Vec<MemberView>, Failure> {
+async fn fetch_members(ctx: &Context) -> Result<Vec<MemberView>, Failure> {
     Ok(MemberView::all(ctx.client().members().await?))
 }
 
 /// Runs `rebound operator members`.
 pub async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
-    let views = ask(ctx).await?;
+    let views = fetch_members(ctx).await?;
     ctx.out.many(&views, |out, views| out.table(&mut table(views)))?;
     Ok(Exit::Ok)
 }
@@ -183,7 +183,7 @@ pub async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
          (`rebound operator members`)"
     );
     wait(ctx, votes, &why).await?;
-    told(ctx, server, "voter", &format!("Server {server} is a voter."))
+    print_outcome(ctx, server, "voter", &format!("Server {server} is a voter."))
 }
 
 /// Runs `rebound operator move`.
@@ -217,13 +217,12 @@ pub async fn remove(ctx: &mut Context, args: RemoveArgs) -> Result<Exit, Failure
         );
         wait(ctx, gone, &why).await?;
     }
-    let text = match no_wait {
-        true => {
-            format!("Server {server} is being removed; `rebound operator members` shows when it is gone.")
-        }
-        false => format!("Server {server} is no longer a member."),
+    let text = if no_wait {
+        format!("Server {server} is being removed; `rebound operator members` shows when it is gone.")
+    } else {
+        format!("Server {server} is no longer a member.")
     };
-    told(ctx, server, "removed", &text)
+    print_outcome(ctx, server, "removed", &text)
 }
 
 /// Runs `rebound operator transfer-leader`.
@@ -235,7 +234,7 @@ pub async fn transfer(ctx: &mut Context, to: Option<u64>) -> Result<Exit, Failur
     Ok(Exit::Ok)
 }
 
-fn told(ctx: &mut Context, server: u64, role: &str, text: &str) -> Result<Exit, Failure> {
+fn print_outcome(ctx: &mut Context, server: u64, role: &str, text: &str) -> Result<Exit, Failure> {
     let answer = serde_json::json!({ "server": server, "role": role });
     ctx.out.one(&answer, |out, _| out.line(text))?;
     Ok(Exit::Ok)
@@ -247,7 +246,7 @@ async fn wait(ctx: &Context, wanted: impl Fn(&[MemberView]) -> bool, why: &str) 
     let deadline = Instant::now() + ctx.settings.timeout.value;
     loop {
         // Ignore errors and ask again: the leader may change meanwhile.
-        if let Ok(views) = ask(ctx).await
+        if let Ok(views) = fetch_members(ctx).await
             && wanted(&views)
         {
             return Ok(());
@@ -255,6 +254,6 @@ async fn wait(ctx: &Context, wanted: impl Fn(&[MemberView]) -> bool, why: &str) 
         if Instant::now() >= deadline {
             return Err(Failure::timeout(why));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -82,7 +82,7 @@ pub async fn run(ctx: &mut Context, command: OperatorCommand) -> Result<Exit, Fa
 const CLOCK_OFF_MS: u64 = 60_000;
 
 async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
-    let servers = ask_all(&ctx.client()).await;
+    let servers = fetch_statuses(&ctx.client()).await;
     let mut leaders: Vec<(u64, u64)> = servers
         .iter()
         .filter_map(|view| view.status.as_ref())
@@ -116,7 +116,7 @@ async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
                 ))?;
             }
         }
-        if let Some(words) = strangers(&view.servers) {
+        if let Some(words) = mixed_clusters_warning(&view.servers) {
             out.line(&words)?;
         }
         let leading = view.servers.iter().filter_map(|v| v.status.as_ref()).find(|s| Some(s.server) == view.leader);
@@ -131,7 +131,7 @@ async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
                 counted(status.workers, "worker"),
                 counted(status.results_spooled, "result")
             ))?;
-            if let Some(words) = clock_words(status) {
+            if let Some(words) = clock_warning(status) {
                 out.line(&words)?;
             }
             let certificates = view.servers.iter().filter_map(|v| v.status.as_ref()?.certificate_until.as_deref());
@@ -159,14 +159,14 @@ async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
 
 /// Fetches the status of every server. Asks the servers in this program's settings first, then all members that their
 /// replies list.
-async fn ask_all(client: &Client) -> Vec<ServerView> {
+async fn fetch_statuses(client: &Client) -> Vec<ServerView> {
     let mut answers = BTreeMap::new();
     let mut wanted: Vec<String> = client.servers().to_vec();
     let mut known_servers = Vec::new();
     while !wanted.is_empty() {
         wanted.sort();
         wanted.dedup();
-        let asked = join_all(wanted.iter().map(|address| ask(client, address))).await;
+        let asked = join_all(wanted.iter().map(|address| fetch_status(client, address))).await;
         for (address, view) in wanted.drain(..).zip(asked) {
             known_servers.extend(view.status.as_ref().map(|status| status.server));
             answers.insert(address, view);
@@ -188,7 +188,7 @@ async fn ask_all(client: &Client) -> Vec<ServerView> {
     views
 }
 
-async fn ask(client: &Client, address: &str) -> ServerView {
+async fn fetch_status(client: &Client, address: &str) -> ServerView {
     let address = address.to_string();
     match client.status_of(&address).await {
         Ok(status) => ServerView {
@@ -207,7 +207,7 @@ async fn ask(client: &Client, address: &str) -> ServerView {
 }
 
 /// The id and client address of each member of the cluster that did not answer.
-fn silent(servers: &[ServerView]) -> Vec<(u64, &str)> {
+fn unreachable_members(servers: &[ServerView]) -> Vec<(u64, &str)> {
     let answered = || servers.iter().filter_map(|view| view.status.as_ref());
     let newest = answered().max_by_key(|status| status.committed);
     let members = newest.into_iter().flat_map(|status| &status.members);
@@ -219,27 +219,28 @@ fn silent(servers: &[ServerView]) -> Vec<(u64, &str)> {
 }
 
 /// A warning, if the leader's clock and the cluster's differ by [`CLOCK_OFF_MS`] or more.
-fn clock_words(status: &StatusView) -> Option<String> {
+fn clock_warning(status: &StatusView) -> Option<String> {
     let off = u64::try_from(status.clock_off_ms.abs()).unwrap_or(0);
     if off < CLOCK_OFF_MS {
         return None;
     }
     let far = duration(off * 1_000);
-    Some(match status.clock_off_ms > 0 {
-        true => format!(
+    Some(if status.clock_off_ms > 0 {
+        format!(
             "The cluster's clock is {far} behind that of server {}, so late photos may count as in time. If the server's \
              clock is right: rebound operator accept-clock",
             status.server
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "The clock of server {} is {far} behind the cluster's: correct the server's clock",
             status.server
-        ),
+        )
     })
 }
 
 /// A warning, if the servers belong to different clusters.
-fn strangers(servers: &[ServerView]) -> Option<String> {
+fn mixed_clusters_warning(servers: &[ServerView]) -> Option<String> {
     let mut all = servers.iter().filter_map(|view| view.status.as_ref());
     let first = all.next()?;
     let other = all.find(|other| other.cluster != first.cluster)?;
@@ -289,7 +290,7 @@ fn servers_table(servers: &[ServerView]) -> Table {
             note,
         ]);
     }
-    let silent = silent(servers);
+    let silent = unreachable_members(servers);
     let mut no_answer = |server: &str, address: &str| {
         table.row([server, address, "-", "-", "-", "-", "-", "-", "not reachable"]);
     };

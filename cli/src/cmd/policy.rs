@@ -6,15 +6,15 @@ use rebound_api::policy::mode;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Table, counted, exact_duration};
-use rebound_console::policy::{self, Loaded, load};
+use rebound_console::policy::{self, LoadedPolicy, load};
 use rebound_core::codec::policy::{policy_in, policy_out};
 use rebound_core::plan::PRICES_KNOWN;
 use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_proto::v1::{Policy, PolicyReply, ScaleStatusReply};
 use serde::Serialize;
 
-use super::live;
-use super::past::{self, ShadowCommand};
+use super::policy_history::{self, ShadowCommand};
+use super::running_machines;
 
 /// Options of `rebound policy`.
 #[derive(Debug, Args)]
@@ -63,7 +63,7 @@ enum PolicyCommand {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct PolicyView {
     since: u64,
     #[serde(flatten)]
     fields: serde_json::Map<String, serde_json::Value>,
@@ -83,9 +83,9 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
             let reply = ctx.client().policy().await?;
             show(ctx, &reply)?;
         }
-        PolicyCommand::History { stale } => return past::history(ctx, stale).await,
-        PolicyCommand::Rollback { index } => return past::rollback(ctx, index).await,
-        PolicyCommand::Shadow(command) => return past::shadow(ctx, command).await,
+        PolicyCommand::History { stale } => return policy_history::history(ctx, stale).await,
+        PolicyCommand::Rollback { index } => return policy_history::rollback(ctx, index).await,
+        PolicyCommand::Shadow(command) => return policy_history::shadow(ctx, command).await,
         PolicyCommand::Validate { file } => {
             let policy = load(&file)?.or(Mode::Off);
             ctx.out.note(&format!("{file} is a valid policy"));
@@ -97,7 +97,7 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
             let then = then(file, &now)?;
             plan(ctx, &now, &policy_out(&then))?;
             warn(ctx, &then);
-            live::warn(ctx, &now, then.mode);
+            running_machines::warn(ctx, &now, then.mode);
         }
         PolicyCommand::Apply { file, check_index } => {
             let file = load(&file)?;
@@ -110,7 +110,7 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
             let reply = client.apply_policy(policy_out(&then), check).await?;
             show(ctx, &reply)?;
             warn(ctx, &then);
-            live::warn(ctx, &now, then.mode);
+            running_machines::warn(ctx, &now, then.mode);
         }
     }
     Ok(Exit::Ok)
@@ -118,10 +118,10 @@ pub async fn run(ctx: &mut Context, args: PolicyArgs) -> Result<Exit, Failure> {
 
 /// The policy that will be in force once the file is applied. In a cluster that never had a policy, caps that the file
 /// leaves out get this build's defaults.
-fn then(file: Loaded, now: &ScaleStatusReply) -> Result<BuyingPolicy, Failure> {
+fn then(file: LoadedPolicy, now: &ScaleStatusReply) -> Result<BuyingPolicy, Failure> {
     Ok(match now.since {
         0 => file.or(mode(now)),
-        _ => file.after(&own(now.policy.as_ref())?),
+        _ => file.applied_to(&own(now.policy.as_ref())?),
     })
 }
 
@@ -171,7 +171,7 @@ fn flatten(name: &str, value: &serde_json::Value, all: &mut Vec<(String, String)
 
 fn show(ctx: &mut Context, reply: &PolicyReply) -> Result<(), Failure> {
     let fields = fields(reply.policy.as_ref())?;
-    let shown = Shown {
+    let view = PolicyView {
         since: reply.since,
         fields: fields
             .iter()
@@ -185,7 +185,7 @@ fn show(ctx: &mut Context, reply: &PolicyReply) -> Result<(), Failure> {
     };
     let since = reply.since;
     let own = own(reply.policy.as_ref())?;
-    ctx.out.one(&shown, |out, _| {
+    ctx.out.one(&view, |out, _| {
         let mut table = Table::facts();
         table.row(["since index", &since.to_string()]);
         for (name, value) in policy::fields::fields(&own) {

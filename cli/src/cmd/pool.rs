@@ -47,14 +47,14 @@ pub async fn run(ctx: &mut Context, command: PoolCommand) -> Result<Exit, Failur
             let client = ctx.reader(stale);
             let reply = client.pools().await?;
             list(ctx, &reply)?;
-            ctx.note_age(&client);
+            ctx.print_staleness(&client);
         }
         PoolCommand::Explain { pool, stale } => {
             let client = ctx.reader(stale);
             let reply = client.pools().await?;
             let pools = named(&reply, &pool)?;
             explain(ctx, &reply, &pools)?;
-            ctx.note_age(&client);
+            ctx.print_staleness(&client);
         }
         PoolCommand::Ban { pool, for_, why } => {
             let wrong = |why: String| Failure::usage(format!("--for {for_:?}: {why}")).at("--for");
@@ -91,14 +91,15 @@ fn named<'a>(reply: &'a PoolsReply, pattern: &str) -> Result<Vec<&'a PoolStandin
     let of = |one: &&PoolStanding| {
         one.pool
             .as_ref()
-            .is_some_and(|pool| rebound_pricer::pool::fits(pattern, &pool_text(pool)))
+            .is_some_and(|pool| rebound_pricer::pool::matches_pattern(pattern, &pool_text(pool)))
     };
     let found: Vec<_> = reply.pools.iter().filter(of).collect();
-    match found.is_empty() {
-        true => Err(Failure::not_found(format!(
+    if found.is_empty() {
+        Err(Failure::not_found(format!(
             "no known pool matches {pattern:?}; `rebound pool list` shows all"
-        ))),
-        false => Ok(found),
+        )))
+    } else {
+        Ok(found)
     }
 }
 
@@ -126,7 +127,7 @@ fn start_words(times: &StartTimesView) -> String {
 }
 
 /// The reasons not to buy machines in a pool now, in one line; empty if there are none.
-fn against(one: &PoolStandingView) -> String {
+fn reasons_against(one: &PoolStandingView) -> String {
     let mut all = Vec::new();
     if let Some(until) = &one.banned_until {
         all.push(format!(
@@ -173,7 +174,7 @@ fn list(ctx: &mut Context, reply: &PoolsReply) -> Result<(), Failure> {
                 one.started.to_string(),
                 one.taken_back.to_string(),
                 one.ready_us.map_or("-".to_owned(), duration),
-                against(one),
+                reasons_against(one),
             ]);
         }
         out.table(&mut table)
@@ -218,7 +219,7 @@ fn explain(ctx: &mut Context, reply: &PoolsReply, pools: &[&PoolStanding]) -> Re
             if let Some(parts) = &one.ready_parts {
                 row("of that", start_words(parts));
             }
-            let against = against(one);
+            let against = reasons_against(one);
             row(
                 "barred by",
                 if against.is_empty() {
@@ -228,9 +229,10 @@ fn explain(ctx: &mut Context, reply: &PoolsReply, pools: &[&PoolStanding]) -> Re
                 },
             );
             for rank in &one.ranks {
-                let why = match rank.not_bought.is_empty() {
-                    true => "may be bought".to_owned(),
-                    false => format!("not bought: {}", rank.not_bought),
+                let why = if rank.not_bought.is_empty() {
+                    "may be bought".to_owned()
+                } else {
+                    format!("not bought: {}", rank.not_bought)
                 };
                 row(
                     &format!("a thousand {}", rank.recogniser),

@@ -49,7 +49,7 @@ pub async fn run(ctx: &mut Context, args: &ResultsArgs) -> Result<Exit, Failure>
     if ctx.out.format == Format::Json {
         ctx.out.json(&all)?;
     }
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     Ok(Exit::Ok)
 }
 

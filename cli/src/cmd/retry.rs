@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use rebound_api::jobs::is_ended;
-use rebound_client::{Client, Order, random_trace_id, submit};
+use rebound_client::{Client, Submission, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
@@ -13,7 +13,7 @@ use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{Job, JobSpec, Label, Outcome};
 
 use super::select::Selection;
-use super::submit::tell;
+use super::submit::print_submitted;
 
 /// Name of the label that marks a job as a retry. Its value is the id of the original job.
 const RETRY_OF: &str = "retry-of";
@@ -39,7 +39,7 @@ pub async fn run(ctx: &mut Context, job: u64) -> Result<Exit, Failure> {
         let failed = page.into_iter().filter(|one| one.outcome() == Outcome::Failed);
         photos.extend(failed.map(|one| one.uri));
     }
-    let order = Order {
+    let order = Submission {
         spec: spec(&old),
         photos,
         key: Bytes::from(format!("rebound job retry {job}")),
@@ -51,7 +51,7 @@ pub async fn run(ctx: &mut Context, job: u64) -> Result<Exit, Failure> {
         submitted.job,
         counted(submitted.photos, "failed photo")
     ));
-    tell(ctx, &[order], &[submitted]).await
+    print_submitted(ctx, &[order], &[submitted]).await
 }
 
 /// The specification of a retry: that of the job `old`, plus a label that links to `old`. If `old` had a deadline, the

@@ -82,7 +82,7 @@ pub async fn run(ctx: &mut Context, command: ScaleCommand) -> Result<Exit, Failu
             let client = ctx.reader(stale);
             let reply = client.scale_status().await?;
             status(ctx, &reply)?;
-            ctx.note_age(&client);
+            ctx.print_staleness(&client);
         }
         ScaleCommand::Explain { stale, at: Some(at) } => return events::at(ctx, stale, &at).await,
         ScaleCommand::Events { stale, until } => return events::list(ctx, stale, until.as_deref()).await,
@@ -91,13 +91,13 @@ pub async fn run(ctx: &mut Context, command: ScaleCommand) -> Result<Exit, Failu
             let client = ctx.reader(stale);
             let reply = client.scale_status().await?;
             explain::show(ctx, &reply)?;
-            ctx.note_age(&client);
+            ctx.print_staleness(&client);
         }
         ScaleCommand::Forecast { stale } => {
             let client = ctx.reader(stale);
             let reply = client.forecast().await?;
             forecast(ctx, &reply)?;
-            ctx.note_age(&client);
+            ctx.print_staleness(&client);
         }
         ScaleCommand::Freeze { why } => {
             ctx.client().freeze(&why).await?;
@@ -138,10 +138,11 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
             );
         }
         if let Some(mix) = &shown.spares {
-            let late = match mix.late {
-                true => "; the caps allow no more, so some photos will be late",
-                false => "",
-            };
+            let late = if mix.late {
+"; the caps allow no more, so some photos will be late"
+} else {
+""
+};
             row(
                 "for a burst",
                 format!(

@@ -10,7 +10,7 @@ use rebound_console::output::counted;
 use rebound_core::limits::LIST_MAX;
 use rebound_proto::v1::{Job, JobState, Label, ListRequest};
 
-use crate::spec::{self, Mistake};
+use crate::spec::{self, ValueError};
 
 /// The job states that `--state` accepts, named as in the program's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -69,11 +69,11 @@ pub struct Selection {
 
 /// Parses `KEY=VALUE`.
 pub fn label(text: &str) -> Result<Label, String> {
-    spec::label(text).map_err(|Mistake(why)| why)
+    spec::label(text).map_err(|ValueError(why)| why)
 }
 
 /// Jobs that were found, newest first.
-pub struct Found {
+pub struct MatchedJobs {
     /// The matching jobs, up to the requested limit.
     pub jobs: Vec<Job>,
     /// Whether more jobs may match.
@@ -89,7 +89,7 @@ impl Selection {
         }
     }
 
-    fn takes(&self, job: &Job) -> bool {
+    fn matches(&self, job: &Job) -> bool {
         let spec = job.spec.clone().unwrap_or_default();
         self.name.as_ref().is_none_or(|name| spec.name == *name)
             && self.labels.iter().all(|label| spec.labels.contains(label))
@@ -97,7 +97,7 @@ impl Selection {
     }
 
     /// Finds the newest `limit` jobs that match and are newer than the job `after`.
-    pub async fn find(&self, client: &Client, after: u64, limit: usize) -> Result<Found, Failure> {
+    pub async fn find(&self, client: &Client, after: u64, limit: usize) -> Result<MatchedJobs, Failure> {
         let mut request = ListRequest {
             name: self.name.clone().unwrap_or_default(),
             labels: self.labels.clone(),
@@ -115,12 +115,12 @@ impl Selection {
             jobs.extend(
                 page.jobs
                     .into_iter()
-                    .filter(|job| job.id > after && self.takes(job)),
+                    .filter(|job| job.id > after && self.matches(job)),
             );
             request.before = page.next;
             let more = page.next > after + 1;
             if !more || jobs.len() >= limit {
-                return Ok(Found { jobs, more });
+                return Ok(MatchedJobs { jobs, more });
             }
         }
     }
@@ -147,7 +147,7 @@ impl Selection {
         };
         let (jobs, photos) = (found.len() as u64, found.iter().map(unended).sum());
         let what = format!("{} with {} to do", counted(jobs, "job"), counted(photos, "photo"));
-        if !yes && !agrees(&format!("Cancel {what}?"))? {
+        if !yes && !ask_yes_no(&format!("Cancel {what}?"))? {
             ctx.out.note("Nothing was cancelled.");
             return Ok(Vec::new());
         }
@@ -175,7 +175,7 @@ pub async fn environment_of(client: &Client, job: u64) -> Option<String> {
 
 /// Asks the user a question on the terminal. Only `y` and `yes` agree. Without a terminal nobody can answer: the call
 /// fails with a usage error that names `--yes`.
-pub fn agrees(question: &str) -> Result<bool, Failure> {
+pub fn ask_yes_no(question: &str) -> Result<bool, Failure> {
     if !io::stdin().is_terminal() {
         let why = format!("{question} Nobody can answer here: add --yes to go on");
         return Err(Failure::usage(why).at("--yes"));

@@ -7,7 +7,7 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::MicroUsd;
 use serde::Serialize;
 
-use super::live;
+use super::running_machines;
 
 /// Options of `rebound scale set`.
 #[derive(Debug, Args)]
@@ -75,7 +75,7 @@ impl SetArgs {
 pub async fn run(ctx: &mut Context, args: &SetArgs) -> Result<Exit, Failure> {
     let client = ctx.client();
     let now = client.scale_status().await?;
-    let failed = |rejected: rebound_core::reply::Rejected| Failure::failed(rejected.to_string());
+    let failed = |rejected: rebound_core::reply::CommandError| Failure::failed(rejected.to_string());
     let mut own = rebound_core::codec::policy::policy_in(now.policy.as_ref()).map_err(failed)?;
     if now.since == 0 {
         // No policy was applied yet, so the cluster reports a built-in one. That policy keeps the defaults of Rebound's
@@ -100,7 +100,7 @@ pub async fn run(ctx: &mut Context, args: &SetArgs) -> Result<Exit, Failure> {
             done.before, done.since
         ))
     })?;
-    live::warn(ctx, &now, own.mode);
+    running_machines::warn(ctx, &now, own.mode);
     match done.before {
         0 if own.mode == Mode::Off => {}
         // No policy was applied before, so there is none to roll back to.

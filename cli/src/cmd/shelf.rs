@@ -23,7 +23,7 @@ mod visits;
 pub use visits::{VisitCommand, visit};
 
 /// Pause between two polls of a report that is being watched.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Options of `rebound report`.
 #[derive(Debug, Args)]
@@ -86,7 +86,7 @@ pub async fn report(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure
         if !args.watch || reply.revision > 0 {
             return Ok(Exit::Ok);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

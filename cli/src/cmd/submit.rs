@@ -1,7 +1,7 @@
 //! `rebound submit`: turns photos and a specification into jobs, and submits them. Start with [`run`].
 
-mod lack;
 mod sources;
+mod unplaceable;
 pub mod visit;
 
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use clap::Args;
 use futures_util::stream::{StreamExt, TryStreamExt};
 use rebound_api::jobs::{JobView, job_state};
 use rebound_api::text::hex_opt;
-use rebound_client::{self, Order, Submitted, random_key, random_trace_id};
+use rebound_client::{self, Submission, Submitted, random_key, random_trace_id};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::limits::JOBS_AT_ONCE;
@@ -24,7 +24,7 @@ use rebound_proto::v1::{JobSpec, Label};
 use serde::Serialize;
 
 use super::job::jobs_table;
-use crate::spec::{self, JobFile, Mistake};
+use crate::spec::{self, JobFile, ValueError};
 
 /// Priority of a job that sets none.
 const PRIORITY_DEFAULT: u32 = 50;
@@ -106,12 +106,12 @@ pub async fn run(ctx: &mut Context, args: SubmitArgs) -> Result<Exit, Failure> {
 pub async fn submit(ctx: &mut Context, args: JobArgs, visit: Vec<Label>) -> Result<Exit, Failure> {
     let file = sources::read(&args)?;
     file.notes.iter().for_each(|note| ctx.out.note(note));
-    let (spec, photos, key) = settle(&args, file, &visit)?;
+    let (spec, photos, key) = merge_options(&args, file, &visit)?;
     warn_if_late(ctx, &spec);
     if !args.shared_files {
         can_be_read(&ctx.settings.servers.value, &photos)?;
     }
-    let orders = orders(&spec, photos, key.as_deref(), args.batch)?;
+    let orders = submissions(&spec, photos, key.as_deref(), args.batch)?;
     if args.dry_run {
         return dry_run(ctx, &spec, &orders);
     }
@@ -153,19 +153,19 @@ pub async fn submit(ctx: &mut Context, args: JobArgs, visit: Vec<Label>) -> Resu
     if args.wait {
         return wait_for(ctx, &args, &spec.recogniser, &submitted).await;
     }
-    tell(ctx, &orders, &submitted).await
+    print_submitted(ctx, &orders, &submitted).await
 }
 
 /// Merges options and specification; options win. Returns the job, the URIs of its photos, and the caller's idempotency
 /// key.
-fn settle(
+fn merge_options(
     args: &JobArgs,
     file: JobFile,
     visit: &[Label],
 ) -> Result<(JobSpec, Vec<String>, Option<String>), Failure> {
     let bad = |option: &str| {
         let option = option.to_string();
-        move |Mistake(why)| Failure::usage(format!("{option}: {why}")).at(option)
+        move |ValueError(why)| Failure::usage(format!("{option}: {why}")).at(option)
     };
     let recogniser = match &args.recogniser {
         Some(name) => Some(spec::recogniser(name).map_err(bad("--recogniser"))?),
@@ -243,17 +243,17 @@ fn warn_if_late(ctx: &mut Context, spec: &JobSpec) {
     }
 }
 
-/// Builds one submit request (`Order`) for each job. The idempotency key is `key`, or random if `key` is `None`. With
-/// `--batch`, each request's index is appended to its key.
-fn orders(
+/// Builds one submit request (`Submission`) for each job. The idempotency key is `key`, or random if `key` is `None`.
+/// With `--batch`, each request's index is appended to its key.
+fn submissions(
     spec: &JobSpec,
     photos: Vec<String>,
     key: Option<&str>,
     batch: Option<u64>,
-) -> Result<Vec<Order>, Failure> {
+) -> Result<Vec<Submission>, Failure> {
     let base = key.map_or_else(random_key, String::from);
     let trace_id = random_trace_id();
-    let order = |photos: Vec<String>, key: String| Order {
+    let order = |photos: Vec<String>, key: String| Submission {
         spec: spec.clone(),
         photos,
         key: Bytes::from(key),
@@ -263,7 +263,7 @@ fn orders(
         return Ok(vec![order(photos, base)]);
     };
     let size = usize::try_from(batch).unwrap_or(usize::MAX);
-    let orders: Vec<Order> = photos
+    let orders: Vec<Submission> = photos
         .chunks(size)
         .enumerate()
         .map(|(i, chunk)| order(chunk.to_vec(), format!("{base}/{i}")))
@@ -303,10 +303,14 @@ struct SubmittedView {
 
 /// Prints the submitted jobs and when they are expected to end. If no worker can run them, also prints why. All
 /// `orders` must name the same recogniser.
-pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) -> Result<Exit, Failure> {
+pub async fn print_submitted(
+    ctx: &mut Context,
+    orders: &[Submission],
+    submitted: &[Submitted],
+) -> Result<Exit, Failure> {
     let recogniser = orders.first().map_or("", |order| &order.spec.recogniser);
-    let lack = lack::lack(&ctx.client(), recogniser, submitted).await;
-    let view = |(order, submitted): (&Order, &Submitted)| SubmittedView {
+    let lack = unplaceable::diagnose(&ctx.client(), recogniser, submitted).await;
+    let view = |(order, submitted): (&Submission, &Submitted)| SubmittedView {
         job: submitted.job,
         name: order.spec.name.clone(),
         photos: submitted.photos,
@@ -333,9 +337,10 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
                 "submitted"
             };
             let name = clean(&view.name);
-            match quiet {
-                true => out.line(&view.job.to_string()),
-                false => out.line(&format!(
+            if quiet {
+                out.line(&view.job.to_string())
+            } else {
+                out.line(&format!(
                     "Job {} \"{name}\" {verb}: {}, {}.",
                     view.job,
                     counted(view.photos, "photo"),
@@ -344,7 +349,7 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
                     } else {
                         view.state
                     }
-                )),
+                ))
             }
         })
     })?;
@@ -352,8 +357,8 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
     // their deadline.
     let mut told: Vec<&SubmittedView> = views.iter().collect();
     told.sort_by_key(|view| !view.too_late);
-    for view in told.into_iter().take(OUTLOOKS_TOLD) {
-        tell_outlook(ctx, view);
+    for view in told.into_iter().take(OUTLOOKS_PRINTED) {
+        print_outlook(ctx, view);
     }
     if let Some(job) = submitted.first().map(|submitted| submitted.job) {
         ctx.out.note(&format!(
@@ -368,9 +373,9 @@ pub async fn tell(ctx: &mut Context, orders: &[Order], submitted: &[Submitted]) 
 }
 
 /// Maximum number of jobs for which `rebound submit` prints the expected end. JSON output has it for all jobs.
-const OUTLOOKS_TOLD: usize = 5;
+const OUTLOOKS_PRINTED: usize = 5;
 
-fn tell_outlook(ctx: &mut Context, view: &SubmittedView) {
+fn print_outlook(ctx: &mut Context, view: &SubmittedView) {
     let (Some(ahead), Some(at)) = (view.ahead, &view.expected_done_at) else {
         return;
     };
@@ -409,7 +414,7 @@ async fn wait_for(
     ctx.out.note(&format!(
         "Submitted job {listed}{more}; if this command is interrupted, run: rebound job wait {listed}"
     ));
-    if let Some(lack) = lack::lack(&ctx.client(), recogniser, submitted).await {
+    if let Some(lack) = unplaceable::diagnose(&ctx.client(), recogniser, submitted).await {
         ctx.out.note(&lack.note);
     }
     let ended = wait::until_ended(&ctx.client(), &jobs, args.wait_timeout, &ctx.out).await?;
@@ -439,7 +444,7 @@ struct DryRunView<'a> {
     last_photo: Option<&'a str>,
 }
 
-fn dry_run(ctx: &mut Context, spec: &JobSpec, orders: &[Order]) -> Result<Exit, Failure> {
+fn dry_run(ctx: &mut Context, spec: &JobSpec, orders: &[Submission]) -> Result<Exit, Failure> {
     let view = DryRunView {
         dry_run: true,
         name: &spec.name,

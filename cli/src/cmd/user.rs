@@ -122,9 +122,10 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         token: args.token,
     };
     let invitation = ctx.client().set_user(request).await?;
-    let next = match args.token {
-        true => "Store it as `token` beside the cluster's `ca.pem`, or send the part after the last / as a bearer token.".to_owned(),
-        false => format!("Give it to {}, for `rebound login`. It works once.", args.name),
+    let next = if args.token {
+        "Store it as `token` beside the cluster's `ca.pem`, or send the part after the last / as a bearer token.".to_owned()
+    } else {
+        format!("Give it to {}, for `rebound login`. It works once.", args.name)
     };
     show(ctx, invitation, &next)?;
     Ok(Exit::Ok)

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::worker::AT_RISK;
 
 #[derive(Serialize)]
-struct Explained {
+struct Explanation {
     /// Sentences that explain the state of the job or worker.
     because: Vec<String>,
 }
@@ -29,8 +29,8 @@ pub async fn job(ctx: &mut Context, job: u64, stale: Stale) -> Result<Exit, Fail
         Err(ClientError::Denied { .. }) => None,
         answer => Some(answer?),
     };
-    say(ctx, of_job(&view, scale.as_ref()))?;
-    ctx.note_age(&client);
+    print(ctx, of_job(&view, scale.as_ref()))?;
+    ctx.print_staleness(&client);
     Ok(Exit::Ok)
 }
 
@@ -45,14 +45,15 @@ pub async fn worker(ctx: &mut Context, view: &WorkerView) -> Result<Exit, Failur
         None => because.push("It is on no machine that the cluster bought and that still runs.".to_owned()),
         Some(machine) => because.extend(of_machine(machine, &decisions, scale.now_us)),
     }
-    say(ctx, because)?;
+    print(ctx, because)?;
     Ok(Exit::Ok)
 }
 
 fn of_worker(view: &WorkerView) -> String {
-    let risk = match view.at_risk {
-        true => format!(" {AT_RISK}."),
-        false => String::new(),
+    let risk = if view.at_risk {
+        format!(" {AT_RISK}.")
+    } else {
+        String::new()
     };
     let unhealthy = match &view.unhealthy {
         Some(why) => format!(" It gets hardly any work: {}.", clean(why)),
@@ -66,10 +67,10 @@ fn of_worker(view: &WorkerView) -> String {
     )
 }
 
-fn say(ctx: &mut Context, because: Vec<String>) -> Result<(), Failure> {
-    let explained = Explained { because };
-    ctx.out.one(&explained, |out, explained| {
-        explained.because.iter().try_for_each(|line| out.line(line))
+fn print(ctx: &mut Context, because: Vec<String>) -> Result<(), Failure> {
+    let explanation = Explanation { because };
+    ctx.out.one(&explanation, |out, explanation| {
+        explanation.because.iter().try_for_each(|line| out.line(line))
     })?;
     Ok(())
 }

@@ -130,7 +130,7 @@ async fn list(ctx: &mut Context, all: bool, stale: Stale) -> Result<Exit, Failur
         }
         out.table(&mut table)
     })?;
-    ctx.note_age(&client);
+    ctx.print_staleness(&client);
     Ok(Exit::Ok)
 }
 

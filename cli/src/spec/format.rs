@@ -41,22 +41,23 @@ fn converter(ending: &str) -> Option<&'static str> {
 /// Counts two kinds of files by extension, for notes to the user: files that were found in a folder but left out of the
 /// job, and photos in the job that the recogniser may be unable to read.
 #[derive(Debug, Default)]
-pub struct Odd {
+pub struct OddFiles {
     skipped: BTreeMap<String, u64>,
     hidden: u64,
     unread: BTreeMap<String, u64>,
 }
 
-impl Odd {
+impl OddFiles {
     /// Counts a file that was found in a folder but is left out of the job. Such a file is hidden, is not a photo, or
     /// is a photo that the built-in recognisers cannot read.
     pub fn skip(&mut self, path: &Path) {
-        match path
+        if path
             .file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
         {
-            true => self.hidden += 1,
-            false => *self.skipped.entry(ending(path)).or_default() += 1,
+            self.hidden += 1;
+        } else {
+            *self.skipped.entry(ending(path)).or_default() += 1;
         }
     }
 
@@ -123,7 +124,7 @@ mod tests {
 
     #[test]
     fn what_is_left_out_is_counted_with_its_cause() {
-        let mut odd = Odd::default();
+        let mut odd = OddFiles::default();
         assert_eq!(odd.notes(), [""; 0]);
         for name in ["a.HEIC", "b.heic", "notes.txt", ".DS_Store", "README"] {
             odd.skip(Path::new(name));

@@ -8,9 +8,9 @@ use rebound_proto::v1::job_spec::Deadline;
 use rebound_proto::v1::{Label, Resources};
 
 use super::node::{self, Key, Node, Value};
-use super::photos::{Gather, Photos};
+use super::photos::{PhotoCollector, Photos};
 use super::value;
-use super::{Mistake, SpecError};
+use super::{SpecError, ValueError};
 
 /// The only version of the format of job specifications so far.
 const VERSION: u32 = 1;
@@ -74,16 +74,16 @@ pub struct JobFile {
 }
 
 /// The place of a value in a specification file, for error messages.
-struct At<'a> {
+struct Location<'a> {
     file: &'a str,
     field: String,
     line: u64,
     column: u64,
 }
 
-impl At<'_> {
-    fn error(&self, mistake: impl Into<Mistake>) -> SpecError {
-        let Mistake(message) = mistake.into();
+impl Location<'_> {
+    fn error(&self, mistake: impl Into<ValueError>) -> SpecError {
+        let ValueError(message) = mistake.into();
         SpecError {
             file: self.file.into(),
             line: self.line,
@@ -118,35 +118,48 @@ pub fn parse(
     let mut job = JobFile::default();
     let mut seen = Vec::new();
     for (key, node) in fields {
-        let at = At {
+        let location = Location {
             file,
             field: key.name.clone(),
             line: node.line,
             column: node.column,
         };
         match key.name.as_str() {
-            "version" => version(&node.value).map_err(|m| at.error(m))?,
-            "name" => job.name = Some(text_of(node, value::job_name).map_err(|m| at.error(m))?),
-            "recogniser" => job.recogniser = Some(text_of(node, recogniser).map_err(|m| at.error(m))?),
-            "region" => job.region = Some(text_of(node, region).map_err(|m| at.error(m))?),
+            "version" => version(&node.value).map_err(|m| location.error(m))?,
+            "name" => job.name = Some(text_of(node, value::job_name).map_err(|m| location.error(m))?),
+            "recogniser" => job.recogniser = Some(text_of(node, recogniser).map_err(|m| location.error(m))?),
+            "region" => job.region = Some(text_of(node, region).map_err(|m| location.error(m))?),
             "resources" => job.resources = Some(resources(file, node)?),
-            "priority" => job.priority = Some(node.value.whole(0, PRIORITY_MAX).map_err(|m| at.error(m))?),
-            "deadline" => job.deadline = Some(with_unit(node, value::deadline).map_err(|m| at.error(m))?),
-            "drop_late" => job.drop_late = node.value.truth().map_err(|m| at.error(m))?,
+            "priority" => {
+                job.priority = Some(
+                    node.value
+                        .as_integer(0, PRIORITY_MAX)
+                        .map_err(|m| location.error(m))?,
+                )
+            }
+            "deadline" => {
+                job.deadline = Some(with_unit(node, value::deadline).map_err(|m| location.error(m))?)
+            }
+            "drop_late" => job.drop_late = node.value.as_bool().map_err(|m| location.error(m))?,
             "minute_usd" => {
-                job.minute_micro_usd = Some(with_unit(node, value::dollars).map_err(|m| at.error(m))?);
+                job.minute_micro_usd = Some(with_unit(node, value::dollars).map_err(|m| location.error(m))?);
             }
             "photo_timeout" => {
-                job.photo_timeout_us = Some(with_unit(node, value::photo_timeout).map_err(|m| at.error(m))?);
+                job.photo_timeout_us =
+                    Some(with_unit(node, value::photo_timeout).map_err(|m| location.error(m))?);
             }
             "max_attempts" => {
-                job.max_attempts = Some(node.value.whole(1, ATTEMPTS_MAX).map_err(|m| at.error(m))?)
+                job.max_attempts = Some(
+                    node.value
+                        .as_integer(1, ATTEMPTS_MAX)
+                        .map_err(|m| location.error(m))?,
+                )
             }
             "labels" => job.labels = labels(file, node)?,
             "idempotency_key" => {
-                job.idempotency_key = Some(text_of(node, key_text).map_err(|m| at.error(m))?)
+                job.idempotency_key = Some(text_of(node, key_text).map_err(|m| location.error(m))?)
             }
-            "photos" => (job.photos, job.notes) = photos(&at, node, base.clone(), photos_max)?,
+            "photos" => (job.photos, job.notes) = photos(&location, node, base.clone(), photos_max)?,
             _ => return Err(unknown_field(file, "", key, &FIELDS)),
         }
         seen.push(key.name.as_str());
@@ -167,7 +180,7 @@ pub fn parse(
 }
 
 fn missing(file: &str, root: &Node, field: &str, message: &str) -> SpecError {
-    At {
+    Location {
         file,
         field: field.into(),
         line: root.line,
@@ -182,29 +195,29 @@ fn unknown_field(file: &str, parent: &str, key: &Key, known: &[&str]) -> SpecErr
     } else {
         format!("{parent}.{}", key.name)
     };
-    let at = At {
+    let location = Location {
         file,
         field,
         line: key.line,
         column: key.column,
     };
-    at.error(format!("no such field; there are: {}", known.join(", ")))
+    location.error(format!("no such field; there are: {}", known.join(", ")))
 }
 
-fn version(value: &Value) -> Result<(), Mistake> {
+fn version(value: &Value) -> Result<(), ValueError> {
     match value {
         Value::Whole(n) if *n == i128::from(VERSION) => Ok(()),
         other => Err(format!("must be {VERSION}, the only version, not {}", other.describe()).into()),
     }
 }
 
-fn text_of<T>(node: &Node, read: impl Fn(&str) -> Result<T, Mistake>) -> Result<T, Mistake> {
+fn text_of<T>(node: &Node, read: impl Fn(&str) -> Result<T, ValueError>) -> Result<T, ValueError> {
     read(node.value.text()?)
 }
 
 /// Like [`text_of`], but also accepts a bare number, and passes it to the callback `read` as text. A bare number is
 /// valid for `cpu` and `minute_usd`. For other fields, the callback returns an error that asks for a unit.
-fn with_unit<T>(node: &Node, read: impl Fn(&str) -> Result<T, Mistake>) -> Result<T, Mistake> {
+fn with_unit<T>(node: &Node, read: impl Fn(&str) -> Result<T, ValueError>) -> Result<T, ValueError> {
     match &node.value {
         Value::Whole(number) => read(&number.to_string()),
         Value::Number(number) => read(&number.to_string()),
@@ -213,7 +226,7 @@ fn with_unit<T>(node: &Node, read: impl Fn(&str) -> Result<T, Mistake>) -> Resul
 }
 
 /// Checks a recogniser's name: the name alone, or with `@` and at least 8 hex digits of its manifest's sha256.
-pub fn recogniser(text: &str) -> Result<String, Mistake> {
+pub fn recogniser(text: &str) -> Result<String, ValueError> {
     let (name, digest) = text
         .split_once('@')
         .map_or((text, None), |(name, digest)| (name, Some(digest)));
@@ -235,15 +248,16 @@ pub fn recogniser(text: &str) -> Result<String, Mistake> {
 }
 
 /// Checks whether a text has the form of an AWS region's name.
-pub fn region(text: &str) -> Result<String, Mistake> {
-    match rebound_core::policy::is_region(text) {
-        true => Ok(text.to_string()),
-        false => Err("is not a region; write one such as eu-central-1".into()),
+pub fn region(text: &str) -> Result<String, ValueError> {
+    if rebound_core::policy::is_region(text) {
+        Ok(text.to_string())
+    } else {
+        Err("is not a region; write one such as eu-central-1".into())
     }
 }
 
 /// Checks an idempotency key.
-pub fn key_text(text: &str) -> Result<String, Mistake> {
+pub fn key_text(text: &str) -> Result<String, ValueError> {
     match text.len() {
         0 => Err("is empty; leave it out to get a random one".into()),
         n if n > KEY_BYTES_MAX => Err(format!("has {n} bytes; at most {KEY_BYTES_MAX} are allowed").into()),
@@ -252,14 +266,14 @@ pub fn key_text(text: &str) -> Result<String, Mistake> {
 }
 
 fn resources(file: &str, node: &Node) -> Result<Resources, SpecError> {
-    let at = At {
+    let location = Location {
         file,
         field: "resources".into(),
         line: node.line,
         column: node.column,
     };
     let Value::Map(fields) = &node.value else {
-        return Err(at.error(format!(
+        return Err(location.error(format!(
             "must be a mapping of {}, not {}",
             RESOURCES.join(", "),
             node.value.describe()
@@ -268,16 +282,23 @@ fn resources(file: &str, node: &Node) -> Result<Resources, SpecError> {
     let mut resources = Resources::default();
     for (key, node) in fields {
         let field = format!("resources.{}", key.name);
-        let at = At {
+        let location = Location {
             file,
             field,
             line: node.line,
             column: node.column,
         };
         match key.name.as_str() {
-            "cpu" => resources.milli_cpu = with_unit(node, value::cpu).map_err(|m| at.error(m))?,
-            "memory" => resources.memory_mib = with_unit(node, value::memory).map_err(|m| at.error(m))?,
-            "gpus" => resources.gpus = node.value.whole(0, GPUS_MAX).map_err(|m| at.error(m))?,
+            "cpu" => resources.milli_cpu = with_unit(node, value::cpu).map_err(|m| location.error(m))?,
+            "memory" => {
+                resources.memory_mib = with_unit(node, value::memory).map_err(|m| location.error(m))?
+            }
+            "gpus" => {
+                resources.gpus = node
+                    .value
+                    .as_integer(0, GPUS_MAX)
+                    .map_err(|m| location.error(m))?
+            }
             _ => return Err(unknown_field(file, "resources", key, &RESOURCES)),
         }
     }
@@ -285,46 +306,46 @@ fn resources(file: &str, node: &Node) -> Result<Resources, SpecError> {
 }
 
 fn labels(file: &str, node: &Node) -> Result<Vec<Label>, SpecError> {
-    let at = At {
+    let location = Location {
         file,
         field: "labels".into(),
         line: node.line,
         column: node.column,
     };
     let Value::Map(fields) = &node.value else {
-        return Err(at.error(format!(
+        return Err(location.error(format!(
             "must be a mapping of names to texts, not {}",
             node.value.describe()
         )));
     };
     if fields.len() > LABELS_MAX {
-        return Err(at.error(format!(
+        return Err(location.error(format!(
             "{} labels; at most {LABELS_MAX} are allowed",
             fields.len()
         )));
     }
     let read = |(key, node): &(Key, Node)| {
-        let value_at = At {
+        let value_at = Location {
             file,
             field: format!("labels.{}", key.name),
             line: node.line,
             column: node.column,
         };
-        let key_at = At {
+        let key_at = Location {
             file,
             field: "labels".into(),
             line: key.line,
             column: key.column,
         };
-        let key =
-            value::job_name(&key.name).map_err(|Mistake(m)| key_at.error(format!("a label's name {m}")))?;
+        let key = value::job_name(&key.name)
+            .map_err(|ValueError(m)| key_at.error(format!("a label's name {m}")))?;
         let value = text_of(node, label_value).map_err(|m| value_at.error(m))?;
         Ok(Label { key, value })
     };
     fields.iter().map(read).collect()
 }
 
-fn label_value(text: &str) -> Result<String, Mistake> {
+fn label_value(text: &str) -> Result<String, ValueError> {
     match text.len() {
         n if n > NAME_BYTES_MAX => Err(format!("has {n} bytes; at most {NAME_BYTES_MAX} are allowed").into()),
         _ => Ok(text.to_string()),
@@ -332,33 +353,33 @@ fn label_value(text: &str) -> Result<String, Mistake> {
 }
 
 /// Parses a label of the command line, `KEY=VALUE`.
-pub fn label(text: &str) -> Result<Label, Mistake> {
+pub fn label(text: &str) -> Result<Label, ValueError> {
     let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
-    let key = value::job_name(key).map_err(|Mistake(why)| format!("the label's name {why}"))?;
-    let value = label_value(value).map_err(|Mistake(why)| format!("the label's value {why}"))?;
+    let key = value::job_name(key).map_err(|ValueError(why)| format!("the label's name {why}"))?;
+    let value = label_value(value).map_err(|ValueError(why)| format!("the label's value {why}"))?;
     Ok(Label { key, value })
 }
 
 /// Reads the field `photos`. Returns the photos' URIs, and [`JobFile::notes`].
 fn photos(
-    at: &At<'_>,
+    location: &Location<'_>,
     node: &Node,
     base: PathBuf,
     photos_max: usize,
 ) -> Result<(Vec<String>, Vec<String>), SpecError> {
-    let mut gather = Gather::new(base);
+    let mut collector = PhotoCollector::new(base);
     match &node.value {
         Value::List(entries) => {
             for (i, entry) in entries.iter().enumerate() {
-                add(at.file, &format!("photos[{i}]"), entry, &mut gather)?;
+                add(location.file, &format!("photos[{i}]"), entry, &mut collector)?;
             }
         }
-        _ => add(at.file, "photos", node, &mut gather)?,
+        _ => add(location.file, "photos", node, &mut collector)?,
     }
-    let (uris, notes) = gather.finish();
+    let (uris, notes) = collector.finish();
     match uris.len() {
-        0 => Err(at.error("names no photo; a job has at least one")),
-        n if n > photos_max => Err(at.error(format!(
+        0 => Err(location.error("names no photo; a job has at least one")),
+        n if n > photos_max => Err(location.error(format!(
             "{n} photos; a job has at most {photos_max}: make several jobs of them with --batch N"
         ))),
         _ => Ok((uris, notes)),
@@ -366,8 +387,8 @@ fn photos(
 }
 
 /// Adds the photos that one entry of the field `photos` names.
-fn add(file: &str, field: &str, node: &Node, gather: &mut Gather) -> Result<(), SpecError> {
-    let at = |field: String, line, column| At {
+fn add(file: &str, field: &str, node: &Node, collector: &mut PhotoCollector) -> Result<(), SpecError> {
+    let at = |field: String, line, column| Location {
         file,
         field,
         line,
@@ -399,7 +420,7 @@ fn add(file: &str, field: &str, node: &Node, gather: &mut Gather) -> Result<(), 
     };
     // An error inside a list file already names that file and line, so return it unchanged. Other errors get the
     // position of this entry in the specification.
-    gather.add(&photos).map_err(|error| {
+    collector.add(&photos).map_err(|error| {
         if error.file.is_empty() {
             at.error(error.message)
         } else {

@@ -18,7 +18,7 @@ use rebound_console::exit::{Exit, Failure};
 pub use format::is_any_photo;
 pub use job::{JobFile, key_text, label, parse, recogniser, region};
 pub use list::is_spec;
-pub use photos::{Gather, Photos, has_scheme, looks_like_glob};
+pub use photos::{PhotoCollector, Photos, has_scheme, looks_like_glob};
 pub use read::{STDIN, read_file, read_stdin};
 pub use value::{deadline, dollars, job_name};
 
@@ -80,9 +80,9 @@ impl From<SpecError> for Failure {
 
 /// What is wrong with one value. The caller adds the value's place to make a [`SpecError`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mistake(pub String);
+pub struct ValueError(pub String);
 
-impl<T: Into<String>> From<T> for Mistake {
+impl<T: Into<String>> From<T> for ValueError {
     fn from(message: T) -> Self {
         Self(message.into())
     }

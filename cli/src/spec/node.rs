@@ -5,7 +5,7 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::{Spanned, UserMessageFormatter};
 
-use super::{Mistake, SpecError};
+use super::{SpecError, ValueError};
 use crate::limits::{SPEC_DEPTH_MAX, SPEC_NODES_MAX};
 
 /// A value of a YAML or JSON text, with its line and column, which count from 1.
@@ -52,7 +52,7 @@ impl Value {
 
     /// The value as a string. Numbers and booleans are refused, because parsing loses their spelling: `1.10` becomes
     /// `1.1`.
-    pub fn text(&self) -> Result<&str, Mistake> {
+    pub fn text(&self) -> Result<&str, ValueError> {
         match self {
             Self::Text(text) => Ok(text),
             Self::Bool(_) | Self::Whole(_) | Self::Number(_) => {
@@ -63,19 +63,19 @@ impl Value {
     }
 
     /// The value as a boolean; an error if it has another type.
-    pub fn truth(&self) -> Result<bool, Mistake> {
+    pub fn as_bool(&self) -> Result<bool, ValueError> {
         match self {
             Self::Bool(value) => Ok(*value),
             _ => Err(format!("must be true or false, not {}", self.describe()).into()),
         }
     }
 
-    /// The value as a whole number from `least` to `most`; an error if it is not a whole number in that range.
-    pub fn whole(&self, least: u32, most: u32) -> Result<u32, Mistake> {
-        let wanted = format!("must be a whole number from {least} to {most}");
+    /// The value as a whole number from `least` to `max`; an error if it is not a whole number in that range.
+    pub fn as_integer(&self, least: u32, max: u32) -> Result<u32, ValueError> {
+        let wanted = format!("must be a whole number from {least} to {max}");
         match self {
             Self::Whole(number) => match u32::try_from(*number) {
-                Ok(n) if (least..=most).contains(&n) => Ok(n),
+                Ok(n) if (least..=max).contains(&n) => Ok(n),
                 _ => Err(format!("{wanted}, not {number}").into()),
             },
             _ => Err(format!("{wanted}, not {}", self.describe()).into()),

@@ -1,4 +1,4 @@
-//! Turns paths, URIs, directories, globs and lists into the URIs of a job's photos. Start with [`Gather`].
+//! Turns paths, URIs, directories, globs and lists into the URIs of a job's photos. Start with [`PhotoCollector`].
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,8 +7,8 @@ use rebound_client::file_uri;
 use rebound_console::photo::{ENDINGS, is_photo};
 use rebound_core::limits::URI_BYTES_MAX;
 
-use super::format::{Odd, is_any_photo};
-use super::{Mistake, SpecError, list, read_file};
+use super::format::{OddFiles, is_any_photo};
+use super::{SpecError, ValueError, list, read_file};
 use crate::limits::{PHOTO_FOLDERS_DEEP_MAX, SUBMIT_PHOTOS_MAX};
 
 /// One source of photos.
@@ -27,20 +27,20 @@ pub enum Photos {
 
 /// Collects photos in the order of their sources. Photos of a directory or glob are sorted by path.
 #[derive(Debug)]
-pub struct Gather {
+pub struct PhotoCollector {
     /// The directory against which relative paths are resolved.
     base: PathBuf,
     uris: Vec<String>,
-    odd: Odd,
+    odd: OddFiles,
 }
 
-impl Gather {
+impl PhotoCollector {
     /// Starts without photos. Relative paths are resolved against `base`, which must be absolute.
     pub fn new(base: PathBuf) -> Self {
         Self {
             base,
             uris: Vec::new(),
-            odd: Odd::default(),
+            odd: OddFiles::default(),
         }
     }
 
@@ -52,7 +52,7 @@ impl Gather {
 
     /// Adds the photos of one source.
     pub fn add(&mut self, photos: &Photos) -> Result<(), SpecError> {
-        let blame = |mistake: Mistake| SpecError::of_file("", mistake.0);
+        let blame = |error: ValueError| SpecError::of_file("", error.0);
         match photos {
             Photos::Any(text) => {
                 let path = self.base.join(text);
@@ -99,7 +99,7 @@ impl Gather {
     }
 
     /// Adds a photo by its URI, or by its path if the file is there.
-    fn add_one(&mut self, text: &str) -> Result<(), Mistake> {
+    fn add_one(&mut self, text: &str) -> Result<(), ValueError> {
         if text.is_empty() || has_scheme(text) {
             return self.push(uri(text)?);
         }
@@ -108,7 +108,7 @@ impl Gather {
         self.push(file_uri(&path))
     }
 
-    fn add_dir(&mut self, path: &Path) -> Result<(), Mistake> {
+    fn add_dir(&mut self, path: &Path) -> Result<(), ValueError> {
         let root = self.base.join(path);
         let mut found = Vec::new();
         walk(&root, PHOTO_FOLDERS_DEEP_MAX, &mut found, &mut self.odd)?;
@@ -125,7 +125,7 @@ impl Gather {
         found.iter().try_for_each(|path| self.push(file_uri(path)))
     }
 
-    fn add_glob(&mut self, pattern: &str) -> Result<(), Mistake> {
+    fn add_glob(&mut self, pattern: &str) -> Result<(), ValueError> {
         // Escape the base folder: its path may contain characters that have a special meaning in patterns.
         let base = glob::Pattern::escape(&format!("{}/", self.base.display()));
         let whole = if pattern.starts_with('/') {
@@ -149,7 +149,7 @@ impl Gather {
         Ok(())
     }
 
-    fn push(&mut self, uri: String) -> Result<(), Mistake> {
+    fn push(&mut self, uri: String) -> Result<(), ValueError> {
         if uri.len() > URI_BYTES_MAX {
             return Err(format!(
                 "a URI of {} bytes; at most {URI_BYTES_MAX} are allowed",
@@ -172,8 +172,8 @@ pub fn looks_like_glob(text: &str) -> bool {
 
 /// Collects the photos in `dir` and its subdirectories. Fails if the subdirectories are nested more than `deep` levels.
 /// Skips hidden directories and links to directories. Other files that it leaves out are counted in `odd`.
-fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut Odd) -> Result<(), Mistake> {
-    let unreadable = |error: std::io::Error| Mistake(format!("{} cannot be read: {error}", dir.display()));
+fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut OddFiles) -> Result<(), ValueError> {
+    let unreadable = |error: std::io::Error| ValueError(format!("{} cannot be read: {error}", dir.display()));
     for entry in fs::read_dir(dir).map_err(unreadable)? {
         let entry = entry.map_err(unreadable)?;
         let path = entry.path();
@@ -207,7 +207,7 @@ fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut Odd) -> Res
 
 /// Finds the file that a path names. Also accepts paths with `\` between the folders, as programs on Windows write
 /// them.
-fn found(base: &Path, text: &str) -> Result<PathBuf, Mistake> {
+fn found(base: &Path, text: &str) -> Result<PathBuf, ValueError> {
     let path = base.join(text);
     let other = base.join(text.replace('\\', "/"));
     let is_drive =
@@ -224,9 +224,10 @@ fn found(base: &Path, text: &str) -> Result<PathBuf, Mistake> {
                 .into(),
         )
     } else {
-        let hint = match text.contains([',', ';', '\t']) {
-            true => "; above several columns, write a header that calls one `photo`",
-            false => "",
+        let hint = if text.contains([',', ';', '\t']) {
+            "; above several columns, write a header that calls one `photo`"
+        } else {
+            ""
         };
         Err(format!("{}: no such file or directory{hint}", path.display()).into())
     }
@@ -243,7 +244,7 @@ pub fn has_scheme(text: &str) -> bool {
 }
 
 /// Checks the URI of a photo.
-fn uri(text: &str) -> Result<String, Mistake> {
+fn uri(text: &str) -> Result<String, ValueError> {
     let Some((scheme, rest)) = text.split_once("://") else {
         return Err("is empty; write a path, a file:// URI or a URL".into());
     };
@@ -276,10 +277,10 @@ mod tests {
 
     /// The URI of the photo that `text` names. Relative paths are resolved against `base`.
     fn one(base: &Path, text: &str) -> Result<String, String> {
-        let mut gather = Gather::new(base.to_path_buf());
-        let added = gather.add(&Photos::Any(text.into()));
+        let mut collector = PhotoCollector::new(base.to_path_buf());
+        let added = collector.add(&Photos::Any(text.into()));
         added
-            .map(|()| gather.finish().0.concat())
+            .map(|()| collector.finish().0.concat())
             .map_err(|error| error.message)
     }
 
@@ -380,7 +381,7 @@ mod tests {
         fs::write(at("list"), "# shelf 12\nb.JPG\n\n  file:///elsewhere/x.jpg\n").expect("a list");
         let base = file_uri(dir.path());
         let gather = |photos: &Photos| {
-            let mut gather = Gather::new(dir.path().to_path_buf());
+            let mut gather = PhotoCollector::new(dir.path().to_path_buf());
             gather.add(photos).map(|()| gather.finish().0)
         };
         let wanted = [
@@ -408,11 +409,13 @@ mod tests {
 
     #[test]
     fn the_length_of_a_uri_is_bounded() {
-        let mut gather = Gather::new("/".into());
+        let mut collector = PhotoCollector::new("/".into());
         let head = "file:///";
         let longest = format!("{head}{}", "x".repeat(URI_BYTES_MAX - head.len()));
-        gather.add(&Photos::Any(longest.clone())).expect("at the limit");
-        let error = gather
+        collector
+            .add(&Photos::Any(longest.clone()))
+            .expect("at the limit");
+        let error = collector
             .add(&Photos::Any(format!("{longest}x")))
             .expect_err("one over");
         assert_eq!(error.to_string(), "a URI of 1025 bytes; at most 1024 are allowed");

@@ -8,7 +8,7 @@ use rebound_core::limits::{DEADLINE_MAX, NAME_BYTES_MAX, PHOTO_TIMEOUT_MAX};
 use rebound_core::types::MicroUsd;
 use rebound_proto::v1::job_spec::Deadline;
 
-use super::Mistake;
+use super::ValueError;
 
 /// Maximum CPU that one photo may ask for, in thousandths of a core.
 const MILLI_CPU_MAX: u32 = 1_024_000;
@@ -18,7 +18,7 @@ const MEMORY_MIB_MAX: u64 = 16 * 1024 * 1024;
 const USD_MAX: f64 = 1e6;
 
 /// Parses an amount of CPU, `0.5` (cores) or `500m`, into thousandths of a core.
-pub fn cpu(text: &str) -> Result<u32, Mistake> {
+pub fn cpu(text: &str) -> Result<u32, ValueError> {
     const FIX: &str = "must be a number of cores such as 0.5, or thousandths of a core such as 500m";
     let text = text.trim();
     let milli = match text.strip_suffix('m') {
@@ -37,7 +37,7 @@ pub fn cpu(text: &str) -> Result<u32, Mistake> {
 }
 
 /// Parses an amount of memory, such as `512MiB` or `2GiB`, into MiB.
-pub fn memory(text: &str) -> Result<u32, Mistake> {
+pub fn memory(text: &str) -> Result<u32, ValueError> {
     const FIX: &str = "must be a whole number with a unit, such as 512MiB or 2GiB";
     let text = text.trim();
     let digits = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -47,7 +47,7 @@ pub fn memory(text: &str) -> Result<u32, Mistake> {
         "GiB" => 1024,
         _ => return Err(FIX.into()),
     };
-    let number: u64 = number.parse().map_err(|_| Mistake(FIX.into()))?;
+    let number: u64 = number.parse().map_err(|_| ValueError(FIX.into()))?;
     match number
         .checked_mul(mib)
         .filter(|mib| *mib <= MEMORY_MIB_MAX)
@@ -59,7 +59,7 @@ pub fn memory(text: &str) -> Result<u32, Mistake> {
 }
 
 /// Parses a job's deadline: a duration from the job's acceptance, such as `3m`, or a time in RFC 3339.
-pub fn deadline(text: &str) -> Result<Deadline, Mistake> {
+pub fn deadline(text: &str) -> Result<Deadline, ValueError> {
     const FIX: &str = "write a duration such as 3m, or an instant such as 2026-11-22T08:00:00Z";
     if let Ok(instant) = text.trim().parse::<Timestamp>() {
         let us = u64::try_from(instant.as_microsecond()).map_err(|_| format!("is before 1970; {FIX}"))?;
@@ -79,7 +79,7 @@ pub fn deadline(text: &str) -> Result<Deadline, Mistake> {
 }
 
 /// Parses an amount of dollars, and returns it in millionths of a dollar.
-pub fn dollars(text: &str) -> Result<u64, Mistake> {
+pub fn dollars(text: &str) -> Result<u64, ValueError> {
     match text.trim().parse::<f64>() {
         Ok(usd) if (0.0..=USD_MAX).contains(&usd) => Ok(MicroUsd::from_dollars(usd).0),
         _ => Err(format!("must be dollars, 0 to {USD_MAX}, such as 0.01").into()),
@@ -87,7 +87,7 @@ pub fn dollars(text: &str) -> Result<u64, Mistake> {
 }
 
 /// Parses the longest time that the recogniser may spend on one photo, into µs.
-pub fn photo_timeout(text: &str) -> Result<u64, Mistake> {
+pub fn photo_timeout(text: &str) -> Result<u64, ValueError> {
     match whole_us(parse_duration(text)?) {
         0 => Err("must be longer than 0s; leave it out for the default".into()),
         us if us > PHOTO_TIMEOUT_MAX => {
@@ -98,7 +98,7 @@ pub fn photo_timeout(text: &str) -> Result<u64, Mistake> {
 }
 
 /// Checks a job's name: 1 to [`NAME_BYTES_MAX`] bytes without control characters.
-pub fn job_name(text: &str) -> Result<String, Mistake> {
+pub fn job_name(text: &str) -> Result<String, ValueError> {
     if text.is_empty() {
         return Err("is empty; give it at least one character".into());
     }
@@ -119,8 +119,8 @@ fn whole_us(duration: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    fn mistake<T>(message: &str) -> Result<T, Mistake> {
-        Err(Mistake(message.into()))
+    fn mistake<T>(message: &str) -> Result<T, ValueError> {
+        Err(ValueError(message.into()))
     }
 
     #[test]

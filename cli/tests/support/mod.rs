@@ -21,7 +21,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Code, Request, Response, Status};
 
 /// How the fake server misbehaves when it gets a call.
-pub enum Trouble {
+pub enum Fault {
     /// Refuses the call with this status, and does nothing.
     Refuse(Status),
     /// Does what the call asks for, but answers that the outcome is unknown.
@@ -52,7 +52,7 @@ pub struct FakeJob {
 pub struct World {
     pub jobs: BTreeMap<u64, FakeJob>,
     pub calls: Vec<Call>,
-    troubles: BTreeMap<&'static str, VecDeque<Trouble>>,
+    troubles: BTreeMap<&'static str, VecDeque<Fault>>,
     /// Whether jobs never end.
     pub stuck: bool,
     /// If true, the fake server reports that no worker can run new jobs.
@@ -66,7 +66,7 @@ pub struct World {
 }
 
 impl World {
-    fn begin<T>(&mut self, method: &'static str, request: &Request<T>) -> Option<Trouble> {
+    fn begin<T>(&mut self, method: &'static str, request: &Request<T>) -> Option<Fault> {
         let actor = request
             .metadata()
             .get("rebound-actor")
@@ -166,13 +166,13 @@ impl Fake {
         self.world.lock().expect("no test thread panics with the lock")
     }
 
-    /// Plans how the fake server misbehaves at the next calls of `method`, one `Trouble` for each call.
-    pub fn trouble(&self, method: &'static str, troubles: impl IntoIterator<Item = Trouble>) {
+    /// Plans how the fake server misbehaves at the next calls of `method`, one `Fault` for each call.
+    pub fn trouble(&self, method: &'static str, troubles: impl IntoIterator<Item = Fault>) {
         self.world().troubles.entry(method).or_default().extend(troubles);
     }
 
     /// Runs `rebound` with these arguments against the fake server.
-    pub fn run(&self, args: &[&str]) -> Ran {
+    pub fn run(&self, args: &[&str]) -> RunOutput {
         run_at(&self.address, args)
     }
 }
@@ -191,13 +191,13 @@ pub fn refusal(code: Code, kind: Kind, change: impl FnOnce(&mut Refusal)) -> Sta
 
 /// The exit code and output of a run of `rebound`.
 #[derive(Debug)]
-pub struct Ran {
+pub struct RunOutput {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl Ran {
+impl RunOutput {
     /// Parses the program's stdout, which must be exactly one JSON value.
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_str(&self.stdout)
@@ -205,7 +205,7 @@ impl Ran {
     }
 }
 
-impl From<Output> for Ran {
+impl From<Output> for RunOutput {
     fn from(output: Output) -> Self {
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("UTF-8");
         Self {
@@ -228,7 +228,7 @@ pub fn rebound() -> Command {
     command
 }
 
-pub fn run_at(servers: &str, args: &[&str]) -> Ran {
+pub fn run_at(servers: &str, args: &[&str]) -> RunOutput {
     rebound()
         .args(["--server", servers])
         .args(args)
@@ -253,9 +253,9 @@ impl Service {
     ) -> Answer<A> {
         let trouble = self.world.lock().expect("the world").begin(method, &request);
         match trouble {
-            Some(Trouble::Refuse(status)) => return Err(status),
-            Some(Trouble::Silence) => std::future::pending().await,
-            Some(Trouble::DoAndForget) => {
+            Some(Fault::Refuse(status)) => return Err(status),
+            Some(Fault::Silence) => std::future::pending().await,
+            Some(Fault::DoAndForget) => {
                 serve(&mut self.world.lock().expect("the world"), request.into_inner())?;
                 return Err(refusal(Code::Unavailable, Kind::Unknown, |_| {}));
             }

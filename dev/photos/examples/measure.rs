@@ -16,7 +16,7 @@ use rebound_photos::visit::assortment::Assortment;
 use rebound_photos::visit::score::VisitScore;
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Language, Report};
-use rebound_shelf::seen::Seen;
+use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::Outcome;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -49,7 +49,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 let one = recorded
                     .get(name)
                     .ok_or_else(|| format!("{name} has no result"))?;
-                photo.outcome = Outcome::Seen(Seen::parse(one.result.to_string().as_bytes())?);
+                photo.outcome = Outcome::Seen(Recognised::parse(one.result.to_string().as_bytes())?);
             }
             for product in &mut catalogue.products {
                 // Reports ask only whether a product has a picture.

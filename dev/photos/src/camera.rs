@@ -1,7 +1,7 @@
 //! Takes the photo of a drawn scene: from a slight angle, in uneven light, with the sensor's noise.
 
 use super::canvas::{Canvas, Rect};
-use super::dice::Dice;
+use super::rng::Rng;
 use super::truth::Corners;
 
 /// How far the scene extends beyond each side of the photo, as a fraction of the photo's width.
@@ -100,38 +100,34 @@ impl Light {
 
 impl Camera {
     /// A camera for photos of this size in pixels, with a random tilt and random light.
-    pub fn new(dice: &mut Dice, width: u32, height: u32) -> Camera {
+    pub fn new(rng: &mut Rng, width: u32, height: u32) -> Camera {
         let (w, h) = (f64::from(width), f64::from(height));
         let margin = f64::from(MARGIN_PART) * w;
-        let most = TILT_PART * width as f32;
+        let max = TILT_PART * width as f32;
         let to = [[0.0, 0.0], [w, 0.0], [w, h], [0.0, h]]
-            .map(|corner| corner.map(|at| at + margin + f64::from(dice.real(-most, most))));
-        Camera::of_corners(dice, width, height, to)
+            .map(|corner| corner.map(|at| at + margin + f64::from(rng.real(-max, max))));
+        Camera::of_corners(rng, width, height, to)
     }
 
     /// A camera with random lighting and tilt, for photos of this size in pixels. They show the rectangle `frame` of
     /// the scene. The tilt moves each corner by at most `tilt` pixels of the scene in each direction.
-    pub fn of_frame(dice: &mut Dice, (width, height): (u32, u32), frame: Rect, tilt: f32) -> Camera {
+    pub fn of_frame(rng: &mut Rng, (width, height): (u32, u32), frame: Rect, tilt: f32) -> Camera {
         let Rect { x0, y0, x1, y1 } = frame;
         let to = [[x0, y0], [x1, y0], [x1, y1], [x0, y1]]
-            .map(|corner| corner.map(|at| f64::from(at + dice.real(-tilt, tilt))));
-        Camera::of_corners(dice, width, height, to)
+            .map(|corner| corner.map(|at| f64::from(at + rng.real(-tilt, tilt))));
+        Camera::of_corners(rng, width, height, to)
     }
 
     /// A camera with random lighting. `to` holds the scene coordinates of the photo's four corners.
-    fn of_corners(dice: &mut Dice, width: u32, height: u32, to: [[f64; 2]; 4]) -> Camera {
+    fn of_corners(rng: &mut Rng, width: u32, height: u32, to: [[f64; 2]; 4]) -> Camera {
         let to_scene = Homography::of_frame(f64::from(width), f64::from(height), to);
         let light = Light {
-            across: dice.real(-0.16, 0.16),
-            down: dice.real(-0.14, 0.06),
-            corners: dice.real(0.05, 0.3),
-            tint: [
-                dice.real(0.95, 1.05),
-                dice.real(0.97, 1.02),
-                dice.real(0.92, 1.04),
-            ],
+            across: rng.real(-0.16, 0.16),
+            down: rng.real(-0.14, 0.06),
+            corners: rng.real(0.05, 0.3),
+            tint: [rng.real(0.95, 1.05), rng.real(0.97, 1.02), rng.real(0.92, 1.04)],
         };
-        let noise = dice.real(0.007, 0.021);
+        let noise = rng.real(0.007, 0.021);
         Camera {
             width,
             height,
@@ -171,7 +167,7 @@ impl Camera {
         ];
         points.map(|(x, y)| {
             let [x, y] = self.to_photo.apply(f64::from(x), f64::from(y));
-            let tenth = |at: f64, most: u32| ((at * 10.0).round() / 10.0).clamp(0.0, f64::from(most)) as f32;
+            let tenth = |at: f64, max: u32| ((at * 10.0).round() / 10.0).clamp(0.0, f64::from(max)) as f32;
             [tenth(x, self.width), tenth(y, self.height)]
         })
     }
@@ -189,7 +185,7 @@ impl Camera {
     }
 
     /// Takes the photo of `scene`. Returns the photo's rows from the top, three bytes per pixel.
-    pub fn take(&self, dice: &mut Dice, scene: &Canvas) -> Vec<u8> {
+    pub fn take(&self, rng: &mut Rng, scene: &Canvas) -> Vec<u8> {
         let (width, height) = (self.width as usize, self.height as usize);
         let mut photo = vec![0; width * height * 3];
         let (across, down) = (1.0 / width as f32, 1.0 / height as f32);
@@ -200,7 +196,7 @@ impl Camera {
             for pixel in row.chunks_exact_mut(3) {
                 let light = self.light.at(x * across - 0.5, y * down - 0.5);
                 let seen = view.sample(x, y);
-                let grain = self.grain(dice);
+                let grain = self.grain(rng);
                 let value = |part: usize| (seen[part] * (light * self.light.tint[part]) + grain[part]) as u8;
                 pixel.copy_from_slice(&[value(0), value(1), value(2)]);
                 x += 1.0;
@@ -211,8 +207,8 @@ impl Camera {
 
     /// The noise of one pixel: mostly in its brightness, a little in its colour. The brightness noise is the sum of
     /// four bytes of one random `u64`, which is close enough to a normal distribution.
-    fn grain(&self, dice: &mut Dice) -> [f32; 3] {
-        let word = dice.word();
+    fn grain(&self, rng: &mut Rng) -> [f32; 3] {
+        let word = rng.word();
         // The multiplication sums every second byte into the top 16 bits.
         let sum = (word & 0x00FF_00FF_00FF_00FF).wrapping_mul(0x0001_0001_0001_0001) >> 48;
         let common = sum as f32 - 637.5;
@@ -288,14 +284,14 @@ mod tests {
     #[test]
     fn a_mark_in_the_scene_is_where_its_box_says() {
         for seed in 0..8 {
-            let mut dice = Dice::of_photo(seed, 1);
+            let mut rng = Rng::of_photo(seed, 1);
             let (width, height) = (800, 600);
-            let camera = Camera::new(&mut dice, width, height);
+            let camera = Camera::new(&mut rng, width, height);
             let (sw, sh) = Camera::scene_size(width, height);
             let mut scene = Canvas::new(sw, sh, [0, 0, 0]);
             let mark = Rect::new(300.0, 400.0, 360.0, 430.0);
             scene.fill_flat(mark, [255, 255, 255]);
-            let photo = camera.take(&mut dice, &scene);
+            let photo = camera.take(&mut rng, &scene);
             let bright: Vec<(f32, f32)> = (0..height as usize)
                 .flat_map(|y| (0..width as usize).map(move |x| (x, y)))
                 .filter(|(x, y)| photo[(y * width as usize + x) * 3 + 1] > 110)
@@ -317,7 +313,7 @@ mod tests {
     #[test]
     fn what_is_always_seen_is_in_the_photo() {
         for seed in 0..200 {
-            let camera = Camera::new(&mut Dice::of_photo(seed, 1), 1600, 1200);
+            let camera = Camera::new(&mut Rng::of_photo(seed, 1), 1600, 1200);
             let seen = Camera::always_seen(1600, 1200);
             for (x, y) in [
                 (seen.x0, seen.y0),

@@ -3,7 +3,7 @@
 
 use super::canvas::{Canvas, Colour, Rect, colour, lit};
 use super::catalogue::Shape;
-use super::dice::Dice;
+use super::rng::Rng;
 
 /// The colours of varieties. No two varieties of a brand share one.
 const COLOURS: [u32; 12] = [
@@ -43,19 +43,19 @@ pub struct Design {
 
 impl Design {
     /// Designs for the products of one brand, each in another colour.
-    pub fn of_brand(dice: &mut Dice) -> [Design; COLOURS.len()] {
+    pub fn of_brand(rng: &mut Rng) -> [Design; COLOURS.len()] {
         let mut colours = COLOURS.map(colour);
-        dice.shuffle(&mut colours);
+        rng.shuffle(&mut colours);
         colours.map(|ground| Design {
             ground,
-            figure: match dice.below(3) {
+            figure: match rng.below(3) {
                 0 => lit(ground, 0.6),
                 1 => ground.map(|part| part / 2 + 120),
-                _ => dice.pick(&colours).copied().unwrap_or(ground),
+                _ => rng.pick(&colours).copied().unwrap_or(ground),
             },
-            pattern: dice.pick(&PATTERNS).copied().unwrap_or(Pattern::Fade),
-            repeats: dice.real(2.0, 5.0),
-            picture: dice.word(),
+            pattern: rng.pick(&PATTERNS).copied().unwrap_or(Pattern::Fade),
+            repeats: rng.real(2.0, 5.0),
+            picture: rng.word(),
         })
     }
 
@@ -90,15 +90,15 @@ impl Design {
 
     /// Draws the pack's picture into `area`: a plate with a few round things on it.
     pub fn paint_picture(&self, canvas: &mut Canvas, area: Rect) {
-        let mut dice = Dice::of_photo(self.picture, 0);
+        let mut rng = Rng::of_photo(self.picture, 0);
         canvas.ellipse(area, [244, 238, 224], 0.92);
-        let food = dice.pick(&COLOURS).copied().map_or(self.ground, colour);
-        for _ in 0..dice.between(3, 7) {
-            let x = area.x0 + area.width() * dice.real(0.25, 0.75);
-            let y = area.down(dice.real(0.3, 0.7));
-            let [wide, high] = [(); 2].map(|()| area.width() * dice.real(0.08, 0.2));
+        let food = rng.pick(&COLOURS).copied().map_or(self.ground, colour);
+        for _ in 0..rng.between(3, 7) {
+            let x = area.x0 + area.width() * rng.real(0.25, 0.75);
+            let y = area.down(rng.real(0.3, 0.7));
+            let [wide, high] = [(); 2].map(|()| area.width() * rng.real(0.08, 0.2));
             let thing = Rect::new(x - wide, y - high, x + wide, y + high);
-            canvas.ellipse(thing, lit(food, dice.real(0.65, 1.15)), 0.95);
+            canvas.ellipse(thing, lit(food, rng.real(0.65, 1.15)), 0.95);
             let glint = Rect::new(x - wide * 0.6, y - high * 0.6, x - wide * 0.1, y - high * 0.1);
             canvas.ellipse(glint, [255, 255, 255], 0.35);
         }

@@ -20,7 +20,7 @@ pub enum Face {
 /// The font size, in pixels, at which the height of each font's capital letters is measured.
 const PROBE_PX: f32 = 200.0;
 
-struct Loaded {
+struct LoadedFont {
     font: FontRef<'static>,
     /// The [`PxScale`] at which the font's capitals are one pixel high.
     scale_of_cap: f32,
@@ -28,20 +28,20 @@ struct Loaded {
 
 /// The five fonts that come with the project, parsed.
 pub struct Fonts {
-    sans: Loaded,
-    serif: Loaded,
-    condensed: Loaded,
-    slab: Loaded,
-    wide: Loaded,
+    sans: LoadedFont,
+    serif: LoadedFont,
+    condensed: LoadedFont,
+    slab: LoadedFont,
+    wide: LoadedFont,
 }
 
-impl Loaded {
-    fn new(bytes: &'static [u8]) -> Result<Loaded, InvalidFont> {
+impl LoadedFont {
+    fn new(bytes: &'static [u8]) -> Result<LoadedFont, InvalidFont> {
         let font = FontRef::try_from_slice(bytes)?;
         let capital = font.glyph_id('H').with_scale(PROBE_PX);
         let outline = font.outline_glyph(capital).ok_or(InvalidFont)?;
         let scale_of_cap = PROBE_PX / outline.px_bounds().height().max(1.0);
-        Ok(Loaded { font, scale_of_cap })
+        Ok(LoadedFont { font, scale_of_cap })
     }
 }
 
@@ -49,15 +49,15 @@ impl Fonts {
     /// Parses the built-in fonts. Fails only if the program was built with a broken font file.
     pub fn load() -> Result<Fonts, InvalidFont> {
         Ok(Fonts {
-            sans: Loaded::new(include_bytes!("../../assets/fonts/sans.ttf"))?,
-            serif: Loaded::new(include_bytes!("../../assets/fonts/serif.ttf"))?,
-            condensed: Loaded::new(include_bytes!("../../assets/fonts/condensed.ttf"))?,
-            slab: Loaded::new(include_bytes!("../../assets/fonts/slab.otf"))?,
-            wide: Loaded::new(include_bytes!("../../assets/fonts/wide.ttf"))?,
+            sans: LoadedFont::new(include_bytes!("../../assets/fonts/sans.ttf"))?,
+            serif: LoadedFont::new(include_bytes!("../../assets/fonts/serif.ttf"))?,
+            condensed: LoadedFont::new(include_bytes!("../../assets/fonts/condensed.ttf"))?,
+            slab: LoadedFont::new(include_bytes!("../../assets/fonts/slab.otf"))?,
+            wide: LoadedFont::new(include_bytes!("../../assets/fonts/wide.ttf"))?,
         })
     }
 
-    fn face(&self, face: Face) -> &Loaded {
+    fn face(&self, face: Face) -> &LoadedFont {
         match face {
             Face::Sans => &self.sans,
             Face::Serif => &self.serif,

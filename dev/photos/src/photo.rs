@@ -5,8 +5,8 @@ use image::{ExtendedColorType, ImageResult};
 
 use super::camera::Camera;
 use super::canvas::{Canvas, Rect};
-use super::dice::Dice;
 use super::product::Printed;
+use super::rng::Rng;
 use super::shelf::Drawn;
 use super::truth::{Facing, Gap, Price, TRUTH_FORMAT, Truth, Word};
 
@@ -17,8 +17,8 @@ const LEAST_SHOWN: f32 = 0.5;
 const LEAST_LETTERS: usize = 2;
 
 /// Takes a photo of `scene`, and encodes it as JPEG of this quality, 1 to 100.
-pub fn take(dice: &mut Dice, camera: &Camera, scene: &Canvas, quality: u8) -> ImageResult<Vec<u8>> {
-    let pixels = camera.take(dice, scene);
+pub fn take(rng: &mut Rng, camera: &Camera, scene: &Canvas, quality: u8) -> ImageResult<Vec<u8>> {
+    let pixels = camera.take(rng, scene);
     let (width, height) = camera.size();
     let mut jpeg = Vec::with_capacity(pixels.len() / 4);
     JpegEncoder::new_with_quality(&mut jpeg, quality).encode(

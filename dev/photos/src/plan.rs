@@ -4,9 +4,9 @@
 use super::canvas::Rect;
 use super::catalogue::{BRANDS, Brand, Shape, Variant, variants};
 use super::design::Design;
-use super::dice::Dice;
 use super::fonts::{Face, Fonts};
-use super::tag::{Style, Tag, TagLook};
+use super::rng::Rng;
+use super::tag::{Style, Tag, TagColour};
 
 /// The photo width, in pixels, for which the lengths named `…_UNITS` are given. These lengths scale with the photo's
 /// width. When visits are rendered, they scale with the photo's height instead.
@@ -66,12 +66,12 @@ pub struct Group {
     pub width: f32,
     /// Height of one product, in pixels.
     pub height: f32,
-    pub places: Vec<Place>,
+    pub places: Vec<Slot>,
     pub tag: Tag,
 }
 
 /// The place of one product, which may be empty.
-pub struct Place {
+pub struct Slot {
     pub left: f32,
     /// How far behind the board's front edge the product stands: it appears this many pixels higher in the photo.
     pub back: f32,
@@ -111,8 +111,8 @@ pub fn label_part(shape: Shape) -> f32 {
 
 /// Plans the shelf of one photo within the rectangle `inside`. `unit` is the photo's width divided by [`UNIT_WIDTH`]:
 /// all lengths scale with it.
-pub fn plan(dice: &mut Dice, fonts: &Fonts, inside: Rect, unit: f32) -> Plan {
-    let mut stock = Stock::new(dice);
+pub fn plan(rng: &mut Rng, fonts: &Fonts, inside: Rect, unit: f32) -> Plan {
+    let mut stock = Stock::new(rng);
     let count = (inside.height() / (ROW_UNITS * unit))
         .round()
         .clamp(1.0, MAX_ROWS);
@@ -126,7 +126,7 @@ pub fn plan(dice: &mut Dice, fonts: &Fonts, inside: Rect, unit: f32) -> Plan {
         let bottom = top + inside.height() * height_of(pair) / all;
         let floor = bottom - EDGE_UNITS * unit;
         let room = floor - top - HEADROOM_UNITS * unit;
-        let groups = fill_row(dice, fonts, &mut stock, pair, (inside.x0, inside.x1), room, unit);
+        let groups = fill_row(rng, fonts, &mut stock, pair, (inside.x0, inside.x1), room, unit);
         rows.push(Row {
             top,
             floor,
@@ -173,16 +173,16 @@ struct Stock {
 }
 
 impl Stock {
-    fn new(dice: &mut Dice) -> Stock {
+    fn new(rng: &mut Rng) -> Stock {
         let mut pairs = PAIRS;
-        dice.shuffle(&mut pairs);
+        rng.shuffle(&mut pairs);
         let mut brands: Vec<&'static Brand> = BRANDS.iter().collect();
-        dice.shuffle(&mut brands);
-        let tag_face = dice
+        rng.shuffle(&mut brands);
+        let tag_face = rng
             .pick(&[Face::Sans, Face::Condensed, Face::Wide])
             .copied()
             .unwrap_or(Face::Sans);
-        let decimal = if dice.chance(50) { ',' } else { '.' };
+        let decimal = if rng.chance(50) { ',' } else { '.' };
         Stock {
             pairs,
             brands,
@@ -201,7 +201,7 @@ impl Stock {
 }
 
 fn fill_row(
-    dice: &mut Dice,
+    rng: &mut Rng,
     fonts: &Fonts,
     stock: &mut Stock,
     shapes: [Shape; 2],
@@ -220,15 +220,15 @@ fn fill_row(
         let Some(brand) = stock.next_brand(shape) else {
             break;
         };
-        let group = new_group(dice, fonts, stock, brand, room, unit);
+        let group = new_group(rng, fonts, stock, brand, room, unit);
         let step = group.width + between;
         let fits = ((right - at) / step).floor().max(0.0) as u32;
-        let wanted = if dice.chance(12) { 1 } else { dice.between(2, 5) };
+        let wanted = if rng.chance(12) { 1 } else { rng.between(2, 5) };
         if fits == 0 {
             misses += 1;
             continue;
         }
-        at = push_group(dice, &mut groups, group, (at, step), wanted.min(fits), unit);
+        at = push_group(rng, &mut groups, group, (at, step), wanted.min(fits), unit);
     }
     spread(&mut groups, right - at);
     groups
@@ -237,20 +237,20 @@ fn fill_row(
 /// Adds `group` with `count` places side by side, starting at the x coordinate `at`. Some places may be empty. Returns
 /// the x coordinate where the next group may begin.
 fn push_group(
-    dice: &mut Dice,
+    rng: &mut Rng,
     groups: &mut Vec<Group>,
     mut group: Group,
     (at, step): (f32, f32),
     count: u32,
     unit: f32,
 ) -> f32 {
-    let sold_out = dice.chance(EMPTY_PERCENT.1);
+    let sold_out = rng.chance(EMPTY_PERCENT.1);
     for index in 0..count {
-        let filled = !sold_out && !dice.chance(EMPTY_PERCENT.0);
+        let filled = !sold_out && !rng.chance(EMPTY_PERCENT.0);
         let left = at + step * index as f32;
-        group.places.push(Place {
+        group.places.push(Slot {
             left,
-            back: dice.real(0.0, 5.0) * unit,
+            back: rng.real(0.0, 5.0) * unit,
             filled,
         });
     }
@@ -269,16 +269,16 @@ pub fn spread(groups: &mut [Group], rest: f32) {
 }
 
 fn new_group(
-    dice: &mut Dice,
+    rng: &mut Rng,
     fonts: &Fonts,
     stock: &Stock,
     brand: &'static Brand,
     room: f32,
     unit: f32,
 ) -> Group {
-    let Pack { cap, width, height } = Pack::new(dice, fonts, brand, room, unit);
-    let variant = if dice.chance(75) {
-        dice.pick(variants(brand.shape))
+    let Pack { cap, width, height } = Pack::new(rng, fonts, brand, room, unit);
+    let variant = if rng.chance(75) {
+        rng.pick(variants(brand.shape))
     } else {
         None
     };
@@ -290,7 +290,7 @@ fn new_group(
         width,
         height,
         places: Vec::new(),
-        tag: new_tag(dice, stock),
+        tag: new_tag(rng, stock),
     }
 }
 
@@ -305,24 +305,24 @@ pub struct Pack {
 
 impl Pack {
     /// Chooses a random size for a brand's pack. `room` is the greatest height that fits into the row, in pixels.
-    pub fn new(dice: &mut Dice, fonts: &Fonts, brand: &Brand, room: f32, unit: f32) -> Pack {
-        let ((least, most), (low, high)) = size_of(brand.shape);
+    pub fn new(rng: &mut Rng, fonts: &Fonts, brand: &Brand, room: f32, unit: f32) -> Pack {
+        let ((least, max), (low, high)) = size_of(brand.shape);
         let part = label_part(brand.shape);
-        let mut width = dice.real(least, most) * unit;
-        let wanted = dice.real(BRAND_CAP_UNITS.0, BRAND_CAP_UNITS.1) * unit;
+        let mut width = rng.real(least, max) * unit;
+        let wanted = rng.real(BRAND_CAP_UNITS.0, BRAND_CAP_UNITS.1) * unit;
         let mut cap = fonts.fit(brand.face, brand.name, wanted, width * part);
         if cap < BRAND_CAP_UNITS.0 * unit {
             cap = BRAND_CAP_UNITS.0 * unit;
             width = fonts.width(brand.face, brand.name, cap) / part;
         }
-        let height = room * dice.real(low, high);
+        let height = room * rng.real(low, high);
         Pack { cap, width, height }
     }
 }
 
-fn new_tag(dice: &mut Dice, stock: &Stock) -> Tag {
-    let (whole, cents) = new_price(dice);
-    let look = TagLook::new(dice);
+fn new_tag(rng: &mut Rng, stock: &Stock) -> Tag {
+    let (whole, cents) = new_price(rng);
+    let look = TagColour::new(rng);
     Tag {
         price: format!("{whole}{}{cents:02}", stock.decimal),
         face: stock.tag_face,
@@ -333,18 +333,18 @@ fn new_tag(dice: &mut Dice, stock: &Stock) -> Tag {
 }
 
 /// A random price: the number before the decimal sign, and the hundredths after it.
-pub fn new_price(dice: &mut Dice) -> (u32, u32) {
-    let whole = if dice.chance(25) {
-        dice.between(10, 29)
+pub fn new_price(rng: &mut Rng) -> (u32, u32) {
+    let whole = if rng.chance(25) {
+        rng.between(10, 29)
     } else {
-        dice.between(0, 9)
+        rng.between(0, 9)
     };
     let cents: &[u32] = if whole == 0 {
         &[59, 79, 85, 95, 99]
     } else {
         &[90, 99, 50, 25, 75, 49, 95, 19, 79, 35]
     };
-    (whole, dice.pick(cents).copied().unwrap_or(0))
+    (whole, rng.pick(cents).copied().unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -357,7 +357,7 @@ mod tests {
         let inside = Rect::new(50.0, 40.0, 1550.0, 1160.0);
         let mut gaps = 0;
         for seed in 0..50 {
-            let plan = plan(&mut Dice::of_photo(seed, 1), &fonts, inside, 1.0);
+            let plan = plan(&mut Rng::of_photo(seed, 1), &fonts, inside, 1.0);
             assert_eq!(plan.rows.len(), 4);
             for row in &plan.rows {
                 let mut free_from = inside.x0;

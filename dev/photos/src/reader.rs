@@ -1,9 +1,9 @@
 //! A fake text recogniser, for tests in which a real one would be too slow. It takes the words from a photo's ground
 //! truth and adds mistakes. Start with [`Reader::read`].
 
-use rebound_shelf::seen::{Photo, Seen, Word};
+use rebound_shelf::seen::{Photo, Recognised, Word};
 
-use super::dice::Dice;
+use super::rng::Rng;
 use super::truth::Truth;
 
 /// A fake text recogniser, defined by its error rates. They are in thousandths of all words.
@@ -52,18 +52,19 @@ impl Reader {
 
     /// Returns the words on a photo in the output format of the recogniser `shelf-text`. The same seed gives the same
     /// mistakes on the same photo.
-    pub fn read(&self, truth: &Truth, seed: u64) -> Seen {
-        let mut dice = Dice::of_photo(seed, 0);
+    pub fn read(&self, truth: &Truth, seed: u64) -> Recognised {
+        let mut rng = Rng::of_photo(seed, 0);
         let mut words = Vec::new();
         for printed in &truth.words {
-            let (missed, misread) = (dice.below(1000), dice.below(1000));
-            let confidence = f64::from(dice.between(900, 999)) / 1000.0;
+            let (missed, misread) = (rng.below(1000), rng.below(1000));
+            let confidence = f64::from(rng.between(900, 999)) / 1000.0;
             if missed < self.missed {
                 continue;
             }
-            let text = match misread < self.misread {
-                true => misread_one(&mut dice, &printed.text),
-                false => printed.text.clone(),
+            let text = if misread < self.misread {
+                misread_one(&mut rng, &printed.text)
+            } else {
+                printed.text.clone()
             };
             words.push(Word {
                 text,
@@ -71,7 +72,7 @@ impl Reader {
                 corners: printed.corners.map(|corner| corner.map(|at| at.round() as i32)),
             });
         }
-        Seen {
+        Recognised {
             words,
             photo: Some(Photo {
                 width: truth.width,
@@ -80,20 +81,20 @@ impl Reader {
                 brightness: 0.5,
                 glare: 0.0,
             }),
-            ..Seen::default()
+            ..Recognised::default()
         }
     }
 }
 
 /// Misreads a text: replaces one character by a similar-looking one. If no character has a look-alike, drops the last
 /// character instead.
-fn misread_one(dice: &mut Dice, text: &str) -> String {
+fn misread_one(rng: &mut Rng, text: &str) -> String {
     let mut letters: Vec<char> = text.chars().collect();
     let alike = |letter: &char| ALIKE.iter().find(|(from, _)| from == letter).map(|(_, to)| *to);
     let places: Vec<usize> = (0..letters.len())
         .filter(|at| alike(&letters[*at]).is_some())
         .collect();
-    match dice.pick(&places) {
+    match rng.pick(&places) {
         Some(at) => letters[*at] = alike(&letters[*at]).unwrap_or_default(),
         None => _ = letters.pop(),
     }
@@ -117,20 +118,21 @@ mod tests {
         };
         let (mut printed, mut read, mut right) = (0, 0, 0);
         for (photo, truth) in (0..).zip(&visit.photos) {
-            let seen = Reader::PERFECT.read(truth, photo);
-            let texts = |seen: &Seen| {
-                seen.words
+            let recognised = Reader::PERFECT.read(truth, photo);
+            let texts = |recognised: &Recognised| {
+                recognised
+                    .words
                     .iter()
                     .map(|word| word.text.clone())
                     .collect::<Vec<_>>()
             };
             let words: Vec<String> = truth.words.iter().map(|word| word.text.clone()).collect();
-            assert_eq!(texts(&seen), words);
-            let seen = poor.read(truth, photo);
-            assert_eq!(seen, poor.read(truth, photo), "a seed repeats");
+            assert_eq!(texts(&recognised), words);
+            let recognised = poor.read(truth, photo);
+            assert_eq!(recognised, poor.read(truth, photo), "a seed repeats");
             printed += words.len();
-            read += seen.words.len();
-            right += seen
+            read += recognised.words.len();
+            right += recognised
                 .words
                 .iter()
                 .filter(|word| words.contains(&word.text))

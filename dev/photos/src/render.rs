@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use super::boxes::{self, Boxes, Labels};
 use super::camera::Camera;
-use super::dice::Dice;
 use super::fonts::Fonts;
 use super::photo;
 use super::plan::{UNIT_WIDTH, plan};
+use super::rng::Rng;
 use super::shelf::draw;
 use super::truth::Truth;
 use super::visit::render::VISITS_MAX;
@@ -71,8 +71,8 @@ pub enum RenderError {
     Count(u32),
     #[error("{option} is {given}; give {MIN_SIDE} to {MAX_SIDE} pixels")]
     Side { option: &'static str, given: u32 },
-    #[error("--width times --height is {given} pixels; give at most {most}")]
-    Pixels { given: u64, most: u64 },
+    #[error("--width times --height is {given} pixels; give at most {max}")]
+    Pixels { given: u64, max: u64 },
     #[error("--width {width} and --height {height}: one side may be at most {MAX_RATIO} times the other")]
     Ratio { width: u32, height: u32 },
     #[error("--count is {0}; give at most {VISITS_MAX} visits")]
@@ -115,12 +115,13 @@ impl RenderOptions {
         Ok(())
     }
 
-    /// Checks that photos have at most `most` pixels.
-    pub fn check_pixels(&self, most: u64) -> Result<(), RenderError> {
+    /// Checks that photos have at most `max` pixels.
+    pub fn check_pixels(&self, max: u64) -> Result<(), RenderError> {
         let given = u64::from(self.width) * u64::from(self.height);
-        match given <= most {
-            true => Ok(()),
-            false => Err(RenderError::Pixels { given, most }),
+        if given <= max {
+            Ok(())
+        } else {
+            Err(RenderError::Pixels { given, max })
         }
     }
 }
@@ -245,17 +246,17 @@ pub fn render_one(
     photo: u32,
 ) -> Result<(Vec<u8>, Truth, Labels), RenderError> {
     let (width, height) = (options.width, options.height);
-    let mut dice = Dice::of_photo(options.seed, photo);
-    let camera = Camera::new(&mut dice, width, height);
+    let mut rng = Rng::of_photo(options.seed, photo);
+    let camera = Camera::new(&mut rng, width, height);
     let plan = plan(
-        &mut dice,
+        &mut rng,
         fonts,
         Camera::always_seen(width, height),
         width as f32 / UNIT_WIDTH,
     );
     let (scene_width, scene_height) = Camera::scene_size(width, height);
-    let (scene, drawn) = draw(&mut dice, fonts, &plan, scene_width, scene_height);
-    let jpeg = photo::take(&mut dice, &camera, &scene, options.quality)?;
+    let (scene, drawn) = draw(&mut rng, fonts, &plan, scene_width, scene_height);
+    let jpeg = photo::take(&mut rng, &camera, &scene, options.quality)?;
     let name = format!("{}.jpg", photo_name(photo));
     let truth = photo::truth(name, options.seed, &camera, &drawn);
     Ok((jpeg, truth, Labels::of(&camera, &drawn, |_| None)))

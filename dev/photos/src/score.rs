@@ -34,7 +34,7 @@ impl From<(String, f32, Corners)> for ReadWord {
 
 /// How many printed words of one kind a recogniser found.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct WordCounts {
     pub printed: u64,
     /// Words read correctly, ignoring upper and lower case.
     pub exact: u64,
@@ -42,7 +42,7 @@ pub struct Found {
     pub near: u64,
 }
 
-impl Found {
+impl WordCounts {
     /// The fraction of the printed words that was read exactly, from 0 to 1; `None` if nothing was printed.
     pub fn exact_share(&self) -> Option<f64> {
         (self.printed > 0).then(|| self.exact as f64 / self.printed as f64)
@@ -54,7 +54,7 @@ impl Found {
         (self.printed > 0).then(|| self.near as f64 / self.printed as f64)
     }
 
-    fn add(&mut self, other: Found) {
+    fn add(&mut self, other: WordCounts) {
         self.printed += other.printed;
         self.exact += other.exact;
         self.near += other.near;
@@ -64,10 +64,10 @@ impl Found {
 /// The score of one photo, or the sum over several.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Score {
-    pub brands: Found,
-    pub variants: Found,
+    pub brands: WordCounts,
+    pub variants: WordCounts,
     /// How many of the printed prices were found. A decimal comma that was read as a point counts as one wrong letter.
-    pub prices: Found,
+    pub prices: WordCounts,
     /// How many recognised words could not be paired with a printed word by position. A misread word in the right place
     /// does not count here.
     pub strangers: u64,
@@ -83,7 +83,7 @@ impl Score {
     }
 
     /// `None` for words that do not count.
-    fn of(&mut self, kind: WordKind) -> Option<&mut Found> {
+    fn of(&mut self, kind: WordKind) -> Option<&mut WordCounts> {
         match kind {
             WordKind::Brand => Some(&mut self.brands),
             WordKind::Variant => Some(&mut self.variants),

@@ -3,10 +3,10 @@
 
 use super::canvas::{Canvas, Colour, Rect, colour};
 use super::catalogue::Shape;
-use super::dice::Dice;
 use super::fonts::Fonts;
-use super::plan::{Group, POST_UNITS, Place, Plan, Row};
+use super::plan::{Group, POST_UNITS, Plan, Row, Slot};
 use super::product::{Printed, Product};
+use super::rng::Rng;
 
 /// Behind each product stands a second one. It appears this much higher in the photo, in pixels at a photo width of
 /// 1600.
@@ -73,8 +73,8 @@ const PAINTS: [Paint; 4] = [
 ];
 
 /// Draws `plan` on a scene of this size in pixels. Returns the scene, and what was drawn.
-pub fn draw(dice: &mut Dice, fonts: &Fonts, plan: &Plan, width: usize, height: usize) -> (Canvas, Drawn) {
-    let paint = dice.pick(&PAINTS).unwrap_or(&PAINTS[0]);
+pub fn draw(rng: &mut Rng, fonts: &Fonts, plan: &Plan, width: usize, height: usize) -> (Canvas, Drawn) {
+    let paint = rng.pick(&PAINTS).unwrap_or(&PAINTS[0]);
     let mut canvas = Canvas::new(width, height, paint.wall);
     let mut drawn = Drawn::default();
     draw_back(&mut canvas, plan, paint);
@@ -175,7 +175,7 @@ fn draw_group(
     }
 }
 
-fn area_of(row: &Row, group: &Group, place: &Place) -> Rect {
+fn area_of(row: &Row, group: &Group, place: &Slot) -> Rect {
     let bottom = row.floor - place.back;
     Rect::new(
         place.left,

@@ -17,7 +17,7 @@ use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::import::{self, File, Import};
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Language, Report};
-use rebound_shelf::seen::Seen;
+use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Outcome, Photo, Visit};
 
 use crate::boxes::{self, Boxes};
@@ -152,7 +152,7 @@ impl Set {
 
 /// The report of a visit that has this one photo, to a store of the photo's name.
 fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
-    let outcome = Seen::parse(result.to_string().as_bytes());
+    let outcome = Recognised::parse(result.to_string().as_bytes());
     let visit = Visit {
         id: photo.to_owned(),
         store: photo.to_owned(),

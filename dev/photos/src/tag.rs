@@ -3,9 +3,9 @@
 //! Lengths named `…_UNITS` are in pixels at a photo width of 1600.
 
 use super::canvas::{Canvas, Colour, Rect};
-use super::dice::Dice;
 use super::fonts::{Face, Fonts};
 use super::product::Printed;
+use super::rng::Rng;
 use super::truth::WordKind;
 
 /// Largest width and height of a price tag.
@@ -24,14 +24,14 @@ pub struct Tag {
     /// The price, such as `12,90`, `4.25` or `398`.
     pub price: String,
     pub face: Face,
-    pub look: TagLook,
+    pub look: TagColour,
     pub style: Style,
     pub aside: Option<Aside>,
 }
 
 /// The colour of a tag. Yellow and red ones are for offers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum TagLook {
+pub enum TagColour {
     White,
     Yellow,
     Red,
@@ -54,12 +54,12 @@ pub enum Aside {
     OldPrice(String),
 }
 
-impl TagLook {
-    pub fn new(dice: &mut Dice) -> TagLook {
-        match dice.below(10) {
-            0 => TagLook::Red,
-            1 | 2 => TagLook::Yellow,
-            _ => TagLook::White,
+impl TagColour {
+    pub fn new(rng: &mut Rng) -> TagColour {
+        match rng.below(10) {
+            0 => TagColour::Red,
+            1 | 2 => TagColour::Yellow,
+            _ => TagColour::White,
         }
     }
 }
@@ -118,10 +118,10 @@ impl Tag {
     /// Draws the tag without its amounts. Returns the colour of its print.
     fn draw_blank(&self, canvas: &mut Canvas, tag: Rect, unit: f32) -> Colour {
         let (paper, ink): (Colour, Colour) = match self.look {
-            TagLook::White if self.style.is_electronic => ([200, 204, 198], [34, 36, 40]),
-            TagLook::White => ([250, 250, 247], [22, 22, 24]),
-            TagLook::Yellow => ([255, 221, 51], [20, 18, 10]),
-            TagLook::Red => ([200, 22, 30], [255, 255, 255]),
+            TagColour::White if self.style.is_electronic => ([200, 204, 198], [34, 36, 40]),
+            TagColour::White => ([250, 250, 247], [22, 22, 24]),
+            TagColour::Yellow => ([255, 221, 51], [20, 18, 10]),
+            TagColour::Red => ([200, 22, 30], [255, 255, 255]),
         };
         let shadow = Rect::new(
             tag.x0 + unit,

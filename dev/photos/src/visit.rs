@@ -20,9 +20,9 @@ use rebound_shelf::catalogue::{Catalogue, MustStock, Period, Planogram, Scope, S
 use rebound_shelf::visit::{Outcome, Photo};
 
 use crate::boxes::Labels;
-use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::reader::Reader;
+use crate::rng::Rng;
 use crate::truth::Truth;
 use assortment::{Assortment, CHAINS};
 use fixture::{DEPARTMENTS, Fixture, Stock};
@@ -59,25 +59,25 @@ impl Visit {
     /// Plans a visit, without drawing anything. `seed` is the seed of the whole set of visits, `number` counts from 1,
     /// and `size` is the width and height of the photos in pixels.
     pub fn new(seed: u64, number: u32, size: (u32, u32), assortment: &Assortment, fonts: &Fonts) -> Visit {
-        let mut dice = Dice::of_photo(seed, number);
+        let mut rng = Rng::of_photo(seed, number);
         let store = format!("S{number:04}");
-        let chain = &CHAINS[dice.below(CHAINS.len() as u32) as usize];
-        let print = Print::new(&mut dice, chain);
-        let mut stock = Stock::new(&mut dice, assortment);
+        let chain = &CHAINS[rng.below(CHAINS.len() as u32) as usize];
+        let print = Print::new(&mut rng, chain);
+        let mut stock = Stock::new(&mut rng, assortment);
         let mut departments = DEPARTMENTS;
-        dice.shuffle(&mut departments);
-        let fixtures = departments.as_chunks().0.iter().take(dice.between(1, 2) as usize);
+        rng.shuffle(&mut departments);
+        let fixtures = departments.as_chunks().0.iter().take(rng.between(1, 2) as usize);
         let fixtures: Vec<Stocked> = (1..)
             .zip(fixtures)
             .map(|(fixture, departments)| {
-                let photos = dice.between(PHOTOS.0, PHOTOS.1);
-                let walk = Walk::new(&mut dice, photos, size);
+                let photos = rng.between(PHOTOS.0, PHOTOS.1);
+                let walk = Walk::new(&mut rng, photos, size);
                 let name = format!("{store}-{fixture}");
                 let width = walk.width();
-                let mut fixture = Fixture::new(&mut dice, &mut stock, name, width, *departments, chain);
+                let mut fixture = Fixture::new(&mut rng, &mut stock, name, width, *departments, chain);
                 let planogram = fixture.plan();
-                let actions = problems::plant(&mut dice, &mut fixture);
-                let scene = Scene::new(&mut dice, fonts, &fixture, walk, &print);
+                let actions = problems::plant(&mut rng, &mut fixture);
+                let scene = Scene::new(&mut rng, fonts, &fixture, walk, &print);
                 Stocked {
                     fixture,
                     planogram,

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use rebound_console::exit::Failure;
-use rebound_core::cloud::{CloudCall, CloudOutcome, Found};
-use rebound_core::state::{Choice, Lack, Wanted};
+use rebound_core::cloud::{CloudCall, CloudOutcome, ListedMachine};
+use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::{InstanceId, LaunchId, Market, Pool, Time};
 use rebound_ec2::region::{self, Region};
 use rebound_ec2::{CLUSTER_TAG, LAUNCH_TAG};
@@ -16,7 +16,7 @@ use rebound_pricer::catalogue::{Arch, Catalogue};
 use rebound_pricer::feed::{parse_time, time_text};
 use rebound_scheduler::config::{CloudConfig, Driver};
 
-use super::Played;
+use super::SimMarket;
 
 /// Maximum number of items on a page of an answer, whatever number the caller asks for.
 const PAGE: usize = 1_000;
@@ -38,9 +38,9 @@ pub fn subnet(zone_id: &str) -> String {
 /// # Errors
 ///
 /// If the recording has names of zones, which differ between AWS accounts, instead of their ids.
-pub fn config(played: &Played) -> Result<CloudConfig, Failure> {
+pub fn config(market: &SimMarket) -> Result<CloudConfig, Failure> {
     let mut regions: BTreeMap<&str, Region> = BTreeMap::new();
-    for pool in played.on_demand.keys() {
+    for pool in market.on_demand.keys() {
         let region = regions.entry(&pool.region).or_insert_with(|| Region {
             name: pool.region.clone(),
             template: "lt-local".to_owned(),
@@ -108,7 +108,7 @@ pub fn refusal(code: &str, words: &str) -> String {
 
 /// Translates a request to EC2's API into a call of the local cloud. None if the local cloud has no such call.
 pub fn call(
-    (played, catalogue): (&Played, &Catalogue),
+    (played, catalogue): (&SimMarket, &Catalogue),
     region: &str,
     asked: &Fields,
 ) -> Result<Option<CloudCall>, Refusal> {
@@ -143,7 +143,7 @@ fn missing(field: &str) -> Refusal {
 }
 
 fn launch(
-    (played, catalogue): (&Played, &Catalogue),
+    (played, catalogue): (&SimMarket, &Catalogue),
     region: String,
     asked: &Fields,
 ) -> Result<CloudCall, Refusal> {
@@ -179,7 +179,7 @@ fn launch(
         choices.push(Choice {
             zone_id: pool.zone_id.clone(),
             instance_type: kind.clone(),
-            vcpus: catalogue.facts(kind).map_or(1, |facts| facts.vcpu),
+            vcpus: catalogue.spec(kind).map_or(1, |facts| facts.vcpu),
             price: *price,
             bound: *price,
         });
@@ -193,7 +193,7 @@ fn launch(
     Ok(CloudCall::Launch {
         launch: LaunchId(launch.ok_or_else(|| missing("TagSpecification"))?),
         token: field("ClientToken")?.clone(),
-        wanted: Wanted {
+        wanted: LaunchSpec {
             region,
             market,
             choices,
@@ -221,9 +221,11 @@ pub fn answer(asked: &Fields, outcome: &CloudOutcome) -> Result<String, Refusal>
             });
             let errors = lacked.iter().map(|(zone, kind, lack)| {
                 let code = match lack {
-                    Lack::Capacity | Lack::TakenBack | Lack::Refused => "InsufficientInstanceCapacity",
-                    Lack::Quota => "MaxSpotInstanceCountExceeded",
-                    Lack::Addresses => "InsufficientFreeAddressesInSubnet",
+                    ClosureReason::Capacity | ClosureReason::TakenBack | ClosureReason::Refused => {
+                        "InsufficientInstanceCapacity"
+                    }
+                    ClosureReason::Quota => "MaxSpotInstanceCountExceeded",
+                    ClosureReason::Addresses => "InsufficientFreeAddressesInSubnet",
                 };
                 tag("item", &(of(zone, kind) + &tag("errorCode", code)))
             });
@@ -259,14 +261,15 @@ fn page(asked: &Fields, set: &str, all: &[String]) -> String {
         .unwrap_or(0);
     let until = all.len().min(from + PAGE);
     let lines = all.get(from..until).unwrap_or_default().concat();
-    let next = match until < all.len() {
-        true => until.to_string(),
-        false => String::new(),
+    let next = if until < all.len() {
+        until.to_string()
+    } else {
+        String::new()
     };
     tag(set, &lines) + &tag("nextToken", &next)
 }
 
-fn instance(cluster: &str, one: &Found) -> String {
+fn instance(cluster: &str, one: &ListedMachine) -> String {
     let (state, changed) = match (one.ended, one.stopped, one.running) {
         (Some((at, _)), ..) => ("terminated", Some(at)),
         (_, Some(at), _) => ("stopped", Some(at)),
@@ -298,7 +301,7 @@ fn instance(cluster: &str, one: &Found) -> String {
 }
 
 /// Answers requests for zones and prices, and refuses all others.
-pub fn describe((played, now): (&Played, Time), region: &str, asked: &Fields) -> Result<String, Refusal> {
+pub fn describe((played, now): (&SimMarket, Time), region: &str, asked: &Fields) -> Result<String, Refusal> {
     let own = |pool: &&Pool| pool.region == region;
     match asked.get("Action").map_or("", String::as_str) {
         action @ "DescribeAvailabilityZones" => {

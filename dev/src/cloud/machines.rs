@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::{InstanceId, Market, MicroUsd, Pool, SECOND, Time};
-use rebound_sim::play::played::NOTICE;
+use rebound_sim::play::market::NOTICE;
 use rebound_sim::play::slots;
 use tokio::sync::Notify;
 
-use super::{Inside, LocalCloud, What, crossings};
-use crate::local::{Place, Process};
+use super::{CloudState, EventKind, LocalCloud, crossings};
+use crate::local::{Host, Process};
 
 /// Time between a rebalance recommendation and the loss of capacity that it announces, in µs by the market's clock. The
 /// local cloud announces only half of the losses, because EC2 does not announce all losses either.
 const RISK: u64 = 300 * SECOND;
 
 /// What the local cloud knows of a machine, in addition to what [`SimCloud`](rebound_sim::cloud::SimCloud) keeps.
-pub(crate) struct Host {
+pub(crate) struct LocalMachine {
     /// Signalled when the cluster has terminated the machine.
     pub ended: Arc<Notify>,
     /// The real time at which the machine will be taken back, in µs since 1970; none without an interruption notice.
@@ -45,7 +45,7 @@ impl LocalCloud {
         }
         let before: Vec<InstanceId> = inside.sim.instances.keys().cloned().collect();
         let outcome = inside.sim.call(now.0, call, Time);
-        inside.count_most();
+        inside.update_peaks();
         match call {
             CloudCall::Launch { wanted, launch, .. } => {
                 inside.calls += 1;
@@ -56,7 +56,13 @@ impl LocalCloud {
                 };
                 let pool = wanted.choices.first().map(|choice| wanted.pool(choice));
                 let note = format!("launch {launch}: {got} of {}", wanted.count);
-                inside.tell(now, What::Launch, &InstanceId(String::new()), pool.as_ref(), note);
+                inside.record(
+                    now,
+                    EventKind::Launch,
+                    &InstanceId(String::new()),
+                    pool.as_ref(),
+                    note,
+                );
             }
             CloudCall::Terminate { machines, .. } => {
                 for id in machines {
@@ -68,10 +74,10 @@ impl LocalCloud {
             }
             CloudCall::Stop { machines, .. } => {
                 for id in machines {
-                    self.stops(&mut inside, id, now);
+                    self.on_stop(&mut inside, id, now);
                 }
             }
-            CloudCall::Start { machine, .. } => self.starts(&mut inside, machine, now, &outcome),
+            CloudCall::Start { machine, .. } => self.on_start(&mut inside, machine, now, &outcome),
             CloudCall::List { .. } => {}
         }
         let new: Vec<(InstanceId, Pool, u64)> = inside
@@ -85,7 +91,7 @@ impl LocalCloud {
             let (from, to) = self.machines.boot;
             let boots = Time(runs + inside.rng.within(from, to));
             let ended = Arc::new(Notify::new());
-            let host = Host {
+            let host = LocalMachine {
                 ended: ended.clone(),
                 notice: None,
                 at_risk: false,
@@ -94,16 +100,16 @@ impl LocalCloud {
                 starts: None,
             };
             inside.hosts.insert(id.clone(), host);
-            inside.tell(now, What::Pending, &id, Some(&pool), String::new());
-            inside.tell(Time(runs), What::Running, &id, Some(&pool), String::new());
-            tokio::spawn(self.clone().life(id, pool, Time(runs), boots, ended));
+            inside.record(now, EventKind::Pending, &id, Some(&pool), String::new());
+            inside.record(Time(runs), EventKind::Running, &id, Some(&pool), String::new());
+            tokio::spawn(self.clone().run_machine(id, pool, Time(runs), boots, ended));
         }
         outcome
     }
 
     /// Ends the agent of a machine that the cluster has just stopped.
-    fn stops(&self, inside: &mut Inside, id: &InstanceId, now: Time) {
-        let Some(one) = inside
+    fn on_stop(&self, state: &mut CloudState, id: &InstanceId, now: Time) {
+        let Some(one) = state
             .sim
             .instances
             .get(id)
@@ -112,9 +118,9 @@ impl LocalCloud {
             return;
         };
         let pool = one.pool.clone();
-        inside.tell(now, What::Stopped, id, Some(&pool), String::new());
-        if let Some(agent) = inside.hosts.get_mut(id).and_then(|host| host.agent.take()) {
-            agent.ask_to_end();
+        state.record(now, EventKind::Stopped, id, Some(&pool), String::new());
+        if let Some(agent) = state.hosts.get_mut(id).and_then(|host| host.agent.take()) {
+            agent.terminate();
             tokio::task::spawn_blocking(move || agent.wait());
         }
     }
@@ -122,8 +128,8 @@ impl LocalCloud {
     /// Handles the cluster's call to start a stopped machine again, and adds its outcome to the timeline. If the pool
     /// had capacity, the agent starts after a third of the usual boot time, since the machine's volume already has
     /// everything.
-    fn starts(&self, inside: &mut Inside, id: &InstanceId, now: Time, outcome: &CloudOutcome) {
-        let Some(one) = inside.sim.instances.get(id) else {
+    fn on_start(&self, state: &mut CloudState, id: &InstanceId, now: Time, outcome: &CloudOutcome) {
+        let Some(one) = state.sim.instances.get(id) else {
             return;
         };
         let (pool, runs) = (one.pool.clone(), Time(one.runs));
@@ -132,24 +138,24 @@ impl LocalCloud {
             CloudOutcome::Lacked => "no machine of its kind",
             _ => return,
         };
-        let known = inside.hosts.get(id).and_then(|host| host.starts);
+        let known = state.hosts.get(id).and_then(|host| host.starts);
         if note.is_empty() && known == Some(runs) {
             return;
         }
-        inside.tell(now, What::Started, id, Some(&pool), note.to_owned());
+        state.record(now, EventKind::Started, id, Some(&pool), note.to_owned());
         if !note.is_empty() {
             return;
         }
-        inside.tell(runs, What::Running, id, Some(&pool), String::new());
+        state.record(runs, EventKind::Running, id, Some(&pool), String::new());
         let (from, to) = self.machines.boot;
-        let boots = Time(runs.0 + inside.rng.within(from / 3, to / 3));
-        if let Some(host) = inside.hosts.get_mut(id) {
+        let boots = Time(runs.0 + state.rng.within(from / 3, to / 3));
+        if let Some(host) = state.hosts.get_mut(id) {
             host.starts = Some(runs);
         }
         let (cloud, id, mut stop) = (self.clone(), id.clone(), self.stop.clone());
         tokio::spawn(async move {
             tokio::select! {
-                () = cloud.clock.reach(boots) => cloud.boots(&id, &pool, boots),
+                () = cloud.clock.reach(boots) => cloud.boot(&id, &pool, boots),
                 _ = stop.wait_for(|stop| *stop) => {}
             }
         });
@@ -158,7 +164,7 @@ impl LocalCloud {
     /// Runs one machine from its launch to its end, and starts its agent. If the replayed market is from the time when
     /// EC2 auctioned spot machines, the machine is taken back two minutes after the spot price exceeds the bid. The bid
     /// is the on-demand price.
-    async fn life(self, id: InstanceId, pool: Pool, runs: Time, boots: Time, ended: Arc<Notify>) {
+    async fn run_machine(self, id: InstanceId, pool: Pool, runs: Time, boots: Time, ended: Arc<Notify>) {
         let mut stop = self.stop.clone();
         let bound = self
             .played
@@ -185,28 +191,28 @@ impl LocalCloud {
                 }
             };
             tokio::select! {
-                () = ended.notified() => return self.ends(&id, &pool, taken_at.filter(|_| noticed)),
+                () = ended.notified() => return self.on_terminate(&id, &pool, taken_at.filter(|_| noticed)),
                 _ = stop.wait_for(|stop| *stop) => return,
                 () = wait => {}
             }
             let now = self.clock.now();
             if noticed && taken_at.is_some_and(|at| at <= now) {
-                return self.takes(&id, &pool);
+                return self.reclaim(&id, &pool);
             }
             if !noticed && outbid.is_some_and(|at| at <= now) {
                 noticed = true;
                 let at = Time(now.0.max(runs.0).saturating_add(NOTICE));
                 taken_at = Some(at);
-                self.notices(&id, &pool, at);
+                self.send_notice(&id, &pool, at);
             }
             if !booted && boots <= now {
                 booted = true;
-                self.boots(&id, &pool, boots);
+                self.boot(&id, &pool, boots);
             }
         }
     }
 
-    fn boots(&self, id: &InstanceId, pool: &Pool, planned: Time) {
+    fn boot(&self, id: &InstanceId, pool: &Pool, planned: Time) {
         let runs = {
             // Do nothing for a machine that was stopped or ended meanwhile, or whose agent already runs.
             let inside = self.lock();
@@ -222,14 +228,20 @@ impl LocalCloud {
         let mut inside = self.lock();
         match started {
             Ok(agent) => {
-                inside.tell(now, What::Booted, id, Some(pool), String::new());
+                inside.record(now, EventKind::Booted, id, Some(pool), String::new());
                 if let Some(host) = inside.hosts.get_mut(id) {
                     host.agent = Some(agent);
                     host.started = Some((planned, now));
                 }
             }
             // Only note the error: the cluster must cope with machines whose agent does not start.
-            Err(error) => inside.tell(now, What::Booted, id, Some(pool), format!("no agent: {error}")),
+            Err(error) => inside.record(
+                now,
+                EventKind::Booted,
+                id,
+                Some(pool),
+                format!("no agent: {error}"),
+            ),
         }
     }
 
@@ -270,26 +282,26 @@ impl LocalCloud {
             args.extend(["--invitation".to_owned(), invitation.display().to_string()]);
         }
         let log = data.with_extension("log");
-        Process::start(&machines.program, &args, &log, &Place::default()).map_err(|error| error.to_string())
+        Process::start(&machines.program, &args, &log, &Host::default()).map_err(|error| error.to_string())
     }
 
     /// Gives the machine an interruption notice: its metadata service announces that it will be taken back at `at`.
-    pub(crate) fn notices(&self, id: &InstanceId, pool: &Pool, at: Time) {
+    pub(crate) fn send_notice(&self, id: &InstanceId, pool: &Pool, at: Time) {
         let (now, real) = (self.clock.now(), self.clock.real_at(at));
         let mut inside = self.lock();
         if let Some(host) = inside.hosts.get_mut(id) {
             host.notice = Some(real);
         }
         let note = format!("in {} s", at.0.saturating_sub(now.0) / SECOND);
-        inside.tell(now, What::Notice, id, Some(pool), note);
+        inside.record(now, EventKind::Notice, id, Some(pool), note);
     }
 
     /// EC2 takes the machine back: its agent is killed at once.
-    pub(crate) fn takes(&self, id: &InstanceId, pool: &Pool) {
+    pub(crate) fn reclaim(&self, id: &InstanceId, pool: &Pool) {
         let now = self.clock.now();
         let mut inside = self.lock();
         inside.sim.reclaim(now.0, id);
-        inside.tell(now, What::Taken, id, Some(pool), String::new());
+        inside.record(now, EventKind::Taken, id, Some(pool), String::new());
         let agent = inside.hosts.get_mut(id).and_then(|host| host.agent.take());
         drop(inside);
         if let Some(agent) = agent {
@@ -299,31 +311,31 @@ impl LocalCloud {
 
     /// Asks the agent of a machine that the cluster has terminated to exit. `taken_at` is set if the machine was outbid
     /// and already had an interruption notice. The timeline then notes that it ended before it was taken back.
-    fn ends(&self, id: &InstanceId, pool: &Pool, taken_at: Option<Time>) {
+    fn on_terminate(&self, id: &InstanceId, pool: &Pool, taken_at: Option<Time>) {
         let mut inside = self.lock();
         // Use the time of the call that ended the machine: the machine is billed until then.
         let ended = inside.sim.instances.get(id).and_then(|one| one.ended);
         let now = ended.map_or_else(|| self.clock.now(), |(at, _)| Time(at));
         let note = taken_at.map_or_else(String::new, |_| "before it was taken back".to_owned());
-        inside.tell(now, What::Ended, id, Some(pool), note);
+        inside.record(now, EventKind::Ended, id, Some(pool), note);
         let agent = inside.hosts.get_mut(id).and_then(|host| host.agent.take());
         drop(inside);
         if let Some(agent) = agent {
-            agent.ask_to_end();
+            agent.terminate();
             tokio::task::spawn_blocking(move || agent.wait());
         }
     }
 
     /// Replays the market: notes when spot prices cross on-demand prices, and takes machines back when a pool loses
     /// capacity.
-    pub(crate) async fn play(self) {
+    pub(crate) async fn replay_market(self) {
         let mut stop = self.stop.clone();
         let from = self.clock.now();
         let mut all: Vec<(Time, Step)> = Vec::new();
         for (at, pool, over) in crossings(&self.played, from, self.played.span.1) {
             all.push((at, Step::Crossing(pool, over)));
         }
-        for (pool, rooms) in &self.played.rooms {
+        for (pool, rooms) in &self.played.capacities {
             // Skip the capacity changes from before the replay's start, except the last one, which is still in force.
             let first = rooms.partition_point(|(at, _)| *at <= from).saturating_sub(1);
             let rooms = &rooms[first..];
@@ -347,41 +359,41 @@ impl LocalCloud {
                     let note = if over { "over on-demand" } else { "below on-demand" };
                     let nobody = InstanceId(String::new());
                     self.lock()
-                        .tell(at, What::Crossing, &nobody, Some(&pool), note.to_owned());
+                        .record(at, EventKind::Crossing, &nobody, Some(&pool), note.to_owned());
                 }
-                Step::Room(pool, room) => self.has_room(&pool, room),
-                Step::Risk(pool, room) => self.may_take(&pool, room),
+                Step::Room(pool, room) => self.set_capacity(&pool, room),
+                Step::Risk(pool, room) => self.announce_risk(&pool, room),
             }
         }
     }
 
     /// Announces that the pool's capacity will soon drop to `room` machines: sends rebalance recommendations to the
     /// surplus machines, chosen at random. The machines that are later taken back are chosen independently.
-    pub(super) fn may_take(&self, pool: &Pool, room: u32) {
+    pub(super) fn announce_risk(&self, pool: &Pool, room: u32) {
         let now = self.clock.now();
         let mut inside = self.lock();
         for id in inside.surplus(pool, room) {
             if let Some(host) = inside.hosts.get_mut(&id) {
                 host.at_risk = true;
             }
-            inside.tell(now, What::AtRisk, &id, Some(pool), String::new());
+            inside.record(now, EventKind::AtRisk, &id, Some(pool), String::new());
         }
     }
 
     /// Sets the pool's capacity to `room` machines. Sends interruption notices to the surplus machines, and takes them
     /// back two minutes later.
-    fn has_room(&self, pool: &Pool, room: u32) {
+    fn set_capacity(&self, pool: &Pool, room: u32) {
         let mut inside = self.lock();
-        inside.sim.rooms.insert(pool.clone(), room);
+        inside.sim.capacities.insert(pool.clone(), room);
         let lost = inside.surplus(pool, room);
         drop(inside);
         let at = Time(self.clock.now().0.saturating_add(NOTICE));
         for id in lost {
-            self.notices(&id, pool, at);
+            self.send_notice(&id, pool, at);
             let (cloud, pool) = (self.clone(), pool.clone());
             tokio::spawn(async move {
                 cloud.clock.reach(at).await;
-                cloud.takes(&id, &pool);
+                cloud.reclaim(&id, &pool);
             });
         }
     }
@@ -397,7 +409,7 @@ impl LocalCloud {
                 .collect()
         };
         let ended = tokio::task::spawn_blocking(move || {
-            agents.iter().for_each(Process::ask_to_end);
+            agents.iter().for_each(Process::terminate);
             agents.into_iter().for_each(|agent| {
                 agent.wait();
             });
@@ -408,19 +420,23 @@ impl LocalCloud {
     /// How long after its planned time the process of each agent started, in µs by the market's clock.
     pub fn boot_errors(&self) -> Vec<u64> {
         let inside = self.lock();
-        let late = |host: &Host| host.started.map(|(planned, at)| at.0.saturating_sub(planned.0));
+        let late = |machine: &LocalMachine| {
+            machine
+                .started
+                .map(|(planned, at)| at.0.saturating_sub(planned.0))
+        };
         inside.hosts.values().filter_map(late).collect()
     }
 }
 
-impl Inside {
+impl CloudState {
     /// Updates the peak numbers of machines and vCPUs. Only calls that launch machines or start stopped ones can raise
     /// them.
-    fn count_most(&mut self) {
+    fn update_peaks(&mut self) {
         let on = self.sim.on().fold((0, 0), |(machines, vcpus), (_, one)| {
             (machines + 1, vcpus + u64::from(one.vcpus))
         });
-        self.most = (self.most.0.max(on.0), self.most.1.max(on.1));
+        self.peak = (self.peak.0.max(on.0), self.peak.1.max(on.1));
     }
 
     /// Chooses at random which machines to take back so that at most `room` machines remain in the pool. Ignores

@@ -17,8 +17,8 @@ use rebound_core::types::{InstanceId, LaunchId, MicroUsd, Pool, Time};
 use rebound_pricer::catalogue::Catalogue;
 use rebound_sim::cloud::SimCloud;
 pub use rebound_sim::play::bill::{Cost, by_hour, cost};
-use rebound_sim::play::kind;
-pub use rebound_sim::play::{Era, Played, crossings};
+use rebound_sim::play::faultless_cloud;
+pub use rebound_sim::play::{Era, SimMarket, crossings};
 use rebound_sim::rng::Rng;
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -26,9 +26,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 pub use clock::MarketClock;
-pub use trap::{Held, Moment, Trap};
+pub use trap::{BlockedCall, LaunchStage, Trap};
 
-use machines::Host;
+use machines::LocalMachine;
 use rebound_console::exit::Failure;
 
 /// Maximum number of events that the local cloud's timeline keeps. Later ones are only counted.
@@ -60,7 +60,7 @@ pub struct Event {
     /// When the event happened, in µs since 1970 by the market's clock.
     pub at_us: u64,
     /// The kind of event.
-    pub what: What,
+    pub what: EventKind,
     /// The id of the machine; empty if the event is not about one.
     pub machine: String,
     /// The name of the pool. For a launch, which may list several pools, this is the first one. Empty if the event is
@@ -73,7 +73,7 @@ pub struct Event {
 /// Kinds of [`Event`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum What {
+pub enum EventKind {
     /// The cluster asked the cloud to launch machines.
     Launch,
     /// A launched machine is pending: it does not run yet.
@@ -100,30 +100,37 @@ pub enum What {
 }
 
 /// The local cloud's state, behind one lock. Never block or await while holding the lock.
-pub(crate) struct Inside {
+pub(crate) struct CloudState {
     pub sim: SimCloud,
     pub timeline: Vec<Event>,
     pub left_out: u64,
     pub rng: Rng,
-    pub hosts: std::collections::BTreeMap<InstanceId, Host>,
+    pub hosts: std::collections::BTreeMap<InstanceId, LocalMachine>,
     /// How many launch calls the cloud has carried out.
     pub calls: u64,
     /// How many machines each launch asked for, by the launch's id.
     pub wanted: std::collections::BTreeMap<LaunchId, u32>,
     /// Highest number of machines, and of vCPUs, that ran or were starting at the same time. Stopped machines count
     /// from the call that starts them again.
-    pub most: (u64, u64),
+    pub peak: (u64, u64),
 }
 
-impl Inside {
-    pub fn tell(&mut self, at: Time, what: What, machine: &InstanceId, pool: Option<&Pool>, note: String) {
+impl CloudState {
+    pub fn record(
+        &mut self,
+        at: Time,
+        kind: EventKind,
+        machine: &InstanceId,
+        pool: Option<&Pool>,
+        note: String,
+    ) {
         if self.timeline.len() >= TIMELINE_MAX {
             self.left_out += 1;
             return;
         }
         self.timeline.push(Event {
             at_us: at.0,
-            what,
+            what: kind,
             machine: machine.0.clone(),
             pool: pool.map(rebound_pricer::pool::text).unwrap_or_default(),
             note,
@@ -134,8 +141,8 @@ impl Inside {
 /// A handle on the local cloud; clones share its state.
 #[derive(Clone)]
 pub struct LocalCloud {
-    pub(crate) inside: Arc<Mutex<Inside>>,
-    pub(crate) played: Arc<Played>,
+    pub(crate) state: Arc<Mutex<CloudState>>,
+    pub(crate) played: Arc<SimMarket>,
     pub(crate) machines: Arc<Machines>,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) clock: MarketClock,
@@ -159,7 +166,7 @@ impl RunningCloud {
     /// because agents are killed when the thread that started them ends.
     pub fn start(
         listener: TcpListener,
-        played: Played,
+        market: SimMarket,
         machines: Machines,
         clock: MarketClock,
         seed: u64,
@@ -170,11 +177,11 @@ impl RunningCloud {
             .map_err(|error| Failure::failed(format!("the local cloud has no address: {error}")))?;
         let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
         let rng = Rng::new(seed);
-        let mut sim = SimCloud::new(kind(), rng.branch("cloud"));
+        let mut sim = SimCloud::new(faultless_cloud(), rng.branch("cloud"));
         sim.volume = machines.volume;
         let (stop, stopped) = watch::channel(false);
         let cloud = LocalCloud {
-            inside: Arc::new(Mutex::new(Inside {
+            state: Arc::new(Mutex::new(CloudState {
                 sim,
                 timeline: Vec::new(),
                 left_out: 0,
@@ -182,9 +189,9 @@ impl RunningCloud {
                 hosts: Default::default(),
                 calls: 0,
                 wanted: Default::default(),
-                most: (0, 0),
+                peak: (0, 0),
             })),
-            played: Arc::new(played),
+            played: Arc::new(market),
             machines: Arc::new(machines),
             catalogue: Arc::new(catalogue),
             clock,
@@ -194,7 +201,7 @@ impl RunningCloud {
         };
         let tasks = vec![
             tokio::spawn(serve::serve(cloud.clone(), listener)),
-            tokio::spawn(cloud.clone().play()),
+            tokio::spawn(cloud.clone().replay_market()),
         ];
         Ok(RunningCloud { cloud, stop, tasks })
     }
@@ -227,13 +234,13 @@ impl LocalCloud {
     pub fn interruptions(&self) -> u64 {
         let inside = self.lock();
         let told = inside.timeline.iter();
-        let told = told.filter(|one| matches!(one.what, What::Notice | What::Taken));
+        let told = told.filter(|one| matches!(one.what, EventKind::Notice | EventKind::Taken));
         let machines: std::collections::BTreeSet<&String> = told.map(|one| &one.machine).collect();
         machines.len() as u64
     }
 
     /// The replayed market.
-    pub fn market(&self) -> &Played {
+    pub fn market(&self) -> &SimMarket {
         &self.played
     }
 
@@ -256,12 +263,12 @@ impl LocalCloud {
     }
 
     /// Highest number of machines, and of vCPUs, that ran or were starting at the same time.
-    pub fn most(&self) -> (u64, u64) {
-        self.lock().most
+    pub fn peak(&self) -> (u64, u64) {
+        self.lock().peak
     }
 
     /// How long each machine has lived, from its launch to its end or until now, in µs by the market's clock.
-    pub fn lives(&self) -> Vec<(InstanceId, u64)> {
+    pub fn lifetimes(&self) -> Vec<(InstanceId, u64)> {
         let now = self.clock.now().0;
         let inside = self.lock();
         let life = |one: &rebound_sim::cloud::Instance| one.ended.map_or(now, |(at, _)| at) - one.began;
@@ -285,8 +292,8 @@ impl LocalCloud {
         by_hour(&self.lock().sim, &self.played, self.clock.now(), hours)
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Inside> {
-        self.inside.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock(&self) -> MutexGuard<'_, CloudState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

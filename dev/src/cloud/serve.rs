@@ -14,7 +14,7 @@ use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::{InstanceId, Time};
 use tokio::net::TcpListener;
 
-use super::{LocalCloud, Moment, ec2};
+use super::{LaunchStage, LocalCloud, ec2};
 
 /// Largest body of a request, in bytes.
 const CALL_BYTES_MAX: usize = 1 << 20;
@@ -100,14 +100,14 @@ async fn done(cloud: &LocalCloud, call: &CloudCall) -> Result<CloudOutcome, &'st
     let trap = cloud
         .trap
         .as_ref()
-        .and_then(|trap| Some((trap, trap.moment(call)?)));
-    if let Some((trap, Moment::Uncalled)) = trap {
-        trap.hold(Moment::Uncalled).await;
+        .and_then(|trap| Some((trap, trap.stage(call)?)));
+    if let Some((trap, LaunchStage::Uncalled)) = trap {
+        trap.block(LaunchStage::Uncalled).await;
         return Err("nothing was done");
     }
     let outcome = cloud.call(call);
     if let Some((trap, moment)) = trap {
-        trap.hold(moment).await;
+        trap.block(moment).await;
         return Err("the answer is lost");
     }
     Ok(outcome)
@@ -147,7 +147,7 @@ fn prices(cloud: &LocalCloud, query: &str) -> Response<Full<Bytes>> {
     match since {
         Some(since) => {
             let now = cloud.clock.now();
-            let first = now.0.saturating_sub(rebound_pricer::teller::LATELY);
+            let first = now.0.saturating_sub(rebound_pricer::tracker::RECENT_WINDOW);
             let csv = cloud.played.csv(Time(first.max(since)), now);
             Response::new(Full::new(csv.into()))
         }

@@ -1,7 +1,7 @@
 use rebound_core::policy::Step;
 use rebound_core::types::{Market, MicroUsd, SECOND};
 use rebound_pricer::on_demand::OnDemand;
-use rebound_sim::cloud::Nature;
+use rebound_sim::cloud::Behaviour;
 
 use super::*;
 
@@ -16,12 +16,12 @@ fn at(seconds: u64) -> Time {
     Time((1_456_400_000 + seconds) * SECOND)
 }
 
-fn played(pools: &str) -> Result<Played, String> {
+fn played(pools: &str) -> Result<SimMarket, String> {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("prices.csv");
     std::fs::write(&path, CSV).expect("written");
     let known = OnDemand::of_2016().expect("built in");
-    let loaded = Played::load(&path, &[pools.to_owned()], &known, None);
+    let loaded = SimMarket::load(&path, &[pools.to_owned()], &known, None);
     loaded
         .map(|(played, _)| played)
         .map_err(|error| error.to_string())
@@ -46,7 +46,7 @@ fn the_auction_takes_whoever_pays_less() {
     assert_eq!(outbid(2_394_000, 7_200), None);
     assert_eq!(outbid(2_500_000, 0), None, "whoever pays as much stays");
     assert_eq!(played.outbid(&pool(Market::OnDemand), MicroUsd(1), at(0)), None);
-    let modern = Played {
+    let modern = SimMarket {
         era: Era::Modern,
         ..played.clone()
     };
@@ -79,7 +79,7 @@ fn what_cannot_be_played_is_said() {
     let known = OnDemand::of_2016().expect("built in");
     let load = |text: &str| {
         std::fs::write(&path, text).expect("written");
-        Played::load(&path, &[], &known, None)
+        SimMarket::load(&path, &[], &known, None)
             .expect_err("wrong")
             .to_string()
     };
@@ -118,7 +118,7 @@ fn launch(cloud: &LocalCloud, launch: u64, count: u32) {
     cloud.call(&rebound_core::cloud::CloudCall::Launch {
         launch: LaunchId(launch),
         token: launch.to_string(),
-        wanted: rebound_core::state::Wanted {
+        wanted: rebound_core::state::LaunchSpec {
             region: "us-east-1".into(),
             market: Market::Spot,
             choices: vec![choice],
@@ -135,18 +135,18 @@ async fn stopped_machines_that_start_again_count_for_the_most_at_once() {
     let running = running().await;
     let cloud = running.cloud.clone();
     launch(&cloud, 1, 2);
-    assert_eq!(cloud.most(), (2, 80));
+    assert_eq!(cloud.peak(), (2, 80));
     let first = cloud.live();
     let now = cloud.clock.now().0;
     let stop = |one: &mut rebound_sim::cloud::Instance| one.stopped = Some(now);
     cloud.lock().sim.instances.values_mut().for_each(stop);
     launch(&cloud, 2, 1);
-    assert_eq!(cloud.most(), (2, 80), "stopped machines do not count");
+    assert_eq!(cloud.peak(), (2, 80), "stopped machines do not count");
     for machine in first {
         let region = "us-east-1".to_owned();
         cloud.call(&rebound_core::cloud::CloudCall::Start { region, machine });
     }
-    assert_eq!(cloud.most(), (3, 120));
+    assert_eq!(cloud.peak(), (3, 120));
     running.stop().await;
 }
 
@@ -162,7 +162,7 @@ async fn a_machine_that_may_be_taken_is_told_by_its_metadata_service() {
         live.iter().filter(|id| says(id).is_success()).count()
     };
     assert_eq!((cloud.live().len(), told()), (2, 0));
-    cloud.may_take(&pool(Market::Spot), 1);
+    cloud.announce_risk(&pool(Market::Spot), 1);
     assert_eq!(told(), 1, "one will be too many");
     assert_eq!(cloud.interruptions(), 0, "a hint takes nothing");
     running.stop().await;
@@ -172,10 +172,10 @@ async fn a_machine_that_may_be_taken_is_told_by_its_metadata_service() {
 fn machines_are_billed_from_running_at_the_price_in_force() {
     let played = played("m4.10xlarge*").expect("a recording");
     let mut sim = SimCloud::new(
-        Nature {
-            room: 9,
+        Behaviour {
+            capacity: 9,
             quota: 400,
-            ..Nature::default()
+            ..Behaviour::default()
         },
         Rng::new(1),
     );

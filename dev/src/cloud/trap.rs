@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 /// The stage of a launch at which the trap blocks the launch's call to the cloud.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Moment {
+pub enum LaunchStage {
     /// The launch is committed to the cluster's log, but the cloud has not carried out its call.
     Uncalled,
     /// The cloud has carried out the call, but the cluster does not know the outcome yet.
@@ -20,9 +20,9 @@ pub enum Moment {
 }
 
 /// A launch call that the trap holds.
-pub struct Held {
+pub struct BlockedCall {
     /// How far the launch has come.
-    pub moment: Moment,
+    pub moment: LaunchStage,
     /// Dropping this releases the held call. The caller then gets an error instead of the cloud's answer.
     pub release: oneshot::Sender<()>,
 }
@@ -32,31 +32,31 @@ pub struct Held {
 /// of times.
 #[derive(Clone)]
 pub struct Trap {
-    inside: Arc<Mutex<Inside>>,
+    inside: Arc<Mutex<TrapState>>,
 }
 
-struct Inside {
-    left: BTreeMap<Moment, u64>,
+struct TrapState {
+    left: BTreeMap<LaunchStage, u64>,
     seen: BTreeMap<LaunchId, u32>,
-    tell: mpsc::UnboundedSender<Held>,
+    tell: mpsc::UnboundedSender<BlockedCall>,
 }
 
 impl Trap {
     /// Creates a trap that blocks the first call of up to `each` launches, and the answer to the second call (the
     /// retry) of up to `each` launches. Also returns a channel that reports each blocked call.
-    pub fn new(each: u64) -> (Trap, mpsc::UnboundedReceiver<Held>) {
+    pub fn new(each: u64) -> (Trap, mpsc::UnboundedReceiver<BlockedCall>) {
         let (tell, told) = mpsc::unbounded_channel();
-        let inside = Inside {
-            left: BTreeMap::from([(Moment::Uncalled, each), (Moment::Unsettled, each)]),
+        let state = TrapState {
+            left: BTreeMap::from([(LaunchStage::Uncalled, each), (LaunchStage::Unsettled, each)]),
             seen: BTreeMap::new(),
             tell,
         };
-        let inside = Arc::new(Mutex::new(inside));
-        (Trap { inside }, told)
+        let state = Arc::new(Mutex::new(state));
+        (Trap { inside: state }, told)
     }
 
     /// The moment at which to hold this call; none if the trap lets it pass.
-    pub(super) fn moment(&self, call: &CloudCall) -> Option<Moment> {
+    pub(super) fn stage(&self, call: &CloudCall) -> Option<LaunchStage> {
         let CloudCall::Launch { launch, .. } = call else {
             return None;
         };
@@ -64,8 +64,8 @@ impl Trap {
         let seen = inside.seen.entry(*launch).or_default();
         *seen += 1;
         let moment = match seen {
-            1 => Moment::Uncalled,
-            2 => Moment::Unsettled,
+            1 => LaunchStage::Uncalled,
+            2 => LaunchStage::Unsettled,
             _ => return None,
         };
         let left = inside.left.entry(moment).or_default();
@@ -74,16 +74,19 @@ impl Trap {
         held.then_some(moment)
     }
 
-    /// Holds the call until its [`Held`] is dropped.
-    pub(super) async fn hold(&self, moment: Moment) {
+    /// Holds the call until its [`BlockedCall`] is dropped.
+    pub(super) async fn block(&self, stage: LaunchStage) {
         let (release, released) = oneshot::channel();
         let tell = {
             let inside = self.inside.lock().unwrap_or_else(PoisonError::into_inner);
             inside.tell.clone()
         };
-        // If the receiver is gone, `send` returns the `Held` in its error. Dropping that error releases the call at
-        // once.
-        drop(tell.send(Held { moment, release }));
+        // If the receiver is gone, `send` returns the `BlockedCall` in its error. Dropping that error releases the call
+        // at once.
+        drop(tell.send(BlockedCall {
+            moment: stage,
+            release,
+        }));
         let _ = released.await;
     }
 }

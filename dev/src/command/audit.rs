@@ -14,7 +14,7 @@ use rebound_core::records::table::Digest;
 use rebound_core::records::{kept_job, result_key};
 use rebound_core::replica::{decode_entry, parse_log_entry};
 use rebound_core::state::State;
-use rebound_core::types::{Given, Index, JobId, Term};
+use rebound_core::types::{Fence, Index, JobId, Term};
 use rebound_scheduler::drivers::store::offline::OfflineStore;
 use rebound_sim::model::Model;
 use serde::Serialize;
@@ -149,9 +149,10 @@ fn common_log(
             }
         }
     }
-    match log.len() as u64 == until && log.keys().next_back().copied().unwrap_or(0) == until {
-        true => Ok(log),
-        false => Err(format!("{} entries found up to {until}: some are on no disk", log.len()).into()),
+    if log.len() as u64 == until && log.keys().next_back().copied().unwrap_or(0) == until {
+        Ok(log)
+    } else {
+        Err(format!("{} entries found up to {until}: some are on no disk", log.len()).into())
     }
 }
 
@@ -172,12 +173,12 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
             let Some(job) = event.job else { continue };
             match event.fact {
                 Fact::Recorded {
-                    first, count, given, ..
-                } => recorded.extend((first..first + count).map(|task| (job, task, given, *index))),
+                    first, count, fence, ..
+                } => recorded.extend((first..first + count).map(|task| (job, task, fence, *index))),
                 // These photos were dropped for being late. No worker held them, so they have no fence: use the index
                 // of the log entry that dropped them instead.
                 Fact::Dropped { first, count } => {
-                    recorded.extend((first..first + count).map(|task| (job, task, Given(*index), *index)));
+                    recorded.extend((first..first + count).map(|task| (job, task, Fence(*index), *index)));
                 }
                 Fact::JobDeleted { .. } => {
                     deleted.insert(job);
@@ -190,11 +191,11 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
             model.apply(*index, &entry);
         }
         if index % DIGEST_EVERY == 0 || last.contains(index) {
-            state.settle();
+            state.take_changes();
             noted.insert(*index, state.digest());
         }
     }
-    state.settle();
+    state.take_changes();
     audit.entries = log.len() as u64;
     audit.leader_changes = terms.len().saturating_sub(1) as u64;
     audit.allowed = model.allowed.len() as u64;
@@ -208,18 +209,18 @@ fn replay(log: &Log, last: &[Index], audit: &mut Audit) -> Result<Replayed, Fail
         match allowed.get_mut(&one).filter(|left| **left > 0) {
             Some(left) => *left -= 1,
             None => {
-                let (job, task, given, index) = one;
+                let (job, task, fence, index) = one;
                 audit.recorded_twice += 1;
                 audit.find(format!(
-                    "entry {index} recorded a result of {job}/{task} by {given}, which the model refuses"
+                    "entry {index} recorded a result of {job}/{task} by {fence}, which the model refuses"
                 ));
             }
         }
     }
-    for ((job, task, given, index), left) in allowed {
+    for ((job, task, fence, index), left) in allowed {
         if left > 0 {
             audit.find(format!(
-                "entry {index} should have recorded {job}/{task} by {given}"
+                "entry {index} should have recorded {job}/{task} by {fence}"
             ));
         }
     }
@@ -300,7 +301,7 @@ fn compare_acknowledged(
                 let record =
                     stored.and_then(|(key, value)| result_of(&key, &value, env, job, result.task).ok()?);
                 let same = record
-                    .is_some_and(|record| record.output == result.output && record.given.0 == result.given);
+                    .is_some_and(|record| record.output == result.output && record.fence.0 == result.given);
                 if !same {
                     audit.acknowledged_lost += 1;
                     audit.find(format!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rebound_client::Client;
 use rebound_client::file_uri;
-use rebound_client::{Order, random_key, random_trace_id, submit};
+use rebound_client::{Submission, random_key, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::clean;
@@ -16,8 +16,8 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{DevArgs, PHOTOS_PER_JOB, Seen, kills, probe};
-use crate::local::{House, asked};
+use super::{BurstOutcome, DevArgs, PHOTOS_PER_JOB, kills, probe};
+use crate::local::{LocalCluster, call_failed};
 
 /// How many jobs are submitted at the same time.
 const SUBMITS_AT_ONCE: usize = 16;
@@ -25,7 +25,7 @@ const SUBMITS_AT_ONCE: usize = 16;
 const WATCH: Duration = Duration::from_secs(5);
 
 /// One job that `rebound dev --burst` submitted.
-pub struct OneJob {
+pub struct SubmittedJob {
     /// The job's id, as the cluster acknowledged it.
     pub id: u64,
     /// The URIs of the job's photos.
@@ -45,7 +45,7 @@ pub struct OneJob {
 /// All jobs that `rebound dev --burst` submitted, as the client saw them.
 pub struct Burst {
     /// The submitted jobs, sorted by id.
-    pub jobs: Vec<OneJob>,
+    pub jobs: Vec<SubmittedJob>,
     /// Time from the first submit until the client saw the last job done.
     pub wall: Duration,
 }
@@ -65,7 +65,7 @@ impl Acknowledged {
     pub async fn read(client: &Client, job: u64, photos: &[String]) -> Result<Self, Failure> {
         let mut results = Vec::new();
         let mut pages = client.all_results(job, 0);
-        while let Some(page) = pages.next().await.map_err(asked("results"))? {
+        while let Some(page) = pages.next().await.map_err(call_failed("results"))? {
             results.extend(page);
         }
         Ok(Self {
@@ -91,11 +91,11 @@ impl Burst {
 /// have ended.
 pub async fn run(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &DevArgs,
     photos: &[std::path::PathBuf],
-) -> Result<Seen, Failure> {
-    let client = house.client();
+) -> Result<BurstOutcome, Failure> {
+    let client = cluster.client();
     let uris: Vec<String> = photos.iter().map(|path| file_uri(path)).collect();
     let wanted = (0..args.burst as usize)
         .map(|at| uris[at % uris.len()].clone())
@@ -109,11 +109,11 @@ pub async fn run(
     });
     let (notes, mut lines) = mpsc::unbounded_channel();
     let jobs = tokio::spawn(all_jobs(client, args.recogniser.clone(), wanted, progress));
-    let telling = tokio::spawn(tell_progress(recorded.clone(), args.burst, notes.clone()));
+    let telling = tokio::spawn(print_progress(recorded.clone(), args.burst, notes.clone()));
     let killed_notes = notes.clone();
     drop(notes);
-    let said = move |killed: &kills::Killed| drop(killed_notes.send(told(killed)));
-    let kills = kills::run(house, args, recorded, &stop, &said);
+    let said = move |killed: &kills::Killed| drop(killed_notes.send(describe_kill(killed)));
+    let kills = kills::run(cluster, args, recorded, &stop, &said);
     tokio::pin!(kills);
     let mut done = None;
     let kills = loop {
@@ -140,10 +140,10 @@ pub async fn run(
             .map_err(|error| Failure::failed(format!("the probe ended early: {error}")))?,
         None => probe::Answers::default(),
     };
-    Ok(Seen { burst, probe, kills })
+    Ok(BurstOutcome { burst, probe, kills })
 }
 
-fn told(killed: &kills::Killed) -> String {
+fn describe_kill(killed: &kills::Killed) -> String {
     format!(
         "SIGKILL for {}, a {:?}: {} results recorded; {} photos in recognisers, {} results in spools, {} entries proposed",
         killed.name,
@@ -155,7 +155,7 @@ fn told(killed: &kills::Killed) -> String {
     )
 }
 
-async fn tell_progress(mut recorded: watch::Receiver<u64>, all: u64, notes: mpsc::UnboundedSender<String>) {
+async fn print_progress(mut recorded: watch::Receiver<u64>, all: u64, notes: mpsc::UnboundedSender<String>) {
     let mut told = 0;
     while recorded.changed().await.is_ok() {
         let tenths = *recorded.borrow_and_update() * 10 / all.max(1);
@@ -182,7 +182,7 @@ async fn all_jobs(
             recogniser: recogniser.clone(),
             ..JobSpec::default()
         };
-        let order = Order {
+        let order = Submission {
             spec,
             photos: photos.to_vec(),
             key: Bytes::from(random_key()),
@@ -205,15 +205,15 @@ async fn all_jobs(
 
 async fn one_job(
     client: &Client,
-    order: Order,
+    order: Submission,
     room: &Semaphore,
     progress: &watch::Sender<u64>,
-) -> Result<OneJob, Failure> {
+) -> Result<SubmittedJob, Failure> {
     let permit = room.acquire().await.expect("never closed");
     let asked_at = Instant::now();
-    let submitted = submit(client, &order).await.map_err(asked("submit"))?;
+    let submitted = submit(client, &order).await.map_err(call_failed("submit"))?;
     drop(permit);
-    let mut one = OneJob {
+    let mut one = SubmittedJob {
         id: submitted.job,
         photos: order.photos,
         asked: asked_at,
@@ -227,9 +227,9 @@ async fn one_job(
         let job = client
             .watch(one.id, changed, WATCH)
             .await
-            .map_err(asked("watch"))?;
+            .map_err(call_failed("watch"))?;
         changed = job.changed;
-        one.see(&job, progress);
+        one.update(&job, progress);
         match job.state() {
             JobState::Done => return Ok(one),
             JobState::Cancelled => {
@@ -243,8 +243,8 @@ async fn one_job(
     }
 }
 
-impl OneJob {
-    fn see(&mut self, job: &Job, progress: &watch::Sender<u64>) {
+impl SubmittedJob {
+    fn update(&mut self, job: &Job, progress: &watch::Sender<u64>) {
         self.done = Instant::now();
         let ended = job.succeeded + job.failed;
         let before = self.succeeded + self.failed;

@@ -107,13 +107,14 @@ fn run(script: &Path, part: &str) -> Result<(), Failure> {
     let ended = command
         .status()
         .map_err(|error| Failure::failed(format!("cannot run bash: {error}")))?;
-    match ended.success() {
-        true => Ok(()),
-        false => Err(Failure::failed(
+    if ended.success() {
+        Ok(())
+    } else {
+        Err(Failure::failed(
             "the recogniser could not be fetched: that needs the network and the system package python3-venv. Or name a \
              folder that has it with --recognisers: /opt/rebound/recognisers of the package, or agent/recognisers of a \
              clone after `make models`",
-        )),
+        ))
     }
 }
 

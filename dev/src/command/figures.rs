@@ -11,9 +11,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::audit::Audit;
-use super::kills::{Killed, Who};
+use super::kills::{Killed, Victim};
 use super::labels::Labels;
-use super::{DevArgs, Seen};
+use super::{BurstOutcome, DevArgs};
 use crate::local::{Quantiles, round};
 
 /// How many of the most frequent labels or words are printed.
@@ -83,19 +83,19 @@ impl Figures {
 /// Computes the figures of a run.
 pub fn of(
     labels: Option<&Labels>,
-    seen: &Seen,
+    outcome: &BurstOutcome,
     results: &[Vec<TaskResult>],
     last: &StatusReply,
     audit: &Audit,
 ) -> Figures {
-    let jobs = &seen.burst.jobs;
-    let wall_s = seen.burst.wall.as_secs_f64();
+    let jobs = &outcome.burst.jobs;
+    let wall_s = outcome.burst.wall.as_secs_f64();
     let job_ms = jobs
         .iter()
         .map(|job| (job.done - job.asked).as_secs_f64() * 1e3)
         .collect();
     let photo_ms = jobs.iter().flat_map(|job| job.photo_ms.iter().copied()).collect();
-    let leader_killed = seen.kills.iter().find(|killed| killed.who == Who::Leader);
+    let leader_killed = outcome.kills.iter().find(|killed| killed.who == Victim::Leader);
     let photos = jobs.iter().map(|job| job.photos.len() as u64).sum();
     Figures {
         photos,
@@ -115,12 +115,12 @@ pub fn of(
             photo: Quantiles::of(photo_ms, 1),
         },
         failover_ms: leader_killed
-            .and_then(|killed| seen.probe.gap_ms(killed.at))
+            .and_then(|killed| outcome.probe.gap_ms(killed.at))
             .map(|ms| round(ms, 1)),
         accuracy: labels.and_then(|labels| accuracy(labels, results)),
-        kills: seen.kills.clone(),
-        probes_answered: seen.probe.answered.len() as u64,
-        probes_asked: seen.probe.asked,
+        kills: outcome.kills.clone(),
+        probes_answered: outcome.probe.answered.len() as u64,
+        probes_asked: outcome.probe.asked,
         audit: AuditFigures {
             entries: audit.entries,
             digests_compared: audit.digests_compared,
@@ -161,9 +161,10 @@ pub fn show(
         for finding in &figures.audit.findings {
             out.line(&format!("audit: {finding}"))?;
         }
-        let verdict = match figures.is_good(args) {
-            true => "Nothing that was acknowledged is lost, nothing was recorded twice, all servers agree.",
-            false => "This run does not show what it should; see above.",
+        let verdict = if figures.is_good(args) {
+            "Nothing that was acknowledged is lost, nothing was recorded twice, all servers agree."
+        } else {
+            "This run does not show what it should; see above."
         };
         out.line(&format!("\n{verdict}"))
     })?;

@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::DevArgs;
-use crate::local::House;
+use crate::local::LocalCluster;
 
 /// Threshold for detecting a new result in a worker's spool: the file grows by more than this many bytes. The spool's
 /// other records, which mark a result as removed, are shorter.
 const RESULT_BYTES: u64 = 128;
 /// Interval for polling the cluster's status and the length of a spool.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Timeout for each of these waits: for a moment to kill (see [`bad_moment`]), for a leader, for the leader to remove
 /// log entries that a killed follower lacks, and for a restarted server to catch up.
 const MOMENT_WITHIN: Duration = Duration::from_secs(60);
@@ -34,7 +34,7 @@ const MISSED_WITHIN: Duration = Duration::from_secs(180);
 /// The role of the process to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Who {
+pub enum Victim {
     Leader,
     Worker,
     Follower,
@@ -44,7 +44,7 @@ pub enum Who {
 #[derive(Clone, Debug, Serialize)]
 pub struct Killed {
     /// The role of the killed process.
-    pub who: Who,
+    pub who: Victim,
     /// The name of the killed process.
     pub name: String,
     /// How many results were recorded before the kill, as far as the client knew.
@@ -63,16 +63,16 @@ pub struct Killed {
 /// Kills servers and workers as the `--kill-*` options ask, one after another. Each kill waits until the percentage of
 /// results that its option gives is recorded, and until the previously killed process has been restarted.
 pub async fn run(
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &DevArgs,
     mut recorded: watch::Receiver<u64>,
     stop_probe: &watch::Sender<bool>,
     said: &dyn Fn(&Killed),
 ) -> Result<Vec<Killed>, Failure> {
-    let mut planned: Vec<(u8, Who)> = [
-        (args.kill_leader, Who::Leader),
-        (args.kill_worker, Who::Worker),
-        (args.kill_follower, Who::Follower),
+    let mut planned: Vec<(u8, Victim)> = [
+        (args.kill_leader, Victim::Leader),
+        (args.kill_worker, Victim::Worker),
+        (args.kill_follower, Victim::Follower),
     ]
     .into_iter()
     .filter_map(|(percent, who)| Some((percent?, who)))
@@ -89,17 +89,17 @@ pub async fn run(
             Failure::failed("the burst ended before a process could be killed; use a larger --burst")
         })?;
         let killed = match who {
-            Who::Leader => kill_server(house, who, 0, &recorded).await?,
-            Who::Worker => kill_worker(house, &recorded).await?,
-            Who::Follower => kill_server(house, who, 1, &recorded).await?,
+            Victim::Leader => kill_server(cluster, who, 0, &recorded).await?,
+            Victim::Worker => kill_worker(cluster, &recorded).await?,
+            Victim::Follower => kill_server(cluster, who, 1, &recorded).await?,
         };
         said(&killed);
         let name = killed.name.clone();
         kills.push(killed);
         match who {
-            Who::Leader => bring_back(house, &name).await?,
-            Who::Worker => bring_back_worker(house, &name).await?,
-            Who::Follower => bring_back_behind(house, &name).await?,
+            Victim::Leader => restart_server(cluster, &name).await?,
+            Victim::Worker => restart_worker(cluster, &name).await?,
+            Victim::Follower => restart_lagging_server(cluster, &name).await?,
         }
     }
     stop_probe.send_replace(true);
@@ -110,9 +110,9 @@ fn is_bad_moment(status: &StatusReply) -> bool {
     status.photos_running > 0 && status.results_spooled > 0 && status.proposed > 0
 }
 
-fn killed(who: Who, name: String, recorded: u64, status: &StatusReply) -> Killed {
+fn killed(victim: Victim, name: String, recorded: u64, status: &StatusReply) -> Killed {
     Killed {
-        who,
+        who: victim,
         name,
         results_recorded: recorded,
         photos_in_recognisers: status.photos_running,
@@ -125,30 +125,30 @@ fn killed(who: Who, name: String, recorded: u64, status: &StatusReply) -> Killed
 /// Kills a server at a bad moment (see [`bad_moment`]). `places_after` is the server's offset from the leader in the
 /// list of servers; 0 kills the leader.
 async fn kill_server(
-    house: &mut House,
-    who: Who,
+    cluster: &mut LocalCluster,
+    victim: Victim,
     places_after: usize,
     recorded: &watch::Receiver<u64>,
 ) -> Result<Killed, Failure> {
-    let (leader, status) = bad_moment(house).await?;
-    let at = (leader + places_after) % house.addresses().len();
-    let killed = killed(who, format!("server {}", at + 1), *recorded.borrow(), &status);
-    house.kill_server(at);
+    let (leader, status) = bad_moment(cluster).await?;
+    let at = (leader + places_after) % cluster.addresses().len();
+    let killed = killed(victim, format!("server {}", at + 1), *recorded.borrow(), &status);
+    cluster.kill_server(at);
     Ok(killed)
 }
 
 /// Polls the leader until a kill would do much harm: photos are in recognisers, results are in spools, and log entries
 /// are proposed but not applied.
-async fn bad_moment(house: &mut House) -> Result<(usize, StatusReply), Failure> {
+async fn bad_moment(cluster: &mut LocalCluster) -> Result<(usize, StatusReply), Failure> {
     let until = Instant::now() + MOMENT_WITHIN;
-    let client = house.client();
-    let addresses = house.addresses();
-    let (mut at, _) = house.leader(MOMENT_WITHIN).await?;
+    let client = cluster.client();
+    let addresses = cluster.addresses();
+    let (mut at, _) = cluster.leader(MOMENT_WITHIN).await?;
     loop {
         match client.status_of(&addresses[at]).await {
             Ok(status) if status.ready && is_bad_moment(&status) => return Ok((at, status)),
-            Ok(status) if status.ready => tokio::time::sleep(LOOK).await,
-            _ => (at, _) = house.leader(MOMENT_WITHIN).await?,
+            Ok(status) if status.ready => tokio::time::sleep(POLL_INTERVAL).await,
+            _ => (at, _) = cluster.leader(MOMENT_WITHIN).await?,
         }
         if Instant::now() > until {
             return Err(Failure::timeout(
@@ -160,28 +160,28 @@ async fn bad_moment(house: &mut House) -> Result<(usize, StatusReply), Failure> 
 
 /// Kills a worker while its spool has a result that no server has received. To get such a result, the proxies between
 /// agents and servers first hold back what the worker sends.
-async fn kill_worker(house: &mut House, recorded: &watch::Receiver<u64>) -> Result<Killed, Failure> {
+async fn kill_worker(cluster: &mut LocalCluster, recorded: &watch::Receiver<u64>) -> Result<Killed, Failure> {
     let until = Instant::now() + MOMENT_WITHIN;
     while Instant::now() < until {
-        let busy = house
+        let busy = cluster
             .client()
             .workers()
             .await?
             .into_iter()
             .find(|worker| worker.state == "active" && worker.running > 0);
-        let Some(at) = busy.as_ref().and_then(|worker| house.agent_named(&worker.name)) else {
-            tokio::time::sleep(LOOK).await;
+        let Some(at) = busy.as_ref().and_then(|worker| cluster.agent_named(&worker.name)) else {
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         };
-        let Some((process, spool)) = house.agent(at) else {
+        let Some((process, spool)) = cluster.agent(at) else {
             continue;
         };
-        house.gates.hold(process);
+        cluster.proxies.hold(process);
         let before = length(&spool);
         let held = Instant::now() + HOLD_WITHIN;
         while Instant::now() < held {
             if length(&spool) > before + RESULT_BYTES
-                && let Some((_, status)) = house
+                && let Some((_, status)) = cluster
                     .statuses()
                     .await
                     .into_iter()
@@ -189,14 +189,14 @@ async fn kill_worker(house: &mut House, recorded: &watch::Receiver<u64>) -> Resu
                 && is_bad_moment(&status)
             {
                 let name = busy.expect("found").name;
-                let killed = killed(Who::Worker, name, *recorded.borrow(), &status);
-                house.kill_agent(at);
-                house.gates.lose();
+                let killed = killed(Victim::Worker, name, *recorded.borrow(), &status);
+                cluster.kill_agent(at);
+                cluster.proxies.drop_held();
                 return Ok(killed);
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        house.gates.release();
+        cluster.proxies.release();
     }
     Err(Failure::timeout(
         "no busy worker ever held a result that the cluster had not acknowledged; use a larger --burst",
@@ -214,16 +214,16 @@ fn place(name: &str) -> usize {
         .map_or(0, |id| id - 1)
 }
 
-async fn bring_back(house: &mut House, name: &str) -> Result<(), Failure> {
+async fn restart_server(cluster: &mut LocalCluster, name: &str) -> Result<(), Failure> {
     tokio::time::sleep(AWAY).await;
-    house.start_server(place(name), false)?;
-    house.caught_up(place(name), MOMENT_WITHIN).await
+    cluster.start_server(place(name), false)?;
+    cluster.await_caught_up(place(name), MOMENT_WITHIN).await
 }
 
 /// Restarts the server only once the leader has removed the log entries that this server lacks. So the server needs a
 /// snapshot to catch up.
-async fn bring_back_behind(house: &mut House, name: &str) -> Result<(), Failure> {
-    let had = house
+async fn restart_lagging_server(cluster: &mut LocalCluster, name: &str) -> Result<(), Failure> {
+    let had = cluster
         .statuses()
         .await
         .iter()
@@ -232,7 +232,7 @@ async fn bring_back_behind(house: &mut House, name: &str) -> Result<(), Failure>
         .unwrap_or(0);
     let until = Instant::now() + MOMENT_WITHIN;
     loop {
-        let (_, leader) = house.leader(MOMENT_WITHIN).await?;
+        let (_, leader) = cluster.leader(MOMENT_WITHIN).await?;
         if leader.first_index > had + 1 {
             break;
         }
@@ -241,16 +241,16 @@ async fn bring_back_behind(house: &mut House, name: &str) -> Result<(), Failure>
                 "the log was not cut while the server was down; use a larger burst",
             ));
         }
-        tokio::time::sleep(LOOK * 5).await;
+        tokio::time::sleep(POLL_INTERVAL * 5).await;
     }
-    house.start_server(place(name), false)?;
-    house.caught_up(place(name), MOMENT_WITHIN).await
+    cluster.start_server(place(name), false)?;
+    cluster.await_caught_up(place(name), MOMENT_WITHIN).await
 }
 
 /// Waits until the cluster has declared the killed worker lost, then restarts it with its old spool. So the spooled
 /// results arrive too late: the worker no longer holds their tasks.
-async fn bring_back_worker(house: &mut House, name: &str) -> Result<(), Failure> {
-    let client = house.client();
+async fn restart_worker(cluster: &mut LocalCluster, name: &str) -> Result<(), Failure> {
+    let client = cluster.client();
     let until = Instant::now() + MISSED_WITHIN;
     loop {
         let workers = client.workers().await?;
@@ -265,10 +265,10 @@ async fn bring_back_worker(house: &mut House, name: &str) -> Result<(), Failure>
                 "the cluster did not notice in time that {name} was gone"
             )));
         }
-        tokio::time::sleep(LOOK * 20).await;
+        tokio::time::sleep(POLL_INTERVAL * 20).await;
     }
-    let at = house
+    let at = cluster
         .agent_named(name)
         .ok_or_else(|| Failure::failed("an unknown worker"))?;
-    house.start_agent(at)
+    cluster.start_agent(at)
 }

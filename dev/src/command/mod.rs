@@ -16,17 +16,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use rebound_console::beside;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
 use rebound_console::photo::{ENDINGS, is_photo};
 use rebound_console::plant::PlantArgs;
+use rebound_console::sibling;
 use rebound_scheduler::config::{LogConfig, TlsMode};
 
 use self::labels::Labels;
 use crate::local::network::{AGENTS_MAX, Network, TOOLS};
-use crate::local::{DataDir, House, Layout, root};
+use crate::local::{DataDir, Layout, LocalCluster, root};
 use crate::photos::DEFAULT_QUALITY;
 use crate::photos::render::{RenderOptions, render};
 
@@ -129,25 +129,26 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
         counted(u64::from(args.slots), "slot"),
         kept.path().display()
     ));
-    let mut house = House::start(&layout, kept.path()).await?;
-    house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
+    let mut cluster = LocalCluster::start(&layout, kept.path()).await?;
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
     ctx.out
-        .note(&format!("The cluster is up: {}", house.addresses().join(",")));
+        .note(&format!("The cluster is up: {}", cluster.addresses().join(",")));
     if args.burst == 0 {
-        stay(ctx, &house).await;
-        house.stop().await;
+        keep_running(ctx, &cluster).await;
+        cluster.stop().await;
         return Ok(Exit::Ok);
     }
-    let seen = burst::run(ctx, &mut house, &args, &photos).await;
+    let seen = burst::run(ctx, &mut cluster, &args, &photos).await;
     let reports = FOR_REPORTS.contains(&args.recogniser.as_str()) && args.photos.is_none();
     let outcome = async {
         let seen = seen?;
-        let page = match reports {
-            true => Some(visit::show(ctx, &house.client(), &args.recogniser, kept.path()).await?),
-            false => None,
+        let page = if reports {
+            Some(visit::show(ctx, &cluster.client(), &args.recogniser, kept.path()).await?)
+        } else {
+            None
         };
-        let exit = finish(ctx, &mut house, &args, seen, labels.as_ref()).await?;
+        let exit = finish(ctx, &mut cluster, &args, seen, labels.as_ref()).await?;
         if let Some(page) = page {
             let page = page.display();
             ctx.out
@@ -160,12 +161,12 @@ pub async fn run(ctx: &mut Context, args: DevArgs) -> Result<Exit, Failure> {
         ctx.out
             .note(&format!("The processes' logs are in {}", kept.keep().display()));
     }
-    house.stop().await;
+    cluster.stop().await;
     outcome
 }
 
 /// What the client saw while the cluster worked on the photos of `--burst`.
-pub struct Seen {
+pub struct BurstOutcome {
     /// The submitted jobs, as the client saw them.
     pub burst: burst::Burst,
     /// The answered writes of the probe, a client that writes every 10 ms to measure how long a failover takes. Empty
@@ -177,29 +178,29 @@ pub struct Seen {
 
 async fn finish(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &DevArgs,
-    seen: Seen,
+    outcome: BurstOutcome,
     labels: Option<&Labels>,
 ) -> Result<Exit, Failure> {
-    let last = house.quiet(QUIET_WITHIN).await?;
-    let acked = seen.burst.acknowledged(&house.client()).await?;
+    let last = cluster.await_idle(QUIET_WITHIN).await?;
+    let acked = outcome.burst.acknowledged(&cluster.client()).await?;
     if args.keep {
-        stay(ctx, house).await;
-        let ended = house.revive()?;
+        keep_running(ctx, cluster).await;
+        let ended = cluster.restart_dead()?;
         if ended > 0 {
             let what = if ended == 1 { "1 process" } else { "Some processes" };
             ctx.out.note(&format!(
                 "{what} had ended meanwhile, and started again for the last checks"
             ));
-            house.quiet(QUIET_WITHIN).await?;
+            cluster.await_idle(QUIET_WITHIN).await?;
         }
     }
     // Stopping an agent adds an entry to the cluster's log. All servers must have these entries before they stop.
-    house.stop_agents().await;
-    house.quiet(QUIET_WITHIN).await?;
-    house.stop().await;
-    let dirs = house.data_dirs();
+    cluster.stop_agents().await;
+    cluster.await_idle(QUIET_WITHIN).await?;
+    cluster.stop().await;
+    let dirs = cluster.data_dirs();
     let (audit, results) = tokio::task::spawn_blocking(move || {
         let audit = audit::audit(&dirs, &acked)?;
         let results: Vec<_> = acked.into_iter().map(|one| one.results).collect();
@@ -207,7 +208,7 @@ async fn finish(
     })
     .await
     .map_err(|error| Failure::failed(format!("the audit ended early: {error}")))??;
-    let figures = figures::of(labels, &seen, &results, &last, &audit);
+    let figures = figures::of(labels, &outcome, &results, &last, &audit);
     figures::show(ctx, args, &figures, &results)?;
     Ok(if figures.is_good(args) {
         Exit::Ok
@@ -216,13 +217,13 @@ async fn finish(
     })
 }
 
-async fn stay(ctx: &mut Context, house: &House) {
-    let servers = house.addresses().join(",");
+async fn keep_running(ctx: &mut Context, cluster: &LocalCluster) {
+    let servers = cluster.addresses().join(",");
     ctx.out.note("Still up until Ctrl-C. Talk to it:");
     ctx.out.note(&format!("  export REBOUND_SERVERS={servers}"));
     ctx.out
         .note("  rebound operator status; rebound worker list; rebound job list");
-    for (name, id) in house.pids() {
+    for (name, id) in cluster.pids() {
         ctx.out.note(&format!("  {name}: process {id}"));
     }
     let _ = tokio::signal::ctrl_c().await;
@@ -232,7 +233,7 @@ async fn stay(ctx: &mut Context, house: &House) {
 /// accept no connections from other hosts.
 fn separate(layout: &mut Layout) -> Result<Network, Failure> {
     let network = Network::make(layout.servers as u8, layout.workers as u8)?;
-    (layout.places, layout.agents_at) = (network.servers_at(), network.agents_at());
+    (layout.server_hosts, layout.agent_hosts) = (network.servers_at(), network.agents_at());
     layout.own = Some(Network::OWN);
     layout.tls = TlsMode::Required;
     Ok(network)
@@ -295,9 +296,10 @@ fn check(args: &DevArgs) -> Result<(), Failure> {
 /// Whether the cluster's connections are encrypted. If they are, other programs on this machine may still connect
 /// without TLS.
 fn tls(args: &DevArgs) -> TlsMode {
-    match args.no_tls {
-        true => TlsMode::Off,
-        false => TlsMode::Optional,
+    if args.no_tls {
+        TlsMode::Off
+    } else {
+        TlsMode::Optional
     }
 }
 
@@ -315,7 +317,7 @@ fn layout(ctx: &mut Context, args: &DevArgs) -> Result<Layout, Failure> {
             archive: true,
         },
         tls: tls(args),
-        gates: true,
+        proxies: true,
         ..Layout::default()
     })
 }
@@ -334,7 +336,7 @@ fn shipped(beside: PathBuf) -> Vec<PathBuf> {
 pub(crate) fn recognisers(ctx: &mut Context, named: Option<&Path>, name: &str) -> Result<PathBuf, Failure> {
     let tried: Vec<PathBuf> = match named {
         Some(dir) => vec![dir.to_owned()],
-        None => shipped(beside::program("recognisers")?),
+        None => shipped(sibling::program("recognisers")?),
     };
     let found = tried.iter().find(|dir| {
         let recogniser = dir.join(name);
@@ -426,14 +428,15 @@ fn photos(ctx: &mut Context, args: &DevArgs, data: &Path) -> Result<Vec<PathBuf>
         }
     }
     found.sort();
-    match found.is_empty() {
-        true => Err(Failure::usage(format!(
+    if found.is_empty() {
+        Err(Failure::usage(format!(
             "{} has no photos ({})",
             dir.display(),
             ENDINGS.join(", ")
         ))
-        .at("--photos")),
-        false => Ok(found),
+        .at("--photos"))
+    } else {
+        Ok(found)
     }
 }
 

@@ -5,7 +5,7 @@ use rebound_console::exit::Failure;
 use rebound_core::codec::policy::policy_out;
 use rebound_core::policy::{BuyingPolicy, Mode};
 
-use crate::local::asked;
+use crate::local::call_failed;
 
 /// Loads a buying policy from a file, or by the name of one that ships with the program. A file without a mode gets the
 /// mode `act`, since `rebound dev --market` is meant to buy machines.
@@ -19,13 +19,13 @@ pub async fn apply(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure
     client
         .apply_policy(policy_out(policy), None)
         .await
-        .map_err(asked("the policy"))?;
+        .map_err(call_failed("the policy"))?;
     Ok(())
 }
 
 /// Applies `policy` again without its spare machines (idle machines kept for bursts), so that the cluster releases all
 /// machines. `rebound dev --market` calls this at its end. Does nothing if the policy keeps no spares.
-pub async fn keep_nothing(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure> {
+pub async fn release_spares(client: &Client, policy: &BuyingPolicy) -> Result<(), Failure> {
     if policy.spares.is_none() {
         return Ok(());
     }

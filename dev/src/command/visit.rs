@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use rebound_client::{Client, Order, file_uri, random_key, random_trace_id, submit};
+use rebound_client::{Client, Submission, file_uri, random_key, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::counted;
@@ -15,7 +15,7 @@ use rebound_shelf::pack::pack;
 use rebound_shelf::page::{self, Images};
 use rebound_shelf::report::Report;
 
-use crate::local::asked;
+use crate::local::call_failed;
 use crate::photos::render::RenderOptions;
 use crate::photos::shelves::import;
 use crate::photos::visit::render::render;
@@ -57,13 +57,13 @@ pub async fn show(
     ));
     let catalogue = pack(&catalogue(ctx, client, &folder).await?);
     let written = client.write_catalogue(0, catalogue.into(), "{}").await;
-    written.map_err(asked("catalogue"))?;
+    written.map_err(call_failed("catalogue"))?;
     let photos = files(&folder.join(VISIT.0), "jpg")?;
     let label = |key: &str, value: &str| Label {
         key: key.to_owned(),
         value: value.to_owned(),
     };
-    let order = Order {
+    let order = Submission {
         spec: JobSpec {
             name: VISIT.0.to_owned(),
             recogniser: recogniser.to_owned(),
@@ -74,9 +74,9 @@ pub async fn show(
         key: Bytes::from(random_key()),
         trace_id: random_trace_id(),
     };
-    let job = submit(client, &order).await.map_err(asked("submit"))?.job;
-    client.wait_for(job).await.map_err(asked("watch"))?;
-    let reply = client.report(VISIT.0, 0).await.map_err(asked("report"))?;
+    let job = submit(client, &order).await.map_err(call_failed("submit"))?.job;
+    client.wait_for(job).await.map_err(call_failed("watch"))?;
+    let reply = client.report(VISIT.0, 0).await.map_err(call_failed("report"))?;
     let report: Report = serde_json::from_slice(&reply.report)
         .map_err(|error| Failure::failed(format!("the report cannot be read: {error}")))?;
     let actions = counted(report.actions.len() as u64, "action");
@@ -101,7 +101,7 @@ async fn catalogue(ctx: &mut Context, client: &Client, folder: &Path) -> Result<
     let named = import.pictures.clone();
     let (mut catalogue, _) = Catalogue::default().with(import);
     let added = rebound_pictures::add(&mut catalogue, &named, &[], client, false).await;
-    let added = added.map_err(asked("pictures"))?;
+    let added = added.map_err(call_failed("pictures"))?;
     if let Some(first) = added.problems.first() {
         return Err(Failure::failed(format!("{} {}", first.picture, first.problem)));
     }
@@ -125,7 +125,7 @@ async fn images(client: &Client, report: &Report, photos: &[PathBuf]) -> Result<
         }
     }
     for digest in Images::wanted(report) {
-        let bytes = client.file(digest).await.map_err(asked("picture"))?;
+        let bytes = client.file(digest).await.map_err(call_failed("picture"))?;
         images.pictures.insert(digest.to_owned(), small(&bytes, SIDES.1)?);
     }
     Ok(images)

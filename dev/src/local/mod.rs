@@ -1,16 +1,16 @@
-//! Runs a cluster on this machine, for `rebound dev`, `rebound bench` and `rebound campaign`. Start with [`House`] and
-//! its [`Layout`].
+//! Runs a cluster on this machine, for `rebound dev`, `rebound bench` and `rebound campaign`. Start with
+//! [`LocalCluster`] and its [`Layout`].
 
-mod gate;
-mod house;
+mod cluster;
 pub mod network;
 mod port;
 mod process;
+mod proxy;
 mod quantiles;
 pub mod root;
 
-pub use house::{House, agent_program, asked};
-pub use process::{Place, Process, bind_thread};
+pub use cluster::{LocalCluster, agent_program, call_failed};
+pub use process::{Host, Process, bind_thread};
 pub use quantiles::{Quantiles, round};
 
 use std::net::Ipv4Addr;
@@ -55,14 +55,14 @@ pub struct Layout {
     /// data.
     pub tls: TlsMode,
     /// Whether agents reach the servers through proxies in this process. The proxies can hold back what agents send.
-    pub gates: bool,
+    pub proxies: bool,
     /// Where each server's process runs, such as its network namespace, in the order of the servers. Servers without an
     /// entry get the default: directly on this machine.
-    pub places: Vec<Place>,
+    pub server_hosts: Vec<Host>,
     /// Where each agent's process runs, such as its network namespace, in the order of the agents. Agents without an
     /// entry get the default: directly on this machine.
-    pub agents_at: Vec<Place>,
-    /// The IP address of this process, where agents reach its proxies if `gates` is set. None means loopback.
+    pub agent_hosts: Vec<Host>,
+    /// The IP address of this process, where agents reach its proxies if `proxies` is set. None means loopback.
     pub own: Option<Ipv4Addr>,
 }
 

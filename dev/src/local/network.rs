@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use rebound_console::exit::Failure;
 use serde::Serialize;
 
-use super::process::Place;
+use super::process::Host;
 use super::root::run;
 
 /// The programs that the network of namespaces needs.
@@ -73,11 +73,11 @@ fn name(number: u8) -> String {
 
 /// Runs a command in the namespace with this number. `OWN` means the namespace of this process.
 fn within(number: u8, line: &str) -> Result<(), Failure> {
-    said_within(number, line).map(|_| ())
+    output_within(number, line).map(|_| ())
 }
 
 /// Runs a command in a namespace and returns its output.
-fn said_within(number: u8, line: &str) -> Result<String, Failure> {
+fn output_within(number: u8, line: &str) -> Result<String, Failure> {
     let name = name(number);
     let inside = ["ip", "netns", "exec", &name];
     let line = line.split_whitespace();
@@ -120,22 +120,22 @@ impl Network {
         (1..=self.servers).chain(AGENTS + 1..=AGENTS + self.agents)
     }
 
-    fn place(number: u8) -> Place {
-        Place {
+    fn host(number: u8) -> Host {
+        Host {
             address: Some(on_bridge(number)),
             network: Some(PathBuf::from(NAMES).join(name(number))),
-            ..Place::default()
+            ..Host::default()
         }
     }
 
     /// Where each server runs: its address and its namespace.
-    pub fn servers_at(&self) -> Vec<Place> {
-        (1..=self.servers).map(Network::place).collect()
+    pub fn servers_at(&self) -> Vec<Host> {
+        (1..=self.servers).map(Network::host).collect()
     }
 
     /// Where each agent runs: its address and its namespace.
-    pub fn agents_at(&self) -> Vec<Place> {
-        (AGENTS + 1..=AGENTS + self.agents).map(Network::place).collect()
+    pub fn agents_at(&self) -> Vec<Host> {
+        (AGENTS + 1..=AGENTS + self.agents).map(Network::host).collect()
     }
 
     /// Drops all packets from `from` to `to`. Each is a server's number, or [`AGENTS`] for all agents.
@@ -169,7 +169,7 @@ impl Network {
     pub fn heal(&self) -> Result<Vec<Rule>, Failure> {
         let mut seen = Vec::new();
         for number in self.numbers() {
-            let list = said_within(number, &format!("iptables -w -n -v -x -L {CHAIN}"))?;
+            let list = output_within(number, &format!("iptables -w -n -v -x -L {CHAIN}"))?;
             // Report every agent's rules with the receiver [`AGENTS`]: it does not matter which agent received the
             // packets.
             seen.extend(rules(number.min(AGENTS), &list)?);

@@ -14,7 +14,7 @@ const END_WITHIN: Duration = Duration::from_secs(40);
 
 /// Where a process runs and keeps its data, and which environment variables it gets.
 #[derive(Clone, Debug, Default)]
-pub struct Place {
+pub struct Host {
     /// The IPv4 address where the process listens; `127.0.0.1` by default.
     pub address: Option<Ipv4Addr>,
     /// The file of the network namespace in which the process runs; `None`: that of the calling process.
@@ -53,7 +53,7 @@ pub struct Process {
 
 impl Process {
     /// Starts a program as a child process. Its output is appended to the file `log`.
-    pub fn start(program: &Path, args: &[String], log: &Path, place: &Place) -> io::Result<Process> {
+    pub fn start(program: &Path, args: &[String], log: &Path, place: &Host) -> io::Result<Process> {
         let network = place.network.as_ref().map(File::open).transpose()?;
         let group = place.group.as_ref();
         let group = group
@@ -111,8 +111,8 @@ impl Process {
     }
 
     /// The end of the process's log, for error messages.
-    pub fn last_words(&self) -> String {
-        last_words(&std::fs::read_to_string(&self.log).unwrap_or_default())
+    pub fn log_tail(&self) -> String {
+        log_tail(&std::fs::read_to_string(&self.log).unwrap_or_default())
     }
 
     /// Kills the process with SIGKILL, and waits until it has ended.
@@ -122,7 +122,7 @@ impl Process {
     }
 
     /// Asks the process to end, with SIGTERM.
-    pub fn ask_to_end(&self) {
+    pub fn terminate(&self) {
         self.signal(libc::SIGTERM);
     }
 
@@ -171,7 +171,7 @@ impl Process {
 
 /// The last five lines of a log. If the last error begins earlier, returns all lines from that error on: an error may
 /// span many lines, because it may list everything that was tried.
-fn last_words(log: &str) -> String {
+fn log_tail(log: &str) -> String {
     let lines: Vec<&str> = log.lines().collect();
     let error = lines.iter().rposition(|line| line.contains(" ERROR "));
     let from = lines.len().saturating_sub(5).min(error.unwrap_or(usize::MAX));
@@ -185,9 +185,9 @@ mod tests {
     #[test]
     fn the_end_of_a_log_includes_its_last_error() {
         let log: String = (0..20).map(|line| format!("{line}\n")).collect();
-        assert_eq!(last_words(&log), "15\n16\n17\n18\n19");
+        assert_eq!(log_tail(&log), "15\n16\n17\n18\n19");
         let log = format!("{log}T ERROR agent: no library; tried:\n{log}");
-        assert!(last_words(&log).starts_with("T ERROR agent: no library; tried:\n0\n"));
-        assert_eq!(last_words(""), "");
+        assert!(log_tail(&log).starts_with("T ERROR agent: no library; tried:\n0\n"));
+        assert_eq!(log_tail(""), "");
     }
 }

@@ -49,8 +49,9 @@ pub fn run(line: &[&str]) -> Result<String, Failure> {
         .args(args)
         .output()
         .map_err(|error| said(error.to_string()))?;
-    match done.status.success() {
-        true => Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned()),
-        false => Err(said(String::from_utf8_lossy(&done.stderr).trim().to_owned())),
+    if done.status.success() {
+        Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned())
+    } else {
+        Err(said(String::from_utf8_lossy(&done.stderr).trim().to_owned()))
     }
 }

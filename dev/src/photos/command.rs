@@ -7,7 +7,7 @@ use rebound_console::output::{Align, Table, clean, counted};
 
 use crate::photos::shelves::ShelvesArgs;
 use crate::photos::visit::render::VisitSummary;
-use crate::photos::visit::score::{Found, Questions, ScoreArgs, VisitScore};
+use crate::photos::visit::score::{MatchCounts, Questions, ScoreArgs, VisitScore};
 use crate::photos::{self, RenderError, compare, score_shelves, visit};
 
 /// The subcommands of `rebound photos`.
@@ -122,18 +122,18 @@ fn score_visits(ctx: &mut Context, args: &ScoreArgs) -> Result<Exit, Failure> {
             ("RECALL", Align::Right),
         ];
         let mut table = Table::new(&columns);
-        let mut add = |name: &str, found: &Found| {
+        let mut add = |name: &str, counts: &MatchCounts| {
             table.row([
                 name,
-                &found.expected.to_string(),
-                &found.reported.to_string(),
-                &found.right.to_string(),
-                &percent(found.precision),
-                &percent(found.recall),
+                &counts.expected.to_string(),
+                &counts.reported.to_string(),
+                &counts.right.to_string(),
+                &percent(counts.precision),
+                &percent(counts.recall),
             ]);
         };
-        for (kind, found) in &score.actions {
-            add(kind, found);
+        for (kind, counts) in &score.actions {
+            add(kind, counts);
         }
         add("all", &score.all_actions);
         out.table(&mut table)?;

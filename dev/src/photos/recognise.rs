@@ -8,8 +8,8 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use rebound_agent::bench::usage::Usage;
 use rebound_agent::recognise::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
 use rebound_agent::recognise::manifest::Manifest;
-use rebound_console::beside;
 use rebound_console::exit::Failure;
+use rebound_console::sibling;
 
 /// A recogniser's process with one thread. It ends when this is dropped.
 pub struct Process {
@@ -24,7 +24,7 @@ impl Process {
     pub fn start(folder: &Path) -> Result<Process, Failure> {
         let manifest =
             Manifest::load(folder).map_err(|error| Failure::usage(error.to_string()).at("--recogniser"))?;
-        let program = beside::program("rebound-agent")?;
+        let program = sibling::program("rebound-agent")?;
         let failed = |error: &dyn std::fmt::Display| {
             Failure::failed(format!("cannot run {}: {error}", program.display()))
         };
@@ -51,7 +51,7 @@ impl Process {
     }
 
     /// Lets the recogniser work on one photo or picture. Fails only if the process has ended.
-    pub fn ask(&mut self, path: &Path, action: Action) -> Result<Outcome, Failure> {
+    pub fn request(&mut self, path: &Path, action: Action) -> Result<Outcome, Failure> {
         let request = Request {
             id: 0,
             path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),

@@ -107,7 +107,7 @@ fn gallery(
     let (mut gallery, kind) = (Gallery::default(), PictureKind::PackShot);
     for product in &catalogue.products {
         for picture in &product.pictures {
-            let descriptor = match process.ask(&store.join(picture), Action::Describe(kind))? {
+            let descriptor = match process.request(&store.join(picture), Action::Describe(kind))? {
                 Outcome::Ok(text) => {
                     hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string())
                 }
@@ -145,12 +145,12 @@ fn recognise(
     ));
     if let (Some(first), Some(_)) = (set.boxes.keys().next(), action.gallery()) {
         // The first request loads the gallery, which is not part of a photo's time.
-        process.ask(&set.path(first), action.clone())?;
+        process.request(&set.path(first), action.clone())?;
     }
     let mut results = Results::new();
     for photo in set.boxes.keys() {
         let before = process.processor_ms();
-        let (result, after) = match process.ask(&set.path(photo), action.clone())? {
+        let (result, after) = match process.request(&set.path(photo), action.clone())? {
             Outcome::Ok(result) => (result, process.processor_ms()),
             Outcome::Error(why) => {
                 ctx.out.note(&clean(&format!("{photo}: {why}")));

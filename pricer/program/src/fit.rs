@@ -10,7 +10,7 @@ use rebound_core::types::{MicroUsd, Pool, Time};
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::Capacity;
 use rebound_pricer::file::name;
-use rebound_pricer::generate::capacity::Spells;
+use rebound_pricer::generate::capacity::CapacityModel;
 use rebound_pricer::generate::fit::{self, Compared};
 use rebound_pricer::generate::{Era, Prices, Profile};
 use rebound_pricer::pool;
@@ -18,7 +18,7 @@ use rebound_pricer::series::Point;
 use rebound_pricer::stats::{self, CapacityStats, PriceStats};
 use serde::Serialize;
 
-use crate::load::{Files, Loaded};
+use crate::load::{Files, Inputs};
 use crate::output::{Out, milli};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -117,12 +117,15 @@ pub fn run(args: &FitArgs, out: &mut Out) -> Result<(), Failure> {
 fn fit_all<'a>(args: &FitArgs, book: &'a PriceBook, era: Era, out: &mut Out) -> Vec<Fitted<'a>> {
     let mut all = Vec::new();
     let mut without = 0;
-    for (one, series) in book.pools().filter(|(one, _)| pool::chosen(&args.pools, one)) {
+    for (one, series) in book
+        .pools()
+        .filter(|(one, _)| pool::is_selected(&args.pools, one))
+    {
         let Ok(on_demand) = book.reference(one) else {
             without += 1;
             continue;
         };
-        let (points, end) = (series.points(), series.heard());
+        let (points, end) = (series.points(), series.last_reported());
         all.extend(fit::prices(era, points, end, on_demand).map(|prices| Fitted {
             pool: one,
             points,
@@ -139,7 +142,7 @@ fn fit_all<'a>(args: &FitArgs, book: &'a PriceBook, era: Era, out: &mut Out) -> 
     all
 }
 
-fn capacity_row(args: &FitArgs, file: &str, all: &Capacity, spells: &mut Vec<Spells>) -> Option<Row> {
+fn capacity_row(args: &FitArgs, file: &str, all: &Capacity, spells: &mut Vec<CapacityModel>) -> Option<Row> {
     let recorded = stats::capacity(all)?;
     // Fit only recordings of a single machine. The capacity model describes one machine, whereas the machines of a
     // larger group come and go independently.
@@ -247,8 +250,8 @@ fn write(
     args: &FitArgs,
     era: Era,
     fitted: &[Fitted<'_>],
-    spells: &[Spells],
-    loaded: &Loaded,
+    spells: &[CapacityModel],
+    inputs: &Inputs,
     out: &mut Out,
 ) -> Result<(), Failure> {
     if args.out.is_none() && args.series.is_none() {
@@ -268,7 +271,7 @@ fn write(
     }
     let mut sources = vec![pool::text(one.pool)];
     sources.extend(
-        loaded
+        inputs
             .capacities
             .iter()
             .map(|(file, _)| file.rsplit('/').next().unwrap_or_default().to_owned()),

@@ -10,11 +10,11 @@ use rebound_console::exit::Failure;
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::Format;
 use rebound_pricer::file::name;
-use rebound_pricer::limits::FAULTS_TOLD_MAX;
+use rebound_pricer::limits::FAULTS_REPORTED_MAX;
 use rebound_pricer::pool::is_zone_id;
 use serde::Serialize;
 
-use crate::load::{Files, Loaded};
+use crate::load::{Files, Inputs};
 use crate::output::{Out, time};
 use crate::prices;
 
@@ -94,9 +94,9 @@ pub fn run(args: &ImportArgs, out: &mut Out) -> Result<(), Failure> {
     }
 }
 
-fn bad_prices(loaded: &Loaded, out: &mut Out) -> Failure {
+fn bad_prices(inputs: &Inputs, out: &mut Out) -> Failure {
     let tell = |index: usize| {
-        loaded.refused.get(index).map(|(file, told, why)| {
+        inputs.refused.get(index).map(|(file, told, why)| {
             let line = if told.line > 0 {
                 format!(":{}", told.line)
             } else {
@@ -106,19 +106,19 @@ fn bad_prices(loaded: &Loaded, out: &mut Out) -> Failure {
             format!("{file}{line}: usd_per_hour: {why}: {fix}")
         })
     };
-    for text in (1..FAULTS_TOLD_MAX).filter_map(tell) {
+    for text in (1..FAULTS_REPORTED_MAX).filter_map(tell) {
         out.note(&text);
     }
-    let more = loaded.refused.len().saturating_sub(FAULTS_TOLD_MAX);
+    let more = inputs.refused.len().saturating_sub(FAULTS_REPORTED_MAX);
     if more > 0 {
         out.note(&format!("… and {more} more"));
     }
     Failure::usage(tell(0).unwrap_or_default())
 }
 
-fn notes(loaded: &Loaded, out: &mut Out) {
-    loaded.left_out(out);
-    let named = loaded
+fn notes(inputs: &Inputs, out: &mut Out) {
+    inputs.left_out(out);
+    let named = inputs
         .book
         .pools()
         .filter(|(pool, _)| !is_zone_id(&pool.zone_id))
@@ -128,7 +128,7 @@ fn notes(loaded: &Loaded, out: &mut Out) {
             "{named} pools have zone names, which differ between accounts. Map them to ids with --zones."
         ));
     }
-    let (_, dropped) = loaded.book.points();
+    let (_, dropped) = inputs.book.points();
     if dropped > 0 {
         out.note(&format!(
             "{dropped} older changes of price are not kept: histories are bounded."
@@ -182,7 +182,8 @@ mod tests {
     fn a_file_whose_last_byte_finds_no_room_is_not_written() {
         let mut book = PriceBook::default();
         let pool = spot("c5.large", "euw1-az1", &ZoneNames::new()).expect("a zone");
-        book.note(&pool, Time(0), 38_000, Time(0)).expect("a sound price");
+        book.record(&pool, Time(0), 38_000, Time(0))
+            .expect("a sound price");
         for gzip in [false, true] {
             let mut whole = Vec::new();
             assert_eq!(write_to(&mut whole, &book, gzip).expect("memory has room"), 1);

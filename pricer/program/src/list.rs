@@ -14,12 +14,12 @@ use rebound_pricer::money::parse_usd;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::ask::{Ask, runtime};
+use crate::aws_args::{AwsArgs, runtime};
 use crate::output::Out;
 use crate::prices;
 
 /// Region whose endpoint is queried; the price list is the same everywhere.
-const ASKED_IN: &str = "us-east-1";
+const ENDPOINT_REGION: &str = "us-east-1";
 /// Filters for the plain on-demand price. They exclude other operating systems, licences, dedicated hardware, and
 /// reserved but unused capacity.
 const PLAIN: [(&str, &str); 4] = [
@@ -33,7 +33,7 @@ const PLAIN: [(&str, &str); 4] = [
 #[derive(Debug, Args)]
 pub struct ListArgs {
     #[command(flatten)]
-    ask: Ask,
+    aws: AwsArgs,
 }
 
 #[derive(Serialize)]
@@ -50,11 +50,11 @@ struct Row {
 /// If a region's prices are missing or unreadable (no file is written then), or if the file cannot be written.
 pub fn run(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
     let runtime = runtime()?;
-    let path = args.ask.today("on-demand");
-    let client = runtime.block_on(args.ask.access().load(ASKED_IN));
+    let path = args.aws.today("on-demand");
+    let client = runtime.block_on(args.aws.access().load(ENDPOINT_REGION));
     let client = Client::new(&client);
     let (mut rows, mut text) = (Vec::new(), "instance_type,region,usd_per_hour\n".to_owned());
-    for region in &args.ask.regions {
+    for region in &args.aws.regions {
         let listed = runtime.block_on(listed(&client, region));
         let listed = listed.map_err(|why| Failure::failed(format!("{region}: {why}")))?;
         for (kind, price) in &listed {
@@ -90,9 +90,10 @@ async fn listed(client: &Client, region: &str) -> Result<BTreeMap<String, MicroU
             }
         }
     }
-    match all.is_empty() {
-        true => Err("no prices found for this region: write a region as eu-west-1".to_owned()),
-        false => Ok(all),
+    if all.is_empty() {
+        Err("no prices found for this region: write a region as eu-west-1".to_owned())
+    } else {
+        Ok(all)
     }
 }
 

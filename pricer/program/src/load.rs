@@ -7,10 +7,10 @@ use clap::Args;
 use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, Pool, Time};
 use rebound_pricer::advisor::Advice;
-use rebound_pricer::book::{Bounds, PriceBook, Refused};
+use rebound_pricer::book::{Bounds, PriceBook, PriceError};
 use rebound_pricer::feed::{self, Capacity, Format, Parsed};
 use rebound_pricer::file::{bytes, name, text};
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::limits::POINTS_MAX;
 use rebound_pricer::money::parse_usd;
 use rebound_pricer::on_demand::{Listed, OnDemand};
@@ -37,7 +37,7 @@ pub struct Files {
 
 /// The content of all input files.
 #[derive(Debug, Default)]
-pub struct Loaded {
+pub struct Inputs {
     /// All plausible spot prices, and the on-demand prices.
     pub book: PriceBook,
     /// EC2's risk data: interruption frequency bands from the spot advisor, and placement scores.
@@ -45,14 +45,14 @@ pub struct Loaded {
     /// Recorded capacities, each with the name of its file.
     pub capacities: Vec<(String, Capacity)>,
     /// Rejected prices: the name of the file, the price, and the reason.
-    pub refused: Vec<(String, Told, Refused)>,
+    pub refused: Vec<(String, ReportedPrice, PriceError)>,
     /// A summary of each file.
-    pub files: Vec<Read>,
+    pub files: Vec<FileSummary>,
 }
 
 /// A summary of one file.
 #[derive(Debug)]
-pub struct Read {
+pub struct FileSummary {
     /// The file's name.
     pub file: String,
     /// The file's format.
@@ -87,28 +87,28 @@ impl Files {
     /// # Errors
     ///
     /// An invalid `--as-of`, or the first file that cannot be used.
-    pub fn load(&self, now: Time) -> Result<Loaded, Failure> {
+    pub fn load(&self, now: Time) -> Result<Inputs, Failure> {
         let names = self.names()?;
         let as_of = self
             .as_of
             .as_ref()
             .map(|text| option_time("--as-of", text))
             .transpose()?;
-        let mut all = Loaded {
+        let mut all = Inputs {
             // Keep the whole history of each pool: a recording is examined as a whole. The number of pools and the
             // total number of prices stay bounded.
             book: PriceBook::new(Bounds {
                 points_per_pool: POINTS_MAX,
                 ..Bounds::default()
             }),
-            ..Loaded::default()
+            ..Inputs::default()
         };
         let mut on_demand = OnDemand::default();
-        let mut told: Vec<(String, Vec<Told>)> = Vec::new();
+        let mut told: Vec<(String, Vec<ReportedPrice>)> = Vec::new();
         for path in &self.files {
             let file = name(path);
             let (format, parsed) = feed::parse(&file, bytes(path)?, &names, as_of)?;
-            let mut read = Read {
+            let mut summary = FileSummary {
                 file: file.clone(),
                 format,
                 rows: 0,
@@ -118,45 +118,45 @@ impl Files {
             };
             match parsed {
                 Parsed::Prices(prices) => {
-                    read.rows = prices.told.len() as u64;
-                    read.skipped = prices.skipped;
-                    read.span = prices
-                        .told
+                    summary.rows = prices.reported.len() as u64;
+                    summary.skipped = prices.skipped;
+                    summary.span = prices
+                        .reported
                         .first()
-                        .zip(prices.told.last())
+                        .zip(prices.reported.last())
                         .map(|(a, b)| (a.at, b.at));
                     let pools: std::collections::BTreeSet<&Pool> =
-                        prices.told.iter().map(|told| &told.pool).collect();
-                    read.pools = pools.len();
+                        prices.reported.iter().map(|told| &told.pool).collect();
+                    summary.pools = pools.len();
                     if let Some(listed) = prices.on_demand {
                         on_demand.merge(listed).map_err(Failure::usage)?;
                     }
                     all.advice.merge(prices.advice);
-                    told.push((file, prices.told));
+                    told.push((file, prices.reported));
                 }
                 Parsed::OnDemand(listed) => {
-                    read.rows = listed.len() as u64;
-                    read.span = listed.as_of().map(|at| (at, at));
+                    summary.rows = listed.len() as u64;
+                    summary.span = listed.as_of().map(|at| (at, at));
                     on_demand.merge(listed).map_err(Failure::usage)?;
                 }
                 Parsed::Advisor(advice) => {
                     let (bands, scores) = advice.len();
-                    read.rows = (bands + scores) as u64;
+                    summary.rows = (bands + scores) as u64;
                     all.advice.merge(advice);
                 }
                 Parsed::Capacity(capacity) => {
-                    read.rows = capacity.rows;
+                    summary.rows = capacity.rows;
                     all.capacities.push((file, capacity));
                 }
             }
-            all.files.push(read);
+            all.files.push(summary);
         }
         self.own_prices(&mut on_demand, now)?;
         all.book.set_on_demand(on_demand);
         // Add spot prices last, whatever the order of the files: they are checked against the on-demand prices.
         for (file, batch) in told {
             for told in batch {
-                if let Err(why) = all.book.note(&told.pool, told.at, told.micros, now) {
+                if let Err(why) = all.book.record(&told.pool, told.at, told.micros, now) {
                     all.refused.push((file.clone(), told, why));
                 }
             }
@@ -184,7 +184,7 @@ impl Files {
     }
 }
 
-impl Loaded {
+impl Inputs {
     /// Reports how many prices of each file were skipped and why, such as being for another operating system.
     pub fn left_out(&self, out: &mut Out) {
         for read in &self.files {
@@ -197,7 +197,7 @@ impl Loaded {
     /// Reports how many prices were left out or rejected, and how old the on-demand prices are at `at`.
     pub fn notes(&self, at: Time, out: &mut Out) {
         self.left_out(out);
-        let mut counts: BTreeMap<(&str, Refused), u64> = BTreeMap::new();
+        let mut counts: BTreeMap<(&str, PriceError), u64> = BTreeMap::new();
         for (file, _, why) in &self.refused {
             *counts.entry((file, *why)).or_default() += 1;
         }

@@ -1,7 +1,7 @@
 //! `rebound-pricer`: shows prices, risk and ranking of EC2's capacity pools from recorded files, and makes such
 //! recordings. Output is tables or JSON.
 
-mod ask;
+mod aws_args;
 mod fit;
 mod import;
 mod list;

@@ -11,13 +11,15 @@ use rebound_pricer::eligible::Limits;
 use rebound_pricer::file::{name, text};
 use rebound_pricer::money::{parse_micros, ratio};
 use rebound_pricer::pool;
-use rebound_pricer::rank::{Known, Photos, Place, Ranking, Row, candidates, from_book, place, rank};
+use rebound_pricer::rank::{
+    Photos, RankInputs, Ranking, RegionChoice, Row, candidates, choose_region, from_book, rank,
+};
 use rebound_pricer::risk::Risks;
 use rebound_pricer::throughput::{Need, Throughputs};
 use rebound_pricer::transfer::{Nat, Transfers};
 use serde::Serialize;
 
-use crate::load::{Files, Loaded, option_time};
+use crate::load::{Files, Inputs, option_time};
 use crate::output::{Out, time};
 
 /// Largest photo, in MB.
@@ -86,7 +88,7 @@ pub struct RankArgs {
 }
 
 #[derive(Serialize)]
-struct Shown<'a> {
+struct RankedRow<'a> {
     rank: usize,
     #[serde(flatten)]
     row: &'a Row,
@@ -99,7 +101,7 @@ struct BarredRow {
     pool: String,
     why: String,
     #[serde(flatten)]
-    barred: rebound_pricer::eligible::Barred,
+    barred: rebound_pricer::eligible::Exclusion,
 }
 
 /// Runs `rebound-pricer rank`.
@@ -112,7 +114,7 @@ pub fn run(args: &RankArgs, out: &mut Out) -> Result<(), Failure> {
     let at = at(args, &loaded)?;
     let ranking = ranked(args, &loaded, at)?;
     loaded.notes(at, out);
-    if ranking.rows.is_empty() && ranking.barred.is_empty() {
+    if ranking.rows.is_empty() && ranking.excluded.is_empty() {
         return Err(Failure::not_found(
             "no pool matches: no prices were given, or --pools is too narrow",
         ));
@@ -121,12 +123,12 @@ pub fn run(args: &RankArgs, out: &mut Out) -> Result<(), Failure> {
         return barred(&ranking, out);
     }
     let top = if args.top == 0 { usize::MAX } else { args.top };
-    let rows: Vec<Shown<'_>> = ranking
+    let rows: Vec<RankedRow<'_>> = ranking
         .rows
         .iter()
         .take(top)
         .enumerate()
-        .map(|(index, row)| Shown {
+        .map(|(index, row)| RankedRow {
             rank: index + 1,
             row,
             usd_per_hour: row.price.dollars(),
@@ -180,14 +182,14 @@ fn summary(args: &RankArgs, ranking: &Ranking, at: Time, out: &mut Out) {
         "{} pools at {}, {measured} of them measured (? is an assumed speed), {} barred.",
         ranking.rows.len(),
         time(at),
-        ranking.barred.len()
+        ranking.excluded.len()
     ));
     if let Some(region) = &args.photos_in {
-        out.note(&match place(&ranking.rows, region) {
-            Place::Home => format!("Photos stay in {region}: nothing elsewhere saves a tenth."),
-            Place::Away => format!("Photos go elsewhere: it saves a tenth or more against {region}."),
-            Place::HomeDry => format!("Photos go elsewhere: nothing may be used in {region}."),
-            Place::Nowhere => "Photos have nowhere to go.".into(),
+        out.note(&match choose_region(&ranking.rows, region) {
+            RegionChoice::Home => format!("Photos stay in {region}: nothing elsewhere saves a tenth."),
+            RegionChoice::Away => format!("Photos go elsewhere: it saves a tenth or more against {region}."),
+            RegionChoice::HomeDry => format!("Photos go elsewhere: nothing may be used in {region}."),
+            RegionChoice::Nowhere => "Photos have nowhere to go.".into(),
         });
     }
 }
@@ -195,7 +197,7 @@ fn summary(args: &RankArgs, ranking: &Ranking, at: Time, out: &mut Out) {
 fn barred(ranking: &Ranking, out: &mut Out) -> Result<(), Failure> {
     if out.for_people() {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for (_, why) in &ranking.barred {
+        for (_, why) in &ranking.excluded {
             *counts.entry(why.to_string()).or_default() += 1;
         }
         let mut rows: Vec<(String, usize)> = counts.into_iter().collect();
@@ -206,7 +208,7 @@ fn barred(ranking: &Ranking, out: &mut Out) -> Result<(), Failure> {
         return Ok(());
     }
     let rows: Vec<BarredRow> = ranking
-        .barred
+        .excluded
         .iter()
         .map(|(pool, why)| BarredRow {
             pool: pool::text(pool),
@@ -218,17 +220,17 @@ fn barred(ranking: &Ranking, out: &mut Out) -> Result<(), Failure> {
     Ok(())
 }
 
-fn at(args: &RankArgs, loaded: &Loaded) -> Result<Time, Failure> {
+fn at(args: &RankArgs, inputs: &Inputs) -> Result<Time, Failure> {
     match &args.at {
         Some(text) => option_time("--at", text),
-        None => loaded
+        None => inputs
             .book
             .newest()
             .ok_or_else(|| Failure::usage("no spot prices: name a file of them with --file")),
     }
 }
 
-fn ranked(args: &RankArgs, loaded: &Loaded, at: Time) -> Result<Ranking, Failure> {
+fn ranked(args: &RankArgs, loaded: &Inputs, at: Time) -> Result<Ranking, Failure> {
     let catalogue = Catalogue::built_in()?;
     let transfers = match &args.transfer {
         Some(path) => Transfers::parse(&name(path), &text(path)?)?,
@@ -242,9 +244,9 @@ fn ranked(args: &RankArgs, loaded: &Loaded, at: Time) -> Result<Ranking, Failure
     need.slot.gpus = args.slot_gpus;
     let pools: Vec<_> = candidates(&loaded.book)
         .into_iter()
-        .filter(|one| pool::chosen(&args.pools, one))
+        .filter(|one| pool::is_selected(&args.pools, one))
         .collect();
-    let known = Known {
+    let inputs = RankInputs {
         catalogue: &catalogue,
         throughputs: &throughputs,
         advice: &loaded.advice,
@@ -261,7 +263,7 @@ fn ranked(args: &RankArgs, loaded: &Loaded, at: Time) -> Result<Ranking, Failure
         },
     };
     let price = from_book(&loaded.book, at);
-    Ok(rank(&known, &limits(args)?, &need, &photos, &pools, at, &price))
+    Ok(rank(&inputs, &limits(args)?, &need, &photos, &pools, at, &price))
 }
 
 /// Converts text in megabytes into bytes, which are millionths of a megabyte.
@@ -274,7 +276,7 @@ fn photo_bytes(text: &str) -> Result<u64, Failure> {
     let micros = parse_micros(text).map_err(|_| {
         bad(format!(
             "`{}` is not a number",
-            rebound_pricer::money::shown(text)
+            rebound_pricer::money::sanitised(text)
         ))
     })?;
     if !(0..=PHOTO_MB_MAX * 1_000_000).contains(&micros) {
@@ -291,7 +293,7 @@ fn limits(args: &RankArgs) -> Result<Limits, Failure> {
     if !args.regions.is_empty() {
         for region in &args.regions {
             if !pool::regions().any(|(_, known)| known == region) {
-                let problem = rebound_pricer::money::shown(region);
+                let problem = rebound_pricer::money::sanitised(region);
                 return Err(Failure::usage(format!(
                     "--regions: `{problem}` is not a region: write one such as eu-west-1"
                 )));

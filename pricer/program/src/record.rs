@@ -9,18 +9,18 @@ use clap::Args;
 use rebound_console::exit::Failure;
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_ec2_program::prices::History;
-use rebound_pricer::book::{Bounds, PriceBook, Refused};
+use rebound_pricer::book::{Bounds, PriceBook, PriceError};
 use rebound_pricer::error::FileError;
 use rebound_pricer::feed::{self, Parsed};
 use rebound_pricer::file::{bytes, name};
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::limits::{ABSURD_BATCH_PERMILLE, POINTS_MAX};
 use rebound_pricer::on_demand::OnDemand;
-use rebound_pricer::pool::{ZoneNames, chosen};
-use rebound_pricer::series::Noted;
+use rebound_pricer::pool::{ZoneNames, is_selected};
+use rebound_pricer::series::RecordOutcome;
 use serde::Serialize;
 
-use crate::ask::{Ask, runtime};
+use crate::aws_args::{AwsArgs, runtime};
 use crate::output::{Out, time};
 use crate::prices;
 
@@ -33,7 +33,7 @@ const WINDOW: u64 = 7 * 86_400 * SECOND;
 #[derive(Debug, Args)]
 pub struct RecordArgs {
     #[command(flatten)]
-    ask: Ask,
+    aws: AwsArgs,
     /// Pools, as 'c5.*@*'; may be repeated; all if not given. Always use the same patterns for a folder: earlier prices
     /// of pools added later are not fetched
     #[arg(long, value_name = "PATTERN")]
@@ -61,10 +61,10 @@ struct Row {
 /// If anything fails. After a failure in one region, the other regions are still recorded.
 pub fn run(args: &RecordArgs, out: &mut Out) -> Result<(), Failure> {
     let runtime = runtime()?;
-    std::fs::create_dir_all(&args.ask.dir)
-        .map_err(|error| Failure::failed(format!("{}: cannot be made: {error}", name(&args.ask.dir))))?;
+    std::fs::create_dir_all(&args.aws.dir)
+        .map_err(|error| Failure::failed(format!("{}: cannot be made: {error}", name(&args.aws.dir))))?;
     let (mut rows, mut failed) = (Vec::new(), Vec::new());
-    for region in &args.ask.regions {
+    for region in &args.aws.regions {
         match runtime.block_on(record(args, region)) {
             Ok(row) => rows.push(row),
             Err(failure) => failed.push(failure),
@@ -86,7 +86,7 @@ pub fn run(args: &RecordArgs, out: &mut Out) -> Result<(), Failure> {
 
 async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
     let now = crate::now();
-    let path = args.ask.dir.join(format!("{region}.csv"));
+    let path = args.aws.dir.join(format!("{region}.csv"));
     let (mut file, text) = open(&path)?;
     let mut book = PriceBook::new(Bounds {
         points_per_pool: POINTS_MAX,
@@ -107,9 +107,9 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
     let mut since = known.last().map_or(begins, |last| last.at);
     for told in &known {
         // Ignore any error from the price book: this price was already checked when it was written to the file.
-        let _ = book.note(&told.pool, told.at, told.micros, now);
+        let _ = book.record(&told.pool, told.at, told.micros, now);
     }
-    let history = History::new(region, &args.ask.access()).await;
+    let history = History::new(region, &args.aws.access()).await;
     let mut row = Row {
         region: region.to_owned(),
         file: name(&path),
@@ -121,17 +121,19 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
         let until = Time(now.0.min(since.0 + WINDOW));
         let told = history.between(since, until).await;
         let told = told.map_err(|why| Failure::failed(format!("{region}: {why}")))?;
-        let own = told.into_iter().filter(|told| chosen(&args.pools, &told.pool));
+        let own = told
+            .into_iter()
+            .filter(|told| is_selected(&args.pools, &told.pool));
         let (mut refused, mut new, mut all) = (Vec::new(), Vec::new(), 0);
         for told in own {
             all += 1;
-            match book.note(&told.pool, told.at, told.micros, now) {
-                Ok(Noted::Changed) => new.push(told),
-                Ok(Noted::Same | Noted::Late) => {}
+            match book.record(&told.pool, told.at, told.micros, now) {
+                Ok(RecordOutcome::Changed) => new.push(told),
+                Ok(RecordOutcome::Same | RecordOutcome::Late) => {}
                 Err(why) => refused.push((told, why)),
             }
         }
-        believe(region, all, &refused)?;
+        check_plausible(region, all, &refused)?;
         write(&mut file, &new).map_err(|error| cannot(&path, &error))?;
         row.added += new.len() as u64;
         row.refused += refused.len();
@@ -142,7 +144,7 @@ async fn record(args: &RecordArgs, region: &str) -> Result<Row, Failure> {
 }
 
 /// Rejects EC2's whole response if too many of its prices are implausible.
-fn believe(region: &str, all: u64, refused: &[(Told, Refused)]) -> Result<(), Failure> {
+fn check_plausible(region: &str, all: u64, refused: &[(ReportedPrice, PriceError)]) -> Result<(), Failure> {
     let Some((first, why)) = refused
         .first()
         .filter(|_| refused.len() as u64 * 1_000 > all * ABSURD_BATCH_PERMILLE)
@@ -196,12 +198,12 @@ fn open(path: &Path) -> Result<(File, Vec<u8>), Failure> {
 }
 
 /// The recorded prices of a file, oldest first.
-fn known(path: &Path, text: Vec<u8>) -> Result<Vec<Told>, Failure> {
+fn known(path: &Path, text: Vec<u8>) -> Result<Vec<ReportedPrice>, Failure> {
     if text.is_empty() || text == prices::HEADER.as_bytes() {
         return Ok(Vec::new());
     }
     match feed::parse(&name(path), text, &ZoneNames::new(), None)? {
-        (_, Parsed::Prices(prices)) => Ok(prices.told),
+        (_, Parsed::Prices(prices)) => Ok(prices.reported),
         _ => {
             let fix = "name a folder of files that this command wrote";
             Err(FileError::whole(&name(path), "has no spot prices", fix).into())
@@ -209,7 +211,7 @@ fn known(path: &Path, text: Vec<u8>) -> Result<Vec<Told>, Failure> {
     }
 }
 
-fn write(file: &mut File, new: &[Told]) -> std::io::Result<()> {
+fn write(file: &mut File, new: &[ReportedPrice]) -> std::io::Result<()> {
     let mut to = BufWriter::new(&mut *file);
     for told in new {
         prices::write(&mut to, &told.pool, told.at, MicroUsd(told.micros.unsigned_abs()))?;

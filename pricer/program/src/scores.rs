@@ -10,7 +10,7 @@ use rebound_ec2_program::scores::{TYPES_MIN, scores};
 use rebound_pricer::file::{name, text};
 use serde::Serialize;
 
-use crate::ask::{Ask, runtime};
+use crate::aws_args::{AwsArgs, runtime};
 use crate::output::Out;
 use crate::prices;
 
@@ -18,7 +18,7 @@ use crate::prices;
 #[derive(Debug, Args)]
 pub struct ScoresArgs {
     #[command(flatten)]
-    ask: Ask,
+    aws: AwsArgs,
     /// An instance type that may be bought, as c5.large; at least three
     #[arg(long = "type", value_name = "TYPE", required = true)]
     types: Vec<String>,
@@ -47,7 +47,7 @@ pub fn run(args: &ScoresArgs, out: &mut Out) -> Result<(), Failure> {
         );
         return Err(Failure::usage(why));
     }
-    let path = args.ask.today("scores");
+    let path = args.aws.today("scores");
     if path.exists() {
         let file = name(&path);
         out.note(&format!(
@@ -56,9 +56,9 @@ pub fn run(args: &ScoresArgs, out: &mut Out) -> Result<(), Failure> {
         return show(&text(&path)?, out);
     }
     let runtime = runtime()?;
-    let access = args.ask.access();
+    let access = args.aws.access();
     let mut text = "instance_type,zone,score_of_10\n".to_owned();
-    for region in &args.ask.regions {
+    for region in &args.aws.regions {
         let found = runtime.block_on(scores(region, &args.types, args.machines, &access));
         for (zone, score) in found.map_err(|why| Failure::failed(format!("{region}: {why}")))? {
             for kind in &types {

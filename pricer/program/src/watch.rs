@@ -11,7 +11,7 @@ use rebound_core::types::{Pool, Time};
 use rebound_pricer::book::PriceBook;
 use rebound_pricer::feed::{self, Parsed};
 use rebound_pricer::file::{bytes, name};
-use rebound_pricer::health::{Basis, Feed, Health, Told};
+use rebound_pricer::health::{Basis, Feed, Health, ReportedPrice};
 use rebound_pricer::money::permille;
 use rebound_pricer::pool;
 use serde::Serialize;
@@ -53,7 +53,7 @@ pub struct WatchArgs {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum What {
+enum EventKind {
     Over,
     Back,
     Health,
@@ -61,9 +61,9 @@ enum What {
 }
 
 #[derive(Debug, Serialize)]
-struct Happening {
+struct Event {
     at: String,
-    what: What,
+    what: EventKind,
     pool: Option<String>,
     usd_per_hour: Option<f64>,
     on_demand_share_permille: Option<u64>,
@@ -113,7 +113,7 @@ pub fn run(args: &WatchArgs, out: &mut Out) -> Result<(), Failure> {
 impl Thresholds {
     /// Notes the price of `pool` at `at`, and returns an event if the price crosses the threshold, or if the pool's
     /// first price is above it. Pools without an on-demand price have no threshold.
-    fn see(&mut self, book: &PriceBook, pool: &Pool, at: Time, micros: u64) -> Option<Happening> {
+    fn observe(&mut self, book: &PriceBook, pool: &Pool, at: Time, micros: u64) -> Option<Event> {
         let limit = if self.is_over.get(pool).copied().unwrap_or(false) {
             self.back
         } else {
@@ -130,9 +130,9 @@ impl Thresholds {
         let share = permille(micros, on_demand.0);
         let verb = if over { "over" } else { "back" };
         let whole = pool::text(pool);
-        Some(Happening {
+        Some(Event {
             at: time(at),
-            what: if over { What::Over } else { What::Back },
+            what: if over { EventKind::Over } else { EventKind::Back },
             text: format!(
                 "{}  {verb}  {whole}  {} $/h, {} % of on-demand",
                 time(at),
@@ -166,7 +166,7 @@ fn replay(args: &WatchArgs, mut thresholds: Thresholds, out: &mut Out) -> Result
     for (one, series) in loaded
         .book
         .pools()
-        .filter(|(one, _)| pool::chosen(&args.pools, one))
+        .filter(|(one, _)| pool::is_selected(&args.pools, one))
     {
         chosen += 1;
         // Start with the price in force at the beginning of the period.
@@ -190,10 +190,10 @@ fn replay(args: &WatchArgs, mut thresholds: Thresholds, out: &mut Out) -> Result
     loaded.notes(changes.last().map_or(from, |change| change.0), out);
     let crossings = changes
         .into_iter()
-        .filter_map(|(at, one, micros)| thresholds.see(&loaded.book, one, at, micros));
-    let crossings: Vec<Happening> = crossings.collect();
+        .filter_map(|(at, one, micros)| thresholds.observe(&loaded.book, one, at, micros));
+    let crossings: Vec<Event> = crossings.collect();
     out.events(&crossings, |happening| happening.text.clone())?;
-    let over = crossings.iter().filter(|one| one.what == What::Over).count();
+    let over = crossings.iter().filter(|one| one.what == EventKind::Over).count();
     let back = crossings.len() - over;
     out.note(&format!(
         "{chosen} pools: {over} times over {} % of on-demand, {back} times back.",
@@ -217,11 +217,11 @@ fn follow(args: &WatchArgs, mut thresholds: Thresholds, seconds: u64, out: &mut 
         match read(args) {
             Ok(batch) if batch.is_empty() => {}
             Ok(batch) => {
-                let intake = source.judge(&mut book, &batch, now);
+                let intake = source.ingest(&mut book, &batch, now);
                 for (index, why) in intake
                     .refused
                     .iter()
-                    .take(rebound_pricer::limits::FAULTS_TOLD_MAX)
+                    .take(rebound_pricer::limits::FAULTS_REPORTED_MAX)
                 {
                     let whose = batch
                         .get(*index)
@@ -237,14 +237,15 @@ fn follow(args: &WatchArgs, mut thresholds: Thresholds, seconds: u64, out: &mut 
         let is = source.health(now);
         if health.is_none_or(|was| std::mem::discriminant(&was) != std::mem::discriminant(&is)) {
             health = Some(is);
-            out.event(&plain(What::Health, now, None, format!("feed  {is}")), |one| {
-                one.text.clone()
-            })?;
+            out.event(
+                &plain(EventKind::Health, now, None, format!("feed  {is}")),
+                |one| one.text.clone(),
+            )?;
         }
         let pools: Vec<Pool> = book
             .pools()
             .map(|(one, _)| one.clone())
-            .filter(|one| pool::chosen(&args.pools, one))
+            .filter(|one| pool::is_selected(&args.pools, one))
             .collect();
         for one in pools {
             let Ok(quote) = source.quote(&book, &one, now) else {
@@ -257,9 +258,11 @@ fn follow(args: &WatchArgs, mut thresholds: Thresholds, seconds: u64, out: &mut 
             };
             if bases.insert(one.clone(), basis).is_some_and(|was| was != basis) {
                 let text = format!("{}  now using the {basis}", pool::text(&one));
-                out.event(&plain(What::Basis, now, Some(&one), text), |one| one.text.clone())?;
+                out.event(&plain(EventKind::Basis, now, Some(&one), text), |one| {
+                    one.text.clone()
+                })?;
             }
-            if let Some(happening) = thresholds.see(&book, &one, now, quote.price.0) {
+            if let Some(happening) = thresholds.observe(&book, &one, now, quote.price.0) {
                 out.event(&happening, |happening| happening.text.clone())?;
             }
         }
@@ -271,10 +274,10 @@ fn follow(args: &WatchArgs, mut thresholds: Thresholds, seconds: u64, out: &mut 
     }
 }
 
-fn plain(what: What, at: Time, one: Option<&Pool>, text: String) -> Happening {
-    Happening {
+fn plain(kind: EventKind, at: Time, one: Option<&Pool>, text: String) -> Event {
+    Event {
         at: time(at),
-        what,
+        what: kind,
         pool: one.map(pool::text),
         usd_per_hour: None,
         on_demand_share_permille: None,
@@ -283,14 +286,14 @@ fn plain(what: What, at: Time, one: Option<&Pool>, text: String) -> Happening {
 }
 
 /// Reads the spot prices of all files, oldest first.
-fn read(args: &WatchArgs) -> Result<Vec<Told>, rebound_pricer::error::FileError> {
+fn read(args: &WatchArgs) -> Result<Vec<ReportedPrice>, rebound_pricer::error::FileError> {
     let names = args.files.names().unwrap_or_default();
     let mut batch = Vec::new();
     for path in &args.files.files {
         if let (_, Parsed::Prices(prices)) = feed::parse(&name(path), bytes(path)?, &names, None)? {
-            batch.extend(prices.told);
+            batch.extend(prices.reported);
         }
     }
-    batch.sort_by_key(|told: &Told| told.at);
+    batch.sort_by_key(|price: &ReportedPrice| price.at);
     Ok(batch)
 }

@@ -13,9 +13,9 @@ const ON_DEMAND: &str = "instance_type,region,usd_per_hour,operating_system\n\
     m5.large,us-east-1,0.188,Windows\n";
 
 /// A temporary folder with a few small input files.
-struct Desk(tempfile::TempDir);
+struct Fixture(tempfile::TempDir);
 
-impl Desk {
+impl Fixture {
     fn new() -> Self {
         let desk = Self(tempfile::tempdir().unwrap());
         desk.put("prices.csv", PRICES);
@@ -55,7 +55,7 @@ const BOTH: [&str; 4] = ["-f", "prices.csv", "-f", "on-demand-2024-01-01.csv"];
 
 #[test]
 fn rank_has_every_column() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let args = [
         &[
             "rank",
@@ -69,7 +69,7 @@ fn rank_has_every_column() {
         &BOTH[..],
     ]
     .concat();
-    let output = desk.run(&args);
+    let output = fixture.run(&args);
     assert!(output.status.success(), "{}", text(&output.stderr));
     let rows = json(&output);
     let first = &rows[0];
@@ -96,10 +96,10 @@ fn rank_has_every_column() {
     assert_eq!(never["cap"], 1, "it was never measured");
     // The only on-demand price of m5.large is for Windows, so m5.large is excluded.
     assert!(!text(&output.stdout).contains("m5.large"));
-    let barred = desk.run(&[&["rank", "--barred", "-o", "jsonl"], &BOTH[..]].concat());
+    let barred = fixture.run(&[&["rank", "--barred", "-o", "jsonl"], &BOTH[..]].concat());
     let lines = text(&barred.stdout);
     assert!(lines.contains("on-demand price is for Windows"), "{lines}");
-    let table = desk.run(&[&["rank", "--photos-in", "us-east-1"], &BOTH[..]].concat());
+    let table = fixture.run(&[&["rank", "--photos-in", "us-east-1"], &BOTH[..]].concat());
     assert!(
         text(&table.stdout).starts_with("POOL "),
         "{}",
@@ -114,7 +114,7 @@ fn rank_has_every_column() {
 
 #[test]
 fn regions_are_a_hard_limit() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let args = [
         &[
             "rank",
@@ -128,7 +128,7 @@ fn regions_are_a_hard_limit() {
         &BOTH[..],
     ]
     .concat();
-    let rows = json(&desk.run(&args));
+    let rows = json(&fixture.run(&args));
     let pools: Vec<&str> = rows
         .as_array()
         .unwrap()
@@ -136,15 +136,15 @@ fn regions_are_a_hard_limit() {
         .map(|row| row["pool"].as_str().unwrap())
         .collect();
     assert_eq!(pools, ["c5.large@euw1-az1/spot", "c5.large@euw1-az1/on-demand"]);
-    let none = desk.run(&[&["rank", "--regions", "sa-east-1", "-o", "json"], &BOTH[..]].concat());
+    let none = fixture.run(&[&["rank", "--regions", "sa-east-1", "-o", "json"], &BOTH[..]].concat());
     assert_eq!(none.status.code(), Some(4));
     assert_eq!(json(&none)["error"]["kind"], "not_found", "the only value");
 }
 
 #[test]
 fn watch_tells_crossings() {
-    let desk = Desk::new();
-    let output = desk.run(&[&["watch", "--threshold", "80", "-o", "jsonl"], &BOTH[..]].concat());
+    let fixture = Fixture::new();
+    let output = fixture.run(&[&["watch", "--threshold", "80", "-o", "jsonl"], &BOTH[..]].concat());
     let lines: Vec<Value> = text(&output.stdout)
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -157,16 +157,16 @@ fn watch_tells_crossings() {
         told,
         [("over", "2024-01-01T01:00:00Z"), ("back", "2024-01-01T02:00:00Z")]
     );
-    let output = desk.run(&[&["watch", "--threshold", "80", "-o", "json"], &BOTH[..]].concat());
+    let output = fixture.run(&[&["watch", "--threshold", "80", "-o", "json"], &BOTH[..]].concat());
     assert_eq!(json(&output), Value::Array(lines));
 }
 
 #[test]
 fn a_followed_feed_that_is_absurd_is_told() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let bad = PRICES.replace(",0.03\n", ",0\n").replace(",0.07\n", ",700\n");
-    desk.put("prices.csv", &bad);
-    let output = desk.run(
+    fixture.put("prices.csv", &bad);
+    let output = fixture.run(
         &[
             &["watch", "--follow", "1", "--rounds", "1", "-o", "jsonl"],
             &BOTH[..],
@@ -179,27 +179,27 @@ fn a_followed_feed_that_is_absurd_is_told() {
 
 #[test]
 fn import_writes_what_it_read() {
-    let desk = Desk::new();
-    let output = desk.run(&["import", "-f", "prices.csv", "--out", "all.csv.gz", "-o", "json"]);
+    let fixture = Fixture::new();
+    let output = fixture.run(&["import", "-f", "prices.csv", "--out", "all.csv.gz", "-o", "json"]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     assert_eq!(
         (&json(&output)[0]["rows"], &json(&output)[0]["pools"]),
         (&6.into(), &4.into())
     );
-    let again = desk.run(&["import", "-f", "all.csv.gz", "-o", "json"]);
+    let again = fixture.run(&["import", "-f", "all.csv.gz", "-o", "json"]);
     assert_eq!(json(&again)[0]["rows"], 6);
     assert_eq!(json(&again)[0]["until"], "2024-01-01T02:00:00Z");
 }
 
 #[test]
 fn fit_makes_a_series_that_can_be_read() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let mut text_of = String::from("instance_type,zone,epoch_s,usd_per_hour\n");
     for hour in 0..400u64 {
         let price = ["0.03", "0.05", "0.031", "0.2"][(hour % 4) as usize];
         text_of += &format!("c5.large,use1-az1,{},{price}\n", 1_704_067_200 + hour * 3_600);
     }
-    desk.put("prices.csv", &text_of);
+    fixture.put("prices.csv", &text_of);
     let args = [
         &[
             "fit",
@@ -215,26 +215,26 @@ fn fit_makes_a_series_that_can_be_read() {
         &BOTH[..],
     ]
     .concat();
-    let output = desk.run(&args);
+    let output = fixture.run(&args);
     assert!(output.status.success(), "{}", text(&output.stderr));
     let rows = json(&output);
     assert_eq!(rows[0]["of"], "price");
     let mean = |which: &str| rows[0][which]["mean_permille"].as_u64().unwrap();
     assert!(mean("recorded").abs_diff(mean("generated")) < 30, "{rows}");
-    let made = std::fs::read(desk.0.path().join("made.csv")).unwrap();
-    desk.run(&args);
+    let made = std::fs::read(fixture.0.path().join("made.csv")).unwrap();
+    fixture.run(&args);
     assert!(
-        made == std::fs::read(desk.0.path().join("made.csv")).unwrap(),
+        made == std::fs::read(fixture.0.path().join("made.csv")).unwrap(),
         "one seed, one series"
     );
-    assert!(desk.run(&["import", "-f", "made.csv"]).status.success());
-    let profile = std::fs::read_to_string(desk.0.path().join("profile.json")).unwrap();
+    assert!(fixture.run(&["import", "-f", "made.csv"]).status.success());
+    let profile = std::fs::read_to_string(fixture.0.path().join("profile.json")).unwrap();
     rebound_pricer::generate::Profile::parse("profile.json", &profile).unwrap();
 }
 
 #[test]
 fn bad_input_is_told_with_its_place_and_the_fix() {
-    let desk = Desk::new();
+    let fixture = Fixture::new();
     let head = "instance_type,zone,epoch_s,usd_per_hour\n";
     let future = u64::from(u32::MAX);
     let row = |price: &str| format!("{head}c5.large,use1-az1,1704067200,{price}\n");
@@ -263,8 +263,8 @@ fn bad_input_is_told_with_its_place_and_the_fix() {
         ("head.csv", "a,b\n".into(), "head.csv:1: is in an unknown format"),
     ];
     for (name, content, wanted) in table {
-        desk.put(name, &content);
-        let output = desk.run(&[
+        fixture.put(name, &content);
+        let output = fixture.run(&[
             "import",
             "-f",
             name,
@@ -282,17 +282,17 @@ fn bad_input_is_told_with_its_place_and_the_fix() {
         let error = &json(&output)["error"];
         assert_eq!(error["code"], 2);
         // `rank` must fail on the bad file, too: either it cannot read the file, or it rejects the file's only price.
-        let rank = desk.run(&["rank", "-f", name, "-f", "on-demand-2024-01-01.csv", "-o", "json"]);
+        let rank = fixture.run(&["rank", "-f", name, "-f", "on-demand-2024-01-01.csv", "-o", "json"]);
         assert!(!rank.status.success(), "{name}");
     }
-    let skipped = desk.run(&["import", "-f", "zero.csv", "--skip-bad", "-o", "json"]);
+    let skipped = fixture.run(&["import", "-f", "zero.csv", "--skip-bad", "-o", "json"]);
     assert_eq!(json(&skipped)[0]["refused"], 1);
 }
 
 #[test]
 fn bad_options_are_told() {
-    let desk = Desk::new();
-    let limits = desk.put("limits.toml", "burstable = true\nregion = \"eu-west-1\"\n");
+    let fixture = Fixture::new();
+    let limits = fixture.put("limits.toml", "burstable = true\nregion = \"eu-west-1\"\n");
     let file = limits.display().to_string();
     let table: [(&[&str], &str); 9] = [
         (
@@ -324,7 +324,7 @@ fn bad_options_are_told() {
         (&["rank", "-f", "nowhere.csv"], "nowhere.csv: cannot be read"),
     ];
     for (args, wanted) in table {
-        let output = desk.run(&[args, &BOTH[..]].concat());
+        let output = fixture.run(&[args, &BOTH[..]].concat());
         assert_eq!(output.status.code(), Some(2), "{args:?}");
         assert!(
             text(&output.stderr).contains(wanted),
@@ -332,11 +332,11 @@ fn bad_options_are_told() {
             text(&output.stderr)
         );
     }
-    let output = desk.run(&["rank", "-o", "json"]);
+    let output = fixture.run(&["rank", "-o", "json"]);
     assert_eq!(
         (output.status.code(), &json(&output)["error"]["kind"]),
         (Some(2), &"usage".into())
     );
-    let gone = desk.run(&[&["watch", "--pools", "x1*"], &BOTH[..]].concat());
+    let gone = fixture.run(&[&["watch", "--pools", "x1*"], &BOTH[..]].concat());
     assert_eq!(gone.status.code(), Some(4));
 }

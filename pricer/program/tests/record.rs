@@ -47,15 +47,16 @@ fn answer(mut stream: &TcpStream, pages: &[&[Row]], now: u64) -> Option<()> {
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
     let body = String::from_utf8(body).ok().filter(|body| !body.is_empty())?;
-    let says = match () {
-        () if body.contains("Action=DescribeAvailabilityZones") => ZONES.to_owned(),
-        () if body.contains("\"ServiceCode\"") => listed(&body),
-        () if body.contains("Action=GetSpotPlacementScores") => SCORES.to_owned(),
-        () => {
-            let next = body.split("NextToken=").nth(1);
-            let page: usize = next.map_or(0, |next| next[..1].parse().unwrap());
-            prices(pages[page], page + 1, page + 1 < pages.len(), now)
-        }
+    let says = if body.contains("Action=DescribeAvailabilityZones") {
+        ZONES.to_owned()
+    } else if body.contains("\"ServiceCode\"") {
+        listed(&body)
+    } else if body.contains("Action=GetSpotPlacementScores") {
+        SCORES.to_owned()
+    } else {
+        let next = body.split("NextToken=").nth(1);
+        let page: usize = next.map_or(0, |next| next[..1].parse().unwrap());
+        prices(pages[page], page + 1, page + 1 < pages.len(), now)
     };
     let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", says.len());
     stream.write_all((head + &says).as_bytes()).ok()

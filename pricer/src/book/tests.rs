@@ -23,38 +23,47 @@ fn what_cannot_be_true_is_refused() {
     book.set_on_demand(listed(100_000));
     let pool = a_pool(1);
     let table = [
-        (0, NOW, Refused::Zero),
-        (-30_000, NOW, Refused::Negative),
-        (30_000_000, NOW, Refused::TooHigh),
-        (30, NOW, Refused::TooLow),
-        (30_000, Time(NOW.0 + FUTURE_SLACK + 1), Refused::Future),
+        (0, NOW, PriceError::Zero),
+        (-30_000, NOW, PriceError::Negative),
+        (30_000_000, NOW, PriceError::TooHigh),
+        (30, NOW, PriceError::TooLow),
+        (30_000, Time(NOW.0 + FUTURE_SLACK + 1), PriceError::Future),
     ];
     for (micros, at, why) in table {
-        assert_eq!(book.note(&pool, at, micros, NOW), Err(why), "{micros}");
+        assert_eq!(book.record(&pool, at, micros, NOW), Err(why), "{micros}");
     }
     assert_eq!(book.price_at(&pool, NOW), None);
-    assert_eq!(book.note(&pool, NOW, 30_000, NOW), Ok(Noted::Changed));
+    assert_eq!(book.record(&pool, NOW, 30_000, NOW), Ok(RecordOutcome::Changed));
     // Real spot prices in 2016 reached ten times the on-demand price, so the price book accepts such a price.
-    assert_eq!(book.note(&pool, NOW, 1_050_000, NOW), Ok(Noted::Changed));
+    assert_eq!(
+        book.record(&pool, NOW, 1_050_000, NOW),
+        Ok(RecordOutcome::Changed)
+    );
     let bought = pool::on_demand(&pool);
-    assert_eq!(book.note(&bought, NOW, 30_000, NOW), Err(Refused::NotSpot));
+    assert_eq!(book.record(&bought, NOW, 30_000, NOW), Err(PriceError::NotSpot));
 }
 
 #[test]
 fn without_an_on_demand_price_the_last_one_is_the_measure() {
     let mut book = PriceBook::default();
     let pool = a_pool(1);
-    book.note(&pool, Time(1), 30_000, NOW).unwrap();
-    assert_eq!(book.note(&pool, Time(2), 30_000_000, NOW), Err(Refused::TooHigh));
-    assert_eq!(book.note(&pool, Time(2), 30, NOW), Err(Refused::TooLow));
-    assert_eq!(book.note(&pool, Time(2), 31_000, NOW), Ok(Noted::Changed));
+    book.record(&pool, Time(1), 30_000, NOW).unwrap();
+    assert_eq!(
+        book.record(&pool, Time(2), 30_000_000, NOW),
+        Err(PriceError::TooHigh)
+    );
+    assert_eq!(book.record(&pool, Time(2), 30, NOW), Err(PriceError::TooLow));
+    assert_eq!(
+        book.record(&pool, Time(2), 31_000, NOW),
+        Ok(RecordOutcome::Changed)
+    );
 }
 
 #[test]
 fn no_reference_no_purchase_no_threshold() {
     let pool = a_pool(1);
     let mut book = PriceBook::default();
-    book.note(&pool, Time(1), 30_000, NOW).unwrap();
+    book.record(&pool, Time(1), 30_000, NOW).unwrap();
     let foreign = |entry| {
         let mut prices = OnDemand::new(None);
         prices.list("us-east-1", "m4.large", entry).unwrap();
@@ -99,12 +108,12 @@ fn pools_are_bounded() {
         pools: 1,
         ..Bounds::default()
     });
-    book.note(&a_pool(1), Time(1), 500, NOW).unwrap();
+    book.record(&a_pool(1), Time(1), 500, NOW).unwrap();
     assert_eq!(
-        book.note(&a_pool(2), Time(1), 500, NOW),
-        Err(Refused::TooManyPools)
+        book.record(&a_pool(2), Time(1), 500, NOW),
+        Err(PriceError::TooManyPools)
     );
-    book.note(&a_pool(1), Time(2), 600, NOW).unwrap();
+    book.record(&a_pool(1), Time(2), 600, NOW).unwrap();
 }
 
 proptest! {
@@ -120,8 +129,8 @@ proptest! {
         let mut unbounded = PriceBook::default();
         for (number, at, micros) in words {
             let pool = a_pool(number);
-            let noted = book.note(&pool, Time(at), micros, NOW);
-            prop_assert_eq!(noted, unbounded.note(&pool, Time(at), micros, NOW));
+            let noted = book.record(&pool, Time(at), micros, NOW);
+            prop_assert_eq!(noted, unbounded.record(&pool, Time(at), micros, NOW));
             let kept: usize = book.pools().map(|(_, series)| series.points().len()).sum();
             prop_assert_eq!(kept, book.points().0);
             prop_assert!(kept <= points.max(book.pools().count()));

@@ -7,7 +7,7 @@ use rebound_text::{Row, Table};
 
 use super::Capacity;
 use crate::error::FileError;
-use crate::money::shown;
+use crate::money::sanitised;
 
 enum Change {
     Add,
@@ -47,7 +47,7 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
         let bad = |field: &str, problem: String, fix: &str| row.error(field, problem, fix);
         let at = milliseconds(&row)?.and_then(|at| at.checked_mul(1_000));
         let at = at.ok_or_else(|| {
-            let problem = format!("`{}` is not a number", shown(row.get(0)));
+            let problem = format!("`{}` is not a number", sanitised(row.get(0)));
             bad("ms", problem, "write milliseconds, such as 480000")
         })?;
         if changes.last().is_some_and(|(last, _)| *last > at) {
@@ -60,21 +60,21 @@ pub fn capacity(file: &str, text: &str) -> Result<Capacity, FileError> {
         match change(&row) {
             Some(Change::Add) => {
                 if up.insert(node.to_owned(), at).is_some() {
-                    let problem = format!("{} is there already", shown(node));
+                    let problem = format!("{} is there already", sanitised(node));
                     return Err(bad("node", problem, "a node is added once before it is removed"));
                 }
                 changes.push((at, 1));
             }
             Some(Change::Remove) => {
                 let since = up.remove(node).ok_or_else(|| {
-                    let problem = format!("{} is not there", shown(node));
+                    let problem = format!("{} is not there", sanitised(node));
                     bad("node", problem, "a node is removed after it was added")
                 })?;
                 lives.push(at - since);
                 changes.push((at, -1));
             }
             None => {
-                let problem = format!("`{}` is not a valid change", shown(row.get(1)));
+                let problem = format!("`{}` is not a valid change", sanitised(row.get(1)));
                 return Err(bad("change", problem, "write add or remove"));
             }
         }

@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::{Prices, parse_time};
 use crate::error::FileError;
-use crate::health::Told;
+use crate::health::ReportedPrice;
 use crate::money::parse_micros;
 use crate::on_demand::System;
 use crate::pool::{ZoneNames, foreign, spot};
@@ -45,7 +45,7 @@ pub fn prices(file: &str, text: &str, names: &ZoneNames) -> Result<Prices, FileE
         }
     }
     // EC2 returns the newest entry first.
-    all.told.sort_by_key(|told| told.at);
+    all.reported.sort_by_key(|told| told.at);
     Ok(all)
 }
 
@@ -95,7 +95,7 @@ fn read_entry(
             "write USD an hour in quotes, such as \"0.0312\"",
         )
     })?;
-    all.told.push(Told {
+    all.reported.push(ReportedPrice {
         pool,
         at,
         micros,

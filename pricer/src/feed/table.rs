@@ -6,8 +6,8 @@ use rebound_text::{Row, Table};
 use super::{Format, Prices, parse_time};
 use crate::advisor::Advice;
 use crate::error::FileError;
-use crate::health::Told;
-use crate::money::{parse_micros, parse_usd, shown};
+use crate::health::ReportedPrice;
+use crate::money::{parse_micros, parse_usd, sanitised};
 use crate::on_demand::{Listed, OnDemand, System};
 use crate::pool::{ZoneNames, foreign, spot};
 
@@ -48,7 +48,7 @@ fn name_in<'r>(row: &'r Row<'_>, column: usize, field: &str, like: &str) -> Resu
     let text = row.get(column);
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'.' || byte == b'-';
     if text.is_empty() || text.len() > NAME_MAX || !text.bytes().all(plain) {
-        let problem = format!("`{}` is not a valid name", shown(text));
+        let problem = format!("`{}` is not a valid name", sanitised(text));
         return Err(row.error(field, problem, format!("write one such as {like}")));
     }
     Ok(text)
@@ -114,12 +114,12 @@ pub fn prices(file: &str, text: &str, names: &ZoneNames) -> Result<Prices, FileE
         if let Some(column) = score.filter(|column| !row.get(*column).is_empty()) {
             let value = row.number(column, "placement_score")?.parse().unwrap_or(0);
             all.advice
-                .note_score(&pool.zone_id, name, value, SCORES)
+                .record_score(&pool.zone_id, name, value, SCORES)
                 .map_err(|problem| row.error("placement_score", problem, "write 1, 2 or 3"))?;
         }
         if let Some(column) = calm.filter(|column| !row.get(*column).is_empty()) {
             let band = calm_band(&row.number(column, "interruption_free_score")?).ok_or_else(|| {
-                let problem = format!("`{}` is not a score", shown(row.get(column)));
+                let problem = format!("`{}` is not a score", sanitised(row.get(column)));
                 row.error(
                     "interruption_free_score",
                     problem,
@@ -127,17 +127,17 @@ pub fn prices(file: &str, text: &str, names: &ZoneNames) -> Result<Prices, FileE
                 )
             })?;
             all.advice
-                .note_band(&pool.region, name, band)
+                .record_band(&pool.region, name, band)
                 .map_err(|problem| row.error("interruption_free_score", problem, "write 1.0 to 3.0"))?;
         }
-        all.told.push(Told {
+        all.reported.push(ReportedPrice {
             pool,
             at,
             micros,
             line: row.line,
         });
     }
-    all.told.sort_by_key(|told| told.at);
+    all.reported.sort_by_key(|told| told.at);
     if !listed.is_empty() {
         all.on_demand = Some(listed.dated(newest));
     }
@@ -177,7 +177,7 @@ pub fn on_demand(file: &str, text: &str, as_of: Option<Time>) -> Result<OnDemand
         let listed = match system.map(|column| System::parse(row.get(column))) {
             Some(System::Other(system)) => Listed::OtherSystem(system),
             Some(System::Linux) | None => match currency.map(|column| row.get(column)) {
-                Some(other) if other != "USD" => Listed::OtherCurrency(shown(other)),
+                Some(other) if other != "USD" => Listed::OtherCurrency(sanitised(other)),
                 _ => Listed::Price(usd_in(&row, price, "usd_per_hour")?),
             },
         };
@@ -209,11 +209,11 @@ pub fn advisor(file: &str, text: &str) -> Result<Advice, FileError> {
         let value = row.number(band, "interruption_band")?.parse().map_err(|_| {
             row.error(
                 "interruption_band",
-                format!("`{}` is not a number", shown(row.get(band))),
+                format!("`{}` is not a number", sanitised(row.get(band))),
                 fix,
             )
         })?;
-        all.note_band(place, name, value)
+        all.record_band(place, name, value)
             .map_err(|problem| row.error("interruption_band", problem, fix))?;
     }
     Ok(all)
@@ -228,7 +228,7 @@ fn scores(table: Table<'_>, score: usize) -> Result<Advice, FileError> {
         let name = name_in(&row, kind, "instance_type", "c5.large")?;
         let place = name_in(&row, zone, "zone", "use1-az4")?;
         let value = row.number(score, "score_of_10")?.parse().unwrap_or(0);
-        all.note_score(place, name, value, 10)
+        all.record_score(place, name, value, 10)
             .map_err(|problem| row.error("score_of_10", problem, "write 1 to 10"))?;
     }
     Ok(all)

@@ -24,13 +24,13 @@ fn prices_in_columns() {
                 c5.large,euw1-az1,1704070800,0.039,0.096,3,2.5\n\
                 c5.large,euw1-az1,1704067200,0.038,0.096,2,3.0\n";
     let all = prices(text);
-    assert_eq!(all.told.len(), 2);
+    assert_eq!(all.reported.len(), 2);
     assert_eq!(
-        (all.told[0].micros, all.told[0].line),
+        (all.reported[0].micros, all.reported[0].line),
         (38_000, 3),
         "oldest first"
     );
-    assert_eq!(pool::text(&all.told[0].pool), "c5.large@euw1-az1/spot");
+    assert_eq!(pool::text(&all.reported[0].pool), "c5.large@euw1-az1/spot");
     let listed = all.on_demand.unwrap();
     assert_eq!(listed.as_of(), Some(Time(1_704_070_800_000_000)));
     assert_eq!(
@@ -45,8 +45,8 @@ fn prices_in_columns() {
 fn prices_of_whole_regions() {
     let by_zone = "instance_type,zone,epoch_s,usd_per_hour\nm1.large,eu-west-1,1262304000,0.16\n";
     let all = prices(by_zone);
-    assert_eq!(pool::text(&all.told[0].pool), "m1.large@eu-west-1/spot");
-    assert_eq!(all.told[0].pool.region, "eu-west-1");
+    assert_eq!(pool::text(&all.reported[0].pool), "m1.large@eu-west-1/spot");
+    assert_eq!(all.reported[0].pool.region, "eu-west-1");
     assert_eq!(prices(&by_zone.replace("zone", "region")), all);
     let wrong = read(&by_zone.replace("zone", "region").replace("eu-west", "moon")).unwrap_err();
     assert!(
@@ -70,17 +70,17 @@ fn ec2_as_it_comes() {
         page("us-east-1b", "Windows")
     );
     let all = prices(&two);
-    assert_eq!(all.told.len(), 1);
-    assert_eq!(all.told[0].micros, 34_600);
-    assert_eq!(all.told[0].at, Time(1_793_695_578_000_000));
+    assert_eq!(all.reported.len(), 1);
+    assert_eq!(all.reported[0].micros, 34_600);
+    assert_eq!(all.reported[0].at, Time(1_793_695_578_000_000));
     assert_eq!(all.skipped, BTreeMap::from([("Windows".to_owned(), 1)]));
     let offset = two.replace(".000Z", "+00:00");
-    assert_eq!(prices(&offset).told, all.told);
+    assert_eq!(prices(&offset).reported, all.reported);
     let with_id = page("us-east-1a", "Linux/UNIX").replace(
         "\"InstanceType\"",
         "\"AvailabilityZoneId\": \"use1-az6\", \"InstanceType\"",
     );
-    assert_eq!(prices(&with_id).told[0].pool.zone_id, "use1-az6");
+    assert_eq!(prices(&with_id).reported[0].pool.zone_id, "use1-az6");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
 use super::GRAIN;
-use super::draws::{Draws, below, draw_part, mean_of, parts};
+use super::draws::{Distribution, below, draw_part, mean_of, parts};
 use crate::limits::GENERATED_POINTS_MAX;
 use crate::money::ratio;
 use crate::series::Point;
@@ -41,7 +41,7 @@ pub struct Band {
     hold_s: Vec<u64>,
     /// Distribution of how long recorded prices stayed unchanged. Each duration is in permille of the `hold_s` entry
     /// for that price.
-    shape: Draws,
+    shape: Distribution,
     /// Transitions out of this band: the index of the target band, and how often the recorded price moved there.
     next: Vec<(u32, u32)>,
 }
@@ -86,7 +86,7 @@ impl Band {
             band.hold_s.push(mean);
             shape.extend(holds.iter().map(|hold| ratio(*hold, 1_000, mean.max(1))));
         }
-        band.shape = Draws::fit(shape);
+        band.shape = Distribution::fit(shape);
         band
     }
 

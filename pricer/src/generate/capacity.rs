@@ -9,7 +9,7 @@ use rand::RngCore;
 use rebound_core::types::SECOND;
 use serde::{Deserialize, Serialize};
 
-use super::draws::{Draws, below};
+use super::draws::{Distribution, below};
 use crate::advisor::interruptions_of;
 use crate::feed::Capacity;
 use crate::money::ratio;
@@ -26,14 +26,14 @@ const SPELLS_MAX: usize = 4_000_000;
 /// A model of a zone's spot capacity: how long a machine stays available, and how long none is available after that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Spells {
+pub struct CapacityModel {
     /// Lengths of periods with a machine, in seconds.
-    up_s: Draws,
+    up_s: Distribution,
     /// Lengths of periods without a machine, in seconds.
-    down_s: Draws,
+    down_s: Distribution,
 }
 
-impl Spells {
+impl CapacityModel {
     /// Fits the model to a recording of spot capacity. If the recording has several machines, their lifetimes form one
     /// sample. Returns `None` if no machine was ever lost, or if capacity never returned.
     pub fn fit(all: &Capacity) -> Option<Self> {
@@ -45,7 +45,7 @@ impl Spells {
         if all.lost == 0 || returns == 0 {
             return None;
         }
-        let seconds = |spells: &[u64]| Draws::fit(spells.iter().map(|spell| spell / SECOND).collect());
+        let seconds = |spells: &[u64]| Distribution::fit(spells.iter().map(|spell| spell / SECOND).collect());
         // The recording's first and last periods are incomplete. So compute the mean length from the total time, and
         // take only the distribution's shape from the complete periods.
         Some(Self {
@@ -70,7 +70,7 @@ impl Spells {
     /// each interruption, there is no capacity for `down_s` seconds on average.
     pub fn of_band(band: Option<u8>, down_s: u64) -> Self {
         let life_s = ratio(3_600, 1_000_000, interruptions_of(band));
-        let chance = Draws::fit(BY_CHANCE.to_vec());
+        let chance = Distribution::fit(BY_CHANCE.to_vec());
         Self {
             up_s: chance.with_mean(life_s),
             down_s: chance.with_mean(down_s),

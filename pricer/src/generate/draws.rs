@@ -12,14 +12,14 @@ pub const VALUES_MAX: usize = 24;
 /// preserves the sample's mean and its tails, except for the most extreme values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Draws {
+pub struct Distribution {
     /// Number of values in the original sample.
     of: u32,
     /// Mean of each part of the sample, in ascending order.
     means: Vec<u64>,
 }
 
-impl Draws {
+impl Distribution {
     /// Summarises a sample of values as a distribution.
     pub fn fit(mut sample: Vec<u64>) -> Self {
         sample.sort_unstable();
@@ -110,7 +110,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_mean_is_kept_and_nothing_is_invented(sample in prop::collection::vec(0u64..100_000, 1..300), seed: u64) {
-            let draws = Draws::fit(sample.clone());
+            let draws = Distribution::fit(sample.clone());
             let mean = mean_of(&sample);
             prop_assert!(draws.mean().abs_diff(mean) <= 1, "{} {}", draws.mean(), mean);
             let mut rng = SmallRng::seed_from_u64(seed);
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn nothing_fitted_draws_nothing() {
-        let none = Draws::fit(Vec::new());
+        let none = Distribution::fit(Vec::new());
         assert!(none.is_empty());
         assert_eq!(none.draw(&mut SmallRng::seed_from_u64(1)), 0);
         assert_eq!(none.with_mean(7).mean(), 7);

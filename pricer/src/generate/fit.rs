@@ -5,7 +5,7 @@ use rebound_core::types::{MicroUsd, Time};
 use serde::Serialize;
 
 use super::auction::Jumps;
-use super::capacity::Spells;
+use super::capacity::CapacityModel;
 use super::modern::Steps;
 use super::{Era, Prices};
 use crate::feed::Capacity;
@@ -55,10 +55,13 @@ pub fn compare_prices(
 
 /// Fits a capacity model to a recording, generates a series from the model, and computes the statistics of both. `None`
 /// if the recording has too little data.
-pub fn compare_capacity(all: &Capacity, rng: &mut dyn RngCore) -> Option<(Spells, Compared<CapacityStats>)> {
-    let spells = Spells::fit(all)?;
+pub fn compare_capacity(
+    all: &Capacity,
+    rng: &mut dyn RngCore,
+) -> Option<(CapacityModel, Compared<CapacityStats>)> {
+    let model = CapacityModel::fit(all)?;
     let recorded = stats::capacity(all)?;
-    let made = spells.series(all.end.saturating_mul(TIMES), rng);
+    let made = model.series(all.end.saturating_mul(TIMES), rng);
     let generated = stats::capacity(&made)?;
-    Some((spells, Compared { recorded, generated }))
+    Some((model, Compared { recorded, generated }))
 }

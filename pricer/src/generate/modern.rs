@@ -8,7 +8,7 @@ use rebound_core::types::{MicroUsd, SECOND, Time};
 use serde::{Deserialize, Serialize};
 
 use super::GRAIN;
-use super::draws::{Draws, below};
+use super::draws::{Distribution, below};
 use crate::limits::GENERATED_POINTS_MAX;
 use crate::money::ratio;
 use crate::series::Point;
@@ -30,9 +30,9 @@ pub struct Steps {
     /// Highest price, in ten-thousandths of on-demand.
     high: u64,
     /// Time between two price changes, in seconds.
-    gap_s: Draws,
+    gap_s: Distribution,
     /// Size of a price step, in millionths of on-demand.
-    step: Draws,
+    step: Distribution,
 }
 
 impl Steps {
@@ -56,8 +56,8 @@ impl Steps {
             level: stats.mean_permille * 10,
             low: share(points.iter().map(|point| point.price.0).min()?),
             high: share(points.iter().map(|point| point.price.0).max()?),
-            gap_s: Draws::fit(gaps.collect()),
-            step: Draws::fit(steps.collect()),
+            gap_s: Distribution::fit(gaps.collect()),
+            step: Distribution::fit(steps.collect()),
         })
     }
 

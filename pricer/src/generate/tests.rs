@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::capacity::Spells;
+use super::capacity::CapacityModel;
 use super::fit::{compare_capacity, compare_prices, prices};
 use super::*;
 use crate::feed::Capacity;
@@ -62,8 +62,8 @@ fn the_eras_are_what_they_were() {
 
 #[test]
 fn calm_machines_are_lost_as_seldom_as_the_advisor_says() {
-    let spells = Spells::of_band(Some(0), 1_800);
-    let made = spells.series(4_000 * 365 * DAY, &mut rng(5));
+    let model = CapacityModel::of_band(Some(0), 1_800);
+    let made = model.series(4_000 * 365 * DAY, &mut rng(5));
     let hours = stats::uptime(&made).0 / HOUR;
     let ppm = made.lost * 1_000_000 / hours;
     assert!(

@@ -22,8 +22,8 @@ fn book() -> PriceBook {
     book
 }
 
-fn told(number: u64, at: u64, micros: i64) -> Told {
-    Told {
+fn told(number: u64, at: u64, micros: i64) -> ReportedPrice {
+    ReportedPrice {
         pool: pool(number),
         at: Time(at),
         micros,
@@ -34,8 +34,8 @@ fn told(number: u64, at: u64, micros: i64) -> Told {
 /// A price book and a feed. The feed has reported one price for each of three pools, at `T0`.
 fn begun() -> (PriceBook, Feed) {
     let (mut book, mut feed) = (book(), Feed::new());
-    let batch: Vec<Told> = (1..=3).map(|number| told(number, T0, 38_000)).collect();
-    let intake = feed.judge(&mut book, &batch, Time(T0));
+    let batch: Vec<ReportedPrice> = (1..=3).map(|number| told(number, T0, 38_000)).collect();
+    let intake = feed.ingest(&mut book, &batch, Time(T0));
     assert_eq!((intake.changed, intake.believed), (3, true));
     (book, feed)
 }
@@ -76,11 +76,11 @@ fn a_feed_that_is_frozen() {
     while now <= T0 + limit {
         assert_eq!(feed.health(Time(now)), Health::Live);
         now += 10 * MINUTE;
-        feed.judge(&mut book, &[told(1, now, 38_000)], Time(now));
+        feed.ingest(&mut book, &[told(1, now, 38_000)], Time(now));
     }
     assert_eq!(feed.health(Time(now)), Health::Frozen { since: Time(T0) });
     // After a single price change, the frozen feed counts as live again.
-    feed.judge(&mut book, &[told(1, now, 38_100)], Time(now));
+    feed.ingest(&mut book, &[told(1, now, 38_100)], Time(now));
     assert_eq!(feed.health(Time(now)), Health::Live);
 }
 
@@ -93,9 +93,9 @@ fn an_absurd_batch_is_not_believed_at_all() {
         told(2, now.0, 38_000_000),
         told(3, now.0, 39_000),
     ];
-    let intake = feed.judge(&mut book, &batch, now);
+    let intake = feed.ingest(&mut book, &batch, now);
     assert!(!intake.believed);
-    assert_eq!(intake.refused, [(0, Refused::Zero), (1, Refused::TooHigh)]);
+    assert_eq!(intake.refused, [(0, PriceError::Zero), (1, PriceError::TooHigh)]);
     let quote = feed.quote(&book, &pool(3), now).unwrap();
     assert_eq!(
         quote.price,
@@ -116,11 +116,11 @@ fn an_absurd_batch_is_not_believed_at_all() {
     // If the feed reports implausible prices for longer than `LAST_GOOD_FOR`, the on-demand price replaces the last
     // good price.
     let later = Time(now.0 + LAST_GOOD_FOR + 1);
-    feed.judge(&mut book, &batch, later);
+    feed.ingest(&mut book, &batch, later);
     let quote = feed.quote(&book, &pool(3), later).unwrap();
     assert_eq!(quote.price, MicroUsd(96_000));
-    let good: Vec<Told> = (1..=3).map(|number| told(number, later.0, 40_000)).collect();
-    feed.judge(&mut book, &good, later);
+    let good: Vec<ReportedPrice> = (1..=3).map(|number| told(number, later.0, 40_000)).collect();
+    feed.ingest(&mut book, &good, later);
     assert_eq!(feed.quote(&book, &pool(3), later).unwrap().basis, Basis::Live);
 }
 
@@ -129,11 +129,11 @@ fn one_absurd_price_is_one_pools_matter() {
     let (mut book, mut feed) = begun();
     let now = Time(T0 + MINUTE);
     for (micros, why) in [
-        (0, Refused::Zero),
-        (-5, Refused::Negative),
-        (38_000_000, Refused::TooHigh),
+        (0, PriceError::Zero),
+        (-5, PriceError::Negative),
+        (38_000_000, PriceError::TooHigh),
     ] {
-        feed.judge(&mut book, &[told(1, now.0, micros)], now);
+        feed.ingest(&mut book, &[told(1, now.0, micros)], now);
         let quote = feed.quote(&book, &pool(1), now).unwrap();
         assert_eq!(quote.price, MicroUsd(38_000));
         let basis = Basis::LastGood {
@@ -143,10 +143,10 @@ fn one_absurd_price_is_one_pools_matter() {
         assert_eq!(quote.basis, basis);
         assert_eq!(feed.quote(&book, &pool(2), now).unwrap().basis, Basis::Live);
     }
-    feed.judge(&mut book, &[told(1, T0 + HOUR, 39_000)], now);
+    feed.ingest(&mut book, &[told(1, T0 + HOUR, 39_000)], now);
     let quote = feed.quote(&book, &pool(1), now).unwrap();
     assert_ne!(quote.basis, Basis::Live, "a price from the future is no cure");
-    feed.judge(&mut book, &[told(1, now.0, 39_000)], now);
+    feed.ingest(&mut book, &[told(1, now.0, 39_000)], now);
     assert_eq!(feed.quote(&book, &pool(1), now).unwrap().basis, Basis::Live);
 }
 
@@ -161,11 +161,11 @@ proptest! {
         let mut now = T0;
         for batch in said.chunks(3) {
             now += 60 * SECOND;
-            let batch: Vec<Told> = batch
+            let batch: Vec<ReportedPrice> = batch
                 .iter()
                 .map(|(number, at, micros)| told(*number, T0 + at * SECOND, *micros))
                 .collect();
-            feed.judge(&mut book, &batch, Time(now));
+            feed.ingest(&mut book, &batch, Time(now));
         }
         let now = Time(now + ask * SECOND);
         for number in 1..4 {
@@ -183,7 +183,7 @@ fn a_price_that_only_another_of_its_batch_makes_absurd_is_listed_as_refused() {
     // No on-demand price is known here. So a new price is checked for plausibility against its pool's previous price.
     let (mut book, mut feed) = (PriceBook::default(), Feed::new());
     let batch = [told(1, T0, 38_000), told(1, T0 + MINUTE, 38_000_000)];
-    let intake = feed.judge(&mut book, &batch, Time(T0 + MINUTE));
-    assert_eq!(intake.refused, [(1, Refused::TooHigh)]);
+    let intake = feed.ingest(&mut book, &batch, Time(T0 + MINUTE));
+    assert_eq!(intake.refused, [(1, PriceError::TooHigh)]);
     assert_eq!((intake.changed, intake.believed), (1, true));
 }

@@ -53,7 +53,7 @@ fn stage() -> Stage {
 impl Stage {
     fn price(&mut self, name: &str, zone: &str, micros: i64) -> Pool {
         let pool = spot(name, zone, &ZoneNames::new()).unwrap();
-        self.book.note(&pool, Time(1), micros, AT).unwrap();
+        self.book.record(&pool, Time(1), micros, AT).unwrap();
         pool
     }
 
@@ -62,7 +62,7 @@ impl Stage {
     }
 
     fn rank_of(&self, pools: &[Pool]) -> Ranking {
-        let known = Known {
+        let inputs = RankInputs {
             catalogue: &self.catalogue,
             throughputs: &self.throughputs,
             advice: &self.advice,
@@ -71,7 +71,7 @@ impl Stage {
         };
         let need = Need::new("shelf-text", 1_024);
         rank(
-            &known,
+            &inputs,
             &self.limits,
             &need,
             &self.photos,
@@ -87,7 +87,7 @@ fn each_part_is_its_own_column() {
     let mut stage = stage();
     stage
         .throughputs
-        .note("shelf-text", "c5.large", 1_000, 1_000_000_000)
+        .record("shelf-text", "c5.large", 1_000, 1_000_000_000)
         .unwrap();
     let near = stage.price("c5.large", "euw1-az1", 36_000);
     let far = stage.price("c5.large", "use1-az1", 18_000);
@@ -113,7 +113,7 @@ fn each_part_is_its_own_column() {
         "the photos' way alone costs more"
     );
     assert_eq!(rows[0].pool, near);
-    assert_eq!(place(&rows, "eu-west-1"), Place::Home);
+    assert_eq!(choose_region(&rows, "eu-west-1"), RegionChoice::Home);
 }
 
 #[test]
@@ -144,8 +144,8 @@ fn interruptions_and_failed_launches_cost() {
     let rough = stage.price("c5.large", "euw1-az2", 36_000);
     assert_eq!(stage.rank().rows[0].pool, rough);
     for _ in 0..50 {
-        stage.risks.note_running(&rough, 3_600_000_000, AT);
-        stage.risks.note_interruption(&rough, AT);
+        stage.risks.record_running(&rough, 3_600_000_000, AT);
+        stage.risks.record_interruption(&rough, AT);
     }
     let rows = stage.rank().rows;
     assert_eq!(rows[0].pool, calm);
@@ -157,15 +157,18 @@ fn interruptions_and_failed_launches_cost() {
 fn what_may_not_be_bought_is_not_ranked() {
     let mut stage = stage();
     let no_reference = spot("m5.large", "euw1-az1", &ZoneNames::new()).unwrap();
-    stage.book.note(&no_reference, Time(1), 30_000, AT).unwrap();
+    stage.book.record(&no_reference, Time(1), 30_000, AT).unwrap();
     let abroad = stage.price("c5.large", "use1-az1", 1_000);
     stage.limits.regions = vec!["eu-west-1".into()];
     let ranking = stage.rank_of(&[no_reference.clone(), abroad.clone()]);
     assert!(ranking.rows.is_empty());
-    let unknown = Barred::Price(NotBuyable::OnDemandUnknown);
-    assert_eq!(ranking.barred[0], (no_reference, unknown));
-    assert_eq!(ranking.barred[1], (abroad, Barred::Region("us-east-1".into())));
-    assert_eq!(place(&ranking.rows, "eu-west-1"), Place::Nowhere);
+    let unknown = Exclusion::Price(NotBuyable::OnDemandUnknown);
+    assert_eq!(ranking.excluded[0], (no_reference, unknown));
+    assert_eq!(
+        ranking.excluded[1],
+        (abroad, Exclusion::Region("us-east-1".into()))
+    );
+    assert_eq!(choose_region(&ranking.rows, "eu-west-1"), RegionChoice::Nowhere);
 }
 
 #[test]
@@ -175,18 +178,18 @@ fn a_dry_home_or_a_large_saving_moves_photos() {
     stage.photos.bytes = 10_000;
     let far = stage.price("c5.large", "use1-az1", 20_000);
     assert_eq!(
-        place(&stage.rank_of(std::slice::from_ref(&far)).rows, "eu-west-1"),
-        Place::HomeDry
+        choose_region(&stage.rank_of(std::slice::from_ref(&far)).rows, "eu-west-1"),
+        RegionChoice::HomeDry
     );
     let near = stage.price("c5.large", "euw1-az1", 36_000);
     assert_eq!(
-        place(&stage.rank_of(&[near.clone(), far.clone()]).rows, "eu-west-1"),
-        Place::Away
+        choose_region(&stage.rank_of(&[near.clone(), far.clone()]).rows, "eu-west-1"),
+        RegionChoice::Away
     );
     let near2 = stage.price("c5.large", "euw1-az2", 23_000);
     assert_eq!(
-        place(&stage.rank_of(&[near2, far]).rows, "eu-west-1"),
-        Place::Home,
+        choose_region(&stage.rank_of(&[near2, far]).rows, "eu-west-1"),
+        RegionChoice::Home,
         "it saves 10 % less"
     );
 }

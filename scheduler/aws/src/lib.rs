@@ -8,7 +8,7 @@ use aws_config::meta::ProviderChainError;
 use aws_credential_types::provider::error::CredentialsError;
 
 mod access;
-pub mod places;
+pub mod allowlist;
 pub mod s3;
 
 pub use access::{Access, Proxy, REQUEST_TIMEOUT};

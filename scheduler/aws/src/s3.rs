@@ -60,7 +60,7 @@ fn key_and_version(named: &str) -> (&str, Option<&str>) {
 
 /// A presigned request: anyone who has it can download one S3 object for a while, without credentials.
 #[derive(Clone, Debug)]
-pub struct Signed {
+pub struct PresignedRequest {
     /// The object's presigned URL.
     pub url: String,
     /// Headers that must be sent with the request, because the signature covers them.
@@ -70,21 +70,21 @@ pub struct Signed {
 }
 
 /// Compares S3's checksum of an object with that of the received bytes.
-pub struct Sum {
+pub struct ChecksumVerifier {
     expected: String,
     came: Box<dyn HttpChecksum>,
 }
 
-impl Sum {
+impl ChecksumVerifier {
     /// Chooses the checksum in the response headers that is fastest to compute. `None` if there is none, or if it is
     /// the checksum of a multipart upload, which is computed from the checksums of the parts.
-    pub fn of<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Option<Sum> {
+    pub fn of<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Option<ChecksumVerifier> {
         let mut known = CHECKSUM_ALGORITHMS_IN_PRIORITY_ORDER.iter();
         known.find_map(|name| {
             let expected = header(&format!("x-amz-checksum-{name}")).filter(|sum| !sum.contains('-'))?;
             let came = name.parse::<ChecksumAlgorithm>().ok()?.into_impl();
             let expected = expected.to_owned();
-            Some(Sum { expected, came })
+            Some(ChecksumVerifier { expected, came })
         })
     }
 
@@ -94,7 +94,7 @@ impl Sum {
     }
 
     /// True if the checksum of the received bytes equals S3's checksum, so the object is intact.
-    pub fn is_right(self) -> bool {
+    pub fn matches(self) -> bool {
         self.came.header_value() == self.expected.as_str()
     }
 }
@@ -126,7 +126,7 @@ impl Buckets {
     /// # Errors
     ///
     /// An error message that says why the request cannot be signed. Usually there are no credentials.
-    pub async fn url(&self, bucket: &str, key: &str) -> Result<Signed, String> {
+    pub async fn url(&self, bucket: &str, key: &str) -> Result<PresignedRequest, String> {
         let region = self.region(bucket);
         let client = self.client(&region).await;
         let good = PresigningConfig::expires_in(GOOD_FOR).map_err(|error| error.to_string())?;
@@ -137,7 +137,7 @@ impl Buckets {
         let request = request.presigned(good).await;
         let request = request.map_err(|error| chain(&error))?;
         let owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-        Ok(Signed {
+        Ok(PresignedRequest {
             url: request.uri().to_owned(),
             headers: request.headers().map(owned).collect(),
             region,
@@ -259,14 +259,17 @@ mod tests {
             headers
                 .iter()
                 .find(|(name, _)| *name == asked)
-                .map(|(_, sum)| *sum)
+                .map(|(_, verifier)| *verifier)
         };
         for (came, right) in [("123456789", true), ("123456780", false), ("", false)] {
-            let mut sum = Sum::of(header).expect("there is one");
-            came.as_bytes().chunks(4).for_each(|part| sum.add(part));
-            assert_eq!(sum.is_right(), right, "{came}");
+            let mut verifier = ChecksumVerifier::of(header).expect("there is one");
+            came.as_bytes().chunks(4).for_each(|part| verifier.add(part));
+            assert_eq!(verifier.matches(), right, "{came}");
         }
-        assert!(Sum::of(|_| None).is_none());
-        assert!(Sum::of(|_| Some("y/Q5Jg==-2")).is_none(), "of two parts");
+        assert!(ChecksumVerifier::of(|_| None).is_none());
+        assert!(
+            ChecksumVerifier::of(|_| Some("y/Q5Jg==-2")).is_none(),
+            "of two parts"
+        );
     }
 }

@@ -35,7 +35,7 @@ pub enum Unit {
 
 /// The value of one metric for one second.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Figure {
+pub struct Metric {
     /// The metric's name in CloudWatch.
     pub name: &'static str,
     /// The value's unit.
@@ -71,8 +71,8 @@ impl CloudWatch {
     /// # Errors
     ///
     /// CloudWatch's error, for people.
-    pub async fn put(&self, seconds: &[(SystemTime, Vec<Figure>)]) -> Result<(), String> {
-        let figures = |(at, figures): &(SystemTime, Vec<Figure>)| {
+    pub async fn put(&self, seconds: &[(SystemTime, Vec<Metric>)]) -> Result<(), String> {
+        let figures = |(at, figures): &(SystemTime, Vec<Metric>)| {
             let data = figures
                 .iter()
                 .take(FIGURES_MAX)
@@ -85,9 +85,9 @@ impl CloudWatch {
         done.map(|_| ()).map_err(|error| chain(&error))
     }
 
-    fn datum(&self, at: SystemTime, figure: &Figure) -> MetricDatum {
+    fn datum(&self, at: SystemTime, metric: &Metric) -> MetricDatum {
         let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let unit = match figure.unit {
+        let unit = match metric.unit {
             Unit::Count => StandardUnit::Count,
             Unit::Rate => StandardUnit::CountSecond,
             Unit::Seconds => StandardUnit::Seconds,
@@ -95,11 +95,11 @@ impl CloudWatch {
         };
         let cluster = Dimension::builder().name("Cluster").value(&self.cluster);
         MetricDatum::builder()
-            .metric_name(figure.name)
+            .metric_name(metric.name)
             .dimensions(cluster.build())
             .timestamp(DateTime::from_millis(since.as_millis() as i64))
             .unit(unit)
-            .value(figure.value)
+            .value(metric.value)
             .storage_resolution(1)
             .build()
     }

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rebound_aws::Access;
-use rebound_cloudwatch::{CloudWatch, Figure, SECONDS, Unit, monthly_usd};
+use rebound_cloudwatch::{CloudWatch, Metric, SECONDS, Unit, monthly_usd};
 
 /// Starts a stand-in that answers one request with `status`. Returns its address, and a channel with the request's head
 /// and body.
@@ -43,7 +43,7 @@ fn hear(status: &'static str) -> (SocketAddr, Receiver<(String, Vec<u8>)>) {
 async fn put(status: &'static str) -> (Result<(), String>, String, Vec<u8>) {
     let (address, heard) = hear(status);
     let cloud = CloudWatch::new("eu-west-1", "Rebound", "shelves", &Access::local(address)).await;
-    let figure = |name, value| Figure {
+    let figure = |name, value| Metric {
         name,
         unit: Unit::Count,
         value,

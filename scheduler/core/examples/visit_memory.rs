@@ -36,7 +36,7 @@ impl Log {
             command,
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
-        self.state.pass_over_changes();
+        self.state.discard_changes();
         applied.reply.expect("the command is valid")
     }
 
@@ -107,7 +107,7 @@ impl Log {
 
     fn wait(&mut self, us: u64) {
         self.at.0 += us;
-        while let Some(expire) = self.state.over(self.at) {
+        while let Some(expire) = self.state.expire_command(self.at) {
             self.apply(expire);
         }
     }
@@ -127,7 +127,7 @@ fn main() {
         state: State::new(),
         at: Time(1_800_000_000 * SECOND),
     };
-    log.apply(Command::Upgrade { to: VISITS });
+    log.apply(Command::FinalizeUpgrade { to: VISITS });
     log.write(CATALOGUE.into(), 0, 0, "");
     for day in 0..REPORT_LASTS / DAY {
         log.wait(DAY - 2 * ANSWERS_QUIET);

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::state::fleet::buying::Started;
-use crate::state::fleet::launches::{Lack, Wanted};
+use crate::state::fleet::launches::{ClosureReason, LaunchSpec};
 use crate::types::{ClusterId, Index, InstanceId, LaunchId, Pool, Time};
 
 /// A call of the cloud's API. Any call may be repeated: those that change something are idempotent.
@@ -16,7 +16,7 @@ pub enum CloudCall {
         /// The idempotency token. Every call for the same launch has the same token, so that repeated calls start no
         /// further machines.
         token: String,
-        wanted: Wanted,
+        wanted: LaunchSpec,
         /// Tags for the machines, by which the cloud's bill can be split by environment and policy.
         labels: Labels,
         /// No call for this launch may begin after this time, by the cluster's clock.
@@ -52,7 +52,7 @@ pub struct Labels {
 
 impl CloudCall {
     /// True if the call changes something in the cloud.
-    pub fn changes(&self) -> bool {
+    pub fn is_mutating(&self) -> bool {
         !matches!(self, CloudCall::List { .. })
     }
 }
@@ -71,7 +71,7 @@ pub enum CloudOutcome {
     Launched {
         started: Vec<Started>,
         /// The kinds of machines that the cloud could not give: zone id, instance type, and why.
-        lacked: Vec<(String, String, Lack)>,
+        lacked: Vec<(String, String, ClosureReason)>,
     },
     /// The answer to [`CloudCall::Terminate`]: the machines are ending, or have ended.
     Terminating,
@@ -81,7 +81,7 @@ pub enum CloudOutcome {
     /// The answer to [`CloudCall::Start`] if the cloud had no capacity for the stopped machine.
     Lacked,
     /// The answer to [`CloudCall::List`]: all machines of the region that have this cluster's tag.
-    Listed(Vec<Found>),
+    Listed(Vec<ListedMachine>),
     /// The call had no effect. The leader may retry after `after` µs; if that is 0, the leader chooses the backoff. For
     /// a call to start machines, a value above 0 means that the cloud throttled the call.
     Retry { after: u64 },
@@ -93,18 +93,18 @@ pub enum CloudOutcome {
 
 /// What a cloud reports about a machine without being asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct News {
+pub struct MachineNotice {
     /// The region of the machine.
     pub region: String,
     /// The machine that the news is about.
     pub machine: InstanceId,
     /// What happened to the machine.
-    pub what: Newly,
+    pub what: NoticeKind,
 }
 
-/// The event in a [`News`].
+/// The event in a [`MachineNotice`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Newly {
+pub enum NoticeKind {
     /// The cloud will take the machine back at this time.
     TakenBack(Time),
     /// The cloud recommends replacing this machine: it is more likely to be taken back than other machines.
@@ -115,7 +115,7 @@ pub enum Newly {
 
 /// Why a call of the cloud had no effect, or why its effect is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Met {
+pub enum CallFailure {
     /// The cloud throttled the call.
     Throttled,
     /// The cloud could not carry out the call at that time.
@@ -126,7 +126,7 @@ pub enum Met {
 
 /// A machine in the answer to [`CloudCall::List`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Found {
+pub struct ListedMachine {
     /// The machine's id, zone and type.
     pub started: Started,
     /// The machine's pool: region, zone, type, and how it was bought.

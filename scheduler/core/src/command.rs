@@ -11,10 +11,10 @@ use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::{Setting, Settings};
 use crate::state::fleet::buying::Settled;
-use crate::state::fleet::sightings::Sighting;
+use crate::state::fleet::observations::MachineObservation;
 use crate::state::work::visits::VisitCommand;
 use crate::types::{
-    Caller, ClusterId, EntryId, Given, Index, InstanceId, JobId, MicroUsd, Pool, Recogniser, ReplicaId,
+    Caller, ClusterId, EntryId, Fence, Index, InstanceId, JobId, MicroUsd, Pool, Recogniser, ReplicaId,
     Resources, Time, TraceId, WorkerId,
 };
 use crate::version::{self, Build};
@@ -23,7 +23,7 @@ mod plan;
 mod scale;
 mod stored_spec;
 
-pub use plan::{Assign, Because, Plan, Regive};
+pub use plan::{Assign, AssignReason, Plan, Reassign};
 pub use scale::*;
 use stored_spec::StoredSpec;
 
@@ -77,11 +77,14 @@ pub enum Command {
     /// A worker has announced that it leaves: its session ends.
     WorkerLeft { worker: WorkerId },
     /// A plan: which worker gets which tasks.
-    Adopt(Plan),
+    ApplyPlan(Plan),
     /// Results and failures that a worker reports.
-    Ended { worker: WorkerId, reports: Vec<Report> },
+    RecordResults {
+        worker: WorkerId,
+        results: Vec<TaskResults>,
+    },
     /// Adds one to the environment's probe counter. Clients use this to test whether the cluster accepts writes.
-    Count,
+    Ping,
     /// Changes settings of the cluster.
     Settings(Vec<(Setting, u64)>),
     /// Sets the cluster's clock forward to the wall clock at once. In an idle cluster, the leader also writes this
@@ -91,7 +94,7 @@ pub enum Command {
     /// deletes expired secrets, documents and records of workers' certificates, and handles the timers of visits.
     Expire { keys: Vec<JobId>, jobs: Vec<JobId> },
     /// Changes an environment's weight and limits. Creates the environment if it is new.
-    Environment(Box<Allot>),
+    Environment(Box<SetQuota>),
     /// Adds a server as a learner. If it is to replace a voter, that voter leaves when the learner is promoted.
     MemberAdd {
         new: Founder,
@@ -118,7 +121,7 @@ pub enum Command {
         founders: Vec<Founder>,
     },
     /// Raises the cluster's version, from the next entry on.
-    Upgrade { to: u16 },
+    FinalizeUpgrade { to: u16 },
     /// A server reports that it runs this build.
     MemberBuild { server: ReplicaId, build: Build },
     /// A plan for machines: which to launch, start, stop and release.
@@ -126,7 +129,7 @@ pub enum Command {
     /// The result of calling the cloud for a launch.
     LaunchSettled(Box<Settled>),
     /// Observations of machines, such as that one runs or has ended.
-    Seen(Vec<Sighting>),
+    MachinesObserved(Vec<MachineObservation>),
     /// New spot prices, each with the time from which it applies. A pool is included only if one of the cluster's
     /// machines runs there, or ended there at most [`REPRICED_WITHIN`](crate::limits::REPRICED_WITHIN) ago. The prices
     /// of one pool are sorted by time.
@@ -135,8 +138,8 @@ pub enum Command {
     NeverJoined(Vec<InstanceId>),
     /// Puts a buying policy in force. `check` makes this a compare-and-set: the command is refused if the present
     /// policy was not set by the entry at this index.
-    Steer {
-        scaling: Box<BuyingPolicy>,
+    SetPolicy {
+        policy: Box<BuyingPolicy>,
         check: Option<Index>,
     },
     /// Begins a freeze, with `why` as the operator's reason. During a freeze no machine is launched, and none is
@@ -164,7 +167,7 @@ pub enum Command {
     /// of USD.
     Billed(Vec<(u64, u64)>),
     /// Tries a buying policy beside the one in force, without buying anything; `None` ends the trial.
-    Shadow { scaling: Option<Box<BuyingPolicy>> },
+    Shadow { policy: Option<Box<BuyingPolicy>> },
     /// Undoes the drain of a worker: the worker gets work again. Refused for workers on machines that the cluster
     /// bought.
     WorkerResume { worker: WorkerId },
@@ -294,8 +297,10 @@ impl Command {
         HEAD + match self {
             Command::Open(open) => open.photos.packed().len() + open.key.len(),
             Command::Append { photos, .. } => photos.packed().len(),
-            Command::Ended { reports, .. } => reports.iter().map(|report| report.rows.bytes() + 32).sum(),
-            Command::Adopt(plan) => (plan.assign.len() + plan.regive.len()) * 32,
+            Command::RecordResults { results, .. } => {
+                results.iter().map(|report| report.rows.bytes() + 32).sum()
+            }
+            Command::ApplyPlan(plan) => (plan.assign.len() + plan.reassign.len()) * 32,
             Command::Settings(changes) => changes.len() * 12,
             Command::Expire { keys, jobs } => (keys.len() + jobs.len()) * 10,
             Command::Overdue { appends } => appends.len() * 20,
@@ -330,10 +335,11 @@ impl Command {
             Command::MemberMove { .. } => version::MOVE,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(_) => version::VISITS,
-            Command::Steer { scaling, .. }
-            | Command::Shadow {
-                scaling: Some(scaling),
-            } if scaling.has_minutes() => version::MINUTES,
+            Command::SetPolicy { policy, .. } | Command::Shadow { policy: Some(policy) }
+                if policy.has_minutes() =>
+            {
+                version::MINUTES
+            }
             Command::Open(open) if open.spec.minute.is_some() => version::JOB_MINUTES,
             _ => version::FIRST,
         }
@@ -342,7 +348,7 @@ impl Command {
 
 /// Changes to an environment's weight and limits. Fields that are `None` stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Allot {
+pub struct SetQuota {
     /// The environment's name.
     pub name: String,
     /// The environment's fair-share weight, 1 to [`crate::limits::WEIGHT_MAX`]: its share of the workers while other
@@ -353,7 +359,7 @@ pub struct Allot {
     /// Maximum number of the environment's jobs that have not ended; 0: the setting `live_jobs_max` applies.
     pub max_jobs: Option<u64>,
     /// Maximum number of the environment's photos that workers may hold at once; 0: the setting `given_max` applies.
-    pub max_given: Option<u64>,
+    pub max_assigned: Option<u64>,
 }
 
 /// A job to open.
@@ -462,26 +468,26 @@ impl Join {
 
     /// True if the worker has the recogniser and the resources for a photo of the spec.
     pub fn could_run(&self, spec: &Spec) -> bool {
-        self.has_recogniser(spec) && self.resources.holds(&spec.resources) > 0
+        self.has_recogniser(spec) && self.resources.fit_count(&spec.resources) > 0
     }
 }
 
 /// Attempts of consecutive tasks that ended in the same way, reported together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report {
+pub struct TaskResults {
     /// The job that the tasks belong to.
     pub job: JobId,
     /// Index in the job of the first task that is reported.
     pub first: u64,
     /// The fence of the attempts: the index of the entry that gave the tasks to the worker.
-    pub given: Given,
+    pub fence: Fence,
     /// Why the attempts gave no result; `None`: they succeeded.
     pub cause: Option<Cause>,
     /// The results or error messages, one for each task, in the order of the tasks.
     pub rows: Rows,
 }
 
-impl Report {
+impl TaskResults {
     /// The index after the last reported task. On overflow it saturates at `u64::MAX`, which is no task's index.
     pub fn end(&self) -> u64 {
         self.first.saturating_add(self.rows.len())

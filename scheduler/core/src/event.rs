@@ -3,13 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Capped, Flip, Grounds, Lacking, Sent, Short, Sizing};
+use crate::command::{Capped, PriceFlip, ReleaseGrounds, Sent, Shortage, ShortageCause, Sizing};
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::fleet::control::Brake;
-use crate::state::fleet::launches::{Lack, Outcome};
-use crate::state::fleet::machines::{EndWhy, Gone};
+use crate::state::fleet::launches::{ClosureReason, Outcome};
+use crate::state::fleet::machines::{EndReason, Termination};
 use crate::types::{
-    ClusterId, EnvId, Given, Index, InstanceId, JobId, LaunchId, Pool, ReplicaId, Time, TraceId, WorkerId,
+    ClusterId, EnvId, Fence, Index, InstanceId, JobId, LaunchId, Pool, ReplicaId, Time, TraceId, WorkerId,
 };
 use crate::version::Build;
 
@@ -117,20 +117,20 @@ pub enum Fact {
     /// The job was cancelled; `unended` of its tasks had not ended.
     JobCancelled { unended: u64 },
     /// Consecutive tasks were given to a worker together.
-    RunGiven {
+    RunAssigned {
         worker: WorkerId,
         first: u64,
         count: u64,
-        given: Given,
+        fence: Fence,
     },
     /// Consecutive tasks were moved from one worker to another, which would finish them sooner.
-    RunRegiven {
+    RunReassigned {
         from: WorkerId,
         to: WorkerId,
         first: u64,
         count: u64,
-        was: Given,
-        given: Given,
+        was: Fence,
+        fence: Fence,
     },
     /// A plan wanted to assign or move these tasks, but the state had changed meanwhile: this part of the plan was
     /// dropped.
@@ -149,7 +149,7 @@ pub enum Fact {
         worker: WorkerId,
         first: u64,
         count: u64,
-        given: Given,
+        fence: Fence,
         cause: Option<Cause>,
     },
     /// This entry did not record the reported results of consecutive tasks; `verdict` says why.
@@ -157,14 +157,14 @@ pub enum Fact {
         worker: WorkerId,
         first: u64,
         count: u64,
-        given: Given,
+        fence: Fence,
         verdict: Verdict,
     },
     /// A task went back into the queue after an attempt without a result. It is not given again before `not_before`.
     Requeued {
         worker: WorkerId,
         task: u64,
-        given: Given,
+        fence: Fence,
         cause: Cause,
         not_before: Time,
     },
@@ -256,25 +256,25 @@ pub enum Fact {
     /// A machine is released. If it has work, its worker drains first.
     MachineLetGo {
         machine: InstanceId,
-        why: EndWhy,
-        grounds: Grounds,
+        why: EndReason,
+        grounds: ReleaseGrounds,
     },
     /// A machine will be terminated.
-    MachineEnding { machine: InstanceId, why: EndWhy },
+    MachineEnding { machine: InstanceId, why: EndReason },
     /// A machine has ended. `paid` is what it cost, in millionths of USD.
     MachineGone {
         machine: InstanceId,
-        how: Gone,
+        how: Termination,
         paid: u64,
     },
-    /// A spot pool became dear, or is no longer dear.
-    PoolDear { flip: Flip },
+    /// A spot pool became overpriced, or is no longer overpriced.
+    PoolDear { flip: PriceFlip },
     /// A pool is closed: until the time `until`, nothing is bought there except from a capacity reservation. `lack`:
     /// the reason. `refusals`: how many requests failed there in a row, or 1 if the pool was closed because too many of
     /// its machines were taken back.
     PoolClosed {
         pool: Pool,
-        lack: Lack,
+        lack: ClosureReason,
         refusals: u32,
         until: Time,
     },
@@ -290,7 +290,7 @@ pub enum Fact {
     /// A brake stopped launches, until a person releases it.
     Braked { brake: Brake },
     /// Photos will be late because no machine can be bought for them; `None`: this shortage is over.
-    Short { short: Option<Short> },
+    Short { short: Option<Shortage> },
     /// A person released the brake that stopped launches.
     Thawed,
     /// A user was created, has another role, or is valid again.
@@ -311,7 +311,7 @@ impl Fact {
         match self {
             Fact::Launched { because, .. } => because.capped,
             Fact::Short { short: Some(short) } => match short.why {
-                Lacking::Capped(cap) => Some(cap),
+                ShortageCause::Capped(cap) => Some(cap),
                 _ => None,
             },
             _ => None,

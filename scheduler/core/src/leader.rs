@@ -7,18 +7,18 @@
 
 pub(crate) mod admission;
 pub(crate) mod arrivals;
-pub(crate) mod brake;
 pub(crate) mod calls;
-pub mod flight;
+pub(crate) mod dry_run;
+pub(crate) mod failing_workers;
 pub(crate) mod influx;
-pub(crate) mod lately;
 pub(crate) mod observe;
 pub(crate) mod outlook;
 pub(crate) mod pace;
+pub(crate) mod recent_load;
+pub mod recording;
 pub(crate) mod refusals;
 pub(crate) mod speed;
 pub(crate) mod trial;
-pub(crate) mod would;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,33 +26,33 @@ use std::time::Duration;
 
 use crate::command::Spec;
 use crate::event::{Event, Fact};
-use crate::limits::{CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, FLEET_LOOK, WORKER_HEARTBEAT};
-use crate::plan::fleet::{Fleet, Foreseen, Unit};
+use crate::limits::{CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, SCALING_ROUND_EVERY, WORKER_HEARTBEAT};
+use crate::plan::fleet::{Fleet, Forecast, Unit};
 use crate::plan::market::MarketView;
 use crate::plan::observation::Demand;
 use crate::policy::{Foresight, Mode};
 use crate::state::State;
-use crate::state::fleet::machines::EndWhy;
+use crate::state::fleet::machines::EndReason;
 use crate::state::work::jobs::Job;
-use crate::state::work::workers::Standing;
+use crate::state::work::workers::SessionState;
 use crate::types::{EnvId, JobId, Mono, Now, ReplicaId, SpecId, Term, Time, WorkerId};
 use crate::version::{Build, IDS};
 
 use admission::Admission;
 use arrivals::Arrivals;
-use brake::FailingWorkers;
-use calls::Calls;
+use calls::CloudCalls;
+use dry_run::DryRunLog;
+use failing_workers::FailingWorkers;
 use influx::Influx;
-use lately::Lately;
-use would::WouldBook;
+use recent_load::RecentLoad;
 
-pub use brake::FailedPhotos;
+pub use failing_workers::FailedPhotos;
 pub use observe::fleet::fleet;
 pub use observe::tails::Cursors;
-pub use observe::{Known, Look, observe};
+pub use observe::{ObserveFor, WorkerInfo, observe};
 pub use outlook::Outlook;
 pub use pace::Pace;
-pub use trial::{Difference, Tally, TrialBook};
+pub use trial::{Difference, Tally, TrialLog};
 
 /// µs of silence after which a worker gets no new work, long before the worker's lease ends.
 const QUIET: u64 = 3 * WORKER_HEARTBEAT;
@@ -89,11 +89,12 @@ impl Clock {
         let slew = passed / CLOCK_SLEW_DIVISOR;
         let behind = now.wall.0.saturating_sub(plain);
         let ahead = plain.saturating_sub(now.wall.0);
-        let stamp = match () {
-            () if behind.max(ahead) > CLOCK_OFF_MAX.saturating_mul(self.rate) => plain,
-            () => plain
+        let stamp = if behind.max(ahead) > CLOCK_OFF_MAX.saturating_mul(self.rate) {
+            plain
+        } else {
+            plain
                 .saturating_add(behind.min(slew))
-                .saturating_sub(ahead.min(slew)),
+                .saturating_sub(ahead.min(slew))
         };
         self.last = Time(stamp.max(self.last.0));
         self.at = now.mono;
@@ -114,7 +115,7 @@ impl Clock {
     }
 
     /// Wall clock minus cluster clock, in µs.
-    pub fn off(&self, now: Now) -> i64 {
+    pub fn offset(&self, now: Now) -> i64 {
         let plain = self.last.0.saturating_add(self.passed(now));
         let off = i128::from(now.wall.0) - i128::from(plain);
         i64::try_from(off).unwrap_or(if off < 0 { i64::MIN } else { i64::MAX })
@@ -129,7 +130,7 @@ impl Clock {
 /// What a worker last reported to this leader. The fields `ago` and `failing` are filled in only when a read is
 /// answered; the leader's own copy leaves them empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct WorkerStatus {
     /// When the worker's last message arrived, in µs since the leader's replica started.
     pub at: u64,
     /// Time since the worker's last message.
@@ -161,13 +162,13 @@ pub struct Leader {
     /// The clock that stamps new log entries.
     pub clock: Clock,
     /// What each worker last said to this leader.
-    pub heard: BTreeMap<WorkerId, Heard>,
+    pub heard: BTreeMap<WorkerId, WorkerStatus>,
     /// How fast each worker is, by its own measurements.
     pub paces: BTreeMap<WorkerId, Pace>,
     /// How far each worker is in its runs, as the worker reported on its current stream.
     pub cursors: BTreeMap<WorkerId, Cursors>,
     /// Workers on which photos of some spec keep failing. Such a worker gets no photos of that spec for a while.
-    pub brakes: FailingWorkers,
+    pub failing_workers: FailingWorkers,
     /// Photos that failed, and on which workers. Such a photo goes to another worker if one can run it.
     pub failed: FailedPhotos,
     /// Admission control: decides which new jobs are accepted, and estimates when jobs will be done.
@@ -185,7 +186,7 @@ pub struct Leader {
     /// Jobs whose `CloseExpired` is proposed and not applied yet.
     pub closing: BTreeSet<JobId>,
     /// The cluster's clock when this leader last proposed an entry only to record the time.
-    pub told_time: Time,
+    pub clock_written: Time,
     /// True while an `Expire` is proposed and not applied yet.
     pub expiring: bool,
     /// True while an `Overdue` is proposed and not applied yet.
@@ -214,31 +215,31 @@ pub struct Leader {
     /// when it took over.
     pub(crate) is_sending: bool,
     /// This leader's calls to the cloud.
-    pub(crate) calls: Calls,
+    pub(crate) calls: CloudCalls,
     /// Market prices and speeds of machines.
     pub market: Arc<MarketView>,
     /// True if something changed that may require a decision about machines.
-    pub fleet_wanted: bool,
+    pub round_wanted: bool,
     /// When the leader last decided which machines to buy or release, in µs since this server started. If the cluster's
     /// clock runs faster than real time, so does this time.
-    pub fleet_looked: Option<u64>,
-    /// When the periodic timer last triggered a decision about machines, on the same time scale as `fleet_looked`.
+    pub last_round: Option<u64>,
+    /// When the periodic timer last triggered a decision about machines, on the same time scale as `last_round`.
     pub fleet_ticked: u64,
     /// When the leader last compared the measured speeds of machines with those in the replicated state, on the same
-    /// time scale as `fleet_looked`.
+    /// time scale as `last_round`.
     pub measured: u64,
     /// What the policy on trial would have done.
-    pub trial: TrialBook,
+    pub trial: TrialLog,
     /// What a policy in `observe` mode, which buys nothing, would have done.
-    pub would: WouldBook,
+    pub dry_run: DryRunLog,
     /// True while a decision about machines is proposed and not applied yet.
-    pub scaling: bool,
+    pub is_scaling: bool,
     /// Photos that have arrived in the current quarter hour.
     pub arrivals: Arrivals,
     /// Photos that ended in each minute of the last hour.
-    pub lately: Lately,
+    pub recent_done: RecentLoad,
     /// Photos that arrived in each minute of the last hour.
-    pub came: Lately,
+    pub recent_arrivals: RecentLoad,
     /// Bursts of photos that arrive now.
     pub influx: Influx,
 }
@@ -254,7 +255,7 @@ impl Leader {
             heard: BTreeMap::new(),
             paces: BTreeMap::new(),
             cursors: BTreeMap::new(),
-            brakes: FailingWorkers::default(),
+            failing_workers: FailingWorkers::default(),
             failed: FailedPhotos::default(),
             admission: Admission::new(clock_rate),
             looked_back: 0,
@@ -262,7 +263,7 @@ impl Leader {
             losing: BTreeSet::new(),
             replacing: None,
             closing: BTreeSet::new(),
-            told_time: Time(0),
+            clock_written: Time(0),
             expiring: false,
             counting_late: false,
             beginning: false,
@@ -275,25 +276,25 @@ impl Leader {
             removed_at: None,
             reporting: BTreeMap::new(),
             is_sending: false,
-            calls: Calls::of(term),
+            calls: CloudCalls::of(term),
             market: Arc::default(),
-            fleet_wanted: true,
-            fleet_looked: None,
+            round_wanted: true,
+            last_round: None,
             fleet_ticked: 0,
             measured: 0,
-            trial: TrialBook::default(),
-            would: WouldBook::default(),
-            scaling: false,
+            trial: TrialLog::default(),
+            dry_run: DryRunLog::default(),
+            is_scaling: false,
             arrivals: Arrivals::default(),
-            lately: Lately::default(),
-            came: Lately::default(),
+            recent_done: RecentLoad::default(),
+            recent_arrivals: RecentLoad::default(),
             influx: Influx::default(),
         }
     }
 
     /// Notes that a worker spoke, `elapsed` µs after this server started. `said`: how many of its photos are in
     /// recognisers, and how many results it still has to deliver; `None` if the message does not tell.
-    pub fn hear(&mut self, worker: WorkerId, elapsed: u64, said: Option<(u32, u32)>) {
+    pub fn heard_from(&mut self, worker: WorkerId, elapsed: u64, said: Option<(u32, u32)>) {
         let heard = self.heard.entry(worker).or_default();
         heard.at = elapsed;
         if let Some((running, spooled)) = said {
@@ -304,19 +305,19 @@ impl Leader {
 
     /// True if a worker may get work: it has spoken to this leader within the last three heartbeat intervals, its spool
     /// is not full, and it is not shutting down.
-    pub fn may_take(&self, worker: WorkerId, elapsed: u64) -> bool {
-        may_take(&self.heard, worker, elapsed)
+    pub fn may_assign_to(&self, worker: WorkerId, elapsed: u64) -> bool {
+        may_assign_to(&self.heard, worker, elapsed)
     }
 
     /// What the placement policy may know of a worker; `None` if the worker may not get work.
-    pub fn known(&self, worker: WorkerId, elapsed: u64) -> Option<Known<'_>> {
+    pub fn worker_info(&self, worker: WorkerId, elapsed: u64) -> Option<WorkerInfo<'_>> {
         let (pace, cursors) = (self.paces.get(&worker), self.cursors.get(&worker));
-        let trouble = self.brakes.of(worker);
+        let failures = self.failing_workers.of(worker);
         let at_risk = self.heard.get(&worker).is_some_and(|heard| heard.at_risk);
-        self.may_take(worker, elapsed).then_some(Known {
+        self.may_assign_to(worker, elapsed).then_some(WorkerInfo {
             pace,
             cursors,
-            trouble,
+            failures,
             at_risk,
             elapsed,
         })
@@ -332,37 +333,37 @@ impl Leader {
 
     /// The buying policy's input: a view of machines and spending. `None` if the policy is off, if no decision about
     /// machines is due, or if the last decision is not applied yet. `running`: µs since this server started.
-    pub fn look_at_fleet(&mut self, state: &State, now: Now, running: u64, clock_rate: u64) -> Option<Fleet> {
+    pub fn request_round(&mut self, state: &State, now: Now, running: u64, clock_rate: u64) -> Option<Fleet> {
         let elapsed = running.saturating_mul(clock_rate);
-        let control = state.control.known()?;
+        let control = state.control.stored()?;
         let soon = self
-            .fleet_looked
-            .is_some_and(|at| elapsed.saturating_sub(at) < FLEET_LOOK);
-        if control.scaling.mode == Mode::Off || !self.fleet_wanted || self.scaling || soon {
+            .last_round
+            .is_some_and(|at| elapsed.saturating_sub(at) < SCALING_ROUND_EVERY);
+        if control.policy.mode == Mode::Off || !self.round_wanted || self.is_scaling || soon {
             return None;
         }
-        (self.fleet_wanted, self.fleet_looked) = (false, Some(elapsed));
+        (self.round_wanted, self.last_round) = (false, Some(elapsed));
         // Use the leader's clock: the state's clock stops while nothing is written, but buying schedules must still
         // start and end on time.
         let now = self.clock.peek(now).max(state.now());
-        let done = self.lately.over(now);
+        let done = self.recent_done.past_minutes(now);
         let mut fleet = fleet(state, now, &self.market, clock_rate, done, |worker| {
             self.paces.get(&worker)
         })?;
         self.calls.quotas.close(now, &mut fleet);
         let steady = self
-            .came
+            .recent_arrivals
             .steady(now)
             .into_iter()
-            .map(|(recogniser, photos)| Foreseen {
+            .map(|(recogniser, photos)| Forecast {
                 recogniser,
-                quarter: Foreseen::NOW,
+                quarter: Forecast::NOW,
                 rate: photos.saturating_mul(1_000_000) / 60,
             });
-        fleet.foreseen.extend(steady);
-        fleet.haste.soon = self.influx.soon(now);
+        fleet.forecasts.extend(steady);
+        fleet.urgency.soon = self.influx.expected(now);
         if self.is_new(state, running) {
-            let silent = |unit: &&mut Unit| unit.over == Some(EndWhy::Silent);
+            let silent = |unit: &&mut Unit| unit.over == Some(EndReason::Silent);
             fleet
                 .units
                 .iter_mut()
@@ -373,41 +374,41 @@ impl Leader {
     }
 
     /// If this event reports results, counts their photos for the current minute.
-    pub fn note_done(&mut self, event: &Event, state: &State) {
+    pub fn record_done(&mut self, event: &Event, state: &State) {
         let Fact::Recorded { count, .. } = &event.fact else {
             return;
         };
         if let Some((_, spec)) = work_of(event, state) {
-            self.lately.note(spec.name(), event.at, *count);
+            self.recent_done.record(spec.name(), event.at, *count);
         }
     }
 
     /// If this event reports new photos, counts them for the current minute. Unless load forecasts are off, also counts
     /// them for the current quarter hour.
-    pub fn note_arrival(&mut self, event: &Event, state: &State) {
+    pub fn record_arrival(&mut self, event: &Event, state: &State) {
         let Fact::TasksQueued { count, .. } = &event.fact else {
             return;
         };
         if let Some((job, spec)) = work_of(event, state) {
-            self.came.note(spec.name(), event.at, *count);
-            self.influx.note(job.spec, event.at, *count);
+            self.recent_arrivals.record(spec.name(), event.at, *count);
+            self.influx.record(job.spec, event.at, *count);
         }
         let Some(control) = state
             .control
-            .known()
-            .filter(|one| one.scaling.foresight != Foresight::Off)
+            .stored()
+            .filter(|one| one.policy.foresight != Foresight::Off)
         else {
             return;
         };
         if let Some((job, spec)) = work_of(event, state) {
-            let within = Time(event.at.0.saturating_add(control.scaling.within));
+            let within = Time(event.at.0.saturating_add(control.policy.within));
             let due = job.deadline.unwrap_or(within);
-            self.arrivals.note(spec.name(), event.at, due, *count);
+            self.arrivals.record(spec.name(), event.at, due, *count);
         }
     }
 
     /// True if the worker's last message to this leader is at most three heartbeats old.
-    pub fn spoke_lately(&self, worker: WorkerId, elapsed: u64) -> bool {
+    pub fn heard_recently(&self, worker: WorkerId, elapsed: u64) -> bool {
         self.heard
             .get(&worker)
             .is_some_and(|heard| is_recent(heard, elapsed))
@@ -415,7 +416,7 @@ impl Leader {
 
     /// Workers whose lease has ended. The lease is counted from a worker's last message or from when this leader became
     /// ready, whichever is later. A worker that has not spoken to this leader yet gets the grace on top.
-    pub fn silent(&self, state: &State, elapsed: u64, lease: u64, grace: u64) -> Vec<WorkerId> {
+    pub fn expired_workers(&self, state: &State, elapsed: u64, lease: u64, grace: u64) -> Vec<WorkerId> {
         let over = |worker: &WorkerId| match self.heard.get(worker) {
             Some(heard) => elapsed.saturating_sub(heard.at.max(self.ready_at)) > lease,
             None => elapsed.saturating_sub(self.ready_at) > lease + grace,
@@ -429,22 +430,22 @@ impl Leader {
     /// and the buying policy replaces it if needed. Only one worker is drained at a time, so that an outage that
     /// affects many workers does not end them all.
     pub fn to_replace(&self, state: &State) -> Option<WorkerId> {
-        if self.replacing.is_some() || !state.control.buys() {
+        if self.replacing.is_some() || !state.control.may_buy() {
             return None;
         }
         let live = |id: &WorkerId| {
             state
                 .workers
                 .live(*id)
-                .is_some_and(|one| one.standing == Standing::Active)
+                .is_some_and(|one| one.state == SessionState::Active)
         };
-        let mut hopeless = self.brakes.hopeless().filter(live);
+        let mut hopeless = self.failing_workers.hopeless().filter(live);
         hopeless.find(|id| state.machines.of_worker(*id).is_some())
     }
 }
 
-/// True if a worker may get work; see [`Leader::may_take`].
-pub fn may_take(heard: &BTreeMap<WorkerId, Heard>, worker: WorkerId, elapsed: u64) -> bool {
+/// True if a worker may get work; see [`Leader::may_assign_to`].
+pub fn may_assign_to(heard: &BTreeMap<WorkerId, WorkerStatus>, worker: WorkerId, elapsed: u64) -> bool {
     heard
         .get(&worker)
         .is_some_and(|heard| !heard.full && !heard.leaving && is_recent(heard, elapsed))
@@ -457,8 +458,8 @@ fn work_of<'a>(event: &Event, state: &'a State) -> Option<(&'a Job, &'a Spec)> {
 }
 
 /// True if the worker's last message is at most `QUIET` old.
-fn is_recent(heard: &Heard, elapsed: u64) -> bool {
-    elapsed.saturating_sub(heard.at) <= QUIET
+fn is_recent(status: &WorkerStatus, elapsed: u64) -> bool {
+    elapsed.saturating_sub(status.at) <= QUIET
 }
 
 #[cfg(test)]
@@ -490,12 +491,12 @@ mod tests {
     fn a_far_wall_clock_is_reported_and_not_followed() {
         let mut clock = Clock::new(Time(1_000 * SECOND), now(0, 5_000 * SECOND), 1);
         assert_eq!(clock.stamp(now(SECOND, 5_001 * SECOND)), Time(1_001 * SECOND));
-        assert_eq!(clock.off(now(SECOND, 5_001 * SECOND)), 4_000 * SECOND as i64);
+        assert_eq!(clock.offset(now(SECOND, 5_001 * SECOND)), 4_000 * SECOND as i64);
         clock.follow(Time(5_001 * SECOND));
-        assert_eq!(clock.off(now(SECOND, 5_001 * SECOND)), 0);
+        assert_eq!(clock.offset(now(SECOND, 5_001 * SECOND)), 0);
         // The cluster's clock also ignores a wall clock that is far behind.
         assert_eq!(clock.stamp(now(2 * SECOND, 1_000 * SECOND)), Time(5_002 * SECOND));
-        assert_eq!(clock.off(now(2 * SECOND, 0)), -5_002 * SECOND as i64);
+        assert_eq!(clock.offset(now(2 * SECOND, 0)), -5_002 * SECOND as i64);
     }
 
     #[test]
@@ -515,7 +516,7 @@ mod tests {
         let mut clock = Clock::new(Time(10 * SECOND), now(0, 10 * SECOND), 60);
         assert_eq!(clock.peek(now(SECOND, 0)), Time(70 * SECOND));
         assert_eq!(clock.stamp(now(2 * SECOND, 130 * SECOND)), Time(130 * SECOND));
-        assert_eq!(clock.off(now(3 * SECOND, 190 * SECOND)), 0);
+        assert_eq!(clock.offset(now(3 * SECOND, 190 * SECOND)), 0);
     }
 
     #[test]

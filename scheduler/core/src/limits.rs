@@ -41,7 +41,7 @@ pub const RETENTION: u64 = 7 * 24 * 3600 * SECOND;
 /// Maximum number of photos that an environment may have in the queue by default, unless it has its own limit.
 pub const WAITING_PER_ENVIRONMENT_MAX: u64 = 20_000_000;
 /// Maximum number of photos of an environment that workers may hold at once by default, unless it has its own limit.
-pub const GIVEN_PER_ENVIRONMENT_MAX: u64 = 10_000_000;
+pub const ASSIGNED_PER_ENVIRONMENT_MAX: u64 = 10_000_000;
 /// Maximum number of photos that may wait in the whole cluster by default.
 pub const PHOTOS_WAITING_MAX: u64 = 20_000_000;
 /// Default limit on the bytes that the whole cluster stores for jobs that have not ended.
@@ -178,4 +178,4 @@ pub const RESULTS_PER_REPORT_MAX: usize = 1_024;
 
 /// Maximum number of jobs that one read looks through for those that match its filter. Looking through them takes about
 /// a millisecond.
-pub const LIST_LOOK_MAX: usize = 10_000;
+pub const LIST_SOON_MAX: usize = 10_000;

@@ -2,11 +2,11 @@
 //! released (`plan/capacity.rs`). [`plan`] is a pure function of an observation. See `plan/README.md`.
 
 pub use crate::command::{
-    Ahead, Assign, Because, Buy, Capped, Flip, Grounds, Lacking, LetGo, NotChosen, Plan, Regive, Rest, Scale,
-    Short, Sizing, Start,
+    AheadReason, Assign, AssignReason, Buy, Capped, NotChosen, Plan, PriceFlip, Reassign, Release,
+    ReleaseGrounds, Scale, Shortage, ShortageCause, Sizing, Start, StopSpare,
 };
-pub use capacity::{Lifted, capacity, over, within_caps};
-pub use fleet::{Fleet, Haste, Need, Place, Unit};
+pub use capacity::{Uncapped, capacity, finished, within_caps};
+pub use fleet::{Fleet, Locality, Need, Unit, Urgency};
 pub use market::{Basis, MarketView, PRICES_KNOWN, Quote, Speed};
 pub use observation::Observation;
 
@@ -15,7 +15,7 @@ pub(crate) mod fleet;
 pub(crate) mod market;
 pub(crate) mod observation;
 pub(crate) mod place;
-mod regive;
+mod reassign;
 
 /// Limits of the placement of tasks on workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub struct PlacementLimits {
     /// Maximum number of tails (last tasks of a run) that one observation shows.
     pub tails_max: usize,
     /// Maximum number of pieces of runs that one plan moves to other workers.
-    pub regives_max: usize,
+    pub reassignments_max: usize,
 }
 
 impl Default for PlacementLimits {
@@ -46,7 +46,7 @@ impl Default for PlacementLimits {
             run_tasks_max: crate::limits::TASKS_PER_JOB_MAX,
             demand_max: crate::limits::DEMAND_MAX,
             tails_max: crate::limits::TAILS_MAX,
-            regives_max: crate::limits::REGIVES_PER_PLAN_MAX,
+            reassignments_max: crate::limits::REASSIGNMENTS_PER_PLAN_MAX,
         }
     }
 }
@@ -60,7 +60,7 @@ pub fn plan(policy: &PlacementLimits, seen: &Observation) -> Plan {
         ..Plan::default()
     };
     place::place(policy, seen, &mut plan);
-    regive::regive(policy, seen, &mut plan);
+    reassign::reassign(policy, seen, &mut plan);
     if let Some(fleet) = &seen.fleet {
         plan.scale = capacity::capacity(seen.at, seen.now, fleet);
     }
@@ -73,8 +73,8 @@ pub fn plan(policy: &PlacementLimits, seen: &Observation) -> Plan {
 
 fn no_task_twice(plan: &Plan) -> bool {
     let assigned = plan.assign.iter().map(|a| (a.job, a.first, a.count));
-    let regiven = plan.regive.iter().map(|a| (a.job, a.first, a.count));
-    let mut runs: Vec<_> = assigned.chain(regiven).collect();
+    let reassigned = plan.reassign.iter().map(|a| (a.job, a.first, a.count));
+    let mut runs: Vec<_> = assigned.chain(reassigned).collect();
     runs.sort_unstable();
     runs.iter()
         .zip(runs.iter().skip(1))

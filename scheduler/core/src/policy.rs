@@ -45,19 +45,19 @@ pub enum Mode {
     Act,
 }
 
-/// When a spot pool becomes dear, and when it is no longer dear.
+/// When a spot pool becomes overpriced, and when it is no longer overpriced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Threshold {
     /// Spot is too expensive from this price on, in thousandths of the on-demand price.
     pub high: u32,
-    /// µs for which the spot price must have been at or above `high` before the pool becomes dear. This time and
+    /// µs for which the spot price must have been at or above `high` before the pool becomes overpriced. This time and
     /// `low_for` are capped at [`PRICES_KNOWN`](crate::plan::PRICES_KNOWN).
     pub high_for: u64,
     /// Spot is no longer too expensive at this price or less, in thousandths of the on-demand price; at most `high`.
     pub low: u32,
-    /// µs for which the spot price must have been at or below `low` before the pool is no longer dear.
+    /// µs for which the spot price must have been at or below `low` before the pool is no longer overpriced.
     pub low_for: u64,
-    /// After a pool has become dear, or is no longer dear, it stays so for at least this many µs.
+    /// After a pool has become overpriced, or is no longer overpriced, it stays so for at least this many µs.
     pub hold: u64,
 }
 
@@ -207,7 +207,7 @@ pub struct BuyingPolicy {
     /// about the same, or if only a few machines are bought.
     pub share: u32,
     /// While the cluster has machines, it buys more only if the throughput that it lacks is at least this share of its
-    /// machines' throughput, in thousandths. `is_time` in `plan/capacity/size.rs` lists the exceptions.
+    /// machines' throughput, in thousandths. `is_time` in `plan/capacity/shortfall.rs` lists the exceptions.
     pub grown: u32,
     /// A wait in µs. Once this time has passed since the last launch, the cluster buys below the threshold `grown` in
     /// two cases: no work has arrived for this long, or another wait of this length would raise the number of machines

@@ -10,7 +10,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use crate::leader::Leader;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::State;
 use crate::types::{EnvId, Index, Time};
 
@@ -25,7 +25,7 @@ mod tasks;
 mod visits;
 mod workers;
 
-pub use crate::leader::Heard;
+pub use crate::leader::WorkerStatus;
 pub use access::*;
 pub use cluster::*;
 pub use costs::*;
@@ -43,7 +43,7 @@ pub trait Query: Debug + Send + Sync + 'static {
     type Output: Debug + Send + 'static;
 
     /// Computes the answer.
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected>;
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError>;
 }
 
 /// All that a query can see.
@@ -96,7 +96,7 @@ impl AnyQuery {
         (&*self.0 as &dyn Any).downcast_ref()
     }
 
-    pub(crate) fn run(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected> {
+    pub(crate) fn run(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError> {
         self.0.run_erased(cx)
     }
 }
@@ -118,11 +118,11 @@ impl AnyOutput {
 }
 
 trait ErasedQuery: Any + Debug + Send + Sync {
-    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected>;
+    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError>;
 }
 
 impl<Q: Query> ErasedQuery for Q {
-    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, Rejected> {
+    fn run_erased(&self, cx: &Context<'_>) -> Result<AnyOutput, CommandError> {
         Ok(AnyOutput(Box::new(self.run(cx)?)))
     }
 }
@@ -131,7 +131,7 @@ trait ErasedOutput: Any + Debug + Send {}
 
 impl<T: Any + Debug + Send> ErasedOutput for T {}
 
-/// The size of a page: what the caller asked for, but at most `most`. 0 means `most`.
-fn page_size(asked: u32, most: u32) -> u32 {
-    if asked == 0 { most } else { asked.min(most) }
+/// The size of a page: what the caller asked for, but at most `max`. 0 means `max`.
+fn page_size(asked: u32, max: u32) -> u32 {
+    if asked == 0 { max } else { asked.min(max) }
 }

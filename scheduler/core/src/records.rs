@@ -12,7 +12,8 @@ pub mod table;
 pub use added::Added;
 pub use kept::{AttemptRecord, ResultRecord, ResultsRecord, result_of};
 pub use key::{
-    Kept, audit_key, document_key, is_photo_list, kept_job, kept_prefix, kept_task, photos_key, result_key,
+    KeptTable, audit_key, document_key, is_photo_list, kept_job, kept_prefix, kept_task, photos_key,
+    result_key,
 };
 pub use photos::{Joined, Photos};
-pub use rows::{Packing, Row, Rows};
+pub use rows::{Row, Rows, RowsBuilder};

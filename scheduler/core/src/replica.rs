@@ -55,23 +55,23 @@ mod workers;
 
 pub use crate::leader::Outlook;
 pub use crate::leader::refusals::Refusals;
-pub use crate::request::{Answer, Mismatch, Question, Request};
+pub use crate::request::{Answer, ClientRequest, Mismatch, Request};
 pub use effects::{Desired, DesiredRun};
-pub use io::{Input, Order, Output, Persist, SnapshotOrder, WorkerReport};
+pub use io::{DocumentTask, Input, Output, Persist, SendSnapshot, WorkerMessage};
 pub use parse::{
-    Promise, changes_members, decode_entry, encode_entry, entry_version, is_append, message_words,
+    Promise, changes_members, decode_entry, describe_message, encode_entry, entry_version, is_append,
     parse_hard_state, parse_log_entry, parse_promise,
 };
 pub use status::{RaftRole, Status};
 
-use clock::Stamps;
+use clock::ClockEstimator;
 use deferred::Deferred;
 use log::LogCache;
 use proposal_queue::{ProposalQueue, overload};
 use proposals::{Origin, Proposal};
 use reads::Reads;
 use ready::InFlight;
-use requests::Asks;
+use requests::OpenRequests;
 use snapshot::Sending;
 use stale::AgeBound;
 use transfer::Transfer;
@@ -107,7 +107,7 @@ pub struct Config {
     /// The first settings of a new cluster. An existing cluster has its settings in the log.
     pub settings: Settings,
     /// Limits of the placement policy.
-    pub policy: PlacementLimits,
+    pub placement: PlacementLimits,
     /// Limits that hold for this server alone.
     pub limits: Limits,
     /// Speed of the wall clock and the cluster's clock, as a multiple of the monotonic clock's. It is 1 unless recorded
@@ -136,7 +136,7 @@ impl Config {
             election: Election::Random,
             log_keep: LOG_KEEP_ENTRIES,
             settings: Settings::default(),
-            policy: PlacementLimits::default(),
+            placement: PlacementLimits::default(),
             limits: Limits::default(),
             clock_rate: 1,
             tick: TICK,
@@ -194,15 +194,15 @@ pub struct Replica {
     /// µs since the replica started. If the process was paused, the pause counts for at most one tick.
     elapsed: u64,
     /// The time of the last entry and when it was applied here. A new leader computes the cluster's clock from this.
-    stamps: Stamps,
+    clock_estimator: ClockEstimator,
     next_tick: Mono,
     leader: Option<Leader>,
-    asks: Asks,
+    requests: OpenRequests,
     reads: Reads,
-    waiting: ProposalQueue,
-    pending: Unapplied,
+    proposals: ProposalQueue,
+    unapplied: Unapplied,
     /// Questions that reached this new leader before it could answer them.
-    held: Deferred,
+    deferred: Deferred,
     in_flight: VecDeque<InFlight>,
     /// When raft was last asked for a `Ready` (a batch of entries and messages), in µs since the replica started.
     spoke_at: u64,
@@ -214,7 +214,7 @@ pub struct Replica {
     met: BTreeMap<ReplicaId, u64>,
     /// Members that reconnected with a different data directory. For each: the random id of that directory (its
     /// incarnation), and the time of the connection in µs since this replica started.
-    strangers: BTreeMap<ReplicaId, (u64, u64)>,
+    refused_peers: BTreeMap<ReplicaId, (u64, u64)>,
     /// The build that each other server reported.
     builds: BTreeMap<ReplicaId, Build>,
     /// Set once an entry needs a version that this build does not know: the process must end.
@@ -262,12 +262,13 @@ impl Replica {
         for entry in entries.iter().filter(to_apply) {
             upgrade::allows(knows, members::content(entry))?;
         }
-        let voters = match state.members.is_empty() {
-            true => Voters {
+        let voters = if state.members.is_empty() {
+            Voters {
                 incoming: config.founders.iter().map(|founder| founder.id).collect(),
                 ..Voters::default()
-            },
-            false => state.members.voters(),
+            }
+        } else {
+            state.members.voters()
         };
         let mut log = LogCache::new(compacted, entries, hard, members::conf_state(&voters));
         if applied < compacted.0 || applied > log.last() {
@@ -284,28 +285,28 @@ impl Replica {
             &slog::Logger::root(slog::Discard, slog::o!()),
         )?;
         let next_tick = Mono(now.mono.0 + config.tick);
-        let stamps = Stamps::new(state.now(), now.mono);
+        let clock_estimator = ClockEstimator::new(state.now(), now.mono);
         let mut replica = Replica {
             config,
             raft,
             state,
             now,
             elapsed: 0,
-            stamps,
+            clock_estimator,
             next_tick,
             leader: None,
-            asks: Asks::default(),
+            requests: OpenRequests::default(),
             reads: Reads::default(),
-            waiting: ProposalQueue::default(),
-            pending: Unapplied::default(),
-            held: Deferred::default(),
+            proposals: ProposalQueue::default(),
+            unapplied: Unapplied::default(),
+            deferred: Deferred::default(),
             in_flight: VecDeque::new(),
             spoke_at: 0,
             next_persist: PersistId(1),
             incoming: None,
             snapshots_out: BTreeMap::new(),
             met: BTreeMap::new(),
-            strangers: BTreeMap::new(),
+            refused_peers: BTreeMap::new(),
             builds: BTreeMap::new(),
             halted: None,
             transfer: None,
@@ -340,8 +341,8 @@ impl Replica {
             self.tick_duties();
         }
         self.notice_lost_lead(&mut out);
-        self.take_held(&mut out);
-        self.ask_reads();
+        self.serve_deferred(&mut out);
+        self.request_read_index();
         self.confirm_calls();
         self.propose_waiting(&mut out);
         self.ready(&mut out);
@@ -353,10 +354,10 @@ impl Replica {
         }
         self.freshen();
         self.watch_transfer(&mut out);
-        self.expire_asks(&mut out);
-        self.order_calls(&mut out);
+        self.expire_requests(&mut out);
+        self.issue_calls(&mut out);
         self.order_reports(&mut out);
-        self.want_plan(&mut out);
+        self.request_plan(&mut out);
         out
     }
 
@@ -394,24 +395,27 @@ impl Replica {
             Input::Tick => {}
             Input::Peer(bytes) => self.peer(&bytes),
             Input::Persisted(id) => self.persisted(id, out),
-            Input::Client(question) => self.question(question, out),
-            Input::Worker { worker, report } => self.worker(worker, report, out),
-            Input::Planned(plan) => self.planned(plan),
+            Input::Client(request) => self.on_request(request, out),
+            Input::Worker {
+                worker,
+                message: report,
+            } => self.on_worker_message(worker, report, out),
+            Input::Planned(plan) => self.on_planned(plan),
             Input::Unreachable(id) => self.raft.report_unreachable(id.0),
             Input::SnapshotSent { to, ok } => self.snapshot_sent(to, ok),
             Input::SnapshotReceived { message, state } => self.snapshot_received(&message, state),
-            Input::Met {
+            Input::PeerHello {
                 id,
                 incarnation,
                 build,
                 wall,
-            } => self.met(id, incarnation, build, wall),
+            } => self.on_peer_hello(id, incarnation, build, wall),
             Input::Resign => self.resign(),
-            Input::Market(market) => self.market(market),
+            Input::Market(market) => self.on_market(market),
             Input::Billed(hours) => self.billed(hours),
             Input::CloudDone { call, outcome } => self.cloud_done(call, outcome),
-            Input::News(news) => self.news(news),
-            Input::Look(region) => self.list_anyway(region),
+            Input::MachineNotice(news) => self.on_machine_notice(news),
+            Input::ListRegion(region) => self.list_anyway(region),
         }
         self.seed_election();
     }
@@ -441,9 +445,9 @@ impl Replica {
         if of_peers && fits && !(campaigns && self.is_installing()) {
             // Ignore the result of `step`: raft drops messages of the wrong term and returns an error for message types
             // that are only for local use. Both cases are harmless.
-            let said = stale::Said::of(&message);
+            let readings = stale::ClockReadings::of(&message);
             let _ = self.raft.step(message);
-            self.hear_clock(&said);
+            self.observe_clock(&readings);
         }
     }
 

@@ -1,16 +1,16 @@
-//! What a replica answers: [`Reply`] when a command was applied, [`Rejected`] when it broke a rule, and [`Refused`]
-//! when this replica could not answer.
+//! What a replica answers: [`Reply`] when a command was applied, [`CommandError`] when it broke a rule, and
+//! [`RequestError`] when this replica could not answer.
 
 use std::time::Duration;
 
 use crate::event::Verdict;
 use crate::state::cluster::access::{Role, Subject};
 use crate::state::work::jobs::Phase;
-use crate::types::{EntryId, Given, Index, JobId, Time, TraceId, WorkerId, micros};
+use crate::types::{EntryId, Fence, Index, JobId, Time, TraceId, WorkerId, micros};
 
 /// The verdict on the results that a worker reported for consecutive tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Judged {
+pub struct RunVerdict {
     /// The job that the tasks belong to.
     pub job: JobId,
     /// Index in the job of the first task.
@@ -18,7 +18,7 @@ pub struct Judged {
     /// How many consecutive tasks got this verdict.
     pub count: u64,
     /// The fence of the attempts, as the worker reported it.
-    pub given: Given,
+    pub fence: Fence,
     /// The verdict on the results of all these tasks.
     pub verdict: Verdict,
 }
@@ -45,13 +45,16 @@ pub enum Reply {
     Joined { worker: WorkerId },
     /// The verdicts on all reported results, in the order of the report. One element can cover several consecutive
     /// tasks.
-    Ended { worker: WorkerId, verdicts: Vec<Judged> },
+    Ended {
+        worker: WorkerId,
+        verdicts: Vec<RunVerdict>,
+    },
     /// The answer to a probe, with which a client tests whether the cluster accepts writes. `count`: the environment's
     /// number of probes so far. `index`: the log index of this probe.
-    Counted { count: u64, index: Index },
+    Pinged { count: u64, index: Index },
     /// A plan was applied. `runs` counts its decisions that took effect, such as assignments of tasks or launches.
     /// `dropped` counts those that were skipped because the current state no longer allows them.
-    Adopted { runs: usize, dropped: usize },
+    PlanApplied { runs: usize, dropped: usize },
     /// What the cluster's clock shows after the command to set it forward.
     Clock { now: Time },
     /// How many photos the entry marked as late.
@@ -75,7 +78,7 @@ pub enum Reply {
 /// Why a log entry was rejected, or why a request was rejected before it reached the log. Asking again gives the same
 /// answer until something else changes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Rejected {
+pub enum CommandError {
     /// The item does not exist, or it belongs to another environment. Both get the same answer.
     #[error("{what} {id} is not known")]
     NotFound { what: &'static str, id: u64 },
@@ -144,20 +147,20 @@ pub enum Rejected {
     NoSuchUser { user: Subject },
 }
 
-impl Rejected {
+impl CommandError {
     /// The field of the request that must be corrected; empty if no field is at fault.
     pub fn field(&self) -> &'static str {
         match self {
-            Rejected::Gap { .. } => "offset",
-            Rejected::WrongTotal { .. } => "total",
-            Rejected::TooMany { field, .. }
-            | Rejected::Invalid { field, .. }
-            | Rejected::Quota { field, .. }
-            | Rejected::Full { field, .. } => field,
-            Rejected::ResultTooLarge { .. } => "output",
-            Rejected::Changed { field, .. } => field,
-            Rejected::Conflict { what } => what,
-            Rejected::NameTaken => "name",
+            CommandError::Gap { .. } => "offset",
+            CommandError::WrongTotal { .. } => "total",
+            CommandError::TooMany { field, .. }
+            | CommandError::Invalid { field, .. }
+            | CommandError::Quota { field, .. }
+            | CommandError::Full { field, .. } => field,
+            CommandError::ResultTooLarge { .. } => "output",
+            CommandError::Changed { field, .. } => field,
+            CommandError::Conflict { what } => what,
+            CommandError::NameTaken => "name",
             _ => "",
         }
     }
@@ -172,7 +175,7 @@ fn later(retry_after: Duration) -> String {
 
 /// Why this replica did not answer a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum RequestError {
     /// This server does not lead: ask the leader.
     #[error("this server does not lead")]
     NotLeader { leader: Option<crate::types::ReplicaId> },
@@ -190,5 +193,5 @@ pub enum Refused {
     Timeout,
     /// The request breaks a rule.
     #[error(transparent)]
-    Rejected(#[from] Rejected),
+    Rejected(#[from] CommandError),
 }

@@ -3,28 +3,28 @@
 
 use std::time::Duration;
 
-use crate::command::{Allot, Command, Join, Open};
+use crate::command::{Command, Join, Open, SetQuota};
 use crate::leader::Outlook;
 use crate::query::{AnyOutput, AnyQuery, Freshness, Query};
 use crate::records::photos::Photos;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::Setting;
 use crate::types::*;
 use crate::version::Build;
 
 /// A request, with its caller.
-pub struct Question {
+pub struct ClientRequest {
     /// Identifies the question: its answer carries the same id.
-    pub ask: AskId,
+    pub id: RequestId,
     /// Who asks.
     pub by: Caller,
     /// True if the caller sees only its own environment. A refusal must then say nothing about the others.
     pub is_tenant: bool,
     /// The caller's trace id, or a random one if the caller sent none.
     pub trace: TraceId,
-    /// How soon the question must be answered, at most [`crate::limits::ASK_TIMEOUT_MAX`]; `None` means
-    /// [`crate::limits::ASK_TIMEOUT`].
+    /// How soon the question must be answered, at most [`crate::limits::REQUEST_TIMEOUT_MAX`]; `None` means
+    /// [`crate::limits::REQUEST_TIMEOUT`].
     pub timeout: Option<Duration>,
     /// What is asked.
     pub request: Request,
@@ -45,13 +45,13 @@ pub enum Request {
     /// Takes back a drain. `name` identifies the worker when the id is 0.
     Resume { worker: WorkerId, name: String },
     /// Adds one to a replicated counter: proof that the cluster takes writes.
-    Count,
+    Ping,
     /// Sets the cluster's clock forward to the leader's wall clock at once.
     AcceptClock,
     /// Changes settings of the cluster.
     Settings(Vec<(Setting, u64)>),
     /// Changes an environment's allotment: its limits and its weight.
-    Environment(Box<Allot>),
+    Environment(Box<SetQuota>),
     /// Proposes a command as it is, such as a change of the buying policy, of a user or of a document.
     Command(ClientCommand),
     /// A read. The leader answers it after a quorum check, so it is linearizable. With `stale`, any replica answers it
@@ -78,7 +78,7 @@ pub enum Request {
     Transfer(Option<ReplicaId>),
     /// Raises the cluster to this version; `None`: to the newest that any server knows. Refused unless all servers know
     /// it.
-    Upgrade(Option<u16>),
+    FinalizeUpgrade(Option<u16>),
 }
 
 impl Request {
@@ -91,7 +91,7 @@ impl Request {
     }
 
     /// Proposes a command as it is, unless only the cluster itself may propose it.
-    pub fn command(command: Command) -> Result<Request, Rejected> {
+    pub fn command(command: Command) -> Result<Request, CommandError> {
         command.try_into().map(Request::Command)
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::{Command, Entry};
 use crate::event::{Event, Fact};
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::types::{ClusterId, EntryId, EnvId, Index, JobId, ReplicaId, Time, TraceId};
 use crate::version::Build;
 
@@ -41,24 +41,24 @@ use work::visits::Visits;
 use work::workers::Workers;
 
 pub use cluster::access::{self, Access, Holder, Purpose, Secret, Subject};
-pub use cluster::audit::{self, AuditRecord, Trail};
-pub use cluster::environments::{Allotment, Counts, Environment};
-pub use cluster::members::{Founder, Member, Role, Stranger, Voters, admits};
+pub use cluster::audit::{self, AuditRecord, AuditTrail};
+pub use cluster::environments::{Counts, Environment, Quota};
+pub use cluster::members::{Founder, Member, PeerRefusal, Role, Voters, admits};
 pub use cluster::settings::{Setting, Settings};
 pub use fleet::buying::{Settled, Started};
 pub use fleet::control::{Brake, Control, Trial};
-pub use fleet::decisions::What;
-pub use fleet::launches::{Choice, Lack, Launch, Outcome, Wanted};
-pub use fleet::ledger::Books;
-pub use fleet::machines::{EndWhy, Gone, Machine, Spare};
-pub use fleet::ready::Ready;
-pub use fleet::sightings::Sighting;
+pub use fleet::decisions::DecisionKind;
+pub use fleet::launches::{Choice, ClosureReason, Launch, LaunchSpec, Outcome};
+pub use fleet::ledger::Ledger;
+pub use fleet::machines::{EndReason, Machine, Spare, Termination};
+pub use fleet::observations::MachineObservation;
+pub use fleet::ready::StartupTime;
 pub use fleet::spend::hour_of;
 pub use work::documents::{self, Document};
 pub use work::jobs::{Job, Phase};
 pub use work::runs::{Run, RunKey};
 pub use work::visits;
-pub use work::workers::{Standing, Worker};
+pub use work::workers::{SessionState, Worker};
 
 /// Table numbers: the first byte of the keys of a table's records on disk. A number is never reused for another table.
 mod number {
@@ -118,7 +118,7 @@ pub struct Meta {
     pub last_member: ReplicaId,
     /// Index of the entry that last changed [`State::members`].
     pub members_changed: Index,
-    /// The booked cost of machines that is charged to no environment, in millionths of USD; see [`Books::shared`].
+    /// The booked cost of machines that is charged to no environment, in millionths of USD; see [`Ledger::shared`].
     pub shared: i64,
 }
 
@@ -126,11 +126,11 @@ pub struct Meta {
 #[derive(Debug)]
 pub struct Applied {
     /// The answer to the caller of the entry's command.
-    pub reply: Result<Reply, Rejected>,
+    pub reply: Result<Reply, CommandError>,
     /// The facts that follow from the entry.
     pub events: Vec<Event>,
     /// True if the retry backoff of some tasks had ended by the entry's time, so that they returned to the queue.
-    pub matured: bool,
+    pub backoffs_ended: bool,
     /// Kept records to write to disk, as keys and values. `apply` never reads them.
     pub kept: Vec<(Vec<u8>, Vec<u8>)>,
     /// Ranges of kept records to delete: from a key (inclusive) to another (exclusive).
@@ -181,7 +181,7 @@ pub struct State {
     /// Who may use the cluster: users, workers with certificates, and hashes of secrets.
     access: Access,
     /// The audit log's summary of each day. The audit records themselves are only on disk.
-    audit: Trail,
+    audit: AuditTrail,
     /// Documents of environments, such as catalogues and reports.
     pub documents: Documents,
     /// Visits to stores, and which jobs belong to them.
@@ -206,7 +206,7 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    fn tell(&mut self, env: EnvId, job: Option<JobId>, fact: Fact) {
+    fn emit(&mut self, env: EnvId, job: Option<JobId>, fact: Fact) {
         self.events.push(Event {
             index: self.index,
             at: self.at,
@@ -251,7 +251,7 @@ impl State {
             decisions: Decisions::new(number::DECISIONS),
             policies: Policies::new(number::POLICIES),
             access: Access::new(number::HOLDERS, number::SECRETS),
-            audit: Trail::new(number::AUDIT),
+            audit: AuditTrail::new(number::AUDIT),
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
             visits: Visits::new(number::VISITS),
             ids_from: Table::new(number::IDS),
@@ -288,7 +288,7 @@ impl State {
             return Applied {
                 reply: Ok(Reply::Done),
                 events: Vec::new(),
-                matured: false,
+                backoffs_ended: false,
                 kept: Vec::new(),
                 kept_gone: Vec::new(),
             };
@@ -301,7 +301,7 @@ impl State {
         );
         let at = self.time_of(entry.at);
         self.meta_mut().now = at;
-        let matured = self.mature(at);
+        let backoffs_ended = self.end_backoffs(at);
         let (by, trace) = (&entry.by, entry.trace);
         let mut context = Context {
             index,
@@ -326,18 +326,18 @@ impl State {
                 event.trace = job.trace;
             }
         }
-        self.decisions.note(index, at, &by.actor, &context.events);
-        self.note_for_audit(&mut context, entry, &reply);
+        self.decisions.record(index, at, &by.actor, &context.events);
+        self.record_audit(&mut context, entry, &reply);
         Applied {
             reply,
             events: context.events,
-            matured,
+            backoffs_ended,
             kept: context.kept,
             kept_gone: context.kept_gone,
         }
     }
 
-    fn dispatch(&mut self, context: &mut Context, command: &Command) -> Result<Reply, Rejected> {
+    fn dispatch(&mut self, context: &mut Context, command: &Command) -> Result<Reply, CommandError> {
         match command {
             Command::Begin {
                 cluster,
@@ -355,13 +355,13 @@ impl State {
             Command::WorkerDrain { worker } => self.worker_drain(context, *worker),
             Command::WorkerResume { worker } => self.worker_resume(context, *worker),
             Command::WorkerLeft { worker } => self.worker_left(context, *worker),
-            Command::Adopt(plan) => self.adopt(context, plan),
-            Command::Ended { worker, reports } => self.ended(context, *worker, reports),
-            Command::Count => self.count(context),
+            Command::ApplyPlan(plan) => self.apply_plan(context, plan),
+            Command::RecordResults { worker, results } => self.record_results(context, *worker, results),
+            Command::Ping => self.ping(context),
             Command::Settings(changes) => self.set_settings(context, changes),
             Command::AcceptClock { wall } => self.accept_clock(context, *wall),
             Command::Expire { keys, jobs } => self.expire(context, keys, jobs),
-            Command::Environment(change) => self.allot(context, change),
+            Command::Environment(change) => self.set_quota(context, change),
             Command::MemberAdd { new, replaces } => self.member_add(context, new, *replaces),
             Command::MemberMet { server, incarnation } => self.member_met(context, *server, *incarnation),
             Command::MemberPromote { server } => self.member_promote(context, *server),
@@ -369,14 +369,14 @@ impl State {
             Command::MembersSettle => self.members_settle(context),
             Command::Overdue { appends } => self.overdue(context, appends),
             Command::Restore { cluster, founders } => self.restore(context, cluster, founders),
-            Command::Upgrade { to } => self.upgrade(context, *to),
+            Command::FinalizeUpgrade { to } => self.upgrade(context, *to),
             Command::MemberBuild { server, build } => self.member_build(context, *server, build),
             Command::Scale(plan) => self.scale(context, plan),
             Command::LaunchSettled(settled) => self.launch_settled(context, settled),
-            Command::Seen(sightings) => self.seen(context, sightings),
+            Command::MachinesObserved(sightings) => self.machines_observed(context, sightings),
             Command::Prices(prices) => self.prices(context, prices),
             Command::NeverJoined(machines) => self.never_joined(context, machines),
-            Command::Steer { scaling, check } => self.steer(context, scaling, *check),
+            Command::SetPolicy { policy, check } => self.set_policy(context, policy, *check),
             Command::Freeze { why } => self.freeze(context, why.as_ref()),
             Command::Thaw => self.thaw(context),
             Command::Ban { pool, until, why } => self.ban(context, pool, *until, why),
@@ -385,7 +385,7 @@ impl State {
             }
             Command::Measured(speeds) => self.measured(context, speeds),
             Command::Billed(hours) => self.billed(context, hours),
-            Command::Shadow { scaling } => self.shadow(context, scaling.as_deref()),
+            Command::Shadow { policy } => self.shadow(context, policy.as_deref()),
             Command::UserSet {
                 environment,
                 name,
@@ -417,16 +417,16 @@ impl State {
     /// Takes tasks back out of the queue if, by the state's clock, their retry backoff has not ended. This server may
     /// have queued such tasks while it led in an earlier term, because its clock then ran ahead of the last entry's
     /// time. A new leader's clock continues from that entry's time, so the tasks must wait again.
-    pub fn unripen(&mut self) {
-        for (env, job) in self.retries.unripen(self.now()) {
+    pub fn restore_backoffs(&mut self) {
+        for (env, job) in self.retries.restore_backoffs(self.now()) {
             self.requeue(env, job);
         }
     }
 
     /// Queues the tasks whose retry backoff has ended; returns true if there were any. Changes only the indexes in
     /// memory, no record.
-    pub fn mature(&mut self, now: Time) -> bool {
-        let jobs = self.retries.mature(now);
+    pub fn end_backoffs(&mut self, now: Time) -> bool {
+        let jobs = self.retries.end_backoffs(now);
         for (env, job) in &jobs {
             self.requeue(*env, *job);
         }
@@ -445,17 +445,17 @@ impl State {
         version: u16,
         settings: &Settings,
         founders: &[Founder],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let meta = self.meta_mut();
         if meta.cluster != ClusterId::default() {
-            return Err(Rejected::AlreadyBegun);
+            return Err(CommandError::AlreadyBegun);
         }
         meta.cluster = cluster.clone();
         meta.version = version;
         meta.settings = settings.clone();
         self.found(context, founders);
         self.begin_ids(context.id);
-        context.tell(
+        context.emit(
             EnvId::default(),
             None,
             Fact::Began {
@@ -465,31 +465,31 @@ impl State {
         Ok(Reply::Done)
     }
 
-    fn count(&mut self, context: &mut Context) -> Result<Reply, Rejected> {
+    fn ping(&mut self, context: &mut Context) -> Result<Reply, CommandError> {
         let env = self.environment(context)?;
         let count = self.environments.count_probe(env);
-        Ok(Reply::Counted {
+        Ok(Reply::Pinged {
             count,
             index: context.index,
         })
     }
 
-    fn accept_clock(&mut self, context: &mut Context, wall: Time) -> Result<Reply, Rejected> {
+    fn accept_clock(&mut self, context: &mut Context, wall: Time) -> Result<Reply, CommandError> {
         let meta = self.meta_mut();
         let by = wall.0.saturating_sub(meta.now.0);
         meta.now = meta.now.max(wall);
         // `by` is 0 for entries that a leader writes only to record the time: their own time stamp has set the clock
         // already.
         if by > 0 {
-            context.tell(EnvId::default(), None, Fact::ClockAccepted { by });
+            context.emit(EnvId::default(), None, Fact::ClockAccepted { by });
         }
         Ok(Reply::Clock { now: self.now() })
     }
 
     /// The caller's environment, created if it is new.
-    fn environment(&mut self, context: &Context) -> Result<EnvId, Rejected> {
+    fn environment(&mut self, context: &Context) -> Result<EnvId, CommandError> {
         let limit = crate::limits::ENVIRONMENTS_MAX as u64;
-        let too_many = Rejected::TooMany {
+        let too_many = CommandError::TooMany {
             field: "environment",
             limit,
             what: "environments",
@@ -499,10 +499,10 @@ impl State {
 
     /// Checks that a job belongs to the caller's environment, and returns the environment. A job of another environment
     /// is reported as not found.
-    fn own_job(&self, context: &Context, job: JobId) -> Result<EnvId, Rejected> {
+    fn own_job(&self, context: &Context, job: JobId) -> Result<EnvId, CommandError> {
         let env = self.environments.find(&context.by.environment);
         env.filter(|env| self.jobs.get_in(*env, job).is_some())
-            .ok_or(Rejected::NotFound {
+            .ok_or(CommandError::NotFound {
                 what: "job",
                 id: job.0,
             })

@@ -52,7 +52,7 @@ id!(
 id!(
     /// The fence (fencing token) of an attempt: the log index of the entry that gave the task to a worker. Never
     /// repeats in a cluster.
-    Given(u64)
+    Fence(u64)
 );
 id!(
     /// A server's id in the member list. Never 0.
@@ -61,7 +61,7 @@ id!(
 id!(
     /// Identifies an external request to one replica. The code that passes the request to the replica chooses the id,
     /// which must be unique among the unanswered requests.
-    AskId(u64)
+    RequestId(u64)
 );
 id!(
     /// Identifies a write that a replica asks its disk store to make. Ids start at 1. The value 0 marks a write that
@@ -157,7 +157,7 @@ pub struct Resources {
 
 impl Resources {
     /// How many times `each` fits into `self`; `u32::MAX` when `each` needs nothing.
-    pub fn holds(&self, each: &Resources) -> u32 {
+    pub fn fit_count(&self, each: &Resources) -> u32 {
         let by = |have: u32, need: u32| have.checked_div(need).unwrap_or(u32::MAX);
         by(self.milli_cpu, each.milli_cpu)
             .min(by(self.memory_mib, each.memory_mib))
@@ -230,7 +230,7 @@ pub struct InstanceId(pub String);
 
 impl InstanceId {
     /// True if this text is valid as a machine's id. Only valid ids are used as keys of records.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         (1..=crate::limits::INSTANCE_BYTES_MAX).contains(&self.0.len()) && self.0.bytes().all(plain)
     }

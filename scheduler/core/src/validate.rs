@@ -1,18 +1,18 @@
 //! Checks what clients and workers send before it is proposed to the log, so that `apply` need not repeat most of these
 //! checks.
 
-use crate::command::{Allot, Command, Deadline, Join, Open, Report};
+use crate::command::{Command, Deadline, Join, Open, SetQuota, TaskResults};
 use crate::limits::*;
 use crate::policy::BESIDE_MAX;
 use crate::policy::environment::is_region;
 use crate::records::photos::Photos;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::cluster::access::{Purpose, Subject};
 use crate::types::{Caller, SECOND, Time};
 
 /// Checks a request to open a job. `now`: the current time by the cluster's clock. `repeated`: the request's
 /// idempotency key is known. Then a deadline in the past is allowed, since it may have passed after the first request.
-pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), Rejected> {
+pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), CommandError> {
     name("spec.name", &open.name, true)?;
     name("spec.recogniser", &open.spec.recogniser, false)?;
     if open.key.len() > KEY_BYTES_MAX {
@@ -54,7 +54,7 @@ pub fn open(open: &Open, now: Time, repeated: bool) -> Result<(), Rejected> {
     photos(&open.photos)
 }
 
-fn deadline(deadline: Deadline, now: Time, may_have_passed: bool) -> Result<(), Rejected> {
+fn deadline(deadline: Deadline, now: Time, may_have_passed: bool) -> Result<(), CommandError> {
     let ahead = match deadline {
         Deadline::None => return Ok(()),
         Deadline::In(us) => us,
@@ -79,7 +79,7 @@ fn deadline(deadline: Deadline, now: Time, may_have_passed: bool) -> Result<(), 
     Ok(())
 }
 
-fn labels(labels: &[(String, String)]) -> Result<(), Rejected> {
+fn labels(labels: &[(String, String)]) -> Result<(), CommandError> {
     if labels.len() > LABELS_MAX {
         return Err(too_many("spec.labels", LABELS_MAX, "labels"));
     }
@@ -87,15 +87,16 @@ fn labels(labels: &[(String, String)]) -> Result<(), Rejected> {
         name("spec.labels", key, false)?;
         name("spec.labels", value, true)?;
     }
-    match labels.windows(2).any(|pair| pair[0].0 >= pair[1].0) {
-        true => Err(invalid("spec.labels", "each key may be there once")),
-        false => Ok(()),
+    if labels.windows(2).any(|pair| pair[0].0 >= pair[1].0) {
+        Err(invalid("spec.labels", "each key may be there once"))
+    } else {
+        Ok(())
     }
 }
 
 /// Checks the photos of one append.
-pub fn photos(photos: &Photos) -> Result<(), Rejected> {
-    sound(photos)?;
+pub fn photos(photos: &Photos) -> Result<(), CommandError> {
+    packed_photos(photos)?;
     if photos.len() > APPEND_PHOTOS_MAX as u64 {
         return Err(too_many(
             "photos",
@@ -120,30 +121,32 @@ pub fn photos(photos: &Photos) -> Result<(), Rejected> {
             ));
         }
     }
-    match photos.bytes() > APPEND_BYTES_MAX {
-        true => Err(too_many(
+    if photos.bytes() > APPEND_BYTES_MAX {
+        Err(too_many(
             "photos",
             APPEND_BYTES_MAX,
             "bytes of URIs in one append; send further appends",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
 /// Rejects photos whose packed bytes are not in the format of [`Photos`]. `apply` checks this again, because the photos
 /// that it stores must stay readable for as long as the job exists.
-pub(crate) fn sound(photos: &Photos) -> Result<(), Rejected> {
-    match photos.is_sound() {
-        true => Ok(()),
-        false => Err(invalid(
+pub(crate) fn packed_photos(photos: &Photos) -> Result<(), CommandError> {
+    if photos.is_valid() {
+        Ok(())
+    } else {
+        Err(invalid(
             "photos",
             "are malformed: the packed list of URIs cannot be read",
-        )),
+        ))
     }
 }
 
 /// Checks the name and the new weight of an environment. Its new limits need no check: all values are valid.
-pub fn allot(change: &Allot) -> Result<(), Rejected> {
+pub fn quota(change: &SetQuota) -> Result<(), CommandError> {
     name("name", &change.name, false)?;
     match change.weight {
         Some(weight) if !(1..=WEIGHT_MAX).contains(&weight) => {
@@ -154,7 +157,7 @@ pub fn allot(change: &Allot) -> Result<(), Rejected> {
 }
 
 /// Checks a command about users, secrets or the audit log.
-pub fn access(command: &Command) -> Result<(), Rejected> {
+pub fn access(command: &Command) -> Result<(), CommandError> {
     match command {
         Command::UserSet {
             environment, name, ..
@@ -175,18 +178,19 @@ pub fn access(command: &Command) -> Result<(), Rejected> {
 }
 
 /// Checks the number of days for which audit records are to be kept.
-pub(crate) fn audit_days(days: u32) -> Result<(), Rejected> {
-    match (AUDIT_DAYS_MIN..=AUDIT_DAYS_MAX).contains(&days) {
-        true => Ok(()),
-        false => Err(invalid(
+pub(crate) fn audit_days(days: u32) -> Result<(), CommandError> {
+    if (AUDIT_DAYS_MIN..=AUDIT_DAYS_MAX).contains(&days) {
+        Ok(())
+    } else {
+        Err(invalid(
             "days",
             format!("must be {AUDIT_DAYS_MIN} to {AUDIT_DAYS_MAX}"),
-        )),
+        ))
     }
 }
 
 /// Checks the names of a user or worker. `apply` checks them again, because they become keys of records.
-pub(crate) fn subject(subject: &Subject) -> Result<(), Rejected> {
+pub(crate) fn subject(subject: &Subject) -> Result<(), CommandError> {
     match subject {
         Subject::User {
             environment,
@@ -200,7 +204,7 @@ pub(crate) fn subject(subject: &Subject) -> Result<(), Rejected> {
 }
 
 /// Checks the purpose of a secret, how long it is valid, and how often it can be redeemed.
-pub(crate) fn secret(purpose: &Purpose, lasts: u64, uses: u32) -> Result<(), Rejected> {
+pub(crate) fn secret(purpose: &Purpose, lasts: u64, uses: u32) -> Result<(), CommandError> {
     if let Purpose::Login(one) | Purpose::Bearer(one) = purpose {
         subject(one)?;
         if matches!(one, Subject::Worker { .. }) {
@@ -224,13 +228,13 @@ pub(crate) fn secret(purpose: &Purpose, lasts: u64, uses: u32) -> Result<(), Rej
 }
 
 /// Checks the names of the caller and of its environment.
-pub fn caller(by: &Caller) -> Result<(), Rejected> {
+pub fn caller(by: &Caller) -> Result<(), CommandError> {
     name("environment", &by.environment, false)?;
     name("actor", &by.actor, true)
 }
 
 /// Checks a worker that wants to join.
-pub fn join(join: &Join) -> Result<(), Rejected> {
+pub fn join(join: &Join) -> Result<(), CommandError> {
     name("name", &join.name, false)?;
     name("version", &join.version, true)?;
     name("pool.region", &join.pool.region, true)?;
@@ -259,7 +263,7 @@ pub fn join(join: &Join) -> Result<(), Rejected> {
 }
 
 /// Checks the sizes of reported results or error messages. The error names the first one that is too large.
-pub fn report(report: &Report) -> Result<(), Rejected> {
+pub fn task_results(report: &TaskResults) -> Result<(), CommandError> {
     let limit = if report.cause.is_none() {
         RESULT_BYTES_MAX
     } else {
@@ -271,7 +275,7 @@ pub fn report(report: &Report) -> Result<(), Rejected> {
         .zip(report.first..)
         .find(|(row, _)| row.output.len() > limit);
     match too_large {
-        Some((row, task)) => Err(Rejected::ResultTooLarge {
+        Some((row, task)) => Err(CommandError::ResultTooLarge {
             task,
             bytes: row.output.len(),
             limit,
@@ -280,7 +284,7 @@ pub fn report(report: &Report) -> Result<(), Rejected> {
     }
 }
 
-pub(crate) fn name(field: &'static str, value: &str, may_be_empty: bool) -> Result<(), Rejected> {
+pub(crate) fn name(field: &'static str, value: &str, may_be_empty: bool) -> Result<(), CommandError> {
     if value.is_empty() && !may_be_empty {
         return Err(invalid(field, "must not be empty"));
     }
@@ -293,21 +297,22 @@ pub(crate) fn name(field: &'static str, value: &str, may_be_empty: bool) -> Resu
     if value.len() > limit {
         return Err(too_many(field, limit, "bytes"));
     }
-    match value.chars().any(char::is_control) {
-        true => Err(invalid(field, "must not have control characters")),
-        false => Ok(()),
+    if value.chars().any(char::is_control) {
+        Err(invalid(field, "must not have control characters"))
+    } else {
+        Ok(())
     }
 }
 
-fn invalid(field: &'static str, why: impl Into<String>) -> Rejected {
-    Rejected::Invalid {
+fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
+    CommandError::Invalid {
         field,
         why: why.into(),
     }
 }
 
-fn too_many(field: &'static str, limit: usize, what: &'static str) -> Rejected {
-    Rejected::TooMany {
+fn too_many(field: &'static str, limit: usize, what: &'static str) -> CommandError {
+    CommandError::TooMany {
         field,
         limit: limit as u64,
         what,

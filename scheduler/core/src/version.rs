@@ -1,15 +1,16 @@
 //! Versions of a cluster. A version fixes what the log, the state and the servers' messages may contain.
 //!
 //! Each build knows a range of versions. It can replace any other build as long as it knows the version at which the
-//! cluster runs. That version is in the state ([`Meta::version`]). Only the command [`Command::Upgrade`] changes it,
-//! and it only rises: once all servers know a newer version, an operator finalizes the upgrade. Before that, builds can
-//! be swapped freely in both directions. After it, a build that is too old stops with an error that names the version.
+//! cluster runs. That version is in the state ([`Meta::version`]). Only the command [`Command::FinalizeUpgrade`]
+//! changes it, and it only rises: once all servers know a newer version, an operator finalizes the upgrade. Before
+//! that, builds can be swapped freely in both directions. After it, a build that is too old stops with an error that
+//! names the version.
 //!
 //! Each feature that a version brings has a constant here. Code that needs the feature tests for it: `version >=
 //! BUILDS`.
 //!
 //! [`Meta::version`]: crate::state::Meta::version
-//! [`Command::Upgrade`]: crate::command::Command::Upgrade
+//! [`Command::FinalizeUpgrade`]: crate::command::Command::FinalizeUpgrade
 
 use std::fmt;
 
@@ -52,8 +53,8 @@ pub const IDS: u16 = 7;
 /// [`Spec::minute`]: crate::command::Spec::minute
 pub const JOB_MINUTES: u16 = 7;
 /// From this version on, the state records the start time whenever somebody outside the cluster restarts a stopped
-/// machine ([`Sighting`](crate::state::Sighting)). Also, if the cluster fails to start a stopped machine for an
-/// environment, that environment stops paying for the machine.
+/// machine ([`MachineObservation`](crate::state::MachineObservation)). Also, if the cluster fails to start a stopped
+/// machine for an environment, that environment stops paying for the machine.
 pub const STARTS: u16 = 7;
 /// From this version on, each visit to a store has a record ([`crate::state::visits`]).
 pub const VISITS: u16 = 8;
@@ -79,21 +80,23 @@ impl Versions {
 
     /// Whether a cluster that runs at `version` may use this build; the error says in words why not.
     pub fn allow(self, version: u16) -> Result<(), OtherVersion> {
-        match (self.oldest..=self.newest).contains(&version) {
-            true => Ok(()),
-            false => Err(OtherVersion {
+        if (self.oldest..=self.newest).contains(&version) {
+            Ok(())
+        } else {
+            Err(OtherVersion {
                 found: version,
                 knows: self,
-            }),
+            })
         }
     }
 }
 
 impl fmt::Display for Versions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.oldest == self.newest {
-            true => write!(f, "version {}", self.newest),
-            false => write!(f, "versions {} to {}", self.oldest, self.newest),
+        if self.oldest == self.newest {
+            write!(f, "version {}", self.newest)
+        } else {
+            write!(f, "versions {} to {}", self.oldest, self.newest)
         }
     }
 }
@@ -109,15 +112,16 @@ pub struct OtherVersion {
 }
 
 fn remedy(found: u16, knows: Versions) -> String {
-    match found > knows.newest {
-        true => format!(
+    if found > knows.newest {
+        format!(
             "it is too old. Start a build that knows version {found}; since the upgrade was finalized there is no way \
              back to this one but an earlier backup"
-        ),
-        false => format!(
+        )
+    } else {
+        format!(
             "it is too new. Upgrade through a build that knows version {found} and version {}, and finalize there",
             knows.oldest
-        ),
+        )
     }
 }
 
@@ -133,9 +137,10 @@ pub struct Build {
 impl Build {
     /// The build of this process.
     pub fn ours() -> Build {
-        let name = match cfg!(feature = "next") {
-            true => concat!(env!("CARGO_PKG_VERSION"), "+next"),
-            false => env!("CARGO_PKG_VERSION"),
+        let name = if cfg!(feature = "next") {
+            concat!(env!("CARGO_PKG_VERSION"), "+next")
+        } else {
+            env!("CARGO_PKG_VERSION")
         };
         Build::new(name, Versions::OURS)
     }

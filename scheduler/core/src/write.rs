@@ -1,11 +1,11 @@
 //! What clients can change. Each change is a type that implements [`Write`], and that type fixes the type of the answer.
 //! To let clients propose a new command, add it to the list in `commands!`.
 
-use crate::command::{Allot, AuditedCall, Command, Open, Part, Sent};
+use crate::command::{AuditedCall, Command, Open, Part, Sent, SetQuota};
 use crate::leader::Outlook;
 use crate::policy::BuyingPolicy;
 use crate::records::Photos;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::request::{Answer, Mismatch, Request};
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::state::cluster::members::Founder;
@@ -50,7 +50,7 @@ pub struct Opened {
 
 /// Proof that the cluster takes writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct Pinged {
     /// The environment's number of probes so far.
     pub count: u64,
     /// The log index of this probe.
@@ -131,14 +131,14 @@ macro_rules! commands {
 
         /// For a command that arrives encoded. Rejects those that only the cluster itself may propose.
         impl TryFrom<Command> for ClientCommand {
-            type Error = Rejected;
+            type Error = CommandError;
 
-            fn try_from(command: Command) -> Result<ClientCommand, Rejected> {
+            fn try_from(command: Command) -> Result<ClientCommand, CommandError> {
                 match command {
                     $(Command::$name { .. } |)* Command::AuditCalls(_) | Command::Document(_) | Command::Visit(_) => {
                         Ok(ClientCommand(Box::new(command)))
                     }
-                    _ => Err(Rejected::Invalid {
+                    _ => Err(CommandError::Invalid {
                         field: "command",
                         why: "is not one that clients may propose".to_owned(),
                     }),
@@ -163,8 +163,8 @@ macro_rules! declare {
 }
 
 commands! {
-    Steer { scaling: Box<BuyingPolicy>, check: Option<Index> };
-    Shadow { scaling: Option<Box<BuyingPolicy>> };
+    SetPolicy { policy: Box<BuyingPolicy>, check: Option<Index> };
+    Shadow { policy: Option<Box<BuyingPolicy>> };
     Freeze { why: Option<String> };
     Thaw;
     Ban { pool: Pool, until: Option<Time>, why: String };
@@ -191,7 +191,7 @@ requests! {
     /// Takes back a drain. `name` identifies the worker when the id is 0.
     Resume { worker: WorkerId, name: String } => Request::Resume { worker, name };
     /// Adds one to a replicated counter: proof that the cluster takes writes.
-    Count => Request::Count, Counted: Reply::Counted { count, index } => Counted { count, index };
+    Ping => Request::Ping, Pinged: Reply::Pinged { count, index } => Pinged { count, index };
     /// Sets the cluster's clock forward to the leader's wall clock. The output is the new time.
     AcceptClock => Request::AcceptClock, Time: Reply::Clock { now } => now;
     /// Changes settings of the cluster.
@@ -205,10 +205,10 @@ requests! {
     /// A server that starts for the first time asks whether it was added.
     JoinCluster { new: Founder, build: Build } => Request::Join { new, build };
     /// Raises the cluster to this version; `None`: to the newest that any server knows.
-    Upgrade { to: Option<u16> } => Request::Upgrade(to);
+    FinalizeUpgrade { to: Option<u16> } => Request::FinalizeUpgrade(to);
 }
 
-impl_write!(Allot, |allot| Request::Environment(Box::new(allot)));
+impl_write!(SetQuota, |allot| Request::Environment(Box::new(allot)));
 impl_write!(ClientCommand, |command| Request::Command(command), Reply: reply => reply);
 impl_write!(AuditCalls, |calls| Request::Command(calls.into()));
 impl_write!(
@@ -306,7 +306,7 @@ mod tests {
         assert!(ClientCommand::try_from(Command::Thaw).is_ok());
         for own in [
             Command::MembersSettle,
-            Command::Upgrade { to: 2 },
+            Command::FinalizeUpgrade { to: 2 },
             Command::WorkerLost { worker: WorkerId(1) },
         ] {
             assert_eq!(ClientCommand::try_from(own).unwrap_err().field(), "command");
@@ -318,7 +318,7 @@ mod tests {
         let appended = || Answer::applied(Reply::Appended { next_offset: 3 });
         assert_eq!(Append::output(appended()), Ok(3));
         assert!(
-            Count::output(appended())
+            Ping::output(appended())
                 .unwrap_err()
                 .to_string()
                 .contains("Count")

@@ -4,7 +4,7 @@ use rebound_core::command::Command;
 use rebound_core::limits::TICK;
 use rebound_core::query::{AccessView, GetAccess};
 use rebound_core::replica::{Answer, Request};
-use rebound_core::reply::{Refused, Reply};
+use rebound_core::reply::{Reply, RequestError};
 use rebound_core::state::access::{Holder, Purpose, Role, Secret, Subject};
 use rebound_core::version::ACCESS;
 
@@ -13,11 +13,11 @@ use crate::stage::Stage;
 
 const HASH: [u8; 32] = [7; 32];
 
-fn change(stage: &mut Stage, command: Command) -> Result<Answer, Refused> {
+fn change(stage: &mut Stage, command: Command) -> Result<Answer, RequestError> {
     ask(stage, Request::command(command).expect("a client's command"))
 }
 
-fn why(answer: Result<Answer, Refused>) -> String {
+fn why(answer: Result<Answer, RequestError>) -> String {
     answer.expect_err("it must be refused").to_string()
 }
 

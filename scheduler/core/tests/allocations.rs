@@ -4,14 +4,14 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-use rebound_core::codec::agent::{self, Said};
+use rebound_core::codec::agent::{self, SentCache};
 use rebound_core::codec::client;
 use rebound_core::command::*;
 use rebound_core::limits::{APPEND_PHOTOS_MAX, CREDIT_PER_SLOT, TICK};
 use rebound_core::plan::{PlacementLimits, plan};
 use rebound_core::records::table::decode;
 use rebound_core::records::{Joined, Photos};
-use rebound_core::records::{Packing, Row};
+use rebound_core::records::{Row, RowsBuilder};
 use rebound_core::replica::*;
 use rebound_core::replica::{Config, Election, Recovered, Replica};
 use rebound_core::replica::{Desired, DesiredRun};
@@ -73,7 +73,7 @@ const FEW: u64 = 20;
 const EACH_MAX: f64 = 0.05;
 
 /// A single server whose disk completes every write at once.
-struct Lone {
+struct SingleServer {
     replica: Replica,
     now: u64,
     asks: u64,
@@ -85,8 +85,8 @@ struct Lone {
     kept: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-impl Lone {
-    fn new() -> Lone {
+impl SingleServer {
+    fn new() -> SingleServer {
         let mut config = Config::new(
             ReplicaId(1),
             vec![Founder::named(ReplicaId(1))],
@@ -100,7 +100,7 @@ impl Lone {
             state: State::new(),
         };
         let replica = Replica::recover(config, disk, clocks(0)).expect("an empty disk is good");
-        let mut lone = Lone {
+        let mut server = SingleServer {
             replica,
             now: 0,
             asks: 0,
@@ -110,11 +110,11 @@ impl Lone {
             kept: Vec::new(),
         };
         for _ in 0..1_000 {
-            if lone.replica.status().ready {
-                return lone;
+            if server.replica.status().ready {
+                return server;
             }
-            lone.now += TICK;
-            lone.settle(vec![Input::Tick]);
+            server.now += TICK;
+            server.settle(vec![Input::Tick]);
         }
         panic!("a server that is alone leads soon");
     }
@@ -146,9 +146,9 @@ impl Lone {
 
     fn ask(&mut self, request: Request) -> Answer {
         self.asks += 1;
-        let question = Question {
+        let client_request = ClientRequest {
             is_tenant: false,
-            ask: AskId(self.asks),
+            id: RequestId(self.asks),
             by: Caller {
                 environment: "default".into(),
                 actor: "tester".into(),
@@ -158,7 +158,7 @@ impl Lone {
             timeout: None,
             request,
         };
-        self.settle(vec![Input::Client(Box::new(question))]);
+        self.settle(vec![Input::Client(Box::new(client_request))]);
         self.replies.pop().expect("an answer")
     }
 }
@@ -202,44 +202,49 @@ fn join(photos: u64) -> Request {
 }
 
 /// The desired set that the worker receives, encoded for its stream.
-fn told(lone: &Lone) -> v1::Desired {
+fn told(server: &SingleServer) -> v1::Desired {
     let desired = Desired {
         term: 1,
         generation: 1,
-        runs: lone.runs.clone(),
+        runs: server.runs.clone(),
         specs: Default::default(),
         drain: false,
     };
-    let (_, list) = &lone.kept[0];
+    let (_, list) = &server.kept[0];
     let uris = |run: &DesiredRun| {
         let photos: Photos = decode(list).expect("photos are the first record that is kept");
         let mut uris = Joined::default();
         uris.add(photos.slice(run.first, run.last - run.first + 1));
         uris
     };
-    agent::desired(&ClusterId("lone".into()), &desired, uris, &mut Said::default())
+    agent::desired(
+        &ClusterId("lone".into()),
+        &desired,
+        uris,
+        &mut SentCache::default(),
+    )
 }
 
 /// Results of all photos, in two messages with half of them each.
-fn reports(runs: &[DesiredRun], photos: u64) -> [Vec<Report>; 2] {
+fn reports(runs: &[DesiredRun], photos: u64) -> [Vec<TaskResults>; 2] {
     let of_half = |from: u64, to: u64| {
         let mut reports = Vec::new();
         for run in runs {
             let (first, end) = (run.first.max(from), (run.last + 1).min(to));
-            let mut packing = Packing::default();
+            let mut builder = RowsBuilder::default();
             for task in first..end {
-                packing.push(Row {
+                builder.push(Row {
                     started: Time(task),
                     ended: Time(task + 5),
                     output: b"{\"products\":[]}",
                 });
             }
-            reports.extend((first < end).then(|| Report {
+            reports.extend((first < end).then(|| TaskResults {
                 job: run.job,
                 first,
-                given: run.given,
+                fence: run.fence,
                 cause: None,
-                rows: packing.done(),
+                rows: builder.finish(),
             }));
         }
         reports
@@ -261,14 +266,14 @@ struct Costs {
 }
 
 fn costs(photos: u64) -> Costs {
-    let mut lone = Lone::new();
-    let Answer::Welcome { worker, .. } = lone.ask(join(photos)) else {
+    let mut server = SingleServer::new();
+    let Answer::Welcome { worker, .. } = server.ask(join(photos)) else {
         panic!("not welcome")
     };
     let Answer::Applied {
         reply: Reply::Opened { job, .. },
         ..
-    } = lone.ask(open())
+    } = server.ask(open())
     else {
         panic!("not opened")
     };
@@ -276,17 +281,23 @@ fn costs(photos: u64) -> Costs {
     let wire: Vec<_> = (0..photos).map(|photo| v1::Photo { uri: uri(photo) }).collect();
     let (list, packed) = calls(|| client::photos(&wire));
 
-    let before = lone.calls;
-    let photos_of = |lone: &Lone| lone.runs.iter().map(|run| run.last - run.first + 1).sum::<u64>();
-    lone.ask(Request::Append {
+    let before = server.calls;
+    let photos_of = |server: &SingleServer| {
+        server
+            .runs
+            .iter()
+            .map(|run| run.last - run.first + 1)
+            .sum::<u64>()
+    };
+    server.ask(Request::Append {
         job,
         offset: 0,
         photos: list,
     });
-    let given = lone.calls - before;
-    assert_eq!(photos_of(&lone), photos, "{:?}", lone.runs);
+    let given = server.calls - before;
+    assert_eq!(photos_of(&server), photos, "{:?}", server.runs);
 
-    let (desired, told) = calls(|| told(&lone));
+    let (desired, told) = calls(|| told(&server));
     let uris: Vec<String> = desired
         .runs
         .into_iter()
@@ -294,17 +305,17 @@ fn costs(photos: u64) -> Costs {
         .collect();
     assert_eq!(uris.concat(), (0..photos).map(uri).collect::<String>());
 
-    let before = lone.calls;
-    for reports in reports(&lone.runs.clone(), photos) {
-        let report = WorkerReport::Results {
-            reports,
+    let before = server.calls;
+    for reports in reports(&server.runs.clone(), photos) {
+        let message = WorkerMessage::Results {
+            results: reports,
             running: 0,
             spooled: 0,
         };
-        lone.settle(vec![Input::Worker { worker, report }]);
+        server.settle(vec![Input::Worker { worker, message }]);
     }
-    let recorded = lone.calls - before;
-    let (_, record) = lone.replica.state().jobs.get(job).expect("just opened");
+    let recorded = server.calls - before;
+    let (_, record) = server.replica.state().jobs.get(job).expect("just opened");
     assert_eq!(record.succeeded, photos);
     Costs {
         packed,

@@ -11,7 +11,7 @@ use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::records::Photos;
 use rebound_core::types::*;
 
-use crate::till::{MINUTE, PRICE, Run, pool};
+use crate::harness::{MINUTE, PRICE, Run, pool};
 
 const PHOTOS: u64 = 5_000;
 /// Time between two appends.
@@ -35,13 +35,13 @@ fn market(heard: Time) -> Arc<Prices> {
         heard,
         pools: BTreeMap::from([(pool(), quote)]),
         speeds: BTreeMap::from([("noop".to_owned(), BTreeMap::from([(pool(), speed)]))]),
-        ways: BTreeMap::new(),
+        transfer_costs: BTreeMap::new(),
     })
 }
 
 #[test]
 fn photos_appended_over_a_minute_take_few_launches() {
-    let mut run = Run::new(|scaling| scaling.caps.hour = 50_000_000);
+    let mut run = Run::new(|policy| policy.caps.hour = 50_000_000);
     // Let one machine join first. Until a machine with the current launch template has joined, the policy buys only a
     // few machines.
     run.machines(1);

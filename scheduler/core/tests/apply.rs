@@ -2,9 +2,9 @@
 
 use rebound_core::command::*;
 use rebound_core::event::{Cause, Fact};
-use rebound_core::plan::{Assign, Because, Plan};
-use rebound_core::records::{Packing, Row};
-use rebound_core::reply::Rejected;
+use rebound_core::plan::{Assign, AssignReason, Plan};
+use rebound_core::records::{Row, RowsBuilder};
+use rebound_core::reply::CommandError;
 use rebound_core::state::State;
 use rebound_core::types::*;
 use rebound_core::version::RESUME;
@@ -63,18 +63,18 @@ fn open(photos: u64, deadline: Deadline) -> Command {
 }
 
 fn give(first: u64, count: u64) -> Command {
-    let because = Because::FreeSlot {
+    let reason = AssignReason::FreeSlot {
         rank: 0,
         candidates: 1,
     };
     let (worker, job) = (WorkerId(1), JobId(2));
-    Command::Adopt(Plan {
+    Command::ApplyPlan(Plan {
         assign: vec![Assign {
             worker,
             job,
             first,
             count,
-            because,
+            reason,
         }],
         ..Plan::default()
     })
@@ -110,7 +110,7 @@ fn a_worker_that_drains_is_given_nothing_by_a_plan_from_before() {
     apply(&mut state, join());
     apply(&mut state, open(2, Deadline::None));
     let given = apply(&mut state, give(0, 1));
-    assert!(matches!(given[..], [Fact::RunGiven { .. }]), "{given:?}");
+    assert!(matches!(given[..], [Fact::RunAssigned { .. }]), "{given:?}");
     let worker = WorkerId(1);
     apply(&mut state, Command::WorkerDrain { worker });
     let dropped = apply(&mut state, give(1, 1));
@@ -129,18 +129,18 @@ fn a_worker_whose_drain_is_taken_back_is_given_work() {
     apply(&mut state, open(2, Deadline::None));
     let worker = WorkerId(1);
     apply(&mut state, Command::WorkerDrain { worker });
-    apply(&mut state, Command::Upgrade { to: RESUME });
+    apply(&mut state, Command::FinalizeUpgrade { to: RESUME });
     let resumed = apply(&mut state, Command::WorkerResume { worker });
     assert_eq!(resumed, [Fact::WorkerResumed { worker }]);
     let given = apply(&mut state, give(0, 1));
-    assert!(matches!(given[..], [Fact::RunGiven { .. }]), "{given:?}");
+    assert!(matches!(given[..], [Fact::RunAssigned { .. }]), "{given:?}");
     let again = apply(&mut state, Command::WorkerResume { worker });
     assert_eq!(again, [], "it is not drained");
     apply(&mut state, Command::WorkerLeft { worker });
     let late = entry(1, Command::WorkerResume { worker });
     let gone = state.apply(state.applied() + 1, 1, Some(&late)).reply;
     assert!(
-        matches!(gone, Err(Rejected::NotFound { what: "worker", .. })),
+        matches!(gone, Err(CommandError::NotFound { what: "worker", .. })),
         "{gone:?}"
     );
 }
@@ -154,24 +154,24 @@ fn results_that_come_late_are_late_before_anybody_says_so() {
     apply(&mut state, open(5, Deadline::In(10 * SECOND)));
     apply(&mut state, give(0, 5));
     let ended = |first: u64, count: u64| {
-        let mut packing = Packing::default();
+        let mut builder = RowsBuilder::default();
         for _ in 0..count {
-            packing.push(Row {
+            builder.push(Row {
                 started: Time(1),
                 ended: Time(2),
                 output: b"x",
             });
         }
-        let reports = vec![Report {
+        let results = vec![TaskResults {
             job: JobId(2),
             first,
-            given: Given(3),
+            fence: Fence(3),
             cause: None,
-            rows: packing.done(),
+            rows: builder.finish(),
         }];
-        Command::Ended {
+        Command::RecordResults {
             worker: WorkerId(1),
-            reports,
+            results,
         }
     };
     let late = |state: &State| state.jobs.get(JobId(2)).expect("just opened").1.late;
@@ -192,20 +192,20 @@ fn a_retry_is_not_given_before_it_is_due_by_the_entries_clock() {
     apply(&mut state, join());
     apply(&mut state, open(1, Deadline::None));
     apply(&mut state, give(0, 1));
-    let mut why = Packing::default();
+    let mut why = RowsBuilder::default();
     why.push(Row {
         started: Time(1),
         ended: Time(2),
         output: b"no answer",
     });
-    let failed = Command::Ended {
+    let failed = Command::RecordResults {
         worker: WorkerId(1),
-        reports: vec![Report {
+        results: vec![TaskResults {
             job: JobId(2),
             first: 0,
-            given: Given(3),
+            fence: Fence(3),
             cause: Some(Cause::Recogniser),
-            rows: why.done(),
+            rows: why.finish(),
         }],
     };
     apply_at(&mut state, 5, failed);
@@ -217,5 +217,5 @@ fn a_retry_is_not_given_before_it_is_due_by_the_entries_clock() {
         "{early:?}"
     );
     let due = apply_at(&mut state, 3_600, give(0, 1));
-    assert!(matches!(due[..], [Fact::RunGiven { .. }]), "{due:?}");
+    assert!(matches!(due[..], [Fact::RunAssigned { .. }]), "{due:?}");
 }

@@ -5,15 +5,15 @@
 use proptest::prelude::*;
 use rebound_core::command::*;
 use rebound_core::event::{Event, Fact};
-use rebound_core::plan::{Assign, Because, Plan};
-use rebound_core::plan::{Buy, Grounds, LetGo, Scale, Sizing};
+use rebound_core::plan::{Assign, AssignReason, Plan};
+use rebound_core::plan::{Buy, Release, ReleaseGrounds, Scale, Sizing};
 use rebound_core::policy::cost;
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
 use rebound_core::records::{Row, Rows};
-use rebound_core::state::EndWhy;
-use rebound_core::state::Sighting;
+use rebound_core::state::EndReason;
+use rebound_core::state::MachineObservation;
 use rebound_core::state::State;
-use rebound_core::state::{Choice, Lack, Outcome, Wanted};
+use rebound_core::state::{Choice, ClosureReason, LaunchSpec, Outcome};
 use rebound_core::state::{Settled, Started};
 use rebound_core::types::*;
 
@@ -151,13 +151,13 @@ impl Run {
             job: None,
             tasks: 0,
         };
-        let scaling = BuyingPolicy {
+        let policy = BuyingPolicy {
             mode: Mode::Act,
             caps: CAPS,
             ..BuyingPolicy::default()
         };
-        run.apply(Command::Steer {
-            scaling: Box::new(scaling),
+        run.apply(Command::SetPolicy {
+            policy: Box::new(policy),
             check: None,
         });
         run
@@ -177,7 +177,7 @@ impl Run {
             command,
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
-        self.state.settle();
+        self.state.take_changes();
         self.state.check();
         applied.events
     }
@@ -221,7 +221,7 @@ impl Run {
                         bound,
                     }
                 });
-                let wanted = Wanted {
+                let wanted = LaunchSpec {
                     region: "us-east-1".into(),
                     market: Market::Spot,
                     choices: choices.collect(),
@@ -230,11 +230,11 @@ impl Run {
                 };
                 // Vary the environment id: 0 means no environment, 1 is the only one that this test may create, and 2
                 // never exists.
-                let because = Sizing {
+                let reason = Sizing {
                     env: EnvId(*count % 3),
                     ..Sizing::default()
                 };
-                let buy = vec![Buy { wanted, because }];
+                let buy = vec![Buy { wanted, reason }];
                 Command::Scale(Box::new(Scale {
                     at: self.state.applied(),
                     buy,
@@ -252,10 +252,11 @@ impl Run {
                 let started: Vec<Started> = (0..*got)
                     .map(|n| self.started(if *other { 9 } else { n % 3 }))
                     .collect();
-                let lacked = lack.then(|| (kind(0).0, kind(0).1, Lack::Capacity));
-                let outcome = match refuse {
-                    true => Outcome::Refused { why: "no".into() },
-                    false => Outcome::Answered { got: u32::from(*got) },
+                let lacked = lack.then(|| (kind(0).0, kind(0).1, ClosureReason::Capacity));
+                let outcome = if *refuse {
+                    Outcome::Refused { why: "no".into() }
+                } else {
+                    Outcome::Answered { got: u32::from(*got) }
                 };
                 Command::LaunchSettled(Box::new(Settled {
                     launch,
@@ -269,7 +270,7 @@ impl Run {
                 if machine % 2 == 0 {
                     started.id = self.machine(usize::from(*machine));
                 }
-                Command::Seen(vec![Sighting::Unknown {
+                Command::MachinesObserved(vec![MachineObservation::Unknown {
                     launch,
                     pool: pool(machine % 3),
                     started,
@@ -277,14 +278,14 @@ impl Run {
             }
             Step::Running { machine, ago } => {
                 let since = Time(self.at.0 - ago * SECOND);
-                Command::Seen(vec![Sighting::Running {
+                Command::MachinesObserved(vec![MachineObservation::Running {
                     machine: self.machine(*machine),
                     since,
                 }])
             }
             Step::Gone { machine, reclaimed } => {
                 let (machine, at) = (self.machine(*machine), self.at);
-                Command::Seen(vec![Sighting::Gone {
+                Command::MachinesObserved(vec![MachineObservation::Gone {
                     machine,
                     at,
                     reclaimed: *reclaimed,
@@ -292,12 +293,12 @@ impl Run {
             }
             Step::Noticed { machine } => {
                 let at = Time(self.at.0 + 120 * SECOND);
-                Command::Seen(vec![Sighting::Noticed {
+                Command::MachinesObserved(vec![MachineObservation::Noticed {
                     machine: self.machine(*machine),
                     at,
                 }])
             }
-            Step::Nothing { launch } => Command::Seen(vec![Sighting::Nothing {
+            Step::Nothing { launch } => Command::MachinesObserved(vec![MachineObservation::Nothing {
                 launch: self.launch(*launch),
             }]),
             Step::Join { machine } => {
@@ -337,16 +338,16 @@ impl Run {
                     ended: self.at,
                     output: b"",
                 };
-                let report = Report {
+                let report = TaskResults {
                     job: key.job,
                     first: run.first,
-                    given: run.given,
+                    fence: run.fence,
                     cause: None,
                     rows: Rows::one(row),
                 };
-                Command::Ended {
+                Command::RecordResults {
                     worker,
-                    reports: vec![report],
+                    results: vec![report],
                 }
             }
             Step::Cancel => match self.job.take() {
@@ -355,19 +356,19 @@ impl Run {
             },
             Step::LetGo { machine, why } => {
                 let why = [
-                    EndWhy::Idle,
-                    EndWhy::TooDear,
-                    EndWhy::Cap,
-                    EndWhy::Asked,
-                    EndWhy::NeverJoined,
+                    EndReason::Idle,
+                    EndReason::Overpriced,
+                    EndReason::Cap,
+                    EndReason::Asked,
+                    EndReason::NeverJoined,
                 ][usize::from(*why)];
-                let let_go = vec![LetGo {
+                let release = vec![Release {
                     machine: self.machine(*machine),
                     why,
-                    grounds: Grounds::Plain,
+                    grounds: ReleaseGrounds::Plain,
                 }];
                 Command::Scale(Box::new(Scale {
-                    let_go,
+                    release,
                     ..Scale::default()
                 }))
             }
@@ -388,7 +389,7 @@ impl Run {
                 Command::Billed(vec![(hour - 1, *money)])
             }
             Step::Shadow(on) => Command::Shadow {
-                scaling: on.then(|| Box::new(BuyingPolicy::default())),
+                policy: on.then(|| Box::new(BuyingPolicy::default())),
             },
             Step::Wait(seconds) => {
                 self.at = Time(self.at.0 + seconds * SECOND);
@@ -421,7 +422,7 @@ impl Run {
             (self.job, self.tasks) = (Some(JobId(self.state.applied())), 0);
         }
         let job = self.job.expect("just opened");
-        let because = Because::FreeSlot {
+        let reason = AssignReason::FreeSlot {
             rank: 0,
             candidates: 1,
         };
@@ -431,9 +432,9 @@ impl Run {
             job,
             first: self.tasks,
             count: 1,
-            because,
+            reason,
         }];
-        self.apply(Command::Adopt(Plan {
+        self.apply(Command::ApplyPlan(Plan {
             assign,
             ..Plan::default()
         }));
@@ -457,12 +458,12 @@ impl Run {
             vcpus += u64::from(machine.vcpus);
         }
         for (_, launch) in state.launches.live() {
-            let left = Wanted {
-                count: launch.coming(),
+            let left = LaunchSpec {
+                count: launch.machines_expected(),
                 ..launch.wanted.clone()
             };
             instances += u64::from(left.count);
-            vcpus += left.dearest(&state.terms()).1;
+            vcpus += left.worst_case(&state.terms()).1;
         }
         prop_assert!(
             instances <= u64::from(CAPS.instances) && vcpus <= u64::from(CAPS.vcpus),
@@ -478,7 +479,7 @@ impl Run {
                 }
                 Fact::MachineEnding {
                     machine,
-                    why: EndWhy::Idle | EndWhy::TooDear,
+                    why: EndReason::Idle | EndReason::Overpriced,
                 } => {
                     prop_assert!(before.frozen.is_none());
                     let machine = state.machines.get(machine).expect("it is there");
@@ -491,7 +492,7 @@ impl Run {
         let paid: u64 = state.machines.iter().map(|(_, machine)| machine.paid).sum();
         prop_assert_eq!(paid, state.spend.sum(0..=u64::MAX).money);
         // The costs by hour and the costs by environment must have the same sum. Both include machines that still run.
-        let books = state.books(self.at);
+        let books = state.ledger(self.at);
         let hours: u64 = books.hours.iter().map(|(_, hour)| hour.money).sum();
         let own: u64 = books.environments.iter().map(|(_, cost)| cost).sum();
         prop_assert_eq!(hours as i64, own as i64 + books.shared);

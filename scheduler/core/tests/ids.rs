@@ -7,7 +7,7 @@ use rebound_core::codec::client;
 use rebound_core::command::{Command, Open, Part};
 use rebound_core::limits::TICK;
 use rebound_core::query::{JobFilter, ListJobs, ListWorkers};
-use rebound_core::replica::{Request, WorkerReport};
+use rebound_core::replica::{Request, WorkerMessage};
 use rebound_core::state::access::{Purpose, Role, Subject};
 use rebound_core::types::*;
 use rebound_core::version::IDS;
@@ -60,9 +60,9 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     }
 
     next(&mut stage);
-    let given = stage.workers["w"].fence(jobs[0], 0).expect("the worker has it");
-    let done = WorkerReport::Results {
-        reports: vec![report(jobs[0], 0, given, None, 10)],
+    let fence = stage.workers["w"].fence(jobs[0], 0).expect("the worker has it");
+    let done = WorkerMessage::Results {
+        results: vec![report(jobs[0], 0, fence, None, 10)],
         running: 0,
         spooled: 1,
     };
@@ -85,7 +85,7 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
     }));
     let answer = ask_as(&mut stage, "north", Request::read(ListWorkers { own: true })).unwrap();
     let workers = answer.into_output::<ListWorkers>().unwrap();
-    seen.extend(workers.iter().map(|one| format!("{} {}", one.id, one.given)));
+    seen.extend(workers.iter().map(|one| format!("{} {}", one.id, one.assigned)));
 
     next(&mut stage);
     let part = Part {
@@ -176,5 +176,5 @@ fn the_leader_knows_the_ids_of_jobs_before_they_are_there() {
     stage.settle();
     assert_eq!(status(&stage).applied, last, "no other plan was needed");
     let state = stage.replica(leader).expect("it leads").state();
-    assert_eq!(state.environments.given(), 3);
+    assert_eq!(state.environments.assigned(), 3);
 }

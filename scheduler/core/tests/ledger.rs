@@ -4,24 +4,24 @@
 use rebound_core::command::*;
 use rebound_core::policy::EnvRule;
 use rebound_core::policy::{HOUR, Step, Terms, bill};
-use rebound_core::state::Books;
 use rebound_core::state::Brake;
-use rebound_core::state::EndWhy;
-use rebound_core::state::Sighting;
+use rebound_core::state::EndReason;
+use rebound_core::state::Ledger;
+use rebound_core::state::MachineObservation;
 use rebound_core::types::*;
 
-use crate::till::*;
+use crate::harness::*;
 
 fn costs(run: &Run) -> Vec<(String, u64)> {
-    run.state.books(run.at).environments
+    run.state.ledger(run.at).environments
 }
 
 /// The total cost, computed in two ways: summed over the hours, and summed over the environments plus the cost that is
 /// charged to no environment.
-fn sums(books: &Books) -> (i64, i64) {
-    let hours: u64 = books.hours.iter().map(|(_, hour)| hour.money).sum();
-    let own: u64 = books.environments.iter().map(|(_, cost)| cost).sum();
-    (hours as i64, own as i64 + books.shared)
+fn sums(ledger: &Ledger) -> (i64, i64) {
+    let hours: u64 = ledger.hours.iter().map(|(_, hour)| hour.money).sum();
+    let own: u64 = ledger.environments.iter().map(|(_, cost)| cost).sum();
+    (hours as i64, own as i64 + ledger.shared)
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn the_time_of_slots_is_that_of_their_photos_and_all_other_time_that_of_who_want
     let stock = run.machines(1).remove(0);
     run.done(&stock, 1);
     run.gone(&stock, false);
-    let before = run.state.books(run.at).shared;
+    let before = run.state.ledger(run.at).shared;
     run.env = run.state.environments.find("shops").unwrap();
     let id = run.machines(1).remove(0);
     run.pass(HOUR);
@@ -85,7 +85,7 @@ fn the_time_of_slots_is_that_of_their_photos_and_all_other_time_that_of_who_want
         (of(&run, "depots"), of(&run, "shops")),
         (PRICE / 4, PRICE * 7 / 4)
     );
-    let books = run.state.books(run.at);
+    let books = run.state.ledger(run.at);
     assert_eq!(
         books.shared, before,
         "that of the first machine, which was for nobody"
@@ -100,8 +100,8 @@ fn the_time_of_slots_is_that_of_their_photos_and_all_other_time_that_of_who_want
 
 #[test]
 fn what_machines_for_an_environment_cost_idle_is_held_against_its_day() {
-    let mut run = Run::new(|scaling| {
-        scaling.environments = vec![EnvRule {
+    let mut run = Run::new(|policy| {
+        policy.environments = vec![EnvRule {
             name: "shops".into(),
             day: 2 * PRICE,
             ..EnvRule::default()
@@ -125,7 +125,7 @@ fn what_runs_is_in_both_sums_of_a_report() {
     let mut run = Run::new(|_| {});
     run.machines(2);
     run.pass(HOUR + HOUR / 2);
-    let books = run.state.books(run.at);
+    let books = run.state.ledger(run.at);
     let hours: Vec<(u64, u64)> = books
         .hours
         .iter()
@@ -158,13 +158,13 @@ fn the_ledger_says_what_the_bill_does() {
         (3 * HOUR, true),
     ];
     for (ran, reclaimed) in table {
-        let mut run = Run::new(|scaling| scaling.billing = terms);
+        let mut run = Run::new(|policy| policy.billing = terms);
         let (id, from) = (run.machines(1).remove(0), run.at);
         let dear = Time(from.0 + 10 * SECOND);
         run.pass(10 * SECOND);
         run.apply(Command::Prices(vec![(pool(), MicroUsd(3 * PRICE / 2), dear)]));
         run.pass(ran - 10 * SECOND);
-        let running = run.state.books(run.at);
+        let running = run.state.ledger(run.at);
         run.gone(&id, reclaimed);
         let steps = [(from, PRICE), (dear, 3 * PRICE / 2)].map(|(at, price)| Step {
             at,
@@ -176,7 +176,7 @@ fn the_ledger_says_what_the_bill_does() {
             paid.abs_diff(expected) <= 6,
             "{ran} {reclaimed}: {paid} {expected}"
         );
-        let books = run.state.books(run.at);
+        let books = run.state.ledger(run.at);
         assert_eq!(sums(&books), (paid as i64, paid as i64));
         assert_eq!(books.pools[0].1.paid, paid);
         let is_free = reclaimed && ran < HOUR;
@@ -198,7 +198,7 @@ fn the_ledger_fixes_prices_by_the_hour_where_the_bill_does() {
         hourly: true,
         ..Terms::default()
     };
-    let mut run = Run::new(|scaling| scaling.billing = terms);
+    let mut run = Run::new(|policy| policy.billing = terms);
     let (id, from) = (run.machines(1).remove(0), run.at);
     let mut steps = vec![(from, PRICE)];
     for (after, price) in [
@@ -231,12 +231,12 @@ fn terms_that_change_hold_from_then_on() {
     let mut run = Run::new(|_| {});
     run.machines(1);
     run.pass(HOUR);
-    let mut scaling = run.state.control.get().scaling;
-    scaling.billing.address = MicroUsd(PRICE);
-    run.steer(scaling);
-    assert_eq!(sums(&run.state.books(run.at)).0 as u64, PRICE);
+    let mut policy = run.state.control.get().policy;
+    policy.billing.address = MicroUsd(PRICE);
+    run.steer(policy);
+    assert_eq!(sums(&run.state.ledger(run.at)).0 as u64, PRICE);
     run.pass(HOUR);
-    assert_eq!(sums(&run.state.books(run.at)).0 as u64, 3 * PRICE);
+    assert_eq!(sums(&run.state.ledger(run.at)).0 as u64, 3 * PRICE);
 }
 
 #[test]
@@ -249,12 +249,12 @@ fn what_was_paid_beyond_an_end_that_was_told_late_comes_back() {
     // which is half an hour too much.
     run.apply(Command::Billed(Vec::new()));
     assert_eq!(run.state.machines.get(&id).unwrap().paid, 2 * PRICE);
-    run.apply(Command::Seen(vec![Sighting::Gone {
+    run.apply(Command::MachinesObserved(vec![MachineObservation::Gone {
         machine: id.clone(),
         at: ended,
         reclaimed: false,
     }]));
-    let books = run.state.books(run.at);
+    let books = run.state.ledger(run.at);
     assert_eq!(run.state.machines.get(&id).unwrap().paid, PRICE * 3 / 2);
     let hours: Vec<(u64, u64)> = books
         .hours
@@ -301,12 +301,12 @@ fn machines_that_end_before_their_agent_comes_are_counted_like_those_that_never_
     run.market = Market::OnDemand;
     for id in run.booting(3) {
         let at = run.at;
-        run.apply(Command::Seen(vec![Sighting::Stopped {
+        run.apply(Command::MachinesObserved(vec![MachineObservation::Stopped {
             machine: id.clone(),
             at,
         }]));
         let machine = run.state.machines.get(&id).unwrap();
-        assert_eq!(machine.ending.map(|(why, _)| why), Some(EndWhy::NeverJoined));
+        assert_eq!(machine.ending.map(|(why, _)| why), Some(EndReason::NeverJoined));
     }
     assert_eq!(run.brake(), brake);
 }

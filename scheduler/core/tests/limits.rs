@@ -6,11 +6,11 @@ use rebound_core::limits::*;
 use rebound_core::query::GetJob;
 use rebound_core::records::Photos;
 use rebound_core::records::table::{decode, encode};
-use rebound_core::replica::{Answer, Request, WorkerReport};
-use rebound_core::reply::{Refused, Rejected, Reply};
+use rebound_core::replica::{Answer, Request, WorkerMessage};
+use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::types::*;
 
-use crate::stage::workers::{Seat, report};
+use crate::stage::workers::{SimWorker, report};
 use crate::stage::{EPOCH, Stage};
 
 /// Three servers with a leader.
@@ -22,11 +22,11 @@ pub fn stage() -> Stage {
 }
 
 /// Sends a request to the leader, and returns the answer.
-pub fn ask(stage: &mut Stage, request: Request) -> Result<Answer, Refused> {
+pub fn ask(stage: &mut Stage, request: Request) -> Result<Answer, RequestError> {
     ask_as(stage, "default", request)
 }
 
-pub fn ask_as(stage: &mut Stage, environment: &str, request: Request) -> Result<Answer, Refused> {
+pub fn ask_as(stage: &mut Stage, environment: &str, request: Request) -> Result<Answer, RequestError> {
     let leader = stage.leader().expect("somebody leads");
     let ask = stage.ask(leader, "", environment, 0, request);
     stage.settle();
@@ -70,7 +70,7 @@ fn unsound() -> Photos {
     decode(&bytes).expect("only what is in it is wrong")
 }
 
-pub fn taken(answer: Result<Answer, Refused>) -> Reply {
+pub fn taken(answer: Result<Answer, RequestError>) -> Reply {
     match answer {
         Ok(Answer::Applied { reply, .. }) => reply,
         other => panic!("not taken: {other:?}"),
@@ -78,9 +78,9 @@ pub fn taken(answer: Result<Answer, Refused>) -> Reply {
 }
 
 /// The name of the request's field that a refusal blames. Asserts that the refusal's message begins with that name.
-fn field(answer: Result<Answer, Refused>) -> &'static str {
+fn field(answer: Result<Answer, RequestError>) -> &'static str {
     match answer {
-        Err(Refused::Rejected(rejected)) => {
+        Err(RequestError::Rejected(rejected)) => {
             let field = rejected.field();
             assert!(rejected.to_string().starts_with(field), "{rejected}");
             field
@@ -375,7 +375,7 @@ pub fn seat(stage: &mut Stage, leader: u64, slots: u32) {
     }) else {
         unreachable!("a hello")
     };
-    stage.workers.insert("w".into(), Seat::new(*join));
+    stage.workers.insert("w".into(), SimWorker::new(*join));
     stage.hello("w", leader);
     stage.settle();
 }
@@ -396,15 +396,15 @@ fn of_a_result() {
     let leader = stage.leader().expect("somebody leads");
     seat(&mut stage, leader, 2);
     let id = opened(&mut stage, job(|open| open.photos = photos(2, 30)));
-    let given = stage.workers["w"].fence(id, 0).expect("it was given");
+    let fence = stage.workers["w"].fence(id, 0).expect("it was given");
     let environments = &stage.replica(leader).expect("it leads").state().environments;
-    assert_eq!((environments.waiting(), environments.given()), (0, 2));
+    assert_eq!((environments.waiting(), environments.assigned()), (0, 2));
     let results = vec![
-        report(id, 0, given, None, RESULT_BYTES_MAX),
-        report(id, 1, given, None, RESULT_BYTES_MAX + 1),
+        report(id, 0, fence, None, RESULT_BYTES_MAX),
+        report(id, 1, fence, None, RESULT_BYTES_MAX + 1),
     ];
-    let said = WorkerReport::Results {
-        reports: results,
+    let said = WorkerMessage::Results {
+        results: results,
         running: 0,
         spooled: 2,
     };
@@ -413,7 +413,7 @@ fn of_a_result() {
     let replica = stage.replica(leader).expect("it leads");
     let (_, record) = replica.state().jobs.get(id).expect("just opened");
     assert_eq!((record.succeeded, record.failed), (1, 1));
-    let rejected = Rejected::ResultTooLarge {
+    let rejected = CommandError::ResultTooLarge {
         task: 1,
         bytes: RESULT_BYTES_MAX + 1,
         limit: RESULT_BYTES_MAX,
@@ -428,18 +428,18 @@ fn of_the_results_of_an_entry() {
     assert!(stage.elect());
     seat(&mut stage, 1, 5);
     let id = opened(&mut stage, job(|open| open.photos = photos(5, 30)));
-    let given = stage.workers["w"].fence(id, 0).expect("it was given");
+    let fence = stage.workers["w"].fence(id, 0).expect("it was given");
     let before = stage.replica(1).expect("it leads").state().applied();
-    let reports = (0..5).map(|task| report(id, task, given, None, 10)).collect();
-    let said = WorkerReport::Results {
-        reports,
+    let results = (0..5).map(|task| report(id, task, fence, None, 10)).collect();
+    let said = WorkerMessage::Results {
+        results,
         running: 0,
         spooled: 5,
     };
     assert!(stage.speak("w", said));
     stage.settle();
     let state = stage.replica(1).expect("it leads").state();
-    assert_eq!((state.applied() - before, state.environments.given()), (3, 0));
+    assert_eq!((state.applied() - before, state.environments.assigned()), (3, 0));
 }
 
 /// If the log uses more memory than allowed, its oldest entries are removed, even if it has fewer than `log_keep`
@@ -473,7 +473,7 @@ fn of_the_log_in_memory() {
 /// retried.
 #[test]
 fn of_open_questions() {
-    let mut stage = Stage::new(1, |config| config.limits.asks = 2);
+    let mut stage = Stage::new(1, |config| config.limits.requests = 2);
     assert!(stage.elect());
     let id = opened(&mut stage, job(|open| open.close = false));
     let seen = stage.replica(1).expect("it leads").state().applied();
@@ -482,7 +482,12 @@ fn of_open_questions() {
         stage.ask(1, "", "default", timeout, watch)
     });
     stage.settle();
-    let refused = asks.map(|ask| matches!(stage.answers.get(&ask), Some(Err(Refused::Overloaded { .. }))));
+    let refused = asks.map(|ask| {
+        matches!(
+            stage.answers.get(&ask),
+            Some(Err(RequestError::Overloaded { .. }))
+        )
+    });
     assert_eq!(refused, [false, false, true]);
 }
 
@@ -516,11 +521,11 @@ fn of_the_bytes_of_an_entry() {
     seat(&mut stage, 1, COUNT as u32);
     let id = opened(&mut stage, job(|open| open.photos = photos(COUNT, 30)));
     let result = |task: u64| {
-        let given = stage.workers["w"].fence(id, task).expect("it was given");
-        report(id, task, given, None, RESULT_BYTES_MAX)
+        let fence = stage.workers["w"].fence(id, task).expect("it was given");
+        report(id, task, fence, None, RESULT_BYTES_MAX)
     };
-    let said = WorkerReport::Results {
-        reports: (0..COUNT as u64).map(result).collect(),
+    let said = WorkerMessage::Results {
+        results: (0..COUNT as u64).map(result).collect(),
         running: 0,
         spooled: COUNT as u32,
     };

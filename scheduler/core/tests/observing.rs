@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rebound_core::cloud::{CloudCall, CloudOutcome, Found, Met, Newly, News};
+use rebound_core::cloud::{CallFailure, CloudCall, CloudOutcome, ListedMachine, MachineNotice, NoticeKind};
 use rebound_core::codec::fleet::status;
 use rebound_core::command::{Command, Deadline, Open, Spec};
 use rebound_core::limits::RECLAIM_LATE;
@@ -13,9 +13,9 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::query::{FleetView, GetFleet};
 use rebound_core::records::Photos;
 use rebound_core::replica::{Answer, Input, Request};
-use rebound_core::state::Lack;
+use rebound_core::state::ClosureReason;
+use rebound_core::state::DecisionKind;
 use rebound_core::state::Started;
-use rebound_core::state::What;
 use rebound_core::types::*;
 
 use crate::stage::{EPOCH, Stage};
@@ -53,18 +53,18 @@ fn prices() -> Prices {
 }
 
 /// A single server that knows the price of one spot pool.
-struct Shop {
+struct Harness {
     stage: Stage,
     server: u64,
 }
 
-impl Shop {
-    fn new() -> Shop {
+impl Harness {
+    fn new() -> Harness {
         let mut stage = Stage::new(1, |_| {});
         assert!(stage.elect());
         let server = stage.leader().expect("it is alone");
         stage.inbox(server).push(Input::Market(Arc::new(prices())));
-        Shop { stage, server }
+        Harness { stage, server }
     }
 
     fn ask(&mut self, request: Request) -> Answer {
@@ -82,10 +82,10 @@ impl Shop {
         });
     }
 
-    fn steer_by(&mut self, mut scaling: BuyingPolicy) {
-        scaling.brakes.join_within = JOIN_WITHIN;
-        let scaling = Box::new(scaling);
-        self.ask(Request::command(Command::Steer { scaling, check: None }).expect("a client's command"));
+    fn steer_by(&mut self, mut policy: BuyingPolicy) {
+        policy.brakes.join_within = JOIN_WITHIN;
+        let policy = Box::new(policy);
+        self.ask(Request::command(Command::SetPolicy { policy, check: None }).expect("a client's command"));
     }
 
     fn submit(&mut self, photos: u64) {
@@ -112,7 +112,7 @@ impl Shop {
         for _ in 0..seconds {
             self.stage.advance(SECOND);
             for (call, what) in std::mem::take(&mut self.stage.calls) {
-                if what.changes() {
+                if what.is_mutating() {
                     changes.push((call, what));
                     continue;
                 }
@@ -139,10 +139,10 @@ impl Shop {
 
 #[test]
 fn nothing_is_called_but_lists_while_the_policy_observes_and_what_it_would_do_is_told() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
-    shop.submit(1_000);
-    let (mut called, _) = shop.pass(2);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let (mut called, _) = harness.pass(2);
     let (call, CloudCall::Launch { wanted, .. }) = called.remove(0) else {
         panic!("{called:?}");
     };
@@ -155,37 +155,36 @@ fn nothing_is_called_but_lists_while_the_policy_observes_and_what_it_would_do_is
         instance_type: TYPE.into(),
     }];
     let lacked = Vec::new();
-    shop.answer(call, CloudOutcome::Launched { started, lacked });
-    shop.stage.settle();
-    assert_eq!(shop.fleet().machines.len(), 1);
-    assert!(shop.fleet().would.is_none(), "it acts");
+    harness.answer(call, CloudOutcome::Launched { started, lacked });
+    harness.stage.settle();
+    assert_eq!(harness.fleet().machines.len(), 1);
+    assert!(harness.fleet().dry_run.is_none(), "it acts");
 
-    shop.steer(Mode::Observe);
-    shop.stage.calls.clear();
-    (0..10).for_each(|_| shop.submit(2_000));
-    let (called, lists) = shop.pass(6 * JOIN_WITHIN / SECOND);
+    harness.steer(Mode::Observe);
+    harness.stage.calls.clear();
+    (0..10).for_each(|_| harness.submit(2_000));
+    let (called, lists) = harness.pass(6 * JOIN_WITHIN / SECOND);
     assert!(called.is_empty(), "{called:?}");
     assert!(lists > 1, "it goes on looking");
-    let view = shop.fleet();
+    let view = harness.fleet();
     assert_eq!(
         view.machines[0].1.ending, None,
         "nothing is decided that is not done"
     );
-    let would = view.would.expect("it observes");
+    let would = view.dry_run.expect("it observes");
     // Usually the policy buys only a few machines with a new image until one of them has joined. In observing mode no
     // machine ever joins, so this limit is ignored, and the policy plans all machines that it needs.
-    let launches =
-        |what: &What| matches!(what, What::Launched { count: 5.., because, .. } if because.photos > 0);
+    let launches = |kind: &DecisionKind| matches!(kind, DecisionKind::Launched { count: 5.., because, .. } if because.photos > 0);
     assert!(
         would
             .last
             .iter()
-            .any(|one| launches(&one.what) && one.an_hour > 0)
+            .any(|one| launches(&one.what) && one.per_hour > 0)
     );
-    assert!(would.looks > 1 && would.asked.machines > 0, "{would:?}");
+    assert!(would.rounds > 1 && would.asked.machines > 0, "{would:?}");
 
-    shop.steer(Mode::Act);
-    let (called, _) = shop.pass(3);
+    harness.steer(Mode::Act);
+    let (called, _) = harness.pass(3);
     let ends = |call: &CloudCall| matches!(call, CloudCall::Terminate { machines, .. } if *machines == [machine.clone()]);
     assert!(called.iter().any(|(_, call)| ends(call)), "{called:?}");
     assert!(
@@ -198,68 +197,75 @@ fn nothing_is_called_but_lists_while_the_policy_observes_and_what_it_would_do_is
 
 #[test]
 fn what_stands_in_the_way_of_a_launch_is_shown_with_it() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
-    shop.submit(1_000);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
     let mut met = Vec::new();
     for outcome in [
         CloudOutcome::Retry { after: SECOND },
         CloudOutcome::Retry { after: 0 },
         CloudOutcome::Unknown,
     ] {
-        let call = launch_call(&mut shop);
-        shop.answer(call, outcome);
-        shop.stage.settle();
-        let view = shop.fleet();
+        let call = launch_call(&mut harness);
+        harness.answer(call, outcome);
+        harness.stage.settle();
+        let view = harness.fleet();
         let tried = view.hindrances[&view.launches[0].0].tried;
         met.push(tried.expect("a call came to nothing"));
     }
-    assert_eq!(met, [(1, Met::Throttled), (2, Met::PutOff), (3, Met::Silence)]);
+    assert_eq!(
+        met,
+        [
+            (1, CallFailure::Throttled),
+            (2, CallFailure::PutOff),
+            (3, CallFailure::Silence)
+        ]
+    );
 
-    let call = launch_call(&mut shop);
-    let lacked = vec![(ZONE.to_owned(), TYPE.to_owned(), Lack::Quota)];
+    let call = launch_call(&mut harness);
+    let lacked = vec![(ZONE.to_owned(), TYPE.to_owned(), ClosureReason::Quota)];
     let started = Vec::new();
-    shop.answer(call, CloudOutcome::Launched { started, lacked });
-    shop.stage.settle();
-    let view = shop.fleet();
+    harness.answer(call, CloudOutcome::Launched { started, lacked });
+    harness.stage.settle();
+    let view = harness.fleet();
     let lacked = &view.hindrances[&view.launches[0].0].lacked;
     assert!(
-        matches!(&lacked[..], [(pool, Lack::Quota)] if pool.zone_id == ZONE),
+        matches!(&lacked[..], [(pool, ClosureReason::Quota)] if pool.zone_id == ZONE),
         "{lacked:?}"
     );
 }
 
 #[test]
 fn what_the_cloud_refuses_is_not_asked_for_again_at_once() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
-    shop.submit(1_000);
-    let call = launch_call(&mut shop);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let call = launch_call(&mut harness);
     let why = "UnauthorizedOperation".to_owned();
-    shop.answer(call, CloudOutcome::Refused { why });
-    shop.stage.settle();
-    let view = shop.fleet();
+    harness.answer(call, CloudOutcome::Refused { why });
+    harness.stage.settle();
+    let view = harness.fleet();
     let lacked = &view.hindrances[&view.launches[0].0].lacked;
-    assert!(matches!(&lacked[..], [(_, Lack::Refused)]), "{lacked:?}");
-    let (called, _) = shop.pass(10);
+    assert!(matches!(&lacked[..], [(_, ClosureReason::Refused)]), "{lacked:?}");
+    let (called, _) = harness.pass(10);
     assert!(called.is_empty(), "{called:?}");
 }
 
 #[test]
 fn a_cap_that_makes_photos_late_is_shown_with_what_it_leaves_out() {
-    let mut shop = Shop::new();
-    (0..25).for_each(|_| shop.submit(2_000));
-    assert!(status(&shop.fleet()).lifted.is_none(), "there is no policy");
-    let mut scaling = BuyingPolicy {
+    let mut harness = Harness::new();
+    (0..25).for_each(|_| harness.submit(2_000));
+    assert!(status(&harness.fleet()).lifted.is_none(), "there is no policy");
+    let mut policy = BuyingPolicy {
         mode: Mode::Act,
         ..BuyingPolicy::default()
     };
-    (scaling.caps.instances, scaling.brakes.canary) = (50, u32::MAX);
+    (policy.caps.instances, policy.brakes.canary) = (50, u32::MAX);
     // Ten machines have 40 vCPUs, so the cap on vCPUs is reached before the cap of 50 machines.
-    scaling.caps.vcpus = 40;
-    shop.steer_by(scaling);
-    shop.pass(2);
-    let told = status(&shop.fleet());
+    policy.caps.vcpus = 40;
+    harness.steer_by(policy);
+    harness.pass(2);
+    let told = status(&harness.fleet());
     let lifted = told.lifted.expect("most photos will be late");
     assert_eq!(lifted.cap, "caps.vcpus");
     assert!(lifted.photos > 40_000 && lifted.instances > 90, "{lifted:?}");
@@ -274,18 +280,18 @@ fn a_cap_that_makes_photos_late_is_shown_with_what_it_leaves_out() {
 }
 
 /// The next call to the cloud for a launch, once it is due.
-fn launch_call(shop: &mut Shop) -> CallId {
+fn launch_call(harness: &mut Harness) -> CallId {
     let is_launch = |(_, call): &(CallId, CloudCall)| matches!(call, CloudCall::Launch { .. });
-    let next = (0..60).find_map(|_| shop.pass(1).0.into_iter().find(is_launch));
+    let next = (0..60).find_map(|_| harness.pass(1).0.into_iter().find(is_launch));
     next.expect("it is called again").0
 }
 
 #[test]
 fn what_the_cloud_says_of_a_machine_counts_once_whoever_says_it() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
-    shop.submit(1_000);
-    let call = launch_call(&mut shop);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let call = launch_call(&mut harness);
     let machine = InstanceId("i-0001".into());
     let started = vec![Started {
         id: machine.clone(),
@@ -293,34 +299,41 @@ fn what_the_cloud_says_of_a_machine_counts_once_whoever_says_it() {
         instance_type: TYPE.into(),
     }];
     let lacked = Vec::new();
-    shop.answer(call, CloudOutcome::Launched { started, lacked });
-    shop.stage.settle();
+    harness.answer(call, CloudOutcome::Launched { started, lacked });
+    harness.stage.settle();
     let mut say = |machine: &str, what| {
-        let news = News {
+        let notice = MachineNotice {
             region: "us-east-1".into(),
             machine: InstanceId(machine.into()),
             what,
         };
-        shop.stage.inbox(shop.server).push(Input::News(news));
-        shop.stage.settle();
-        let machines = shop.fleet().machines;
+        harness
+            .stage
+            .inbox(harness.server)
+            .push(Input::MachineNotice(notice));
+        harness.stage.settle();
+        let machines = harness.fleet().machines;
         machines.first().and_then(|(_, one)| one.notice)
     };
     let at = Time(EPOCH + 200 * SECOND);
-    assert_eq!(say("i-others", Newly::TakenBack(at)), None);
-    assert_eq!(say("i-0001", Newly::Changed), None);
-    assert_eq!(say("i-0001", Newly::TakenBack(at)), Some(at));
+    assert_eq!(say("i-others", NoticeKind::TakenBack(at)), None);
+    assert_eq!(say("i-0001", NoticeKind::Changed), None);
+    assert_eq!(say("i-0001", NoticeKind::TakenBack(at)), Some(at));
     let later = Time(at.0 + SECOND);
-    assert_eq!(say("i-0001", Newly::TakenBack(later)), Some(at), "it is known");
+    assert_eq!(
+        say("i-0001", NoticeKind::TakenBack(later)),
+        Some(at),
+        "it is known"
+    );
 }
 
 #[test]
 fn machines_of_entries_that_will_never_come_are_ended_when_they_have_been_there_for_long() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
     // The cluster was restored from a backup that is older than this machine.
     let id = InstanceId("i-later".to_owned());
-    let found = Found {
+    let machine = ListedMachine {
         started: Started {
             id: id.clone(),
             zone_id: ZONE.into(),
@@ -340,19 +353,20 @@ fn machines_of_entries_that_will_never_come_are_ended_when_they_have_been_there_
     let mut ended_within = |seconds| {
         let mut ended = Vec::new();
         for _ in 0..seconds {
-            shop.stage
-                .inbox(shop.server)
-                .push(Input::Look("us-east-1".into()));
-            shop.stage.advance(SECOND);
-            for (call, what) in std::mem::take(&mut shop.stage.calls) {
+            harness
+                .stage
+                .inbox(harness.server)
+                .push(Input::ListRegion("us-east-1".into()));
+            harness.stage.advance(SECOND);
+            for (call, what) in std::mem::take(&mut harness.stage.calls) {
                 let outcome = match what {
                     CloudCall::Terminate { machines, .. } => {
                         ended.extend(machines);
                         CloudOutcome::Terminating
                     }
-                    _ => CloudOutcome::Listed(vec![found.clone()]),
+                    _ => CloudOutcome::Listed(vec![machine.clone()]),
                 };
-                shop.answer(call, outcome);
+                harness.answer(call, outcome);
             }
         }
         ended
@@ -363,10 +377,10 @@ fn machines_of_entries_that_will_never_come_are_ended_when_they_have_been_there_
 
 #[test]
 fn a_machine_that_never_joined_is_left_to_the_cloud_after_a_notice() {
-    let mut shop = Shop::new();
-    shop.steer(Mode::Act);
-    shop.submit(1_000);
-    let call = launch_call(&mut shop);
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let call = launch_call(&mut harness);
     let machine = InstanceId("i-0001".into());
     let started = vec![Started {
         id: machine.clone(),
@@ -374,16 +388,19 @@ fn a_machine_that_never_joined_is_left_to_the_cloud_after_a_notice() {
         instance_type: TYPE.into(),
     }];
     let lacked = Vec::new();
-    shop.answer(call, CloudOutcome::Launched { started, lacked });
-    let news = News {
+    harness.answer(call, CloudOutcome::Launched { started, lacked });
+    let notice = MachineNotice {
         region: "us-east-1".into(),
         machine: machine.clone(),
-        what: Newly::TakenBack(Time(EPOCH + 120 * SECOND)),
+        what: NoticeKind::TakenBack(Time(EPOCH + 120 * SECOND)),
     };
-    shop.stage.settle();
-    shop.stage.inbox(shop.server).push(Input::News(news));
+    harness.stage.settle();
+    harness
+        .stage
+        .inbox(harness.server)
+        .push(Input::MachineNotice(notice));
     let mut is_ended_within = |seconds| {
-        let (called, _) = shop.pass(seconds);
+        let (called, _) = harness.pass(seconds);
         let ends = |call: &CloudCall| matches!(call, CloudCall::Terminate { machines, .. } if machines.contains(&machine));
         called.iter().any(|(_, call)| ends(call))
     };

@@ -90,13 +90,13 @@ fn a_banned_pool_says_so_until_the_ban_ends_and_so_does_one_that_the_policy_does
     assert!(stage.elect());
     stage.advance(TICK);
     let leader = stage.leader().expect("somebody leads");
-    let scaling = BuyingPolicy {
+    let policy = BuyingPolicy {
         mode: Mode::Act,
         on_demand: false,
         ..BuyingPolicy::default()
     };
-    let steer = Command::Steer {
-        scaling: Box::new(scaling),
+    let steer = Command::SetPolicy {
+        policy: Box::new(policy),
         check: None,
     };
     ask(

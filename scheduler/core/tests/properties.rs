@@ -61,7 +61,7 @@ proptest! {
     #[test]
     fn replicas_agree(history in prop::collection::vec((step(), 0u8..12), 1..120)) {
         let (mut steady, mut moved) = (State::new(), State::new());
-        prop_assert_eq!(steady.settle(), moved.settle());
+        prop_assert_eq!(steady.take_changes(), moved.take_changes());
         let mut writer = History::new();
         for (step, chance) in &history {
             let Some(entry) = writer.entry(step, &steady) else { continue };
@@ -72,7 +72,7 @@ proptest! {
                     again.check();
                     moved = again;
                 }
-                1 => { moved.mature(Time(writer.now + 10 * SECOND)); }
+                1 => { moved.end_backoffs(Time(writer.now + 10 * SECOND)); }
                 _ => {}
             }
             let index = steady.applied() + 1;
@@ -82,7 +82,7 @@ proptest! {
             prop_assert_eq!(&one.events, &other.events);
             prop_assert_eq!(&one.kept, &other.kept);
             prop_assert_eq!(&one.kept_gone, &other.kept_gone);
-            prop_assert_eq!(steady.settle(), moved.settle());
+            prop_assert_eq!(steady.take_changes(), moved.take_changes());
             prop_assert_eq!(steady.digest(), moved.digest());
             steady.check();
             moved.check();
@@ -102,7 +102,7 @@ proptest! {
             let Some(entry) = writer.entry(step, &state) else { continue };
             writer.learn(&state.apply(state.applied() + 1, 1, entry.as_ref()));
         }
-        state.settle();
+        state.take_changes();
         prop_assume!(state.meta().cluster != ClusterId::default());
         let (before, counts, sum) = (reload(&state), state.job_counts(), state.kept_digest());
         let founders = vec![Founder::named(ReplicaId(1)), Founder::named(ReplicaId(2))];
@@ -112,7 +112,7 @@ proptest! {
         let applied = state.apply(state.applied() + 1, 1, Some(&entry));
         prop_assert_eq!(&applied.reply, &Ok(Reply::Done));
         applied.kept.iter().for_each(|(key, value)| kept.add(record_hash(key, value)));
-        state.settle();
+        state.take_changes();
         state.check();
         let mut grown = sum;
         grown.add(kept.0);
@@ -127,8 +127,8 @@ proptest! {
         prop_assert_eq!(members, [1, 2]);
         for ((_, one), (_, other)) in before.environments.iter().zip(state.environments.iter()) {
             let dropped = other.counts.failed - one.counts.failed;
-            prop_assert_eq!(one.counts.waiting + one.counts.given, other.counts.waiting + dropped);
-            prop_assert_eq!(other.counts.given, 0);
+            prop_assert_eq!(one.counts.waiting + one.counts.assigned, other.counts.waiting + dropped);
+            prop_assert_eq!(other.counts.assigned, 0);
         }
         let again = state.apply(state.applied() + 1, 1, Some(&entry));
         prop_assert!(again.reply.is_err(), "a cluster is restored once");
@@ -144,14 +144,14 @@ proptest! {
             let Some(entry) = writer.entry(step, &state) else { continue };
             let applied = state.apply(state.applied() + 1, 1, entry.as_ref());
             writer.learn(&applied);
-            for (key, value) in state.settle() {
+            for (key, value) in state.take_changes() {
                 match value {
                     Some(value) => { disk.insert(key, value); }
                     None => { disk.remove(&key); }
                 }
             }
         }
-        state.settle();
+        state.take_changes();
         let mut dumped = std::collections::BTreeMap::new();
         state.dump(|key, value| { dumped.insert(key, value); });
         if state.applied() > 0 {
@@ -253,10 +253,11 @@ proptest! {
         let open = Step::Open {
             env: 0, key: 0, photos: 0, close: false, priority: 0, deadline: 0, attempts: 0, shelf: false,
         };
-        let last = match append {
-            false => open.clone(),
-            true => Step::Append { env: 0, job: 0, back: 1, photos: 0, other: false },
-        };
+        let last = if append {
+Step::Append { env: 0, job: 0, back: 1, photos: 0, other: false }
+} else {
+open.clone()
+};
         for step in [Step::Begin, open] {
             let applied = state.apply(state.applied() + 1, 1, writer.entry(&step, &state).flatten().as_ref());
             prop_assert!(applied.reply.is_ok(), "{:?}", applied.reply);
@@ -269,9 +270,9 @@ proptest! {
             other => panic!("{other:?}"),
         }
         let Applied { reply, kept, .. } = state.apply(state.applied() + 1, 1, Some(&entry));
-        state.settle();
+        state.take_changes();
         state.check();
-        let sound = photos.is_sound();
+        let sound = photos.is_valid();
         prop_assert_eq!(reply.is_ok(), sound, "{:?}", reply);
         let read = kept.iter().map(|(_, value)| decode(value)).collect::<Result<Vec<Photos>, _>>();
         let expected = (sound && !photos.is_empty()).then_some(photos);

@@ -1,13 +1,13 @@
 //! Tests of the times that the cluster records for each phase from a machine's launch until it works.
 
 use rebound_core::command::Command;
+use rebound_core::state::MachineObservation;
 use rebound_core::state::Outcome;
-use rebound_core::state::Ready;
-use rebound_core::state::Sighting;
+use rebound_core::state::StartupTime;
 use rebound_core::state::{Settled, Started};
 use rebound_core::types::*;
 
-use crate::till::*;
+use crate::harness::*;
 
 #[test]
 fn the_cloud_the_machine_and_its_agent_take_their_time_apart() {
@@ -29,11 +29,14 @@ fn the_cloud_the_machine_and_its_agent_take_their_time_apart() {
     })));
     run.pass(20 * SECOND);
     let (machine, since) = (id.clone(), run.at);
-    run.apply(Command::Seen(vec![Sighting::Running { machine, since }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
+        machine,
+        since,
+    }]));
     run.pass(40 * SECOND);
     run.join_after(&id, 35 * SECOND);
     let record = run.state.pools.get(&pool()).expect("it gave a machine");
-    let parts = Ready {
+    let parts = StartupTime {
         call: 2 * SECOND,
         pending: 20 * SECOND,
         boot: 35 * SECOND,

@@ -5,7 +5,7 @@ use rebound_core::leader::Leader;
 use rebound_core::policy::Mode;
 use rebound_core::types::*;
 
-use crate::till::*;
+use crate::harness::*;
 
 /// Lets a photo fail on one worker and succeed on another, once a second for `seconds`.
 fn fail(leader: &mut Leader, job: JobId, (broken, sound): (WorkerId, WorkerId), seconds: u64) {
@@ -21,7 +21,7 @@ fn fail(leader: &mut Leader, job: JobId, (broken, sound): (WorkerId, WorkerId), 
         let failed = Fact::Requeued {
             worker: broken,
             task: second,
-            given: Given(1),
+            fence: Fence(1),
             cause: Cause::Fetch,
             not_before: Time(0),
         };
@@ -29,15 +29,15 @@ fn fail(leader: &mut Leader, job: JobId, (broken, sound): (WorkerId, WorkerId), 
             worker: sound,
             first: second,
             count: 1,
-            given: Given(1),
+            fence: Fence(1),
             cause: None,
         };
         for event in [failed, succeeded].map(event) {
             let spec_of = |_| Some(SpecId(1));
             leader
-                .brakes
-                .note(&event, second * SECOND, &leader.failed, spec_of);
-            leader.failed.note(&event);
+                .failing_workers
+                .record(&event, second * SECOND, &leader.failed, spec_of);
+            leader.failed.record(&event);
         }
     }
 }
@@ -60,9 +60,9 @@ fn a_broken_machine_is_replaced_once_it_has_had_its_chances() {
     leader.replacing = Some(sound);
     assert_eq!(leader.to_replace(&run.state), None, "one at a time");
     leader.replacing = None;
-    let mut scaling = run.state.control.get().scaling.clone();
-    scaling.mode = Mode::Observe;
-    run.steer(scaling);
+    let mut policy = run.state.control.get().policy.clone();
+    policy.mode = Mode::Observe;
+    run.steer(policy);
     assert_eq!(
         leader.to_replace(&run.state),
         None,

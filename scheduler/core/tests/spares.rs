@@ -2,42 +2,42 @@
 //! start only within the caps.
 
 use rebound_core::command::*;
-use rebound_core::plan::{Grounds, LetGo, Rest, Scale, Sizing, Start};
+use rebound_core::plan::{Release, ReleaseGrounds, Scale, Sizing, Start, StopSpare};
 use rebound_core::policy::HOUR;
 use rebound_core::policy::Spares;
-use rebound_core::state::Sighting;
+use rebound_core::state::DecisionKind;
+use rebound_core::state::MachineObservation;
 use rebound_core::state::State;
-use rebound_core::state::What;
-use rebound_core::state::{EndWhy, Gone, Spare};
+use rebound_core::state::{EndReason, Spare, Termination};
 use rebound_core::types::*;
 use rebound_core::version::STARTS;
 
-use crate::till::*;
+use crate::harness::*;
 
 /// Price of a volume, in millionths of USD an hour.
 const VOLUME: u64 = 1_000;
 
 fn keeping() -> Run {
-    let mut run = Run::new(|scaling| {
-        scaling.spares = Some(Spares {
+    let mut run = Run::new(|policy| {
+        policy.spares = Some(Spares {
             recogniser: "noop".into(),
             photos: 100,
             within: 40 * SECOND,
             start: 20 * SECOND,
         });
-        scaling.billing.volume = MicroUsd(VOLUME);
+        policy.billing.volume = MicroUsd(VOLUME);
     });
     run.market = Market::OnDemand;
     run
 }
 
 fn rest(run: &mut Run, id: &InstanceId) {
-    let rest = Rest {
+    let spare = StopSpare {
         machine: id.clone(),
         idle: SECOND,
     };
     run.apply(Command::Scale(Box::new(Scale {
-        rest: vec![rest],
+        stop: vec![spare],
         ..Scale::default()
     })));
 }
@@ -49,7 +49,7 @@ fn start(run: &mut Run, id: &InstanceId) {
 fn start_for(run: &mut Run, id: &InstanceId, env: EnvId) {
     let start = Start {
         machine: id.clone(),
-        because: Sizing {
+        reason: Sizing {
             env,
             ..Sizing::default()
         },
@@ -63,7 +63,10 @@ fn start_for(run: &mut Run, id: &InstanceId, env: EnvId) {
 fn stops(run: &mut Run, id: &InstanceId) {
     rest(run, id);
     let (machine, at) = (id.clone(), run.at);
-    run.apply(Command::Seen(vec![Sighting::Stopped { machine, at }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::Stopped {
+        machine,
+        at,
+    }]));
 }
 
 fn spare(run: &Run, id: &InstanceId) -> Option<Spare> {
@@ -88,7 +91,10 @@ fn a_stopped_machine_costs_its_volume_and_counts_for_no_cap_until_it_starts() {
         "it runs until the cloud says that it has stopped"
     );
     let (machine, at) = (id.clone(), run.at);
-    run.apply(Command::Seen(vec![Sighting::Stopped { machine, at }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::Stopped {
+        machine,
+        at,
+    }]));
     assert!(is_stopped(&run, &id) && counts(&run) == (0, 0));
     assert_eq!(run.state.machines.get(&id).unwrap().paid, PRICE + VOLUME);
     run.pass(2 * HOUR);
@@ -101,14 +107,14 @@ fn a_stopped_machine_costs_its_volume_and_counts_for_no_cap_until_it_starts() {
     assert!(matches!(spare(&run, &id), Some(Spare::Starting(..))));
     assert_eq!(counts(&run), (1, 2), "it is reserved before the call");
     // An outdated list from the cloud still shows the machine as running.
-    let running = |machine: &InstanceId, since| Sighting::Running {
+    let running = |machine: &InstanceId, since| MachineObservation::Running {
         machine: machine.clone(),
         since,
     };
-    run.apply(Command::Seen(vec![running(&id, at)]));
+    run.apply(Command::MachinesObserved(vec![running(&id, at)]));
     assert!(spare(&run, &id).is_some());
     run.pass(10 * SECOND);
-    run.apply(Command::Seen(vec![running(&id, run.at)]));
+    run.apply(Command::MachinesObserved(vec![running(&id, run.at)]));
     run.pass(10 * SECOND);
     run.join_again(&id);
     assert_eq!(spare(&run, &id), None);
@@ -117,12 +123,12 @@ fn a_stopped_machine_costs_its_volume_and_counts_for_no_cap_until_it_starts() {
     assert_eq!(record.restarted, [20 * SECOND]);
     assert_eq!(record.ready.len(), 1, "that of its first start");
     run.pass(HOUR);
-    let gone = Sighting::Gone {
+    let gone = MachineObservation::Gone {
         machine: id.clone(),
         at: run.at,
         reclaimed: false,
     };
-    run.apply(Command::Seen(vec![gone]));
+    run.apply(Command::MachinesObserved(vec![gone]));
     let machine = run.state.machines.get(&id).unwrap();
     // The machine ran for 2 h 10 s in total, and its volume existed for 4 h 20 s.
     let (ran, volume) = (2 * PRICE + PRICE / 360, 4 * VOLUME + VOLUME / 180);
@@ -145,14 +151,14 @@ fn one_with_work_is_not_stopped_and_one_that_stands_still_is_not_started_against
     stops(&mut run, &ids[1]);
     assert!(is_stopped(&run, &ids[1]));
     for change in [
-        (|scaling| scaling.caps.instances = 1) as fn(&mut rebound_core::policy::BuyingPolicy),
-        |scaling| scaling.caps.vcpus = 3,
-        |scaling| scaling.caps.hour = 1,
+        (|policy| policy.caps.instances = 1) as fn(&mut rebound_core::policy::BuyingPolicy),
+        |policy| policy.caps.vcpus = 3,
+        |policy| policy.caps.hour = 1,
     ] {
-        let mut scaling = run.state.control.get().scaling;
-        let before = scaling.clone();
-        change(&mut scaling);
-        run.steer(scaling);
+        let mut policy = run.state.control.get().policy;
+        let before = policy.clone();
+        change(&mut policy);
+        run.steer(policy);
         start(&mut run, &ids[1]);
         assert!(is_stopped(&run, &ids[1]));
         run.steer(before);
@@ -165,7 +171,7 @@ fn one_with_work_is_not_stopped_and_one_that_stands_still_is_not_started_against
     let dropped = run
         .whats()
         .iter()
-        .filter(|what| matches!(what, What::Dropped { .. }))
+        .filter(|what| matches!(what, DecisionKind::Dropped { .. }))
         .count();
     assert_eq!(dropped, 4, "each is on record");
     run.apply(Command::Freeze { why: None });
@@ -179,30 +185,37 @@ fn a_start_that_the_cloud_has_nothing_for_leaves_it_as_it_was_and_its_pool_alone
     let id = run.machines(1).remove(0);
     stops(&mut run, &id);
     start(&mut run, &id);
-    run.apply(Command::Seen(vec![Sighting::StartLacked { machine: id.clone() }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::StartLacked {
+        machine: id.clone(),
+    }]));
     assert!(is_stopped(&run, &id));
     let pool = run.state.machines.get(&id).unwrap().pool.clone();
     assert!(run.state.pools.get(&pool).unwrap().is_closed(run.at));
     // A repeated report that the machine did not start changes nothing while the machine is stopped.
-    run.apply(Command::Seen(vec![Sighting::StartLacked { machine: id.clone() }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::StartLacked {
+        machine: id.clone(),
+    }]));
     assert_eq!(run.state.pools.get(&pool).unwrap().refusals, 1);
     // Somebody starts the machine by hand: it then runs, and costs its full price.
     run.pass(HOUR);
     let (machine, since) = (id.clone(), run.at);
-    run.apply(Command::Seen(vec![Sighting::Running { machine, since }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
+        machine,
+        since,
+    }]));
     assert!(spare(&run, &id).is_none() && run.state.committed().instances == 1);
 }
 
 #[test]
 fn an_environment_pays_nothing_more_after_its_start_failed() {
     let mut run = keeping();
-    run.apply(Command::Upgrade { to: STARTS });
+    run.apply(Command::FinalizeUpgrade { to: STARTS });
     let id = run.machines(1).remove(0);
     stops(&mut run, &id);
     run.open(["file:///1.jpg"].into_iter().collect(), Deadline::None, true);
     let shops = run.state.environments.find("shops").expect("it has a job");
     let cost = |run: &Run| {
-        let costs = run.state.books(run.at).environments;
+        let costs = run.state.ledger(run.at).environments;
         costs
             .into_iter()
             .find(|(name, _)| name == "shops")
@@ -212,7 +225,9 @@ fn an_environment_pays_nothing_more_after_its_start_failed() {
     run.pass(MINUTE);
     start_for(&mut run, &id, shops);
     run.pass(HOUR);
-    run.apply(Command::Seen(vec![Sighting::StartLacked { machine: id.clone() }]));
+    run.apply(Command::MachinesObserved(vec![MachineObservation::StartLacked {
+        machine: id.clone(),
+    }]));
     let paid = cost(&run);
     assert!(
         paid.is_some_and(|paid| paid.abs_diff(VOLUME) <= 1),
@@ -225,12 +240,15 @@ fn an_environment_pays_nothing_more_after_its_start_failed() {
 #[test]
 fn a_restart_by_somebody_else_takes_its_own_time() {
     let mut run = keeping();
-    run.apply(Command::Upgrade { to: STARTS });
+    run.apply(Command::FinalizeUpgrade { to: STARTS });
     let id = run.machines(1).remove(0);
     let runs_and_joins = |run: &mut Run| {
         let (machine, since) = (id.clone(), run.at);
         run.pass(10 * SECOND);
-        run.apply(Command::Seen(vec![Sighting::Running { machine, since }]));
+        run.apply(Command::MachinesObserved(vec![MachineObservation::Running {
+            machine,
+            since,
+        }]));
         run.pass(5 * SECOND);
         run.join_again(&id);
     };
@@ -255,13 +273,13 @@ fn one_that_stands_still_ends_like_another_and_all_of_it_survives_a_restart() {
     run.pass(HOUR);
     ids.iter().for_each(|id| stops(&mut run, id));
     start(&mut run, &ids[1]);
-    let let_go = LetGo {
+    let release = Release {
         machine: ids[0].clone(),
-        why: EndWhy::Spare,
-        grounds: Grounds::Plain,
+        why: EndReason::Spare,
+        grounds: ReleaseGrounds::Plain,
     };
     run.apply(Command::Scale(Box::new(Scale {
-        let_go: vec![let_go],
+        release: vec![release],
         ..Scale::default()
     })));
     start(&mut run, &ids[0]);
@@ -271,13 +289,13 @@ fn one_that_stands_still_ends_like_another_and_all_of_it_survives_a_restart() {
     again.check();
     assert_eq!(again.digest(), run.state.digest());
     run.pass(HOUR);
-    let gone = Sighting::Gone {
+    let gone = MachineObservation::Gone {
         machine: ids[0].clone(),
         at: run.at,
         reclaimed: false,
     };
-    run.apply(Command::Seen(vec![gone]));
+    run.apply(Command::MachinesObserved(vec![gone]));
     let machine = run.state.machines.get(&ids[0]).unwrap();
-    assert_eq!(machine.gone.map(|(how, _)| how), Some(Gone::Ended));
+    assert_eq!(machine.gone.map(|(how, _)| how), Some(Termination::Ended));
     assert_eq!(machine.paid, PRICE + 2 * VOLUME);
 }

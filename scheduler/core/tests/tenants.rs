@@ -4,13 +4,13 @@ use rebound_core::command::Deadline;
 use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::TICK;
 use rebound_core::query::{GetJob, JobFilter, ListAllJobs, ListJobs};
-use rebound_core::replica::{Request, WorkerReport};
-use rebound_core::reply::{Refused, Reply};
+use rebound_core::replica::{Request, WorkerMessage};
+use rebound_core::reply::{Reply, RequestError};
 use rebound_core::types::*;
 
+use crate::harness::Run;
 use crate::limits::{ask_as, job, seat, taken};
 use crate::stage::Stage;
-use crate::till::Run;
 
 /// A request that opens a job with `count` photos and closes it. If `count` is 0, the job stays open.
 fn photos(count: usize, deadline: Deadline) -> Request {
@@ -22,7 +22,7 @@ fn photos(count: usize, deadline: Deadline) -> Request {
 
 /// Queues a job in environment `north`. Returns the job's expected completion time, and the refusal that `north` then
 /// gets for a second, urgent job. Environment `south` has queued photos too if `south_is_busy` is set.
-fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
+fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, RequestError) {
     let mut stage = Stage::new(1, |_| {});
     stage.tenants = as_tenant;
     assert!(stage.elect());
@@ -41,7 +41,7 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
         answer.expect("the job is known").into_output::<GetJob>().unwrap()
     };
     let view = get(&mut stage);
-    let heartbeat = WorkerReport::Heartbeat {
+    let heartbeat = WorkerMessage::Heartbeat {
         running: 2,
         spooled: 0,
         spool_full: false,
@@ -67,7 +67,7 @@ fn told(as_tenant: bool, south_is_busy: bool) -> (Option<Time>, Refused) {
 fn estimates_and_refusals_do_not_show_a_tenant_that_others_have_work() {
     let alone = told(true, false);
     assert!(
-        matches!(alone, (Some(_), Refused::Overloaded { .. })),
+        matches!(alone, (Some(_), RequestError::Overloaded { .. })),
         "{alone:?}"
     );
     assert_eq!(told(true, true), alone);

@@ -6,25 +6,25 @@ use std::sync::Arc;
 use rebound_core::command::*;
 use rebound_core::leader::fleet;
 use rebound_core::limits::RECLAIM_LATE;
-use rebound_core::plan::{Grounds, LetGo, Scale, over};
+use rebound_core::plan::{Release, ReleaseGrounds, Scale, finished};
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::policy::HOUR;
 use rebound_core::state::Brake;
-use rebound_core::state::EndWhy;
-use rebound_core::state::Lack;
-use rebound_core::state::Sighting;
-use rebound_core::state::Standing;
+use rebound_core::state::ClosureReason;
+use rebound_core::state::DecisionKind;
+use rebound_core::state::EndReason;
+use rebound_core::state::MachineObservation;
+use rebound_core::state::SessionState;
 use rebound_core::state::State;
-use rebound_core::state::What;
 use rebound_core::types::*;
 
-use crate::till::*;
+use crate::harness::*;
 
 #[test]
 fn photos_that_cost_many_times_what_they_did_stop_launches_until_a_person_says_otherwise() {
     // The machines of this test keep running at a constant price, so their cost is not recorded yet. The brake on the
     // cost per photo must count it anyway.
-    let mut run = Run::new(|scaling| scaling.brakes.photo_cost = 5);
+    let mut run = Run::new(|policy| policy.brakes.photo_cost = 5);
     let ids = run.machines(4);
     for _ in 0..20 {
         run.done(&ids[0], 600);
@@ -42,7 +42,7 @@ fn photos_that_cost_many_times_what_they_did_stop_launches_until_a_person_says_o
     run.apply(Command::Thaw);
     assert!(run.buy(1), "a person knows of it");
     assert_eq!(run.brake(), None);
-    let mut run = Run::new(|scaling| scaling.brakes.photo_cost = 0);
+    let mut run = Run::new(|policy| policy.brakes.photo_cost = 0);
     run.machines(4);
     run.pass(100 * HOUR);
     assert!(run.buy(1), "nobody asked for that brake");
@@ -58,7 +58,7 @@ fn a_bill_that_is_another_one_stops_launches() {
         (60, 0, false),
     ];
     for (percent, apart, braked) in table {
-        let mut run = Run::new(|scaling| scaling.brakes.bill_apart = apart);
+        let mut run = Run::new(|policy| policy.brakes.bill_apart = apart);
         run.machines(10);
         run.pass(3 * HOUR);
         // The cost of ten machines for an hour.
@@ -76,7 +76,7 @@ fn a_bill_that_is_another_one_stops_launches() {
 
 #[test]
 fn an_hour_that_is_just_over_is_not_held_against_the_books_yet() {
-    let mut run = Run::new(|scaling| scaling.brakes.bill_apart = 50);
+    let mut run = Run::new(|policy| policy.brakes.bill_apart = 50);
     run.machines(10);
     run.pass(3 * HOUR);
     let over = run.at.0 / HOUR - 1;
@@ -123,12 +123,12 @@ fn a_machine_that_has_just_ended_is_paid_again_at_a_price_told_later() {
     let mut run = Run::new(|_| {});
     let (id, from) = (run.machines(1).remove(0), run.at);
     run.pass(HOUR);
-    let gone = Sighting::Gone {
+    let gone = MachineObservation::Gone {
         machine: id.clone(),
         at: run.at,
         reclaimed: true,
     };
-    run.apply(Command::Seen(vec![gone]));
+    run.apply(Command::MachinesObserved(vec![gone]));
     let paid = |run: &Run| {
         let hours: u64 = run.state.spend.hours().map(|(_, hour)| hour.money).sum();
         let pools: u64 = run.state.pools.iter().map(|(_, one)| one.paid).sum();
@@ -173,13 +173,13 @@ fn the_books_are_kept_by_the_clouds_clock() {
     let id = run.machines(1).remove(0);
     let since = run.at;
     // The cluster's clock stood still for a quarter of an hour, while the machine ran and ended.
-    let gone = Sighting::Gone {
+    let gone = MachineObservation::Gone {
         machine: id.clone(),
         at: Time(since.0 + HOUR / 4),
         reclaimed: false,
     };
     run.pass(SECOND);
-    run.apply(Command::Seen(vec![gone]));
+    run.apply(Command::MachinesObserved(vec![gone]));
     let machine = run.state.machines.get(&id).unwrap();
     assert_eq!(machine.paid, PRICE / 4);
 }
@@ -197,9 +197,9 @@ fn a_pool_that_takes_many_back_rests_and_is_then_asked_for_one() {
     run.notice(&ids[2]);
     assert!(closed(&run));
     let rest = BuyingPolicy::default().breaker.rest;
-    assert!(run.whats().contains(&What::Closed {
+    assert!(run.whats().contains(&DecisionKind::Closed {
         pool: pool(),
-        lack: Lack::TakenBack,
+        lack: ClosureReason::TakenBack,
         refusals: 1,
         until: Time(run.at.0 + rest),
     }));
@@ -213,7 +213,7 @@ fn a_pool_that_takes_many_back_rests_and_is_then_asked_for_one() {
 
     // Two cases in which the pool stays open. First, the cloud takes back three of twenty machines: less than a
     // quarter. Second, it takes back three machines 20 minutes apart: never three within half an hour.
-    let mut run = Run::new(|scaling| scaling.caps.hour = scaling.caps.day);
+    let mut run = Run::new(|policy| policy.caps.hour = policy.caps.day);
     let ids = run.machines(20);
     ids.iter().take(3).for_each(|id| run.notice(id));
     assert!(!closed(&run));
@@ -224,7 +224,7 @@ fn a_pool_that_takes_many_back_rests_and_is_then_asked_for_one() {
         run.pass(20 * 60 * SECOND);
     }
     assert!(!closed(&run));
-    let mut run = Run::new(|scaling| scaling.breaker.taken = 0);
+    let mut run = Run::new(|policy| policy.breaker.taken = 0);
     let ids = run.machines(3);
     ids.iter().for_each(|id| run.notice(id));
     assert!(!closed(&run), "nobody asked for it");
@@ -283,7 +283,7 @@ fn machine_time_at_measured_speed_is_its_jobs() {
     assert_eq!((cost(before), cost(after)), (0, PRICE / 100));
     let environment = run.state.environments.iter().next().unwrap().1;
     assert_eq!(environment.cost, PRICE / 100);
-    let dearest: Vec<JobId> = run.state.jobs.dearest(env).map(|(job, _)| job).collect();
+    let dearest: Vec<JobId> = run.state.jobs.costliest(env).map(|(job, _)| job).collect();
     assert_eq!(dearest, [after], "one that cost nothing is not among them");
     let hour = run.at.0 / HOUR;
     assert_eq!(run.state.spend.sum(hour..=hour).photos, 110);
@@ -291,49 +291,52 @@ fn machine_time_at_measured_speed_is_its_jobs() {
 
 #[test]
 fn policies_of_before_are_kept_and_one_is_tried_beside_the_live_one() {
-    let mut run = Run::new(|scaling| scaling.caps.instances = 7);
+    let mut run = Run::new(|policy| policy.caps.instances = 7);
     let first = run.state.control.get().since;
-    let mut second = run.state.control.get().scaling;
+    let mut second = run.state.control.get().policy;
     second.caps.instances = 9;
     run.steer(second.clone());
     let kept: Vec<(Index, u32)> = run
         .state
         .policies
         .iter()
-        .map(|(index, one)| (index, one.scaling.caps.instances))
+        .map(|(index, one)| (index, one.policy.caps.instances))
         .collect();
     assert_eq!(kept, [(first, 7), (run.state.control.get().since, 9)]);
-    let scaling = Some(Box::new(second.clone()));
-    assert!(run.apply(Command::Shadow { scaling }).is_some());
-    assert_eq!(run.state.control.get().shadow.unwrap().scaling, second);
+    let policy = Some(Box::new(second.clone()));
+    assert!(run.apply(Command::Shadow { policy }).is_some());
+    assert_eq!(run.state.control.get().shadow.unwrap().policy, second);
     second.share = 0;
-    let scaling = Some(Box::new(second));
+    let policy = Some(Box::new(second));
     assert!(
-        run.apply(Command::Shadow { scaling }).is_none(),
+        run.apply(Command::Shadow { policy }).is_none(),
         "it contradicts itself"
     );
     assert!(run.state.control.get().shadow.is_some(), "the other one stays");
-    run.apply(Command::Shadow { scaling: None });
+    run.apply(Command::Shadow { policy: None });
     assert_eq!(run.state.control.get().shadow, None);
     let whats = run.whats();
-    assert!(whats.contains(&What::Shadow { on: true }) && whats.contains(&What::Shadow { on: false }));
+    assert!(
+        whats.contains(&DecisionKind::Shadow { on: true })
+            && whats.contains(&DecisionKind::Shadow { on: false })
+    );
 }
 
 #[test]
 fn decisions_are_kept_with_their_numbers() {
     let mut run = Run::new(|_| {});
     let ids = run.machines(2);
-    let grounds = Grounds::Idle {
+    let grounds = ReleaseGrounds::Idle {
         idle: 90 * SECOND,
         keep: 60 * SECOND,
     };
-    let let_go = LetGo {
+    let release = Release {
         machine: ids[0].clone(),
-        why: EndWhy::Idle,
+        why: EndReason::Idle,
         grounds,
     };
     run.apply(Command::Scale(Box::new(Scale {
-        let_go: vec![let_go],
+        release: vec![release],
         ..Scale::default()
     })));
     run.apply(Command::Freeze {
@@ -341,17 +344,17 @@ fn decisions_are_kept_with_their_numbers() {
     });
     assert!(!run.buy(1));
     let whats = run.whats();
-    let launched = |what: &What| matches!(what, What::Launched { count: 2, pools, .. } if pools[0] == pool());
+    let launched = |kind: &DecisionKind| matches!(kind, DecisionKind::Launched { count: 2, pools, .. } if pools[0] == pool());
     assert!(whats.iter().any(launched), "{whats:?}");
-    assert!(whats.contains(&What::LetGo {
+    assert!(whats.contains(&DecisionKind::Released {
         machine: ids[0].clone(),
-        why: EndWhy::Idle,
+        why: EndReason::Idle,
         grounds,
     }));
-    assert!(whats.contains(&What::Frozen {
+    assert!(whats.contains(&DecisionKind::Frozen {
         why: Some("stocktaking".into())
     }));
-    let dropped = |what: &What| matches!(what, What::Dropped { count: 1, why } if why.contains("frozen"));
+    let dropped = |kind: &DecisionKind| matches!(kind, DecisionKind::Dropped { count: 1, why } if why.contains("frozen"));
     assert!(whats.iter().any(dropped), "{whats:?}");
     let loaded = {
         let mut records = Vec::new();
@@ -365,15 +368,15 @@ fn decisions_are_kept_with_their_numbers() {
 }
 
 /// The machines that the leader would end now because they will do no more work, and why.
-fn ended(run: &Run) -> Vec<(InstanceId, EndWhy)> {
+fn ended(run: &Run) -> Vec<(InstanceId, EndReason)> {
     let seen = fleet(&run.state, run.at, &Arc::default(), 1, Vec::new(), |_| None).expect("the policy acts");
-    let over = over(&seen).into_iter();
+    let over = finished(&seen).into_iter();
     over.map(|one| (one.machine, one.why)).collect()
 }
 
 #[test]
 fn a_machine_that_the_cloud_will_take_back_for_free_is_left_to_it() {
-    let mut run = Run::new(|scaling| scaling.billing.first_hour_free = true);
+    let mut run = Run::new(|policy| policy.billing.first_hour_free = true);
     let old = run.machines(1).remove(0);
     run.pass(20 * MINUTE);
     let young = run.machines(2);
@@ -384,17 +387,17 @@ fn a_machine_that_the_cloud_will_take_back_for_free_is_left_to_it() {
     young.iter().for_each(|id| run.notice(id));
     let standing = |run: &Run, id: &InstanceId| {
         let worker = run.state.machines.get(id).unwrap().joined.unwrap().0;
-        run.state.workers.get(worker).unwrap().standing
+        run.state.workers.get(worker).unwrap().state
     };
     assert_eq!(
         standing(&run, &young[0]),
-        Standing::Draining,
+        SessionState::Draining,
         "it gets no new work"
     );
-    assert_eq!(ended(&run), [(old.clone(), EndWhy::Drained)]);
+    assert_eq!(ended(&run), [(old.clone(), EndReason::Drained)]);
     let worker = run.state.machines.get(&young[1]).unwrap().joined.unwrap().0;
     run.apply(Command::WorkerLeft { worker });
-    assert_eq!(ended(&run), [(old.clone(), EndWhy::Drained)]);
+    assert_eq!(ended(&run), [(old.clone(), EndReason::Drained)]);
 
     // The cloud takes back one of the two younger machines. The cluster ends the other one some minutes later.
     run.pass(2 * MINUTE);
@@ -404,18 +407,18 @@ fn a_machine_that_the_cloud_will_take_back_for_free_is_left_to_it() {
     let worker = taken.joined.unwrap().0;
     run.apply(Command::WorkerLost { worker });
     run.pass(RECLAIM_LATE - 1);
-    assert_eq!(ended(&run), [(old.clone(), EndWhy::Drained)]);
+    assert_eq!(ended(&run), [(old.clone(), EndReason::Drained)]);
     run.pass(1);
     assert_eq!(
         ended(&run),
-        [(old, EndWhy::Drained), (young[1].clone(), EndWhy::Left)]
+        [(old, EndReason::Drained), (young[1].clone(), EndReason::Left)]
     );
 }
 
 #[test]
 fn a_machine_that_costs_money_in_any_case_ends_as_soon_as_it_is_empty() {
-    let mut run = Run::new(|scaling| scaling.billing.first_hour_free = false);
+    let mut run = Run::new(|policy| policy.billing.first_hour_free = false);
     let id = run.machines(1).remove(0);
     run.notice(&id);
-    assert_eq!(ended(&run), [(id, EndWhy::Drained)]);
+    assert_eq!(ended(&run), [(id, EndReason::Drained)]);
 }

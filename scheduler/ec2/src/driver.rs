@@ -1,12 +1,12 @@
 //! The protocol between a server and the program `rebound-ec2`: one JSON object a line, over the program's standard
-//! input and output. The first line is a [`Setup`]. Each [`Question`] then gets one [`Reply`] with the same id, in any
-//! order.
+//! input and output. The first line is a [`Setup`]. Each [`DriverRequest`] then gets one [`DriverReply`] with the same
+//! id, in any order.
 
 use std::net::SocketAddr;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::Time;
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::transfer::Nat;
 use serde::{Deserialize, Serialize};
 
@@ -37,16 +37,16 @@ pub struct Setup {
 
 /// The server's question for the helper program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct DriverRequest {
     /// The question's id; the reply has the same one.
     pub id: u64,
     /// What the server asks.
-    pub ask: Ask,
+    pub ask: RequestBody,
 }
 
-/// The content of a [`Question`].
+/// The content of a [`DriverRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ask {
+pub enum RequestBody {
     /// Make this call to the cloud.
     Call(CloudCall),
     /// Return spot prices that changed after `since`, and the prices in force at `since`.
@@ -88,22 +88,22 @@ pub struct Joining {
     pub knows_machines: bool,
 }
 
-/// The answer to one [`Question`].
+/// The answer to one [`DriverRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply {
+pub struct DriverReply {
     /// The id of the question that this answers.
     pub id: u64,
     /// The answer to the question.
-    pub answer: Answer,
+    pub answer: ReplyBody,
 }
 
-/// The content of a [`Reply`].
+/// The content of a [`DriverReply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum ReplyBody {
     /// The outcome of a call to the cloud.
     Done(CloudOutcome),
     /// The spot prices, or an error message that says why there are none.
-    Prices(Result<Vec<Told>, String>),
+    Prices(Result<Vec<ReportedPrice>, String>),
     /// The findings of a check, one for each thing that was checked.
     Checked(Vec<Finding>),
 }

@@ -3,7 +3,7 @@
 //! Sources: "Spot Instance interruption notices", "EC2 instance rebalance recommendations" and "State change events" in
 //! the EC2 user guide.
 
-use rebound_core::cloud::{Newly, News};
+use rebound_core::cloud::{MachineNotice, NoticeKind};
 use rebound_core::types::{InstanceId, SECOND, Time};
 use rebound_pricer::feed::parse_time;
 use serde::Deserialize;
@@ -31,18 +31,18 @@ struct Detail {
 /// # Errors
 ///
 /// Returns an error message if the JSON or the time of an interruption warning cannot be parsed.
-pub fn read(body: &str) -> Result<Option<News>, String> {
+pub fn read(body: &str) -> Result<Option<MachineNotice>, String> {
     let event: Event = serde_json::from_str(body).map_err(|error| error.to_string())?;
     let what = match event.kind.as_str() {
         "EC2 Spot Instance Interruption Warning" => {
             let said = parse_time(&event.time).map_err(|why| format!("time: {why}"))?;
-            Newly::TakenBack(Time(said.0 + WARNED_BEFORE))
+            NoticeKind::TakenBack(Time(said.0 + WARNED_BEFORE))
         }
-        "EC2 Instance Rebalance Recommendation" => Newly::AtRisk,
-        "EC2 Instance State-change Notification" => Newly::Changed,
+        "EC2 Instance Rebalance Recommendation" => NoticeKind::AtRisk,
+        "EC2 Instance State-change Notification" => NoticeKind::Changed,
         _ => return Ok(None),
     };
-    Ok(Some(News {
+    Ok(Some(MachineNotice {
         region: event.region,
         machine: InstanceId(event.detail.machine),
         what,
@@ -74,12 +74,15 @@ mod tests {
         let ends = parse_time("2026-01-02T03:06:05Z").expect("a time");
         assert_eq!(
             what("EC2 Spot Instance Interruption Warning"),
-            Some(Newly::TakenBack(ends))
+            Some(NoticeKind::TakenBack(ends))
         );
-        assert_eq!(what("EC2 Instance Rebalance Recommendation"), Some(Newly::AtRisk));
+        assert_eq!(
+            what("EC2 Instance Rebalance Recommendation"),
+            Some(NoticeKind::AtRisk)
+        );
         assert_eq!(
             what("EC2 Instance State-change Notification"),
-            Some(Newly::Changed)
+            Some(NoticeKind::Changed)
         );
         assert_eq!(what("EC2 Fleet State Change"), None);
         assert!(read("{}").is_err() && read("\u{1}noise").is_err());

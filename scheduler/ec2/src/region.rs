@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_pricer::catalogue::Arch;
-use rebound_pricer::place::Place;
+use rebound_pricer::zones::Zone;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of AWS regions of one cluster.
@@ -15,7 +15,7 @@ pub const ZONES_MAX: usize = 16;
 /// in the buying policy equals `generation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Before {
+pub struct PreviousTemplate {
     /// The policy's `template` number that this version and these images belong to.
     pub generation: u32,
     /// The launch template's version.
@@ -46,7 +46,7 @@ pub struct Region {
     /// The previous launch template version and images. Launches use them while the `template` number in the buying
     /// policy equals their `generation`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before: Option<Before>,
+    pub before: Option<PreviousTemplate>,
     /// The subnet of each zone, by the zone's **id**, such as `euw1-az1`. No machines are bought in other zones.
     pub subnets: BTreeMap<String, String>,
     /// URL of an SQS queue with EC2's notices about machines, filled by EventBridge. Empty: only the machines
@@ -61,7 +61,7 @@ impl Region {
     /// # Errors
     ///
     /// What the region's configuration lacks, and how to fix it.
-    pub fn made(&self, template: u32) -> Result<(u32, &BTreeMap<Arch, String>), String> {
+    pub fn template_for(&self, template: u32) -> Result<(u32, &BTreeMap<Arch, String>), String> {
         let is_last = template == 0 || self.generation.is_none_or(|last| last == template);
         match &self.before {
             _ if is_last => Ok((self.version, &self.images)),
@@ -87,8 +87,8 @@ impl Region {
     }
 
     /// The region's zones, with the architectures that can run there.
-    pub fn places(&self) -> impl Iterator<Item = Place> {
-        self.subnets.keys().map(|zone| Place {
+    pub fn zones(&self) -> impl Iterator<Item = Zone> {
+        self.subnets.keys().map(|zone| Zone {
             region: self.name.clone(),
             zone_id: zone.clone(),
             archs: self.archs().collect(),
@@ -96,7 +96,7 @@ impl Region {
     }
 
     /// The first fault of the region's configuration: the field, and how to fix it.
-    fn fault(&self) -> Option<(&'static str, String)> {
+    fn first_error(&self) -> Option<(&'static str, String)> {
         let is_id = |prefix: &str, id: &str| {
             let rest = id.strip_prefix(prefix);
             rest.is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_alphanumeric()))
@@ -171,7 +171,7 @@ impl Region {
 pub fn check(regions: &[Region]) -> Result<(), (usize, &'static str, String)> {
     let mut names = BTreeSet::new();
     for (at, region) in regions.iter().enumerate() {
-        if let Some((field, why)) = region.fault() {
+        if let Some((field, why)) = region.first_error() {
             return Err((at, field, why));
         }
         if !names.insert(&region.name) {
@@ -204,18 +204,18 @@ mod tests {
     #[test]
     fn the_policy_says_what_machines_are_made_from() {
         let mut region = region();
-        assert!((0..9).all(|template| region.made(template) == Ok((3, &region.images))));
+        assert!((0..9).all(|template| region.template_for(template) == Ok((3, &region.images))));
         region.generation = Some(7);
         region.images.insert(Arch::Arm, "ami-0b".to_owned());
-        let before = Before {
+        let before = PreviousTemplate {
             generation: 5,
             version: 1,
             images: [(Arch::X86, "ami-00".to_owned())].into(),
         };
         region.before = Some(before.clone());
-        assert_eq!(region.made(5), Ok((1, &before.images)));
-        assert_eq!(region.made(7), Ok((3, &region.images)));
-        let wrong = region.made(6).expect_err("it was not said");
+        assert_eq!(region.template_for(5), Ok((1, &before.images)));
+        assert_eq!(region.template_for(7), Ok((3, &region.images)));
+        let wrong = region.template_for(6).expect_err("it was not said");
         assert!(wrong.contains("template is 6, and eu-west-1"), "{wrong}");
         // Only architectures that have both a current and a previous image count.
         assert_eq!(region.archs().collect::<Vec<_>>(), [Arch::X86]);
@@ -242,7 +242,7 @@ mod tests {
             let (generation, images) = (1, one.images.clone());
             // `before` is invalid unless the region has a `generation`: nothing would say when to use the previous
             // launch template version and images.
-            one.before = Some(Before {
+            one.before = Some(PreviousTemplate {
                 generation,
                 version: 1,
                 images,

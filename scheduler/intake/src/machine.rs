@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::types::SECOND;
 
-use crate::gather::{Ask, Gather, Rules, Ticket, Told};
+use crate::batcher::{Batcher, JobReply, JobRequest, Rules, Ticket};
 use crate::notice;
 
 /// Maximum number of messages that one reader may have received and not yet deleted.
@@ -15,7 +15,7 @@ pub const HELD_MAX: usize = 10_000;
 pub const HIDDEN: u64 = 60 * SECOND;
 /// How often to check which messages need their SQS visibility timeout extended, in µs. The interval lets one call
 /// extend it for many messages.
-const LOOK_EVERY: u64 = 5 * SECOND;
+const POLL_INTERVAL: u64 = 5 * SECOND;
 
 /// A message received from the queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Message {
 
 /// Why a message, or a part of it, cannot be understood.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Misfit {
+pub struct BadMessage {
     /// Why the message cannot be understood, for people.
     pub why: String,
     /// True if nothing in the message can be used; false if only some parts are faulty.
@@ -37,9 +37,9 @@ pub struct Misfit {
 
 /// What the driver must do next; the order does not matter.
 #[derive(Debug, Default, PartialEq)]
-pub struct Todo {
+pub struct Actions {
     /// Requests for the cluster, each with its visit.
-    pub asks: Vec<(String, Ask)>,
+    pub requests: Vec<(String, JobRequest)>,
     /// Receipts of messages to delete, because nothing in them needs further work.
     pub delete: Vec<String>,
     /// Receipts of messages to hide for another [`HIDDEN`].
@@ -48,15 +48,15 @@ pub struct Todo {
 
 /// Reads one queue: tracks each received message, and decides what to ask of the cluster and of the queue.
 pub struct Machine {
-    gather: Gather,
+    batcher: Batcher,
     marker: Option<String>,
-    held: BTreeMap<Ticket, Held>,
+    leased: BTreeMap<Ticket, LeasedMessage>,
     next_ticket: Ticket,
     /// When to check next which messages need their SQS visibility timeout extended, in µs.
-    look_at: u64,
+    next_poll: u64,
 }
 
-struct Held {
+struct LeasedMessage {
     receipt: String,
     hidden_until: u64,
 }
@@ -65,17 +65,17 @@ impl Machine {
     /// Creates a reader without any messages. For `marker` see [`notice::Marker`].
     pub fn new(rules: Rules, marker: Option<String>) -> Machine {
         Machine {
-            gather: Gather::new(rules),
+            batcher: Batcher::new(rules),
             marker,
-            held: BTreeMap::new(),
+            leased: BTreeMap::new(),
             next_ticket: 0,
-            look_at: 0,
+            next_poll: 0,
         }
     }
 
     /// How many more messages this reader may receive.
-    pub fn room(&self) -> usize {
-        HELD_MAX.saturating_sub(self.held.len())
+    pub fn capacity(&self) -> usize {
+        HELD_MAX.saturating_sub(self.leased.len())
     }
 
     /// Processes a message from the queue. Returns how many of its parts are irrelevant, such as S3 events about
@@ -85,58 +85,63 @@ impl Machine {
     /// # Errors
     ///
     /// Why the message, or a part of it, cannot be understood. Such a message is not stored here.
-    pub fn hear(&mut self, now: u64, message: &Message, kept: bool) -> Result<usize, Misfit> {
-        let whole = |why| Misfit { why, whole: true };
+    pub fn ingest(&mut self, now: u64, message: &Message, kept: bool) -> Result<usize, BadMessage> {
+        let whole = |why| BadMessage { why, whole: true };
         let heard = notice::read(&message.body, self.marker.as_deref()).map_err(whole)?;
-        if !kept && !heard.wrong.is_empty() {
-            let why = heard.wrong.join("; ");
-            return Err(Misfit { why, whole: false });
+        if !kept && !heard.errors.is_empty() {
+            let why = heard.errors.join("; ");
+            return Err(BadMessage { why, whole: false });
         }
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        let held = Held {
+        let held = LeasedMessage {
             receipt: message.receipt.clone(),
             hidden_until: now + HIDDEN,
         };
-        self.held.insert(ticket, held);
-        self.gather.hear(now, ticket, heard.notices);
-        Ok(heard.passed_over)
+        self.leased.insert(ticket, held);
+        self.batcher.ingest(now, ticket, heard.notices);
+        Ok(heard.ignored)
     }
 
     /// Takes the cluster's answer to a visit's request.
-    pub fn told(&mut self, now: u64, visit: &str, told: Result<Told, Refused>) {
-        self.gather.told(now, visit, told);
+    pub fn on_reply(&mut self, now: u64, visit: &str, told: Result<JobReply, RequestError>) {
+        self.batcher.on_reply(now, visit, told);
     }
 
     /// Returns what is due: requests for the cluster, and messages to delete or to hide.
-    pub fn next(&mut self, now: u64) -> Todo {
-        let (asks, done) = self.gather.next(now);
-        let done = done.iter().filter_map(|ticket| self.held.remove(ticket));
+    pub fn next(&mut self, now: u64) -> Actions {
+        let (requests, done) = self.batcher.next(now);
+        let done = done.iter().filter_map(|ticket| self.leased.remove(ticket));
         let delete = done.map(|held| held.receipt).collect();
-        let hide = match now >= self.look_at && !self.held.is_empty() {
-            true => self.hide(now),
-            false => Vec::new(),
+        let hide = if now >= self.next_poll && !self.leased.is_empty() {
+            self.hide(now)
+        } else {
+            Vec::new()
         };
-        Todo { asks, delete, hide }
+        Actions {
+            requests,
+            delete,
+            hide,
+        }
     }
 
     /// The time in µs when [`Machine::next`] has something to do; `None`: nothing to do until a message or an answer
     /// comes.
     pub fn wake_at(&self) -> Option<u64> {
-        let look = (!self.held.is_empty()).then_some(self.look_at);
-        self.gather.wake_at().into_iter().chain(look).min()
+        let look = (!self.leased.is_empty()).then_some(self.next_poll);
+        self.batcher.wake_at().into_iter().chain(look).min()
     }
 
     /// Returns the receipts of the messages whose SQS visibility timeout must be extended now. That is early enough to
     /// retry if the extension fails.
     fn hide(&mut self, now: u64) -> Vec<String> {
-        self.look_at = now + LOOK_EVERY;
-        let soon = |held: &&mut Held| held.hidden_until < now + HIDDEN / 4 * 3;
-        let stay = |held: &mut Held| {
-            held.hidden_until = now + HIDDEN;
-            held.receipt.clone()
+        self.next_poll = now + POLL_INTERVAL;
+        let soon = |message: &&mut LeasedMessage| message.hidden_until < now + HIDDEN / 4 * 3;
+        let stay = |message: &mut LeasedMessage| {
+            message.hidden_until = now + HIDDEN;
+            message.receipt.clone()
         };
-        self.held.values_mut().filter(soon).map(stay).collect()
+        self.leased.values_mut().filter(soon).map(stay).collect()
     }
 }
 
@@ -169,12 +174,12 @@ mod tests {
     fn a_message_stays_hidden_while_it_is_held() {
         let mut machine = machine();
         let whole = message("a", "{\"visit\": \"shelf/1\", \"photos\": 3}");
-        assert_eq!(machine.hear(0, &whole, false), Ok(0));
-        assert_eq!(machine.next(0).asks.len(), 1);
+        assert_eq!(machine.ingest(0, &whole, false), Ok(0));
+        assert_eq!(machine.next(0).requests.len(), 1);
         let mut hidden = Vec::new();
         while let Some(at) = machine.wake_at().filter(|at| *at < 200 * SECOND) {
             let todo = machine.next(at);
-            assert_eq!((todo.delete, todo.asks), (Vec::new(), Vec::new()));
+            assert_eq!((todo.delete, todo.requests), (Vec::new(), Vec::new()));
             hidden.extend(todo.hide.into_iter().map(|receipt| (at / SECOND, receipt)));
         }
         let a = "a".to_owned();
@@ -186,12 +191,12 @@ mod tests {
     #[test]
     fn one_that_says_nothing_of_photos_goes_and_noise_is_not_held() {
         let mut machine = machine();
-        let misfit = machine.hear(0, &message("a", "noise"), false);
+        let misfit = machine.ingest(0, &message("a", "noise"), false);
         assert!(misfit.is_err_and(|misfit| misfit.whole));
-        assert_eq!(machine.room(), HELD_MAX);
+        assert_eq!(machine.capacity(), HELD_MAX);
         let test = message("b", "{\"Event\": \"s3:TestEvent\"}");
-        assert_eq!(machine.hear(0, &test, false), Ok(1));
+        assert_eq!(machine.ingest(0, &test, false), Ok(1));
         assert_eq!(machine.next(0).delete, ["b"]);
-        assert_eq!((machine.wake_at(), machine.room()), (None, HELD_MAX));
+        assert_eq!((machine.wake_at(), machine.capacity()), (None, HELD_MAX));
     }
 }

@@ -19,7 +19,7 @@ pub enum Notice {
     /// A photo was uploaded.
     Photo(Photo),
     /// Announces that a visit is complete once it has `photos` photos. These may be announced before or after this
-    /// notice. With `None`, the visit ends only by the idle timeout ([`Rules::idle`](crate::gather::Rules::idle)).
+    /// notice. With `None`, the visit ends only by the idle timeout ([`Rules::idle`](crate::batcher::Rules::idle)).
     Whole { visit: String, photos: Option<u64> },
 }
 
@@ -36,13 +36,13 @@ pub struct Photo {
 
 /// The parsed content of a queue message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct ParsedMessage {
     /// The message's notices, in order.
     pub notices: Vec<Notice>,
     /// Number of the message's irrelevant parts, such as S3's deletion events and test events.
-    pub passed_over: usize,
+    pub ignored: usize,
     /// What is wrong with the message's faulty parts. If all parts are faulty, [`read`] fails instead.
-    pub wrong: Vec<String>,
+    pub errors: Vec<String>,
 }
 
 /// The name of marker objects, if they are used. A marker is an object in a visit's folder whose suffix states the
@@ -56,45 +56,42 @@ pub type Marker<'a> = Option<&'a str>;
 ///
 /// Returns an error text if the message cannot be parsed, if all its parts are faulty, or if it contains more than
 /// `NOTICES_MAX` notices.
-pub fn read(body: &str, marker: Marker) -> Result<Heard, String> {
+pub fn read(body: &str, marker: Marker) -> Result<ParsedMessage, String> {
     let value: Value = serde_json::from_str(body).map_err(|error| format!("is not JSON: {error}"))?;
     let heard = heard(value, marker, true)?;
-    match heard.notices.len() > NOTICES_MAX {
-        true => Err(format!("contains more than {NOTICES_MAX} notices")),
-        false => Ok(heard),
+    if heard.notices.len() > NOTICES_MAX {
+        Err(format!("contains more than {NOTICES_MAX} notices"))
+    } else {
+        Ok(heard)
     }
 }
 
-fn heard(value: Value, marker: Marker, may_wrap: bool) -> Result<Heard, String> {
+fn heard(value: Value, marker: Marker, may_wrap: bool) -> Result<ParsedMessage, String> {
     let has = |field: &str| value.get(field).is_some();
-    match () {
+    if has("Message") && has("TopicArn") && may_wrap {
         // Unless raw delivery is turned on, SNS wraps the message as text.
-        () if has("Message") && has("TopicArn") && may_wrap => {
-            let text = value.get("Message").and_then(Value::as_str);
-            let text = text.ok_or("Message: SNS has text there")?;
-            let inner =
-                serde_json::from_str(text).map_err(|error| format!("Message: is not JSON: {error}"))?;
-            heard(inner, marker, false)
-        }
-        () if has("Records") => {
-            let records: Records = parse(value)?;
-            collect(records.records, |record| record.notice(marker))
-        }
-        () if has("detail-type") => {
-            let event: Event = parse(value)?;
-            collect(vec![event], |event| event.notice(marker))
-        }
-        () if has("visit") => {
-            let whole: Whole = parse(value)?;
-            collect(vec![whole], |whole| whole.notice().map(Some))
-        }
+        let text = value.get("Message").and_then(Value::as_str);
+        let text = text.ok_or("Message: SNS has text there")?;
+        let inner = serde_json::from_str(text).map_err(|error| format!("Message: is not JSON: {error}"))?;
+        heard(inner, marker, false)
+    } else if has("Records") {
+        let records: Records = parse(value)?;
+        collect(records.records, |record| record.notice(marker))
+    } else if has("detail-type") {
+        let event: Event = parse(value)?;
+        collect(vec![event], |event| event.notice(marker))
+    } else if has("visit") {
+        let total: VisitTotal = parse(value)?;
+        collect(vec![total], |total| total.notice().map(Some))
+    } else if value.get("Event").and_then(Value::as_str) == Some("s3:TestEvent") {
         // S3 sends this message when somebody turns notifications on.
-        () if value.get("Event").and_then(Value::as_str) == Some("s3:TestEvent") => Ok(Heard {
+        Ok(ParsedMessage {
             notices: Vec::new(),
-            passed_over: 1,
-            wrong: Vec::new(),
-        }),
-        () => Err("is neither a notification of S3 nor {\"visit\": …, \"photos\": …}".to_owned()),
+            ignored: 1,
+            errors: Vec::new(),
+        })
+    } else {
+        Err("is neither a notification of S3 nor {\"visit\": …, \"photos\": …}".to_owned())
     }
 }
 
@@ -102,18 +99,22 @@ fn parse<T: for<'de> Deserialize<'de>>(value: Value) -> Result<T, String> {
     serde_json::from_value(value).map_err(|error| error.to_string())
 }
 
-fn collect<T>(all: Vec<T>, notice: impl Fn(T) -> Result<Option<Notice>, String>) -> Result<Heard, String> {
-    let mut heard = Heard::default();
+fn collect<T>(
+    all: Vec<T>,
+    notice: impl Fn(T) -> Result<Option<Notice>, String>,
+) -> Result<ParsedMessage, String> {
+    let mut message = ParsedMessage::default();
     for one in all {
         match notice(one) {
-            Ok(Some(notice)) => heard.notices.push(notice),
-            Ok(None) => heard.passed_over += 1,
-            Err(why) => heard.wrong.push(why),
+            Ok(Some(notice)) => message.notices.push(notice),
+            Ok(None) => message.ignored += 1,
+            Err(why) => message.errors.push(why),
         }
     }
-    match heard.notices.is_empty() && heard.passed_over == 0 {
-        true => heard.wrong.pop().map_or(Ok(Heard::default()), Err),
-        false => Ok(heard),
+    if message.notices.is_empty() && message.ignored == 0 {
+        message.errors.pop().map_or(Ok(ParsedMessage::default()), Err)
+    } else {
+        Ok(message)
     }
 }
 
@@ -129,11 +130,11 @@ struct Records {
 struct Record {
     #[serde(rename = "eventName")]
     name: String,
-    s3: About,
+    s3: S3Entity,
 }
 
 #[derive(Deserialize)]
-struct About {
+struct S3Entity {
     bucket: Bucket,
     object: Object,
 }
@@ -164,7 +165,7 @@ struct Event {
 /// Rebound's own notice of how many photos a visit has.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Whole {
+struct VisitTotal {
     visit: String,
     photos: Option<u64>,
 }
@@ -177,7 +178,7 @@ impl Record {
         if !name.starts_with("ObjectCreated:") {
             return Ok(None);
         }
-        let About { bucket, object } = self.s3;
+        let S3Entity { bucket, object } = self.s3;
         // Object keys are URL-encoded as in HTML forms: a plus stands for a space.
         let key = object.key.replace('+', " ");
         let key = percent_decode_str(&key).decode_utf8();
@@ -193,12 +194,12 @@ impl Event {
         if self.kind != "Object Created" {
             return Ok(None);
         }
-        let About { bucket, object } = parse(self.detail)?;
+        let S3Entity { bucket, object } = parse(self.detail)?;
         come(&bucket.name, object, marker)
     }
 }
 
-impl Whole {
+impl VisitTotal {
     fn notice(self) -> Result<Notice, String> {
         let visit = self.visit.trim_start_matches("s3://").trim_end_matches('/');
         let is_folder = !visit.is_empty() && !visit.chars().any(char::is_control);
@@ -228,7 +229,7 @@ fn come(bucket: &str, object: Object, marker: Marker) -> Result<Option<Notice>, 
         folder => format!("{bucket}/{folder}"),
     };
     if let Some(photos) = marker.and_then(|marker| marked(name, marker)) {
-        return Whole { visit, photos }.notice().map(Some);
+        return VisitTotal { visit, photos }.notice().map(Some);
     }
     let not_null = |version: &String| version != "null" && !version.is_empty();
     let version = object.version.filter(not_null);
@@ -280,7 +281,7 @@ mod tests {
         })
     }
 
-    fn heard(value: &Value) -> Heard {
+    fn heard(value: &Value) -> ParsedMessage {
         read(&value.to_string(), Some("complete")).expect("it is understood")
     }
 
@@ -296,7 +297,7 @@ mod tests {
             record("ObjectCreated:Put", "visits/18/completely.jpg"),
         ]});
         let all = heard(&message);
-        assert_eq!(all.passed_over, 2);
+        assert_eq!(all.ignored, 2);
         let expected = [
             photo(
                 "shelf/visits/17",
@@ -322,9 +323,9 @@ mod tests {
         };
         let uri = "s3://shelf/v/a+b%20.jpg?versionId=IY.v3_-";
         assert_eq!(heard(&event("Object Created")).notices, [photo("shelf/v", uri)]);
-        assert_eq!(heard(&event("Object Deleted")).passed_over, 1);
+        assert_eq!(heard(&event("Object Deleted")).ignored, 1);
         let test = json!({"Service": "Amazon S3", "Event": "s3:TestEvent", "Bucket": "shelf"});
-        assert_eq!(heard(&test).passed_over, 1);
+        assert_eq!(heard(&test).ignored, 1);
     }
 
     #[test]
@@ -356,6 +357,6 @@ mod tests {
         // Valid photos in the same message are still used.
         let all = heard(&json!({"Records": [record("ObjectCreated:Put", "a.jpg"), long()]}));
         assert_eq!(all.notices, [photo("shelf", "s3://shelf/a.jpg?etag=0a1b")]);
-        assert!(matches!(&all.wrong[..], [why] if why.contains("longer than 1024 bytes")));
+        assert!(matches!(&all.errors[..], [why] if why.contains("longer than 1024 bytes")));
     }
 }

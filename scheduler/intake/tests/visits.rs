@@ -12,12 +12,12 @@ use rebound_core::records::Photos;
 use rebound_core::records::photos_key;
 use rebound_core::records::table::decode;
 use rebound_core::replica::Request;
-use rebound_core::reply::{Refused, Reply};
+use rebound_core::reply::{Reply, RequestError};
 use rebound_core::state::Setting;
 use rebound_core::state::State;
 use rebound_core::state::{Job, Phase};
 use rebound_core::types::{Caller, EnvId, JobId, SECOND, Time, TraceId};
-use rebound_intake::gather::{Ask, Gather, Rules, Ticket, Told};
+use rebound_intake::batcher::{Batcher, JobReply, JobRequest, Rules, Ticket};
 use rebound_intake::notice::{Notice, Photo};
 
 const SEEDS: u64 = 200;
@@ -44,7 +44,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn apply(&mut self, command: Command) -> Result<Reply, Refused> {
+    fn apply(&mut self, command: Command) -> Result<Reply, RequestError> {
         let entry = Entry {
             version: ENTRY_VERSION,
             at: self.now,
@@ -57,26 +57,26 @@ impl Cluster {
             command,
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
-        self.state.settle();
+        self.state.take_changes();
         for (key, value) in applied.kept {
             self.lists.insert(key, decode(&value).expect("a list"));
         }
-        applied.reply.map_err(Refused::Rejected)
+        applied.reply.map_err(RequestError::Rejected)
     }
 
-    fn answer(&mut self, ask: Ask) -> Result<Told, Refused> {
-        let applied = |reply: Result<Reply, Refused>| reply.map(Told::Applied);
-        match ask {
-            Ask::Open(open) => applied(self.apply(Command::Open(open))),
-            Ask::Append { job, offset, photos } => {
+    fn answer(&mut self, request: JobRequest) -> Result<JobReply, RequestError> {
+        let applied = |reply: Result<Reply, RequestError>| reply.map(JobReply::Applied);
+        match request {
+            JobRequest::Open(open) => applied(self.apply(Command::Open(open))),
+            JobRequest::Append { job, offset, photos } => {
                 applied(self.apply(Command::Append { job, offset, photos }))
             }
-            Ask::Close { job, total } => applied(self.apply(Command::Close { job, total })),
-            Ask::List { job, task } => {
+            JobRequest::Close { job, total } => applied(self.apply(Command::Close { job, total })),
+            JobRequest::List { job, task } => {
                 let up_to = photos_key(EnvId(1), job, task);
                 let (key, photos) = self.lists.range(..=up_to).next_back().expect("a list");
                 let first = rebound_core::records::kept_task(key).expect("a list's key");
-                Ok(Told::Listed {
+                Ok(JobReply::Listed {
                     first,
                     photos: photos.clone(),
                 })
@@ -140,15 +140,15 @@ struct World {
     rng: StdRng,
     cluster: Cluster,
     queue: Vec<Message>,
-    gather: Gather,
+    gather: Batcher,
     /// For each ticket of this reader, the position of its message in `queue`.
     taken: BTreeMap<Ticket, usize>,
     tickets: Ticket,
     /// Requests of this reader that have no answer yet.
-    asked: Vec<(String, Ask)>,
+    asked: Vec<(String, JobRequest)>,
     /// Requests that are still on their way, though their reader has crashed or no longer waits for an answer. The
     /// cluster may still carry them out.
-    left: Vec<Ask>,
+    left: Vec<JobRequest>,
     died: bool,
 }
 
@@ -162,15 +162,15 @@ impl World {
             lists: BTreeMap::new(),
         };
         if rng.random_bool(0.2) {
-            let most = rng.random_range(1..5);
-            let small = Command::Settings(vec![(Setting::TasksPerJobMax, most)]);
+            let max = rng.random_range(1..5);
+            let small = Command::Settings(vec![(Setting::TasksPerJobMax, max)]);
             cluster.apply(small).expect("it is allowed");
         }
         World {
             rng,
             cluster,
             queue,
-            gather: Gather::new(rules()),
+            gather: Batcher::new(rules()),
             taken: BTreeMap::new(),
             tickets: 0,
             asked: Vec::new(),
@@ -193,7 +193,7 @@ impl World {
                 // The leader crashes, and its successor reads the queue.
                 self.died = true;
                 self.left.extend(self.asked.drain(..).map(|(_, ask)| ask));
-                (self.gather, self.taken) = (Gather::new(rules()), BTreeMap::new());
+                (self.gather, self.taken) = (Batcher::new(rules()), BTreeMap::new());
             }
             _ => {}
         }
@@ -222,7 +222,7 @@ impl World {
             self.tickets += 1;
             self.taken.insert(self.tickets, at);
             self.gather
-                .hear(now, self.tickets, self.queue[at].notices.clone());
+                .ingest(now, self.tickets, self.queue[at].notices.clone());
         }
     }
 
@@ -236,19 +236,19 @@ impl World {
             // The answer is lost; the request may still be carried out later, or already was.
             0 => {
                 self.left.push(ask);
-                Err(Refused::Unknown)
+                Err(RequestError::Unknown)
             }
             1 => {
                 let _ = self.cluster.answer(ask);
-                Err(Refused::Unknown)
+                Err(RequestError::Unknown)
             }
-            2 => Err(Refused::Overloaded {
+            2 => Err(RequestError::Overloaded {
                 what: "much",
                 retry_after: Duration::from_secs(1),
             }),
             _ => self.cluster.answer(ask),
         };
-        self.gather.told(self.cluster.now.0, &visit, told);
+        self.gather.on_reply(self.cluster.now.0, &visit, told);
     }
 
     fn deletes(&mut self, at: usize) {
@@ -305,11 +305,11 @@ fn each_photo_is_in_one_job_once_whatever_queue_and_leaders_do() {
 
 #[test]
 fn a_request_is_one_that_clients_can_make() {
-    let mut gather = Gather::new(rules());
+    let mut batcher = Batcher::new(rules());
     let visit = format!("shelf/{}", "ü".repeat(200));
-    gather.hear(0, 1, vec![Notice::Whole { visit, photos: None }]);
-    let (asks, _) = gather.next(0);
-    let Some((_, Ask::Open(open))) = asks.into_iter().next() else {
+    batcher.ingest(0, 1, vec![Notice::Whole { visit, photos: None }]);
+    let (asks, _) = batcher.next(0);
+    let Some((_, JobRequest::Open(open))) = asks.into_iter().next() else {
         panic!("it opens a job")
     };
     rebound_core::validate::open(&open, Time(1), false).expect("it keeps to the rules");
@@ -318,13 +318,13 @@ fn a_request_is_one_that_clients_can_make() {
 
 #[test]
 fn words_that_come_long_before_their_photos_leave_room_for_photos() {
-    let mut gather = Gather::new(rules());
+    let mut batcher = Batcher::new(rules());
     let all = 10_000;
     for number in 0..all {
         let (visit, photos) = (format!("shelf/{number}"), Some(2));
-        gather.hear(0, number, vec![Notice::Whole { visit, photos }]);
+        batcher.ingest(0, number, vec![Notice::Whole { visit, photos }]);
     }
-    let (asks, gone) = gather.next(0);
+    let (asks, gone) = batcher.next(0);
     assert!((5_000..all as usize).contains(&gone.len()), "{}", gone.len());
     assert_eq!(
         asks.len() + gone.len(),

@@ -29,12 +29,12 @@ pub struct AuditQueue(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Pending>,
     news: Notify,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct Pending {
     /// How often each of the noted calls was made. The field `times` is 0 in the keys, so that equal calls share one
     /// key.
     refused: BTreeMap<AuditedCall, u32>,
@@ -42,7 +42,7 @@ struct Waiting {
     used: BTreeSet<[u8; 32]>,
 }
 
-impl Waiting {
+impl Pending {
     fn add(&mut self, mut call: AuditedCall) {
         let times = std::mem::take(&mut call.times);
         if self.refused.len() >= AUDITED_CALLS_MAX - 1 && !self.refused.contains_key(&call) {
@@ -116,12 +116,12 @@ impl AuditQueue {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> MutexGuard<'_, Pending> {
         self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take(&self) -> Vec<Command> {
-        let Waiting { refused, used } = std::mem::take(&mut *self.waiting());
+        let Pending { refused, used } = std::mem::take(&mut *self.waiting());
         let refused = refused
             .into_iter()
             .map(|(call, times)| AuditedCall { times, ..call });

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
-use rebound_core::limits::{ASK_TIMEOUT, NAME_BYTES_MAX};
+use rebound_core::limits::{NAME_BYTES_MAX, REQUEST_TIMEOUT};
 use rebound_core::query::Freshness;
 use rebound_core::types::{Caller, TraceId};
 use rebound_tls::{Role, Who};
@@ -199,7 +199,11 @@ impl CallContext {
     /// The origin of this call's requests to the node. `timeout_us` is the request's time limit, or 0 for the default.
     /// A shorter limit of the transport counts instead.
     pub fn origin(&self, timeout_us: u64) -> Origin {
-        let asked = Duration::from_micros(if timeout_us == 0 { ASK_TIMEOUT } else { timeout_us });
+        let asked = Duration::from_micros(if timeout_us == 0 {
+            REQUEST_TIMEOUT
+        } else {
+            timeout_us
+        });
         let timeout = self.claims.timeout.map_or(asked, |limit| asked.min(limit));
         Origin {
             by: self.caller(),
@@ -293,7 +297,7 @@ pub(crate) mod tests {
         };
         assert_eq!(limit(200_000, 0), 200_000);
         assert_eq!(limit(200_000, 100), 100);
-        assert_eq!(limit(ASK_TIMEOUT * 2, 0), ASK_TIMEOUT);
+        assert_eq!(limit(REQUEST_TIMEOUT * 2, 0), REQUEST_TIMEOUT);
     }
 
     #[test]

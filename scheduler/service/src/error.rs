@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rebound_core::codec::client;
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::{MILLISECOND, ReplicaId};
 use rebound_proto::v1;
 
@@ -88,7 +88,7 @@ impl ApiError {
     /// Refuses a field of the request.
     pub fn invalid(field: &'static str, why: impl Into<String>) -> ApiError {
         let why = why.into();
-        Rejected::Invalid { field, why }.into()
+        CommandError::Invalid { field, why }.into()
     }
 
     /// Refuses a caller that has not proved who it is.
@@ -123,49 +123,51 @@ impl ApiError {
     pub(crate) fn after_write(self) -> ApiError {
         use ErrorCode::{DeadlineExceeded, FailedPrecondition, ResourceExhausted};
         match self.code {
-            DeadlineExceeded | FailedPrecondition | ResourceExhausted => Refused::Unknown.into(),
+            DeadlineExceeded | FailedPrecondition | ResourceExhausted => RequestError::Unknown.into(),
             _ => self,
         }
     }
 }
 
 /// Refuses a request because a limit of this server is reached.
-pub fn overloaded(what: &'static str) -> Refused {
-    Refused::Overloaded {
+pub fn overloaded(what: &'static str) -> RequestError {
+    RequestError::Overloaded {
         what,
         retry_after: Duration::from_micros(rand::random_range(RETRY_AFTER)),
     }
 }
 
-impl From<Refused> for ApiError {
-    fn from(refused: Refused) -> ApiError {
+impl From<RequestError> for ApiError {
+    fn from(refused: RequestError) -> ApiError {
         let (code, kind) = match &refused {
-            Refused::NotLeader { .. } => (ErrorCode::FailedPrecondition, "not_leader"),
-            Refused::Overloaded { .. } => (ErrorCode::ResourceExhausted, "overloaded"),
-            Refused::Unknown => (ErrorCode::Unavailable, "unknown"),
-            Refused::Timeout => (ErrorCode::DeadlineExceeded, "timeout"),
-            Refused::Rejected(
-                Rejected::NotFound { .. } | Rejected::NoSuchUser { .. } | Rejected::Missing { .. },
+            RequestError::NotLeader { .. } => (ErrorCode::FailedPrecondition, "not_leader"),
+            RequestError::Overloaded { .. } => (ErrorCode::ResourceExhausted, "overloaded"),
+            RequestError::Unknown => (ErrorCode::Unavailable, "unknown"),
+            RequestError::Timeout => (ErrorCode::DeadlineExceeded, "timeout"),
+            RequestError::Rejected(
+                CommandError::NotFound { .. }
+                | CommandError::NoSuchUser { .. }
+                | CommandError::Missing { .. },
             ) => (ErrorCode::NotFound, "not_found"),
-            Refused::Rejected(Rejected::Conflict { .. } | Rejected::Changed { .. } | Rejected::NameTaken) => {
-                (ErrorCode::Aborted, "conflict")
-            }
-            Refused::Rejected(Rejected::Quota { .. }) => (ErrorCode::ResourceExhausted, "quota"),
-            Refused::Rejected(Rejected::Full { .. }) => (ErrorCode::ResourceExhausted, "full"),
-            Refused::Rejected(_) => (ErrorCode::InvalidArgument, "rejected"),
+            RequestError::Rejected(
+                CommandError::Conflict { .. } | CommandError::Changed { .. } | CommandError::NameTaken,
+            ) => (ErrorCode::Aborted, "conflict"),
+            RequestError::Rejected(CommandError::Quota { .. }) => (ErrorCode::ResourceExhausted, "quota"),
+            RequestError::Rejected(CommandError::Full { .. }) => (ErrorCode::ResourceExhausted, "full"),
+            RequestError::Rejected(_) => (ErrorCode::InvalidArgument, "rejected"),
         };
         let details = client::refusal(&refused, String::new());
         let mut error = ApiError::new(code, refused.to_string()).with_details(details);
-        if let Refused::NotLeader { leader } = refused {
+        if let RequestError::NotLeader { leader } = refused {
             error.leader = leader;
         }
         error.counted(kind)
     }
 }
 
-impl From<Rejected> for ApiError {
-    fn from(rejected: Rejected) -> ApiError {
-        Refused::Rejected(rejected).into()
+impl From<CommandError> for ApiError {
+    fn from(rejected: CommandError) -> ApiError {
+        RequestError::Rejected(rejected).into()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The calls about files: those of clients, and those with which workers build and get galleries.
 
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_proto::v1;
 use rebound_tls::Who;
 
@@ -157,9 +157,9 @@ fn proven<'a>(call: &CallContext, claim: Option<&'a v1::Claim>) -> Result<&'a v1
 }
 
 /// The error for a worker's refused call. "Not found" is kept for files.
-fn unclaimed(refused: Refused) -> ApiError {
+fn unclaimed(refused: RequestError) -> ApiError {
     match refused {
-        Refused::Rejected(Rejected::NotFound { .. }) => {
+        RequestError::Rejected(CommandError::NotFound { .. }) => {
             ApiError::denied("claim: this worker holds no such photos")
         }
         other => other.into(),

@@ -4,7 +4,7 @@ use rebound_core::codec::policy::{policy_in, policy_out};
 use rebound_core::codec::{self, ledger, pool_in};
 use rebound_core::query::{GetCosts, GetDecisions, GetFleet, GetForecast, GetPolicies, GetPools};
 use rebound_core::types::{Market, SECOND, Time};
-use rebound_core::write::{Ban, Freeze, Shadow, Steer, Thaw};
+use rebound_core::write::{Ban, Freeze, SetPolicy, Shadow, Thaw};
 use rebound_proto::v1;
 
 use crate::authz::{ADMIN, READ};
@@ -56,7 +56,7 @@ async fn policy(
 ) -> Result<v1::PolicyReply, ApiError> {
     let control = service.read(call, request.timeout_us, GetFleet).await?.control;
     Ok(v1::PolicyReply {
-        policy: Some(policy_out(&control.scaling)),
+        policy: Some(policy_out(&control.policy)),
         since: control.since,
     })
 }
@@ -67,10 +67,19 @@ async fn apply_policy(
     request: v1::ApplyPolicyRequest,
 ) -> Result<v1::PolicyReply, ApiError> {
     let timeout_us = request.timeout_us;
-    let scaling = Box::new(policy_in(request.policy.as_ref())?);
-    scaling.check()?;
+    let buying_policy = Box::new(policy_in(request.policy.as_ref())?);
+    buying_policy.check()?;
     let check = request.check_index;
-    service.write(call, timeout_us, Steer { scaling, check }).await?;
+    service
+        .write(
+            call,
+            timeout_us,
+            SetPolicy {
+                policy: buying_policy,
+                check,
+            },
+        )
+        .await?;
     policy(service, call, v1::PolicyRequest { timeout_us })
         .await
         .map_err(ApiError::after_write)
@@ -91,15 +100,13 @@ async fn shadow(
     call: &CallContext,
     request: v1::ShadowRequest,
 ) -> Result<v1::ShadowReply, ApiError> {
-    let mut scaling = None;
+    let mut policy = None;
     if request.policy.is_some() {
-        scaling
+        policy
             .insert(Box::new(policy_in(request.policy.as_ref())?))
             .check()?;
     }
-    service
-        .write(call, request.timeout_us, Shadow { scaling })
-        .await?;
+    service.write(call, request.timeout_us, Shadow { policy }).await?;
     let view = service.read(call, request.timeout_us, GetPolicies).await;
     let view = view.map_err(|error| ApiError::from(error).after_write())?;
     Ok(v1::ShadowReply {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rebound_core::query::GetRunOwner;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::types::{Index, JobId, SECOND};
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
@@ -31,7 +31,7 @@ const LEASE: Duration = Duration::from_secs(10);
 /// How long the answer "wait" is held back, in case the gallery gets ready meanwhile.
 const WAIT: Duration = Duration::from_secs(2);
 /// How often the leader looks whether missing pictures are back, if no file was stored meanwhile.
-const LOOK_AGAIN: Duration = Duration::from_secs(60);
+const RECHECK_AFTER: Duration = Duration::from_secs(60);
 /// A gallery that lacks pictures is built again at this age, in µs: an hour.
 const TRY_AGAIN_AFTER: u64 = 3600 * SECOND;
 /// The leader forgets what it has in memory about a gallery for which nobody has asked for this long.
@@ -44,7 +44,7 @@ const CROPS_MAX: usize = 1_000;
 pub enum GalleryError {
     /// The cluster's state cannot be read or written.
     #[error(transparent)]
-    Refused(#[from] Refused),
+    Refused(#[from] RequestError),
     /// The file store has failed, or a digest is none.
     #[error(transparent)]
     File(#[from] FileError),
@@ -70,7 +70,7 @@ impl Lease {
 }
 
 /// What the leader has in memory about a gallery.
-struct Memory {
+struct GalleryState {
     lease: Option<Lease>,
     /// The newest gallery has all pictures that came up to this log entry, and this digest. So it serves the runs that
     /// were assigned until then, also while newer pictures keep arriving.
@@ -88,7 +88,7 @@ pub struct Galleries {
     files: Arc<dyn FileStore>,
     /// The name under which this server writes documents.
     actor: String,
-    memory: Arc<Mutex<BTreeMap<Key, Memory>>>,
+    memory: Arc<Mutex<BTreeMap<Key, GalleryState>>>,
     /// Tells waiting workers that a lease has ended.
     released: Arc<Notify>,
 }
@@ -106,16 +106,16 @@ impl Galleries {
         }
     }
 
-    fn memory(&self) -> MutexGuard<'_, BTreeMap<Key, Memory>> {
+    fn memory(&self) -> MutexGuard<'_, BTreeMap<Key, GalleryState>> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn with<T>(&self, key: &Key, change: impl FnOnce(&mut Memory) -> T) -> T {
+    fn with<T>(&self, key: &Key, change: impl FnOnce(&mut GalleryState) -> T) -> T {
         let (mut all, now) = (self.memory(), Instant::now());
         if !all.contains_key(key) {
             all.retain(|_, one| now < one.asked + FORGET);
         }
-        let one = all.entry(key.clone()).or_insert(Memory {
+        let one = all.entry(key.clone()).or_insert(GalleryState {
             lease: None,
             ready: None,
             looked: None,
@@ -128,16 +128,16 @@ impl Galleries {
 
     /// The environment whose files a worker may use: that of the run that it holds, or of the gallery that it builds.
     /// Any server answers, from the entries that it has applied.
-    pub async fn environment(&self, claim: &v1::Claim) -> Result<String, Refused> {
+    pub async fn environment(&self, claim: &v1::Claim) -> Result<String, RequestError> {
         let is_held = |lease: &Lease| lease.is_of(claim) && Instant::now() < lease.until;
-        let has_lease = |(_, one): &(&Key, &Memory)| one.lease.as_ref().is_some_and(is_held);
+        let has_lease = |(_, one): &(&Key, &GalleryState)| one.lease.as_ref().is_some_and(is_held);
         if let Some(((environment, _), _)) = self.memory().iter().find(has_lease) {
             return Ok(environment.clone());
         }
         let query = GetRunOwner {
             worker: claim.worker.clone(),
             job: JobId(claim.job),
-            given: claim.given,
+            fence: claim.given,
         };
         let origin = Origin::internal(DEFAULT_ENVIRONMENT, &self.actor);
         Ok(self.node.read(origin, Consistency::Stale, query).await?.0)
@@ -159,7 +159,7 @@ impl Galleries {
                 return Ok(Next::Wait(v1::Nothing {}));
             }
             Some(News::Cut(cut)) => {
-                self.note_cuts(&key.0, cut.crops).await?;
+                self.record_cuts(&key.0, cut.crops).await?;
                 cut_covers = own.map(|lease| lease.covers);
             }
             Some(News::Built(built)) => {
@@ -291,7 +291,7 @@ impl Galleries {
         let lacked = pointer.gallery.problems.iter().filter(|problem| problem.missing);
         let lacked: Vec<String> = lacked.map(|problem| problem.digest.clone()).collect();
         let (now, puts) = (Instant::now(), self.files.puts());
-        let is_known = |(at, before): (Instant, u64)| before == puts && now < at + LOOK_AGAIN;
+        let is_known = |(at, before): (Instant, u64)| before == puts && now < at + RECHECK_AFTER;
         if lacked.is_empty() || self.with(key, |one| one.looked).is_some_and(is_known) {
             return Ok(false);
         }
@@ -301,7 +301,7 @@ impl Galleries {
         Ok(is_mended)
     }
 
-    async fn note_cuts(&self, environment: &str, crops: Vec<v1::CropCut>) -> Result<(), GalleryError> {
+    async fn record_cuts(&self, environment: &str, crops: Vec<v1::CropCut>) -> Result<(), GalleryError> {
         for v1::CropCut { id, digest, why } in crops {
             let cut = if digest.is_empty() {
                 count_left_out(1);

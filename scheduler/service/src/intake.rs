@@ -1,9 +1,9 @@
 //! What the readers of queues ask. They submit photos under the same rule and through the same functions as clients.
 
 use rebound_core::query::GetPhotos;
-use rebound_core::reply::{Refused, Rejected, Reply};
+use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::write::{Append, Close};
-use rebound_intake::gather::{Ask, Told};
+use rebound_intake::batcher::{JobReply, JobRequest};
 
 use crate::authz::SUBMIT;
 use crate::backend::PhotoList;
@@ -13,14 +13,14 @@ use crate::service::Service;
 
 impl Service {
     /// Carries out a request of a queue's reader. The reader decides by the kind of a refusal whether to try again.
-    pub async fn intake(&self, call: &CallContext, ask: Ask) -> Result<Told, Refused> {
+    pub async fn intake(&self, call: &CallContext, request: JobRequest) -> Result<JobReply, RequestError> {
         let checked = self.check(call, "Jobs/Open", SUBMIT);
-        checked.map_err(|error| Rejected::Invalid {
+        checked.map_err(|error| CommandError::Invalid {
             field: "caller",
             why: error.message,
         })?;
-        let reply = match ask {
-            Ask::Open(open) => {
+        let reply = match request {
+            JobRequest::Open(open) => {
                 let opened = open_job(self, call, 0, None, *open).await?;
                 Reply::Opened {
                     job: opened.job,
@@ -30,19 +30,19 @@ impl Service {
                     repeated: opened.repeated,
                 }
             }
-            Ask::Append { job, offset, photos } => {
+            JobRequest::Append { job, offset, photos } => {
                 let next_offset = append_photos(self, call, 0, Append { job, offset, photos }).await?;
                 Reply::Appended { next_offset }
             }
-            Ask::Close { job, total } => {
+            JobRequest::Close { job, total } => {
                 close_job(self, call, 0, Close { job, total }).await?;
                 Reply::Done
             }
-            Ask::List { job, task } => {
+            JobRequest::List { job, task } => {
                 let PhotoList { first, photos } = self.load(call, 0, GetPhotos { job, task }).await?;
-                return Ok(Told::Listed { first, photos });
+                return Ok(JobReply::Listed { first, photos });
             }
         };
-        Ok(Told::Applied(reply))
+        Ok(JobReply::Applied(reply))
     }
 }

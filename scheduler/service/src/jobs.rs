@@ -215,8 +215,8 @@ async fn task(
     let mut reply = client::task(&view, uri, record, attempts);
     let attempts = reply.attempts_made.iter_mut().map(|one| &mut one.given);
     let result = reply.result.iter_mut().map(|one| &mut one.given);
-    for given in attempts.chain(result).chain([&mut reply.given]) {
-        *given = call.fence(*given);
+    for fence in attempts.chain(result).chain([&mut reply.given]) {
+        *fence = call.fence(*fence);
     }
     Ok(reply)
 }

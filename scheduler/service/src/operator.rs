@@ -5,8 +5,8 @@ use rebound_core::query::{GetSettings, ListEnvironments, ListMembers, ListWorker
 use rebound_core::state::{Founder, Member};
 use rebound_core::types::{ReplicaId, WorkerId};
 use rebound_core::write::{
-    AcceptClock, AddMember, ChangeSettings, Count, Drain, JoinCluster, MoveMember, RemoveMember, Resume,
-    Transfer, Upgrade,
+    AcceptClock, AddMember, ChangeSettings, Drain, FinalizeUpgrade, JoinCluster, MoveMember, Ping,
+    RemoveMember, Resume, Transfer,
 };
 use rebound_proto::v1;
 
@@ -75,7 +75,7 @@ async fn status(
         first_index: status.first,
         digest: status.digest.0.to_be_bytes().to_vec().into(),
         tasks_waiting: node.tasks_waiting,
-        tasks_given: node.tasks_given,
+        tasks_given: node.tasks_assigned,
         photos_running: status.running,
         results_spooled: status.spooled,
         workers: node.workers,
@@ -113,7 +113,7 @@ async fn ping(
     }
     let counted = service
         .node
-        .write(origin, Count)
+        .write(origin, Ping)
         .await
         .map_err(|error| call.node_error(error))?;
     Ok(v1::PingReply {
@@ -142,8 +142,8 @@ fn worker(view: &WorkerView) -> v1::Worker {
     client::worker(
         view.id,
         &view.worker,
-        view.heard.as_ref(),
-        view.given,
+        view.status.as_ref(),
+        view.assigned,
         unhealthy.unwrap_or_default(),
     )
 }
@@ -320,7 +320,9 @@ async fn finalize(
     let version = request.version;
     let out_of_range = |_| ApiError::invalid("version", format!("{version} is not a version of a cluster"));
     let to = Some(u16::try_from(version).map_err(out_of_range)?).filter(|to| *to != 0);
-    service.write(call, request.timeout_us, Upgrade { to }).await?;
+    service
+        .write(call, request.timeout_us, FinalizeUpgrade { to })
+        .await?;
     Ok(v1::FinalizeReply {})
 }
 

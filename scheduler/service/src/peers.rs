@@ -3,7 +3,7 @@
 
 use rebound_core::command::Command;
 use rebound_core::records::table::{decode, encode};
-use rebound_core::reply::{Refused, Reply};
+use rebound_core::reply::{Reply, RequestError};
 use rebound_core::types::{Caller, ReplicaId};
 use rebound_core::write::{ClientCommand, Enrolled};
 use rebound_proto::v1;
@@ -71,7 +71,7 @@ impl Service {
     ) -> Result<Option<Enrolled>, ApiError> {
         let (by, encoded) = (origin.by.clone(), encode(command.command()));
         let written = self.write_here(origin, command).await;
-        if let Err(NodeError::Refused(Refused::NotLeader { leader: Some(leader) })) = written
+        if let Err(NodeError::Refused(RequestError::NotLeader { leader: Some(leader) })) = written
             && leader != self.host.id()
             && let Ok(_permit) = PASSED_ON.try_acquire()
         {

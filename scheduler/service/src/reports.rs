@@ -1,4 +1,4 @@
-//! Makes shelf reports on a server. The core asks for a report ([`Order`]) when a visit has finished. This
+//! Makes shelf reports on a server. The core asks for a report ([`DocumentTask`]) when a visit has finished. This
 //! module gathers the report's input, computes the report on a separate thread, and writes it as the next revision of
 //! the visit's document. After that, [`delivery`] sends the report to its receivers.
 //!
@@ -11,14 +11,14 @@ use bytes::Bytes;
 use rebound_core::command::{Finish, Part, Sent};
 use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::query::{GetDocument, GetPhotos, GetResults, GetVisit, JobView, Query, VisitView};
-use rebound_core::replica::Order;
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::replica::DocumentTask;
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{CATALOGUE, REPLACES_LABEL, VisitRef, VisitState, label};
 use rebound_core::types::JobId;
 use rebound_core::write::DocumentSent;
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Report, is_unknown_store};
-use rebound_shelf::seen::Seen;
+use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Answer, Outcome, Photo, Visit};
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -80,7 +80,7 @@ impl Reports {
             while work.try_join_next().is_some() {}
             match one {
                 ReportWork::StopAll => work.abort_all(),
-                ReportWork::Do(Order::Report { environment, visit }) => {
+                ReportWork::Do(DocumentTask::Report { environment, visit }) => {
                     let reports = self.clone();
                     work.spawn(async move {
                         // No retry is needed here: if the report is not written, the core asks for it again.
@@ -89,7 +89,7 @@ impl Reports {
                         }
                     });
                 }
-                ReportWork::Do(Order::Send {
+                ReportWork::Do(DocumentTask::Send {
                     environment,
                     name,
                     revision,
@@ -108,7 +108,7 @@ impl Reports {
         view: &VisitView,
         catalogue: u64,
         answers: Vec<Answer>,
-    ) -> Result<Report, Refused> {
+    ) -> Result<Report, RequestError> {
         let mut photos = Vec::new();
         for job in &view.jobs {
             self.add_photos(environment, job, &mut photos).await?;
@@ -130,7 +130,7 @@ impl Reports {
             reported: view.reported.clone(),
             answers,
         };
-        let _room = self.room.acquire().await.map_err(|_| Refused::Unknown)?;
+        let _room = self.room.acquire().await.map_err(|_| RequestError::Unknown)?;
         let report = tokio::task::spawn_blocking(move || {
             let basis = Basis {
                 index: &index,
@@ -140,11 +140,11 @@ impl Reports {
             };
             Report::of(&visit, basis)
         });
-        report.await.map_err(|_| Refused::Unknown)
+        report.await.map_err(|_| RequestError::Unknown)
     }
 
     /// True if the newest catalogue tells stores apart, and lacks the visit's store.
-    pub async fn is_store_unknown(&self, environment: &str, view: &VisitView) -> Result<bool, Refused> {
+    pub async fn is_store_unknown(&self, environment: &str, view: &VisitView) -> Result<bool, RequestError> {
         let index = self.index(environment, view.catalogue()).await?;
         Ok(is_unknown_store(&view.row.record.store, index.catalogue()))
     }
@@ -155,7 +155,7 @@ impl Reports {
         environment: &str,
         job: &JobView,
         photos: &mut Vec<Photo>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let (id, begin) = (job.id, photos.len());
         let mut next = Some(0);
         while let Some(first) = next {
@@ -167,7 +167,7 @@ impl Reports {
             let ResultsPage { results, next: more } = self.load(environment, query).await?;
             photos.extend(results.into_iter().map(|(task, uri, result)| {
                 let outcome = match result.cause {
-                    None => Seen::parse(&result.output)
+                    None => Recognised::parse(&result.output)
                         .map_or_else(|why| Outcome::Failed(why.to_string()), Outcome::Seen),
                     Some(_) => Outcome::Failed(String::from_utf8_lossy(&result.output).into_owned()),
                 };
@@ -184,9 +184,10 @@ impl Reports {
         while task < job.job.tasks {
             let PhotoList { first, photos: list } =
                 self.load(environment, GetPhotos { job: id, task }).await?;
-            let outcome = match job.job.phase.is_live() {
-                true => Outcome::Waiting,
-                false => Outcome::Failed("cancelled".to_owned()),
+            let outcome = if job.job.phase.is_live() {
+                Outcome::Waiting
+            } else {
+                Outcome::Failed("cancelled".to_owned())
             };
             let missing = (first..)
                 .zip(list.iter())
@@ -209,7 +210,7 @@ impl Reports {
 
     /// The index for matching products against the environment's catalogue. Revision 0 means that there is no
     /// catalogue: the index is then empty and matches nothing.
-    async fn index(&self, environment: &str, revision: u64) -> Result<Arc<Index>, Refused> {
+    async fn index(&self, environment: &str, revision: u64) -> Result<Arc<Index>, RequestError> {
         if revision == 0 {
             return Ok(Arc::default());
         }
@@ -218,7 +219,7 @@ impl Reports {
         self.indexes.get(environment, revision, prepare).await
     }
 
-    async fn prepare(&self, environment: &str, revision: u64) -> Result<Arc<Index>, Refused> {
+    async fn prepare(&self, environment: &str, revision: u64) -> Result<Arc<Index>, RequestError> {
         let found = self.open(environment, CATALOGUE, revision).await?;
         let found = found.ok_or_else(|| missing(format!("catalogue {revision}")))?;
         let index =
@@ -237,7 +238,7 @@ impl Reports {
     }
 
     /// A visit, with all that its report depends on.
-    pub async fn view(&self, environment: &str, visit: VisitRef) -> Result<VisitView, Refused> {
+    pub async fn view(&self, environment: &str, visit: VisitRef) -> Result<VisitView, RequestError> {
         self.read(environment, GetVisit { visit }).await
     }
 
@@ -248,7 +249,7 @@ impl Reports {
         environment: &str,
         name: &str,
         revision: u64,
-    ) -> Result<Option<Revision>, Refused> {
+    ) -> Result<Option<Revision>, RequestError> {
         let query = GetDocument {
             name: name.to_owned(),
             revision,
@@ -257,9 +258,9 @@ impl Reports {
         match self.load(environment, query).await {
             Ok(found) if found.content.len() as u64 == found.document.bytes => Ok(Some(found)),
             // The revision was deleted while it was read. If it was the newest, another may have taken its place.
-            Ok(_) if revision == 0 => Err(Refused::Unknown),
+            Ok(_) if revision == 0 => Err(RequestError::Unknown),
             Ok(_) => Ok(None),
-            Err(Refused::Rejected(Rejected::Missing { .. })) => Ok(None),
+            Err(RequestError::Rejected(CommandError::Missing { .. })) => Ok(None),
             Err(refused) => Err(refused),
         }
     }
@@ -273,7 +274,7 @@ impl Reports {
         after: u64,
         content: Vec<u8>,
         finish: Finish,
-    ) -> Result<u64, Refused> {
+    ) -> Result<u64, RequestError> {
         let (mut upload, mut revision, mut finish) = (0, 0, Some(finish));
         for (number, content, is_last) in Part::split(&Bytes::from(content)) {
             let part = Part {
@@ -300,7 +301,7 @@ impl Reports {
         name: String,
         revision: u64,
         sent: Sent,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let origin = Origin::internal(&environment, &self.actor);
         let write = DocumentSent {
             environment,
@@ -312,7 +313,11 @@ impl Reports {
     }
 
     /// Reads the cluster's state in an environment. This server must lead.
-    pub(crate) async fn read<Q: Query>(&self, environment: &str, query: Q) -> Result<Q::Output, Refused> {
+    pub(crate) async fn read<Q: Query>(
+        &self,
+        environment: &str,
+        query: Q,
+    ) -> Result<Q::Output, RequestError> {
         let origin = Origin::internal(environment, &self.actor);
         Ok(self.node.read(origin, Consistency::Current, query).await?.0)
     }
@@ -322,14 +327,14 @@ impl Reports {
         &self,
         environment: &str,
         query: Q,
-    ) -> Result<<Q::Output as Load>::Loaded, Refused> {
+    ) -> Result<<Q::Output as Load>::Loaded, RequestError> {
         let origin = Origin::internal(environment, &self.actor);
         Ok(self.node.load(origin, Consistency::Current, query).await?.0)
     }
 }
 
-fn missing(what: String) -> Refused {
-    Refused::Rejected(Rejected::Missing { what })
+fn missing(what: String) -> RequestError {
+    RequestError::Rejected(CommandError::Missing { what })
 }
 
 /// A photo of a visit, for its report. The URI's query string is removed, because it may contain a signature.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rebound_core::command::AuditedCall;
 use rebound_core::query::Freshness;
 use rebound_core::query::Query;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::write::Write;
 use rebound_ec2::identity::Certificates;
 use rebound_proto::v1;
@@ -122,7 +122,7 @@ impl Service {
     pub(crate) fn must_lead(&self) -> Result<(), ApiError> {
         let leader = self.node.leader();
         if leader != Some(self.host.id()) {
-            return Err(Refused::NotLeader { leader }.into());
+            return Err(RequestError::NotLeader { leader }.into());
         }
         Ok(())
     }

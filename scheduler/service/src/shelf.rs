@@ -6,7 +6,7 @@ use futures_util::StreamExt as _;
 use rebound_core::command::{Finish, Part, Sent};
 use rebound_core::limits::LIST_MAX;
 use rebound_core::query::{GetDocument, GetUpload, ListDocuments, ListRevisions};
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::Document;
 use rebound_core::state::visits::{CATALOGUE, REPORT};
 use rebound_proto::v1;
@@ -19,8 +19,8 @@ use crate::call::calls;
 use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::reports::Made;
-use crate::reports::answers::Said;
-use crate::reports::delivery::Hook;
+use crate::reports::answers::RepAnswer;
+use crate::reports::delivery::Webhook;
 use crate::reports::learnt::Learnt;
 use crate::service::Service;
 
@@ -116,7 +116,7 @@ async fn check_catalogue(
     }
     content.extend_from_slice(&last.content);
     let checked = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&content)).await;
-    let checked = checked.map_err(|_| Refused::Unknown)?;
+    let checked = checked.map_err(|_| RequestError::Unknown)?;
     checked.map_err(|why| ApiError::invalid("content", format!("is not a catalogue: {why}")))
 }
 
@@ -127,7 +127,7 @@ async fn keep_pack_shots(
     call: &CallContext,
     last: &v1::WriteCatalogueRequest,
     new: Catalogue,
-) -> Result<Option<u64>, Refused> {
+) -> Result<Option<u64>, RequestError> {
     let note: serde_json::Value = serde_json::from_str(&last.note).unwrap_or_default();
     let knows_pictures = new.picture_count() > 0 || note.get("pictures").is_some();
     if knows_pictures || last.after == 0 {
@@ -301,7 +301,7 @@ async fn set_webhook(
         if key.is_empty() {
             key = before.map_or_else(new_key, |before| before.key);
         }
-        hook = Some(Hook { url, key });
+        hook = Some(Webhook { url, key });
     }
     reports.set_hook(&call.caller(), hook.as_ref()).await?;
     let key = hook.map(|hook| hook.key).unwrap_or_default();
@@ -318,7 +318,7 @@ async fn test_webhook(
     let hook = reports
         .hook(environment)
         .await?
-        .ok_or(Rejected::Missing { what })?;
+        .ok_or(CommandError::Missing { what })?;
     let (ok, answer) = match reports.test_hook(environment, &hook).await {
         Ok(answer) => (true, answer),
         Err(why) => (false, why),
@@ -326,8 +326,8 @@ async fn test_webhook(
     Ok(v1::TestWebhookReply { ok, answer })
 }
 
-fn invalid(field: &'static str, why: impl Into<String>) -> Rejected {
-    Rejected::Invalid {
+fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
+    CommandError::Invalid {
         field,
         why: why.into(),
     }
@@ -344,7 +344,7 @@ fn revision(number: u64, one: &Document) -> v1::Revision {
 }
 
 /// Checks an answer as far as that needs no report.
-fn said(wire: v1::AnswerRequest) -> Result<Said, Rejected> {
+fn said(wire: v1::AnswerRequest) -> Result<RepAnswer, CommandError> {
     let verdict = Verdict::named(&wire.verdict);
     let verdict =
         verdict.ok_or_else(|| invalid("verdict", "must be done, not-possible, wrong, yes or no"))?;
@@ -364,7 +364,7 @@ fn said(wire: v1::AnswerRequest) -> Result<Said, Rejected> {
             return Err(invalid("crop", "needs a place"));
         }
     }
-    Ok(Said {
+    Ok(RepAnswer {
         id: wire.action,
         verdict,
         note: wire.note,

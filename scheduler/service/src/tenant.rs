@@ -3,7 +3,7 @@
 
 use rebound_core::query::JobView;
 use rebound_core::replica::Outlook;
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::Index;
 
 use crate::backend::NodeError;
@@ -46,11 +46,11 @@ impl CallContext {
     /// holds.
     pub(crate) fn node_error(&self, error: NodeError) -> NodeError {
         match error {
-            NodeError::Refused(Refused::Rejected(Rejected::Full { retry_after, .. }))
+            NodeError::Refused(RequestError::Rejected(CommandError::Full { retry_after, .. }))
                 if self.scope() == Scope::Own =>
             {
                 let what = "the cluster has no room for more work";
-                Refused::Overloaded { what, retry_after }.into()
+                RequestError::Overloaded { what, retry_after }.into()
             }
             other => other,
         }
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn callers_of_one_environment_do_not_learn_what_all_do_together() {
-        let full = Refused::Rejected(Rejected::Full {
+        let full = RequestError::Rejected(CommandError::Full {
             field: "photos",
             what: "photos waiting",
             have: 7_000,

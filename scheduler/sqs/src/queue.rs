@@ -52,7 +52,10 @@ impl Queue {
             .max_number_of_messages(BATCH_MAX as i32)
             .wait_time_seconds(WAIT.as_secs() as i32)
             .visibility_timeout(HIDDEN_S);
-        let taken = call.send().await.map_err(|error| said(&self.url, &error))?;
+        let taken = call
+            .send()
+            .await
+            .map_err(|error| describe_error(&self.url, &error))?;
         let messages = taken.messages.unwrap_or_default().into_iter();
         let whole = messages.filter_map(|message| {
             Some(Message {
@@ -72,7 +75,7 @@ impl Queue {
         let entries: Vec<_> = receipts.iter().enumerate().filter_map(entry).collect();
         let call = self.client.delete_message_batch().queue_url(&self.url);
         let done = call.set_entries(Some(entries)).send().await;
-        failed(done.map_err(|error| said(&self.url, &error))?.failed)
+        failed(done.map_err(|error| describe_error(&self.url, &error))?.failed)
     }
 
     /// Hides up to [`BATCH_MAX`] messages from other readers for another [`HIDDEN`].
@@ -85,15 +88,16 @@ impl Queue {
         let entries: Vec<_> = receipts.iter().enumerate().filter_map(entry).collect();
         let call = self.client.change_message_visibility_batch().queue_url(&self.url);
         let done = call.set_entries(Some(entries)).send().await;
-        failed(done.map_err(|error| said(&self.url, &error))?.failed)
+        failed(done.map_err(|error| describe_error(&self.url, &error))?.failed)
     }
 
     /// Moves a message that cannot be understood to the dead-letter queue, with the reason. Without a dead-letter queue
     /// the message stays where it is; SQS can be configured to move it after a number of deliveries.
-    pub async fn bury(&self, message: &Message, why: &str) -> Result<(), String> {
-        match self.copy(message, why).await? {
-            true => self.delete(std::slice::from_ref(&message.receipt)).await,
-            false => Ok(()),
+    pub async fn dead_letter(&self, message: &Message, why: &str) -> Result<(), String> {
+        if self.copy(message, why).await? {
+            self.delete(std::slice::from_ref(&message.receipt)).await
+        } else {
+            Ok(())
         }
     }
 
@@ -110,7 +114,7 @@ impl Queue {
         let why = why.build().map_err(|error| chain(&error))?;
         let call = self.client.send_message().queue_url(dead);
         let call = call.message_body(&message.body).message_attributes("why", why);
-        call.send().await.map_err(|error| said(dead, &error))?;
+        call.send().await.map_err(|error| describe_error(dead, &error))?;
         Ok(true)
     }
 
@@ -119,14 +123,16 @@ impl Queue {
         let name = QueueAttributeName::ApproximateNumberOfMessages;
         let call = self.client.get_queue_attributes().queue_url(&self.url);
         let told = call.attribute_names(name.clone()).send().await;
-        let told = told.map_err(|error| said(&self.url, &error))?.attributes;
+        let told = told
+            .map_err(|error| describe_error(&self.url, &error))?
+            .attributes;
         let waiting = told.as_ref().and_then(|told| told.get(&name)?.parse().ok());
         Ok(waiting.unwrap_or(0))
     }
 }
 
 /// Formats an error of SQS for people, with a fix if one is known.
-fn said<E, R>(url: &str, error: &SdkError<E, R>) -> String
+fn describe_error<E, R>(url: &str, error: &SdkError<E, R>) -> String
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
     R: std::fmt::Debug,
@@ -168,7 +174,7 @@ mod tests {
         let said = |code: &str| {
             let words = ErrorMetadata::builder().code(code).message("no").build();
             let error = SdkError::service_error(ReceiveMessageError::generic(words), ());
-            said("https://sqs.eu-west-1.amazonaws.com/999999999999/photos", &error)
+            describe_error("https://sqs.eu-west-1.amazonaws.com/999999999999/photos", &error)
         };
         for (code, fix) in [
             ("AccessDenied", "must permit it in its own policy"),

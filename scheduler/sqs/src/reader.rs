@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _, iter};
-use rebound_core::reply::Refused;
-use rebound_intake::gather::{Ask, Told};
-use rebound_intake::machine::{Machine, Message, Misfit};
+use rebound_core::reply::RequestError;
+use rebound_intake::batcher::{JobReply, JobRequest};
+use rebound_intake::machine::{BadMessage, Machine, Message};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::queue::{BATCH_MAX, Queue};
@@ -26,7 +26,7 @@ const RETRY: Duration = Duration::from_secs(5);
 
 /// An event that the reader counts for the metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Figure {
+pub enum Counter {
     /// Messages that were received from the queue.
     Taken,
     /// Messages that need no further work and are deleted from the queue.
@@ -41,16 +41,16 @@ pub enum Figure {
 #[async_trait::async_trait]
 pub trait Cluster: Send + Sync {
     /// Sends a request and waits for the answer. The implementation must limit how long it waits.
-    async fn ask(&self, ask: Ask) -> Result<Told, Refused>;
+    async fn ask(&self, ask: JobRequest) -> Result<JobReply, RequestError>;
 
     /// Adds `times` to the metric of this event.
-    fn count(&self, figure: Figure, times: usize);
+    fn count(&self, figure: Counter, times: usize);
 }
 
 /// An operation of the reader that has finished.
-enum Ended {
+enum Completion {
     Take(Result<Vec<Message>, String>),
-    Ask(String, Result<Told, Refused>),
+    Ask(String, Result<JobReply, RequestError>),
     /// A call that deletes, hides or moves messages. If it fails, the messages are delivered again, so nothing is lost.
     Call(&'static str, Result<(), String>),
     /// The attempt to copy a message with faulty parts to the dead-letter queue has ended.
@@ -63,7 +63,7 @@ pub struct Reader<'a> {
     cluster: &'a dyn Cluster,
     machine: Machine,
     begun: Instant,
-    work: FuturesUnordered<BoxFuture<'a, Ended>>,
+    work: FuturesUnordered<BoxFuture<'a, Completion>>,
     /// Number of calls that are receiving messages.
     takes: usize,
     /// Current limit of `takes`: it grows while full batches arrive, up to [`TAKES_MAX`].
@@ -97,12 +97,12 @@ impl<'a> Reader<'a> {
     /// reader.
     pub async fn run(mut self) {
         loop {
-            self.go_on();
-            self.take(Duration::ZERO);
+            self.start_due_calls();
+            self.receive(Duration::ZERO);
             let wake = self.machine.wake_at();
             let wake = wake.map(|at| self.begun + Duration::from_micros(at));
             tokio::select! {
-                Some(ended) = self.work.next() => self.ended(ended),
+                Some(ended) = self.work.next() => self.on_completion(ended),
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
             }
         }
@@ -113,15 +113,15 @@ impl<'a> Reader<'a> {
     }
 
     /// Starts the calls that are due: requests to the cluster, and calls that delete or hide messages.
-    fn go_on(&mut self) {
+    fn start_due_calls(&mut self) {
         let mut todo = self.machine.next(self.now());
         todo.delete.retain(|receipt| !self.stay.remove(receipt));
         let (queue, cluster) = (self.queue, self.cluster);
-        for (visit, ask) in todo.asks {
-            let asked = async move { Ended::Ask(visit, cluster.ask(ask).await) };
+        for (visit, ask) in todo.requests {
+            let asked = async move { Completion::Ask(visit, cluster.ask(ask).await) };
             self.work.push(Box::pin(asked));
         }
-        self.cluster.count(Figure::Done, todo.delete.len());
+        self.cluster.count(Counter::Done, todo.delete.len());
         self.round("delete", &todo.delete, move |part| {
             Box::pin(async move { queue.delete(&part).await })
         });
@@ -145,73 +145,74 @@ impl<'a> Reader<'a> {
         let calls = iter(parts).map(call).buffer_unordered(ROUND_CALLS_MAX);
         let all = calls.fold(Ok(()), |all, one| async move { all.and(one) });
         self.work
-            .push(Box::pin(async move { Ended::Call(what, all.await) }));
+            .push(Box::pin(async move { Completion::Call(what, all.await) }));
     }
 
     /// Starts calls that receive further messages, if there is room for these messages.
-    fn take(&mut self, after: Duration) {
+    fn receive(&mut self, after: Duration) {
         let queue = self.queue;
         while self.takes < self.takes_max
             && self.rounds < ROUNDS_MAX
-            && (self.takes + 1) * BATCH_MAX <= self.machine.room()
+            && (self.takes + 1) * BATCH_MAX <= self.machine.capacity()
         {
             self.takes += 1;
             let take = async move {
                 sleep(after).await;
-                Ended::Take(queue.receive().await)
+                Completion::Take(queue.receive().await)
             };
             self.work.push(Box::pin(take));
         }
     }
 
-    fn ended(&mut self, ended: Ended) {
-        match ended {
-            Ended::Copied(copied, message) => {
+    fn on_completion(&mut self, completion: Completion) {
+        match completion {
+            Completion::Copied(copied, message) => {
                 self.rounds -= 1;
                 self.copied(copied, message);
             }
-            Ended::Ask(visit, told) => self.machine.told(self.now(), &visit, told),
-            Ended::Call(what, outcome) => {
+            Completion::Ask(visit, told) => self.machine.on_reply(self.now(), &visit, told),
+            Completion::Call(what, outcome) => {
                 self.rounds -= 1;
-                self.note(what, outcome.err());
+                self.log_health(what, outcome.err());
             }
-            Ended::Take(taken) => {
+            Completion::Take(taken) => {
                 self.takes -= 1;
                 match taken {
                     Ok(messages) => {
-                        self.note("take", None);
+                        self.log_health("take", None);
                         // A full batch suggests that more messages are waiting.
                         self.takes_max = match messages.len() {
                             0 => 1,
                             BATCH_MAX => (self.takes_max + 1).min(TAKES_MAX),
                             _ => self.takes_max,
                         };
-                        self.cluster.count(Figure::Taken, messages.len());
-                        messages.into_iter().for_each(|message| self.hear(message));
+                        self.cluster.count(Counter::Taken, messages.len());
+                        messages.into_iter().for_each(|message| self.ingest(message));
                     }
                     Err(why) => {
-                        self.note("take", Some(why));
+                        self.log_health("take", Some(why));
                         self.takes_max = 1;
-                        self.take(RETRY);
+                        self.receive(RETRY);
                     }
                 }
             }
         }
     }
 
-    fn hear(&mut self, message: Message) {
-        let Misfit { why, whole } = match self.machine.hear(self.now(), &message, false) {
-            Ok(passed_over) => return self.cluster.count(Figure::PassedOver, passed_over),
+    fn ingest(&mut self, message: Message) {
+        let BadMessage { why, whole } = match self.machine.ingest(self.now(), &message, false) {
+            Ok(passed_over) => return self.cluster.count(Counter::PassedOver, passed_over),
             Err(misfit) => misfit,
         };
         tracing::warn!(why, whole, "a message, or a part of it, cannot be parsed");
-        self.cluster.count(Figure::NotUnderstood, 1);
+        self.cluster.count(Counter::NotUnderstood, 1);
         self.rounds += 1;
         let queue = self.queue;
         self.work.push(Box::pin(async move {
-            match whole {
-                true => Ended::Call("bury", queue.bury(&message, &why).await),
-                false => Ended::Copied(queue.copy(&message, &why).await.map(|_| ()), message),
+            if whole {
+                Completion::Call("bury", queue.dead_letter(&message, &why).await)
+            } else {
+                Completion::Copied(queue.copy(&message, &why).await.map(|_| ()), message)
             }
         }));
     }
@@ -223,13 +224,13 @@ impl<'a> Reader<'a> {
         if copied.is_err() {
             self.stay.insert(message.receipt.clone());
         }
-        self.note("bury", copied.err());
+        self.log_health("bury", copied.err());
         // The usable parts were parsed once already, so this succeeds.
-        let _ = self.machine.hear(self.now(), &message, true);
+        let _ = self.machine.ingest(self.now(), &message, true);
     }
 
     /// Logs when calls of one kind begin to fail, and when they work again.
-    fn note(&mut self, what: &'static str, why: Option<String>) {
+    fn log_health(&mut self, what: &'static str, why: Option<String>) {
         match why {
             None if self.fails.remove(what).is_some() => tracing::info!(what, "the queue answers again"),
             Some(why) if self.fails.insert(what, why.clone()).as_ref() != Some(&why) => {

@@ -25,8 +25,8 @@ impl Config {
             || self.cluster.len() > NAME_BYTES_MAX - 9
             || !self.cluster.chars().all(fits)
         {
-            let most = NAME_BYTES_MAX - 9;
-            let message = format!("must be 1 to {most} of a-z, 0-9 and '-', such as \"shelves-eu\"");
+            let max = NAME_BYTES_MAX - 9;
+            let message = format!("must be 1 to {max} of a-z, 0-9 and '-', such as \"shelves-eu\"");
             return fault("cluster", &message);
         }
         if self.data_dir.as_os_str().is_empty() {
@@ -123,9 +123,12 @@ impl Config {
     }
 
     fn check_bounds(&self) -> Result<(), (String, String)> {
-        let within = |field: &str, value: u64, least: u64, most: u64| match (least..=most).contains(&value) {
-            true => Ok(()),
-            false => Err((field.to_owned(), format!("{value} must be {least} to {most}"))),
+        let within = |field: &str, value: u64, least: u64, max: u64| {
+            if (least..=max).contains(&value) {
+                Ok(())
+            } else {
+                Err((field.to_owned(), format!("{value} must be {least} to {max}")))
+            }
         };
         within("log.keep", self.log.keep, LOG_KEEP_MIN, u64::from(u32::MAX))?;
         within("store.cache_mib", self.store.cache_mib, 1, STORE_MIB_MAX)?;
@@ -180,10 +183,11 @@ pub fn loopback(address: &str) -> Result<(), String> {
             "{address:?} has port 0; others must know the port, so name one"
         ));
     }
-    match found.any(bad) {
-        true => Err(format!(
+    if found.any(bad) {
+        Err(format!(
             "{address} is not this machine's loopback; without TLS only 127.0.0.1, ::1 and localhost are allowed (see tls.mode)"
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }

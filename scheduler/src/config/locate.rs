@@ -9,7 +9,7 @@ use toml::de::{DeTable, DeValue};
 use super::ConfigError;
 
 /// A parsed TOML text and the positions of its fields.
-pub(super) struct Locate<'a> {
+pub(super) struct FieldLocator<'a> {
     text: &'a str,
     path: &'a Path,
     fields: Vec<Field>,
@@ -24,21 +24,21 @@ struct Field {
     is_table: bool,
 }
 
-impl<'a> Locate<'a> {
+impl<'a> FieldLocator<'a> {
     pub(super) fn new(text: &'a str, path: &'a Path) -> Result<Self, ConfigError> {
-        let mut locate = Locate {
+        let mut locator = FieldLocator {
             text,
             path,
             fields: Vec::new(),
         };
         match DeTable::parse(text) {
             Ok(table) => {
-                walk(table.get_ref(), "", &mut locate.fields);
-                Ok(locate)
+                walk(table.get_ref(), "", &mut locator.fields);
+                Ok(locator)
             }
             Err(error) => {
-                let line = locate.line(error.span().map_or(0, |span| span.start));
-                Err(locate.at(line, "syntax".to_owned(), error.message().to_owned()))
+                let line = locator.line(error.span().map_or(0, |span| span.start));
+                Err(locator.at(line, "syntax".to_owned(), error.message().to_owned()))
             }
         }
     }

@@ -167,24 +167,26 @@ impl CloudConfig {
 
 impl MarketConfig {
     pub(super) fn check(&self) -> Result<(), (String, String)> {
-        match self.files.len().max(self.pools.len()) > FILES_MAX {
-            true => Err((
+        if self.files.len().max(self.pools.len()) > FILES_MAX {
+            Err((
                 "market.files".to_owned(),
                 format!("must be at most {FILES_MAX}, and so must market.pools"),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }
 
 impl ClockConfig {
     pub(super) fn check(&self) -> Result<(), (String, String)> {
-        match (1..=CLOCK_RATE_MAX).contains(&self.rate) {
-            true => Ok(()),
-            false => Err((
+        if (1..=CLOCK_RATE_MAX).contains(&self.rate) {
+            Ok(())
+        } else {
+            Err((
                 "clock.rate".to_owned(),
                 format!("must be 1 to {CLOCK_RATE_MAX}; leave [clock] out for the real time"),
-            )),
+            ))
         }
     }
 }

@@ -8,7 +8,7 @@ use rebound_core::policy::is_region;
 use rebound_core::records::Photos;
 use rebound_core::types::{Caller, SECOND, Time};
 use rebound_core::validate;
-use rebound_intake::gather::Rules;
+use rebound_intake::batcher::Rules;
 use rebound_intake::names::Pattern;
 use serde::{Deserialize, Serialize};
 

@@ -60,11 +60,12 @@ impl TlsConfig {
         }
         let host = host_and_port(address)?;
         let is_everywhere = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
-        match is_everywhere.is_ok_and(|ip| ip.is_unspecified()) {
-            true => Err(format!(
+        if is_everywhere.is_ok_and(|ip| ip.is_unspecified()) {
+            Err(format!(
                 "{address} is where a server listens, not where others reach it; name the machine's own address"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }
@@ -85,9 +86,10 @@ fn host_and_port(address: &str) -> Result<&str, String> {
     }
     let is_ip = address.parse::<SocketAddr>().is_ok();
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.' || c == '_';
-    match is_ip || (!host.is_empty() && host.chars().all(fits)) {
-        true => Ok(host),
-        false => Err(wrong()),
+    if is_ip || (!host.is_empty() && host.chars().all(fits)) {
+        Ok(host)
+    } else {
+        Err(wrong())
     }
 }
 

@@ -61,7 +61,7 @@ impl Authenticator {
 
     /// Waits until a certificate is no longer valid, and returns the reason.
     pub async fn ends(&self, certificate: &Certificate) -> String {
-        self.users.ends(certificate).await
+        self.users.await_invalid(certificate).await
     }
 }
 

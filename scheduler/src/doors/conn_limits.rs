@@ -110,7 +110,7 @@ impl Remote {
 /// Identifies the other end of a connection, and encrypts the connection if that end begins a TLS handshake. Without
 /// credentials (`live` is `None`), this server never encrypts. Returns `None` if the handshake fails or times out, or
 /// if the other end is on another machine, has no valid certificate, and too many such connections are open.
-pub async fn greet(stream: TcpStream, live: Option<&Live>) -> Option<(Secured, Remote)> {
+pub async fn handshake(stream: TcpStream, live: Option<&Live>) -> Option<(Secured, Remote)> {
     let address = stream.peer_addr().ok();
     let Some(live) = live else {
         let remote = Remote {
@@ -153,10 +153,10 @@ pub async fn greet(stream: TcpStream, live: Option<&Live>) -> Option<(Secured, R
 pub struct ConnLimits {
     all: Arc<AtomicUsize>,
     clients: Arc<AtomicUsize>,
-    coming: Arc<AtomicU64>,
+    body_bytes: Arc<AtomicU64>,
     clients_max: usize,
     all_max: usize,
-    coming_max: u64,
+    body_bytes_max: u64,
 }
 
 impl Default for ConnLimits {
@@ -167,26 +167,26 @@ impl Default for ConnLimits {
 
 impl ConnLimits {
     /// Sets the limits: client connections, all connections, and bytes of incomplete requests.
-    pub fn bounded(clients_max: usize, all_max: usize, coming_max: u64) -> ConnLimits {
+    pub fn bounded(clients_max: usize, all_max: usize, body_bytes_max: u64) -> ConnLimits {
         ConnLimits {
             all: Arc::default(),
             clients: Arc::default(),
-            coming: Arc::default(),
+            body_bytes: Arc::default(),
             clients_max,
             all_max,
-            coming_max,
+            body_bytes_max,
         }
     }
 
     /// Counts a new connection; `None` if the server has too many.
     pub fn enter<S>(&self, stream: S) -> Option<Connection<S>> {
-        let held = Arc::new(Held {
+        let permit = Arc::new(ConnPermit {
             limits: self.clone(),
             crowded: AtomicBool::new(self.clients.fetch_add(1, Ordering::Relaxed) >= self.clients_max),
             agent: AtomicBool::new(false),
         });
         let handle = ConnHandle {
-            held,
+            permit,
             remote: Remote::default(),
         };
         // An early return drops `handle`, which decrements the connection counts again.
@@ -197,12 +197,12 @@ impl ConnLimits {
         Some(Connection { stream, info: handle })
     }
 
-    /// Returns a `ConnLimits` that shares the connection limits, but has its own budget of `coming_max` bytes for
+    /// Returns a `ConnLimits` that shares the connection limits, but has its own budget of `body_bytes_max` bytes for
     /// incomplete requests. That keeps callers without credentials from using up the budget of all other callers.
-    pub fn apart(&self, coming_max: u64) -> ConnLimits {
+    pub fn apart(&self, body_bytes_max: u64) -> ConnLimits {
         ConnLimits {
-            coming: Arc::default(),
-            coming_max,
+            body_bytes: Arc::default(),
+            body_bytes_max,
             ..self.clone()
         }
     }
@@ -225,18 +225,18 @@ pub struct Connection<S, I = ConnHandle> {
 }
 
 impl Connection<TcpStream> {
-    /// Finds out who is at the other end; see [`greet`].
-    pub async fn greet(self, live: Option<&Live>) -> Option<Connection<Secured>> {
-        let (stream, remote) = greet(self.stream, live).await?;
+    /// Finds out who is at the other end; see [`handshake`].
+    pub async fn handshake(self, live: Option<&Live>) -> Option<Connection<Secured>> {
+        let (stream, remote) = handshake(self.stream, live).await?;
         let info = ConnHandle { remote, ..self.info };
         Some(Connection { stream, info })
     }
 }
 
 impl Connection<Secured, Remote> {
-    /// A connection on the listener for other servers; see [`greet`].
+    /// A connection on the listener for other servers; see [`handshake`].
     pub async fn of_server(stream: TcpStream, live: Option<&Live>) -> Option<Connection<Secured, Remote>> {
-        let (stream, info) = greet(stream, live).await?;
+        let (stream, info) = handshake(stream, live).await?;
         Some(Connection { stream, info })
     }
 }
@@ -245,11 +245,11 @@ impl Connection<Secured, Remote> {
 /// a service can find the connection that the call came on.
 #[derive(Clone)]
 pub struct ConnHandle {
-    held: Arc<Held>,
+    permit: Arc<ConnPermit>,
     remote: Remote,
 }
 
-struct Held {
+struct ConnPermit {
     limits: ConnLimits,
     /// True while this client connection exceeds the limit, so its calls are refused.
     crowded: AtomicBool,
@@ -264,8 +264,8 @@ impl ConnHandle {
 
     /// Call this when an agent uses the connection. The connection then no longer counts towards the limit for clients.
     pub fn is_agents(&self) {
-        if !self.held.agent.swap(true, Ordering::Relaxed) {
-            self.held.limits.clients.fetch_sub(1, Ordering::Relaxed);
+        if !self.permit.agent.swap(true, Ordering::Relaxed) {
+            self.permit.limits.clients.fetch_sub(1, Ordering::Relaxed);
             telemetry::agent_connections(1.0);
         }
     }
@@ -273,7 +273,7 @@ impl ConnHandle {
     /// Whether client calls on this connection are refused because there are too many client connections. Once this has
     /// returned false, it stays false until the connection closes.
     fn is_crowded(&self) -> bool {
-        let Held { limits, crowded, .. } = &*self.held;
+        let ConnPermit { limits, crowded, .. } = &*self.permit;
         if crowded.load(Ordering::Relaxed) && limits.clients.load(Ordering::Relaxed) <= limits.clients_max {
             crowded.store(false, Ordering::Relaxed);
         }
@@ -281,7 +281,7 @@ impl ConnHandle {
     }
 }
 
-impl Drop for Held {
+impl Drop for ConnPermit {
     fn drop(&mut self) {
         self.limits.all.fetch_sub(1, Ordering::Relaxed);
         if *self.agent.get_mut() {
@@ -366,22 +366,22 @@ where
             let refusal = to_status(ApiError::overloaded(CROWDED));
             return Box::pin(async move { Ok(refusal.into_http()) });
         }
-        let coming = |body| Body::new(Coming::new(&self.limits, body));
+        let coming = |body| Body::new(LimitedBody::new(&self.limits, body));
         Box::pin(self.service.call(request.map(coming)))
     }
 }
 
 /// The body of an incoming request. Its bytes count towards the limit on incomplete requests until the body is dropped,
 /// which happens when the request is complete or has failed.
-struct Coming {
+struct LimitedBody {
     body: Body,
     limits: ConnLimits,
     bytes: u64,
 }
 
-impl Coming {
-    fn new(limits: &ConnLimits, body: Body) -> Coming {
-        Coming {
+impl LimitedBody {
+    fn new(limits: &ConnLimits, body: Body) -> LimitedBody {
+        LimitedBody {
             body,
             limits: limits.clone(),
             bytes: 0,
@@ -391,12 +391,12 @@ impl Coming {
     /// Counts received bytes of the body. False if the limit of all incomplete requests is exceeded.
     fn count(&mut self, bytes: usize) -> bool {
         self.bytes += bytes as u64;
-        let before = self.limits.coming.fetch_add(bytes as u64, Ordering::Relaxed);
-        before + bytes as u64 <= self.limits.coming_max
+        let before = self.limits.body_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        before + bytes as u64 <= self.limits.body_bytes_max
     }
 }
 
-impl HttpBody for Coming {
+impl HttpBody for LimitedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -409,11 +409,12 @@ impl HttpBody for Coming {
             Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
             _ => 0,
         };
-        Poll::Ready(match self.count(bytes) {
-            true => frame,
-            false => Some(Err(to_status(ApiError::overloaded(
+        Poll::Ready(if self.count(bytes) {
+            frame
+        } else {
+            Some(Err(to_status(ApiError::overloaded(
                 "too many bytes of incomplete requests are being received",
-            )))),
+            ))))
         })
     }
 
@@ -426,9 +427,9 @@ impl HttpBody for Coming {
     }
 }
 
-impl Drop for Coming {
+impl Drop for LimitedBody {
     fn drop(&mut self) {
-        self.limits.coming.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.limits.body_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 

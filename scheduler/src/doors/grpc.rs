@@ -2,7 +2,7 @@
 //! each caller before the request is read, and `calls` passes each call on to the service.
 
 use rebound_core::codec::client;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_proto::v1;
 use rebound_service::backend::FILE_BYTES_MAX;
 use rebound_service::{ApiError, ErrorCode};
@@ -78,7 +78,7 @@ fn check_protocol(request: Request<()>) -> Result<Request<()>, Status> {
         Some(Err(rejected)) => {
             tracing::warn!(why = %rejected, "a client's call was refused");
             let error = ApiError::new(ErrorCode::FailedPrecondition, rejected.to_string());
-            let details = client::refusal(&Refused::Rejected(rejected), String::new());
+            let details = client::refusal(&RequestError::Rejected(rejected), String::new());
             Err(to_status(error.with_details(details)))
         }
     }

@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 
 use crate::doors::authn::Authenticator;
-use crate::doors::conn_limits::{Remote, greet};
+use crate::doors::conn_limits::{Remote, handshake};
 use crate::drivers::credentials::ServerCredentials;
 use crate::drivers::status::to_status;
 use crate::drivers::store::Disk;
@@ -62,7 +62,8 @@ pub async fn serve(listener: TcpListener, pages: Pages, mut stop: watch::Receive
         };
         let (pages, mut stop) = (pages.clone(), stop.clone());
         tokio::spawn(async move {
-            let Some((stream, remote)) = greet(stream, pages.credentials.live().map(|live| &**live)).await
+            let Some((stream, remote)) =
+                handshake(stream, pages.credentials.live().map(|live| &**live)).await
             else {
                 return;
             };
@@ -132,8 +133,8 @@ fn may_see(pages: &Pages, remote: &Remote, headers: &HeaderMap) -> Result<(), St
 
 async fn metrics(handle: &Handle, disk: &Weak<Disk>) -> Response<Full<Bytes>> {
     // If the replica is too busy to compute new totals, show the last ones.
-    if let Ok(Some(sums)) = tokio::time::timeout(SUMS_TIMEOUT, handle.sums()).await {
-        telemetry::sums(&sums);
+    if let Ok(Some(sums)) = tokio::time::timeout(SUMS_TIMEOUT, handle.totals()).await {
+        telemetry::totals(&sums);
     }
     if let Some(disk) = disk.upgrade() {
         telemetry::store_memory(&disk.memory());

@@ -1,16 +1,16 @@
-//! Reads the SQS queues that announce new photos. Only the leader reads. `scheduler/intake/src/gather.rs` decides which
-//! job each photo joins.
+//! Reads the SQS queues that announce new photos. Only the leader reads. `scheduler/intake/src/batcher.rs` decides
+//! which job each photo joins.
 
 use std::sync::Arc;
 
 use rebound_aws::Access;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_ec2::driver::Finding;
-use rebound_intake::gather::{Ask, Told};
+use rebound_intake::batcher::{JobReply, JobRequest};
 use rebound_intake::machine::Machine;
 use rebound_service::{CallContext, Service};
 use rebound_sqs::queue::Queue;
-use rebound_sqs::reader::{Cluster, Figure, Reader};
+use rebound_sqs::reader::{Cluster, Counter, Reader};
 
 use crate::config::{Config, QueueConfig};
 use crate::node::{Handle, leads};
@@ -22,7 +22,7 @@ pub async fn read(config: QueueConfig, service: Arc<Service>, handle: Handle) {
     let dead = Some(config.dead.as_str()).filter(|dead| !dead.is_empty());
     let marker = Some(&config.marker).filter(|marker| !marker.is_empty());
     let queue = Queue::new(&config.url, dead, &config.region, &access).await;
-    let cluster = Here {
+    let cluster = LocalIntake {
         call: CallContext::on_behalf_of(config.caller()),
         service,
     };
@@ -62,18 +62,18 @@ pub async fn check(config: &Config, only: Option<&str>) -> Vec<Finding> {
 }
 
 /// Submits the jobs that are made from one SQS queue to this server's own service.
-struct Here {
+struct LocalIntake {
     call: CallContext,
     service: Arc<Service>,
 }
 
 #[tonic::async_trait]
-impl Cluster for Here {
-    async fn ask(&self, ask: Ask) -> Result<Told, Refused> {
-        self.service.intake(&self.call, ask).await
+impl Cluster for LocalIntake {
+    async fn ask(&self, request: JobRequest) -> Result<JobReply, RequestError> {
+        self.service.intake(&self.call, request).await
     }
 
-    fn count(&self, figure: Figure, times: usize) {
-        telemetry::queue(figure, times);
+    fn count(&self, counter: Counter, times: usize) {
+        telemetry::queue(counter, times);
     }
 }

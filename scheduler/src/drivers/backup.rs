@@ -15,7 +15,7 @@ use prost::Message as _;
 use rebound_core::limits::FRAME_BYTES_MAX;
 use rebound_core::records::kept_job;
 use rebound_core::records::table::{Digest, record_hash};
-use rebound_core::replica::snapshot::{About, about};
+use rebound_core::replica::snapshot::{SnapshotMeta, read_meta};
 use rebound_core::state::State;
 use rebound_core::types::JobId;
 use rebound_core::version::{OtherVersion, Versions};
@@ -23,11 +23,11 @@ use rebound_proto::v1;
 use rebound_proto::v1::snapshot_frame::Body;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::drivers::store::pairs::{KEPT_FAMILY, Order};
+use crate::drivers::store::pairs::{ChunkVerifier, KEPT_FAMILY};
 
 mod sealed;
 
-use sealed::{Opened, SEALED, Sink};
+use sealed::{Decrypted, SEALED, Sink};
 
 /// The first bytes of a backup, before encryption.
 pub const MAGIC: [u8; 8] = *b"RBNDBKUP";
@@ -69,8 +69,8 @@ pub enum BackupError {
 pub struct BackupWriter {
     file: Sink,
     path: PathBuf,
-    about: Option<About>,
-    order: Order,
+    about: Option<SnapshotMeta>,
+    verifier: ChunkVerifier,
     bytes: u64,
 }
 
@@ -92,7 +92,7 @@ impl BackupWriter {
             file: file.and_then(|file| Sink::new(file, keys)).map_err(failed)?,
             path: path.to_owned(),
             about: None,
-            order: Order::default(),
+            verifier: ChunkVerifier::default(),
             bytes: 0,
         };
         writer.write(&MAGIC)?;
@@ -107,8 +107,8 @@ impl BackupWriter {
             what,
         };
         match (&frame.body, &self.about) {
-            (Some(Body::Head(head)), None) => self.about = Some(about(&head.message).map_err(differs)?),
-            (Some(Body::Chunk(chunk)), Some(_)) => self.order.next(chunk).map_err(differs)?,
+            (Some(Body::Head(head)), None) => self.about = Some(read_meta(&head.message).map_err(differs)?),
+            (Some(Body::Chunk(chunk)), Some(_)) => self.verifier.next(chunk).map_err(differs)?,
             _ => return Err(differs("a frame is of the wrong kind".to_owned())),
         }
         let bytes = frame.encode_to_vec();
@@ -119,11 +119,11 @@ impl BackupWriter {
 
     /// True once the backup's last chunk has been written.
     pub fn is_whole(&self) -> bool {
-        self.order.is_whole()
+        self.verifier.is_whole()
     }
 
     /// Syncs the backup file; returns the backup's description and its length in bytes, before encryption.
-    pub fn finish(self) -> Result<(About, u64), BackupError> {
+    pub fn finish(self) -> Result<(SnapshotMeta, u64), BackupError> {
         let path = self.path.clone();
         let failed = |why| BackupError::Io {
             file: path.clone(),
@@ -131,7 +131,7 @@ impl BackupWriter {
         };
         self.file.finish().map_err(failed)?;
         match self.about {
-            Some(about) if self.order.is_whole() => Ok((about, self.bytes)),
+            Some(about) if self.verifier.is_whole() => Ok((about, self.bytes)),
             _ => Err(BackupError::Cut {
                 file: self.path,
                 at: self.bytes,
@@ -152,8 +152,8 @@ impl BackupWriter {
 pub struct BackupReader {
     file: BufReader<Box<dyn Read>>,
     path: PathBuf,
-    about: About,
-    order: Order,
+    about: SnapshotMeta,
+    verifier: ChunkVerifier,
     at: u64,
 }
 
@@ -170,15 +170,15 @@ impl BackupReader {
         head.map_err(failed)?;
         if begin == SEALED {
             let key = key.ok_or_else(|| BackupError::Sealed(path.to_owned()))?;
-            file = Box::new(Opened::new(path, key).map_err(failed)?);
+            file = Box::new(Decrypted::new(path, key).map_err(failed)?);
         } else {
             file = Box::new(io::Cursor::new(begin).chain(file));
         }
         let mut reader = BackupReader {
             file: BufReader::new(file),
             path: path.to_owned(),
-            about: About::of(&State::new()),
-            order: Order::default(),
+            about: SnapshotMeta::of(&State::new()),
+            verifier: ChunkVerifier::default(),
             at: 0,
         };
         let mut magic = [0; MAGIC.len()];
@@ -199,7 +199,7 @@ impl BackupReader {
         let Some(Body::Head(head)) = reader.frame()? else {
             return Err(reader.damaged(begin, "it does not begin with its head"));
         };
-        reader.about = about(&head.message).map_err(|why| reader.damaged(begin, &why))?;
+        reader.about = read_meta(&head.message).map_err(|why| reader.damaged(begin, &why))?;
         let allowed = Versions::OURS.allow(reader.about.version);
         let file = path.to_owned();
         allowed.map_err(|why| BackupError::OtherVersion { file, why })?;
@@ -207,7 +207,7 @@ impl BackupReader {
     }
 
     /// What the head of the file says about the backup.
-    pub fn about(&self) -> &About {
+    pub fn about(&self) -> &SnapshotMeta {
         &self.about
     }
 
@@ -219,16 +219,19 @@ impl BackupReader {
     /// Reads the backup's next chunk; `None` after the last.
     pub fn chunk(&mut self) -> Result<Option<v1::SnapshotChunk>, BackupError> {
         let begin = self.at;
-        if self.order.is_whole() {
-            return match self.fill(&mut [0])? {
-                false => Ok(None),
-                true => Err(self.damaged(begin, "something is behind its end")),
+        if self.verifier.is_whole() {
+            return if self.fill(&mut [0])? {
+                Err(self.damaged(begin, "something is behind its end"))
+            } else {
+                Ok(None)
             };
         }
         let Some(Body::Chunk(chunk)) = self.frame()? else {
             return Err(self.damaged(begin, "a chunk was due"));
         };
-        self.order.next(&chunk).map_err(|why| self.damaged(begin, &why))?;
+        self.verifier
+            .next(&chunk)
+            .map_err(|why| self.damaged(begin, &why))?;
         Ok(Some(chunk))
     }
 
@@ -288,7 +291,7 @@ impl BackupReader {
 /// The contents of a backup that was read completely.
 pub struct Contents {
     /// What the head of the file says about the backup.
-    pub about: About,
+    pub about: SnapshotMeta,
     /// The cluster's state, built from the backup's live records (those that a server also holds in memory).
     pub state: State,
     /// Number of live records in the backup, which a server also holds in memory.

@@ -2,7 +2,7 @@
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::Time;
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 
 pub mod ec2;
 pub mod local;
@@ -19,7 +19,7 @@ pub trait Cloud: Send + Sync + 'static {
     /// # Errors
     ///
     /// An error message that says why prices are unavailable.
-    async fn prices(&self, since: Time) -> Result<Vec<Told>, String>;
+    async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String>;
 
     /// What the cloud billed for recent complete hours, as pairs of hour (since 1970) and millionths of USD. Empty if
     /// the cloud has no hourly bill.
@@ -47,7 +47,7 @@ impl Cloud for NoCloud {
         }
     }
 
-    async fn prices(&self, _: Time) -> Result<Vec<Told>, String> {
+    async fn prices(&self, _: Time) -> Result<Vec<ReportedPrice>, String> {
         Err(NO_CLOUD.to_owned())
     }
 }

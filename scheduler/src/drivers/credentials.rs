@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rebound_core::types::ReplicaId;
 use rebound_service::backend::{FIRST_ADMIN, SERVER_CERTIFICATE_LASTS};
 use rebound_tls::{
-    Asks, Authority, Certificate, Credentials, CredentialsError, Invitation, InvitationError, Live, Name,
-    Request, Role, Security, SignError, Who, enrol,
+    Authority, Certificate, Credentials, CredentialsError, Invitation, InvitationError, Live, Name, Request,
+    Role, Security, SignError, Who, WorkerClaims, enrol,
 };
 
 use crate::config::{Config, TlsMode};
@@ -20,7 +20,7 @@ pub const ADMIN: &str = "admin";
 /// The certificates of servers and of the first admin are renewed once they expire in less than this time.
 const RENEW_BEFORE: Duration = Duration::from_secs(10 * 86_400);
 /// How often the server looks whether certificates need to be renewed, and whether the authority's files have changed.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a server waits for its first certificate.
 const ENROL_WITHIN: Duration = Duration::from_secs(60);
 /// How long a server's invitation is valid if it was written during the creation of the certificate authority.
@@ -65,7 +65,7 @@ impl ServerCredentials {
         let credentials = ServerCredentials::read(config)?;
         if let Some(live) = &credentials.live {
             tokio::spawn(live.clone().follow());
-            tokio::spawn(keep(
+            tokio::spawn(keep_renewed(
                 credentials.signer.clone(),
                 config.tls.folder(&config.data_dir),
             ));
@@ -83,7 +83,7 @@ impl ServerCredentials {
             return Err(SetupError::NoCredentials { folder });
         }
         let signer = Signer::default();
-        look(&signer, &folder)?;
+        reload_and_renew(&signer, &folder)?;
         let live = Arc::new(Live::open(&folder)?);
         of_this_server(config, live.own().as_ref()).map_err(|why| {
             let folder = folder.display();
@@ -126,7 +126,7 @@ impl ServerCredentials {
 /// If TLS is on, creates the credentials of a new cluster's first server (the one with the lowest id), unless its
 /// folder has them already. Also creates the cluster's authority, and invitations for the other founders. Fails on any
 /// other founder that has no credentials: that server needs an invitation.
-pub fn found(config: &Config, cluster: &str) -> Result<(), SetupError> {
+pub fn create_for_founder(config: &Config, cluster: &str) -> Result<(), SetupError> {
     let folder = config.tls.folder(&config.data_dir);
     if config.tls.mode == TlsMode::Off || Credentials::are_in(&folder) {
         return Ok(());
@@ -208,7 +208,7 @@ pub fn enrolled(config: &Config, invitation: &Path) -> Result<(), String> {
     let invitation: Invitation = text.parse().map_err(|error: InvitationError| error.to_string())?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
-    let enrolled = runtime.block_on(enrol(&invitation, Asks::default(), ENROL_WITHIN));
+    let enrolled = runtime.block_on(enrol(&invitation, WorkerClaims::default(), ENROL_WITHIN));
     let enrolled = enrolled.map_err(|error| error.to_string())?;
     let own = enrolled.credentials.own().map_err(|error| error.to_string())?;
     of_this_server(config, own.as_ref())?;
@@ -242,9 +242,10 @@ fn issue(authority: &Authority, name: &Name, folder: &Path) -> Result<(), SetupE
         .map(|old| old.authorities)
         .unwrap_or_default();
     let credentials = Credentials {
-        authorities: match trusted.is_empty() {
-            true => vec![authority.certificate().clone()],
-            false => trusted,
+        authorities: if trusted.is_empty() {
+            vec![authority.certificate().clone()]
+        } else {
+            trusted
         },
         chain: vec![signed, authority.certificate().clone()],
         key: Some(request.key()),
@@ -254,7 +255,7 @@ fn issue(authority: &Authority, name: &Name, folder: &Path) -> Result<(), SetupE
 
 /// Loads the authority again, because its files may have changed. If there is one, renews the certificates of this
 /// server and of the first admin when they expire soon or another authority signed them.
-fn look(signer: &Signer, folder: &Path) -> Result<(), SetupError> {
+fn reload_and_renew(signer: &Signer, folder: &Path) -> Result<(), SetupError> {
     let Some(authority) = Authority::read(folder)?.map(Arc::new) else {
         return Ok(());
     };
@@ -280,12 +281,13 @@ fn look(signer: &Signer, folder: &Path) -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Calls [`look`] periodically to renew certificates that expire soon. [`Live::follow`] loads the renewed ones.
-async fn keep(signer: Signer, folder: PathBuf) {
+/// Calls [`reload_and_renew`] periodically to renew certificates that expire soon. [`Live::follow`] loads the renewed
+/// ones.
+async fn keep_renewed(signer: Signer, folder: PathBuf) {
     let mut said = String::new();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        let failed = look(&signer, &folder)
+        tokio::time::sleep(RELOAD_INTERVAL).await;
+        let failed = reload_and_renew(&signer, &folder)
             .err()
             .map(|error| error.to_string())
             .unwrap_or_default();
@@ -309,23 +311,23 @@ mod tests {
             dir.path()
         );
         let config = Config::parse(&text, Path::new("c.toml")).unwrap();
-        found(&config, "c-1").unwrap();
+        create_for_founder(&config, "c-1").unwrap();
         let folder = config.tls.folder(&config.data_dir);
         let signer = Signer::default();
         let signed_by = |folder: &Path| Credentials::load(folder).unwrap().chain[1].clone();
-        look(&signer, &folder).unwrap();
+        reload_and_renew(&signer, &folder).unwrap();
         let old = signed_by(&folder);
 
         let new = Authority::create("c-1").unwrap();
         new.save(&folder).unwrap();
-        look(&signer, &folder).unwrap();
+        reload_and_renew(&signer, &folder).unwrap();
         assert_eq!(signed_by(&folder), old, "nobody trusts the new one yet");
         for folder in [folder.clone(), folder.join(ADMIN)] {
             let mut held = Credentials::load(&folder).unwrap();
             held.authorities.push(new.certificate().clone());
             held.save(&folder).unwrap();
         }
-        look(&signer, &folder).unwrap();
+        reload_and_renew(&signer, &folder).unwrap();
         assert_eq!(signed_by(&folder), *new.certificate());
         assert_eq!(signed_by(&folder.join(ADMIN)), *new.certificate());
         assert_eq!(

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use rand::Rng as _;
 use rebound_core::limits::{FRAME_BYTES, FRAME_BYTES_MAX};
-use rebound_core::replica::SnapshotOrder;
+use rebound_core::replica::SendSnapshot;
 use rebound_core::replica::is_append;
 use rebound_core::types::ReplicaId;
 use rebound_proto::v1;
@@ -51,16 +51,16 @@ const STREAM_WINDOW: u32 = 8 * 1024 * 1024;
 
 /// Time limits for sending a snapshot. Until the transfer ends, the log must keep the entries after the snapshot, so
 /// [`rebound_core::limits::SNAPSHOT_HOLDS_LOG`] is longer than all of these limits together.
-const SNAPSHOT_PATIENCE: Patience = Patience {
+const SNAPSHOT_TIMEOUTS: SnapshotTimeouts = SnapshotTimeouts {
     stall: Duration::from_secs(30),
     build: Duration::from_secs(600),
     whole: Duration::from_secs(6 * 3600),
-    look: Duration::from_secs(1),
+    poll: Duration::from_secs(1),
 };
 
 /// Time limits for the phases of sending a snapshot.
 #[derive(Clone, Copy)]
-struct Patience {
+struct SnapshotTimeouts {
     /// How long the transfer may make no progress while the follower does not have all chunks.
     stall: Duration,
     /// How long the follower, once it has all chunks, may take to load the state and install it.
@@ -68,7 +68,7 @@ struct Patience {
     /// How long the whole transfer may take.
     whole: Duration,
     /// How often the transfer's progress is checked.
-    look: Duration,
+    poll: Duration,
 }
 
 /// This server's connections to all other servers.
@@ -92,14 +92,14 @@ const SMALL: &str = "small";
 struct Queue {
     messages: mpsc::UnboundedSender<Bytes>,
     bytes: Arc<AtomicU64>,
-    most: u64,
+    max: u64,
 }
 
 impl Queue {
     /// Queues a message. False if the queue is full.
     fn put(&self, message: Bytes) -> bool {
         let length = message.len() as u64;
-        if self.bytes.load(Ordering::Relaxed) + length > self.most {
+        if self.bytes.load(Ordering::Relaxed) + length > self.max {
             return false;
         }
         self.bytes.fetch_add(length, Ordering::Relaxed);
@@ -229,7 +229,7 @@ impl Peers {
     /// Sends a snapshot to a follower on a connection of its own; resolves to true if the follower installed it.
     pub fn send_snapshot(
         &self,
-        order: &SnapshotOrder,
+        order: &SendSnapshot,
         chunks: mpsc::Receiver<v1::SnapshotChunk>,
     ) -> impl Future<Output = bool> + Send + use<> {
         let (address, hello) = (self.roster.peer_address(order.to), self.roster.hello(order.to));
@@ -267,7 +267,7 @@ async fn snapshot(
     let progress = Progress::default();
     let taken = progress.clone();
     let chunks = ReceiverStream::new(chunks).map(move |chunk| {
-        taken.note(chunk.last);
+        taken.record(chunk.last);
         frame(Body::Chunk(chunk))
     });
     let mut client = client(address, to, security).await?;
@@ -275,7 +275,7 @@ async fn snapshot(
         done = client.snapshot(tokio_stream::iter(head).chain(chunks)) => {
             done.map(|_| ()).map_err(|status| format!("{address}: {}", status.message()))
         }
-        why = progress.hangs(SNAPSHOT_PATIENCE) => Err(format!("{address}: {why}")),
+        why = progress.hangs(SNAPSHOT_TIMEOUTS) => Err(format!("{address}: {why}")),
     }
 }
 
@@ -288,30 +288,30 @@ struct Progress {
 }
 
 impl Progress {
-    fn note(&self, last: bool) {
+    fn record(&self, last: bool) {
         self.chunks.fetch_add(1, Ordering::Relaxed);
         self.all.fetch_or(last, Ordering::Relaxed);
     }
 
-    /// Resolves, with the reason, when the transfer exceeds one of the time limits in `patience`.
-    async fn hangs(self, patience: Patience) -> &'static str {
+    /// Resolves, with the reason, when the transfer exceeds one of the time limits in `timeouts`.
+    async fn hangs(self, timeouts: SnapshotTimeouts) -> &'static str {
         let begun = tokio::time::Instant::now();
         let (mut seen, mut moved) = (0, begun);
         loop {
-            tokio::time::sleep(patience.look).await;
+            tokio::time::sleep(timeouts.poll).await;
             let now = tokio::time::Instant::now();
             let chunks = self.chunks.load(Ordering::Relaxed);
             if std::mem::replace(&mut seen, chunks) != chunks {
                 moved = now;
             }
             let all = self.all.load(Ordering::Relaxed);
-            if now.duration_since(begun) > patience.whole {
+            if now.duration_since(begun) > timeouts.whole {
                 return "the snapshot took too long";
             }
-            if all && now.duration_since(moved) > patience.build {
+            if all && now.duration_since(moved) > timeouts.build {
                 return "the follower did not say what became of the snapshot";
             }
-            if !all && now.duration_since(moved) > patience.stall {
+            if !all && now.duration_since(moved) > timeouts.stall {
                 return "the snapshot hangs: the follower takes nothing";
             }
         }
@@ -355,7 +355,7 @@ fn connect(
     name: &'static str,
     id: ReplicaId,
     roster: &Arc<Roster>,
-    most: u64,
+    max: u64,
     unreachable: &Arc<AtomicBool>,
 ) -> Queue {
     let (messages, waiting) = mpsc::unbounded_channel();
@@ -364,19 +364,15 @@ fn connect(
         messages: waiting,
         bytes: bytes.clone(),
     };
-    let line = Line {
+    let stream = PeerStream {
         name,
         id,
         roster: roster.clone(),
         unreachable: unreachable.clone(),
         beats: name == SMALL,
     };
-    tokio::spawn(line.run(outbox));
-    Queue {
-        messages,
-        bytes,
-        most,
-    }
+    tokio::spawn(stream.run(outbox));
+    Queue { messages, bytes, max }
 }
 
 /// Why a peer refused this server permanently, so that retrying is useless. `None` if the refusal is temporary, or if
@@ -387,7 +383,7 @@ pub(crate) fn refused_for_good(status: &tonic::Status) -> Option<v1::peer_refusa
 }
 
 /// One stream to one peer; it reconnects whenever the stream ends.
-struct Line {
+struct PeerStream {
     name: &'static str,
     id: ReplicaId,
     roster: Arc<Roster>,
@@ -397,17 +393,17 @@ struct Line {
 }
 
 /// A frame without messages: it shows that this server is alive, and carries the latest digests of its state.
-fn beat(roster: &Roster) -> v1::PeerFrame {
+fn keepalive(roster: &Roster) -> v1::PeerFrame {
     let frame = v1::RaftFrame {
         messages: Vec::new(),
-        digests: roster.digests().told(),
+        digests: roster.digests().latest(),
     };
     v1::PeerFrame {
         body: Some(v1::peer_frame::Body::Raft(frame)),
     }
 }
 
-impl Line {
+impl PeerStream {
     async fn run(self, mut outbox: Outbox) {
         let mut pause = PAUSE_MIN;
         let mut said = String::new();
@@ -469,7 +465,7 @@ impl Line {
             let frame = tokio::select! {
                 done = &mut call => return Err(ended(done)),
                 frame = outbox.frame() => frame,
-                _ = beats.tick(), if self.beats => Some(beat(&self.roster)),
+                _ = beats.tick(), if self.beats => Some(keepalive(&self.roster)),
             };
             let Some(frame) = frame else { return Ok(()) };
             tokio::select! {
@@ -486,30 +482,30 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(3600);
     const SHORT: Duration = Duration::from_millis(20);
-    const PATIENCE: Patience = Patience {
+    const TIMEOUTS: SnapshotTimeouts = SnapshotTimeouts {
         stall: LONG,
         build: LONG,
         whole: LONG,
-        look: Duration::from_millis(1),
+        poll: Duration::from_millis(1),
     };
 
     #[tokio::test]
     async fn a_snapshot_that_hangs_is_given_up_whatever_it_waits_for() {
         let progress = Progress::default();
-        progress.note(false);
-        let stall = Patience {
+        progress.record(false);
+        let stall = SnapshotTimeouts {
             stall: SHORT,
-            ..PATIENCE
+            ..TIMEOUTS
         };
         assert!(progress.clone().hangs(stall).await.contains("takes nothing"));
-        let whole = Patience {
+        let whole = SnapshotTimeouts {
             whole: SHORT,
-            ..PATIENCE
+            ..TIMEOUTS
         };
         assert!(progress.clone().hangs(whole).await.contains("too long"));
-        progress.note(true);
+        progress.record(true);
         // The follower has all chunks, so no further progress is expected.
-        let build = Patience {
+        let build = SnapshotTimeouts {
             build: 2 * SHORT,
             ..stall
         };

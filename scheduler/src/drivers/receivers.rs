@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rebound_aws::places::{self, Refusal};
+use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::Buckets;
 use rebound_service::backend::Receivers;
 use reqwest::{Client, Url, redirect};
@@ -65,7 +65,7 @@ impl ReportReceivers {
     /// An error message that says why the address cannot be used.
     fn allowed_url(&self, url: &str) -> Result<Url, String> {
         let url = Url::parse(url).map_err(|error| format!("{url:?} is not a URL: {error}"))?;
-        match places::check(&url, &self.allowed) {
+        match allowlist::check(&url, &self.allowed) {
             Ok(()) => Ok(url),
             Err(Refusal::Elsewhere) => Err(format!(
                 "{}://{} is not below an address that the servers allow; an operator can add it to [reports] webhooks in \

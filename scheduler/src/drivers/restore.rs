@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 use rebound_core::command::{Command, ENTRY_VERSION, Entry};
 use rebound_core::records::table::Digest;
 use rebound_core::replica::Persist;
-use rebound_core::replica::snapshot::{About, first_entry};
+use rebound_core::replica::snapshot::{SnapshotMeta, first_entry};
 use rebound_core::types::{Caller, ClusterId, TraceId};
 use sha2::{Digest as _, Sha256};
 
 use crate::config::Config;
 use crate::drivers::backup::{BackupError, BackupReader};
-use crate::drivers::store::aside::Aside;
 use crate::drivers::store::identity::Identity;
+use crate::drivers::store::staging::StagedSnapshot;
 use crate::drivers::store::{Store, StoreError, failed};
 
 /// Maximum length, in bytes, of the token that an operator passes to a restore to make the new cluster's id unique.
@@ -48,7 +48,7 @@ pub enum RestoreError {
 #[derive(Clone, Debug)]
 pub struct Restored {
     /// What the head of the backup file says about the backup.
-    pub about: About,
+    pub about: SnapshotMeta,
     /// Id of the new cluster.
     pub cluster: String,
     /// Number of tasks that workers held when the backup was made. The restore cancelled these assignments.
@@ -74,27 +74,27 @@ pub fn restore(
         return Err(RestoreError::Token);
     }
     let mut reader = BackupReader::open(file, key)?;
-    let place = Place::of(&config.data_dir)?;
-    let built = build(&mut reader, file, &place.aside, config, token);
+    let place = RestoreTarget::of(&config.data_dir)?;
+    let built = build(&mut reader, file, &place.staging, config, token);
     let restored = built.and_then(|restored| {
-        place.take().map_err(|error| failed(&place.dir, error))?;
+        place.commit().map_err(|error| failed(&place.dir, error))?;
         Ok(restored)
     });
     if restored.is_err() {
-        remove(&place.aside)?;
+        remove(&place.staging)?;
     }
     restored
 }
 
 /// The id of the new cluster, which depends on the backup, the members and the token.
-fn cluster_id(config: &Config, about: &About, token: &str) -> ClusterId {
+fn cluster_id(config: &Config, meta: &SnapshotMeta, token: &str) -> ClusterId {
     let mut hash = Sha256::new();
     hash.update(config.cluster_id().0);
     hash.update([0]);
-    hash.update(&about.cluster.0);
+    hash.update(&meta.cluster.0);
     hash.update([0]);
-    hash.update(about.index.to_be_bytes());
-    hash.update(about.digest.to_be_bytes());
+    hash.update(meta.index.to_be_bytes());
+    hash.update(meta.digest.to_be_bytes());
     hash.update(token);
     let hex = hex::encode(&hash.finalize()[..4]);
     ClusterId(format!("{}-{hex}", config.cluster))
@@ -122,19 +122,19 @@ fn build(
         file: file.to_owned(),
         what,
     };
-    let mut aside = Aside::begin(store.disk()).expect("nobody else has this directory");
+    let mut snapshot = StagedSnapshot::begin(store.disk()).expect("nobody else has this directory");
     while let Some(chunk) = reader.chunk()? {
-        aside.add(&chunk, u64::MAX).map_err(differs)?;
+        snapshot.add(&chunk, u64::MAX).map_err(differs)?;
     }
     // This recomputes the digests of the state and of the kept records, and compares them with the backup's.
-    let mut state = aside.load(&about).map_err(differs)?;
+    let mut state = snapshot.load(&about).map_err(differs)?;
     let (index, term) = (about.index, about.term);
     let installs = Persist {
         install: Some((index, term)),
         digests: vec![(index, state.digest())],
         ..Persist::default()
     };
-    store.write(&installs, Some(aside));
+    store.write(&installs, Some(snapshot));
 
     let entry = Entry {
         version: ENTRY_VERSION,
@@ -153,7 +153,7 @@ fn build(
     let given = state
         .environments
         .iter()
-        .map(|(_, environment)| environment.counts.given);
+        .map(|(_, environment)| environment.counts.assigned);
     let tasks = given.sum();
     let applied = state.apply(index + 1, term, Some(&entry));
     applied.reply.map_err(|why| differs(why.to_string()))?;
@@ -162,7 +162,7 @@ fn build(
         sync: true,
         entries: vec![(index + 1, bytes)],
         hard_state: Some(hard_state),
-        state: state.settle(),
+        state: state.take_changes(),
         kept: applied.kept,
         kept_gone: applied.kept_gone,
         ..Persist::default()
@@ -178,24 +178,24 @@ fn build(
 }
 
 /// The path of the new data directory, and the path where it is built.
-struct Place {
+struct RestoreTarget {
     dir: PathBuf,
-    aside: PathBuf,
+    staging: PathBuf,
     /// Prevents another restore to the same path while this one runs.
     lock: (PathBuf, fs::File),
 }
 
-impl Drop for Place {
+impl Drop for RestoreTarget {
     fn drop(&mut self) {
         // Closing the lock file releases the lock, so remove the file while it is still open.
         let _ = fs::remove_file(&self.lock.0);
     }
 }
 
-impl Place {
+impl RestoreTarget {
     /// Locks the path of the new data directory. Checks that the path holds no data, and that a sibling directory can
     /// be renamed to it.
-    fn of(data_dir: &Path) -> Result<Place, RestoreError> {
+    fn of(data_dir: &Path) -> Result<RestoreTarget, RestoreError> {
         // Drop a trailing slash or dot: "data/1/" must be built inside "data", beside "1".
         let dir: PathBuf = data_dir.components().collect();
         let Some(name) = dir.file_name() else {
@@ -209,7 +209,7 @@ impl Place {
             name.push(ending);
             dir.with_file_name(name)
         };
-        let (aside, lock) = (named(".restoring"), named(".restoring.lock"));
+        let (staging, lock) = (named(".restoring"), named(".restoring.lock"));
         let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         let parent = parent.unwrap_or(Path::new("."));
         fs::create_dir_all(parent).map_err(|error| failed(parent, error))?;
@@ -230,22 +230,22 @@ impl Place {
                 "is being restored by another process; wait for it",
             ));
         }
-        let place = Place {
+        let place = RestoreTarget {
             dir,
-            aside,
+            staging,
             lock: (lock, file),
         };
         if Store::identity_in(&place.dir)?.is_some() {
             return Err(StoreError::NotEmpty(place.dir.clone()).into());
         }
-        remove(&place.aside)?;
+        remove(&place.staging)?;
         Ok(place)
     }
 
     /// Moves the finished data directory to its final path.
-    fn take(&self) -> std::io::Result<()> {
+    fn commit(&self) -> std::io::Result<()> {
         // The rename replaces an empty directory, if there is one.
-        fs::rename(&self.aside, &self.dir)?;
+        fs::rename(&self.staging, &self.dir)?;
         let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
     }

@@ -21,7 +21,6 @@ use tokio::sync::watch;
 
 use crate::config::StoreConfig;
 
-pub mod aside;
 pub mod error;
 pub(crate) mod generations;
 pub mod identity;
@@ -29,17 +28,18 @@ pub mod offline;
 mod open;
 pub mod pairs;
 pub mod photos;
-pub mod promised;
+pub mod staging;
+pub mod sync_mark;
 pub mod thread;
 mod wal;
 
-use aside::Aside;
 pub use error::StoreError;
 pub(crate) use error::failed;
-use generations::{Generation, Turn, handles};
+use generations::{Generation, Generations, handles};
 use identity::Identity;
 use open::{is_empty, make_dir, open_db};
-use promised::Promised;
+use staging::StagedSnapshot;
+use sync_mark::SyncMark;
 
 /// Names of all column families, in the order in which they are opened.
 pub const FAMILIES: [&str; 7] = [LOG, META, STATE, KEPT, ARCHIVE, STATE_B, KEPT_B];
@@ -73,7 +73,7 @@ pub struct Disk {
     pub db: DB,
     /// The data directory, which contains the database.
     pub dir: PathBuf,
-    turn: Turn,
+    generations: Generations,
     /// Dropping this sender ends the wait in [`Disk::closed`]. It is declared after `db`, so that the database is
     /// closed first.
     open: watch::Sender<()>,
@@ -89,7 +89,7 @@ impl Disk {
 
     /// Which of the two sets of column families currently holds the live and kept records.
     pub(crate) fn live(&self) -> Generation {
-        self.turn.live()
+        self.generations.live()
     }
 
     /// The column family of the current generation's kept records.
@@ -122,7 +122,7 @@ impl Disk {
 pub struct Store {
     disk: Arc<Disk>,
     identity: Identity,
-    promised: Promised,
+    sync_mark: SyncMark,
     /// Whether log entries move to the archive when they are cut from the log.
     archive: bool,
     /// Index and term of the last entry that was cut from the log, or replaced by an installed snapshot.
@@ -147,13 +147,14 @@ impl Store {
 
     /// The cluster and server that a directory belongs to; `None` if it is missing or has no data.
     pub fn identity_in(dir: &Path) -> Result<Option<Identity>, StoreError> {
-        match is_empty(dir)? {
-            true => Ok(None),
+        if is_empty(dir)? {
+            Ok(None)
+        } else {
             // The directory is not empty, so it must be a data directory.
-            false => match offline::OfflineStore::open(dir) {
+            match offline::OfflineStore::open(dir) {
                 Err(StoreError::Empty(dir)) => Err(StoreError::NotEmpty(dir)),
                 found => found?.meta().map(Some),
-            },
+            }
         }
     }
 
@@ -189,7 +190,7 @@ impl Store {
                 expected: server,
             });
         }
-        let promised = Promised::check(dir, db.latest_sequence_number())?;
+        let sync_mark = SyncMark::check(dir, db.latest_sequence_number())?;
         let mut batch = WriteBatch::default();
         Identity::put_format(&mut batch, family(&db, META));
         db.write_opt(batch, &synced())
@@ -201,13 +202,13 @@ impl Store {
         let disk = Arc::new(Disk {
             db,
             dir: dir.to_owned(),
-            turn: Turn::new(live),
+            generations: Generations::new(live),
             open: watch::Sender::new(()),
         });
         Ok(Store {
             disk,
             identity,
-            promised,
+            sync_mark,
             archive,
             compacted,
             last: compacted.0,
@@ -260,7 +261,7 @@ impl Store {
 
     /// Writes one `Persist`, the replica's order of what to store. If it installs a snapshot, `received` is that
     /// snapshot. Panics when the disk fails, because the contents of the disk are then unknown.
-    pub fn write(&mut self, order: &Persist, received: Option<Aside>) {
+    pub fn write(&mut self, order: &Persist, received: Option<StagedSnapshot>) {
         let mut batch = WriteBatch::default();
         let installed = order.install.map(|at| {
             let aside = received.expect("an installed snapshot was received");
@@ -272,9 +273,10 @@ impl Store {
             batch.put_cf(family(&self.disk.db, META), HARD_STATE, hard);
         }
         if !batch.is_empty() || order.sync {
-            match order.sync || order.install.is_some() {
-                true => self.commit_synced(batch),
-                false => self.commit(batch, &WriteOptions::default()),
+            if order.sync || order.install.is_some() {
+                self.commit_synced(batch);
+            } else {
+                self.commit(batch, &WriteOptions::default());
             }
         }
         if let Some(aside) = installed {
@@ -297,11 +299,11 @@ impl Store {
     }
 
     fn commit_synced(&self, batch: WriteBatch) {
-        // `promised` records the sequence number of the last synced write, and must never be too high. Other threads
+        // `sync_mark` records the sequence number of the last synced write, and must never be too high. Other threads
         // may write right after this batch, so read the database's sequence number before the write.
         let (before, len) = (self.disk.db.latest_sequence_number(), batch.len() as u64);
         self.commit(batch, &synced());
-        if let Err(error) = self.promised.note(before + len) {
+        if let Err(error) = self.sync_mark.record(before + len) {
             self.write_failed(error);
         }
     }
@@ -350,8 +352,8 @@ impl Store {
     }
 
     /// Replaces the live records, the kept records and the log by a received snapshot, in one synced batch.
-    fn install(&mut self, at: (Index, Term), aside: &Aside, batch: &mut WriteBatch) {
-        aside.put(batch);
+    fn install(&mut self, at: (Index, Term), snapshot: &StagedSnapshot, batch: &mut WriteBatch) {
+        snapshot.put(batch);
         batch.delete_range_cf(family(&self.disk.db, LOG), &[][..], &KEY_END[..]);
         batch.put_cf(family(&self.disk.db, META), COMPACTED, pair_bytes(at));
         self.compacted = at;

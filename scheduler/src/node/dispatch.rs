@@ -2,17 +2,17 @@
 
 use rebound_core::cloud::CloudCall;
 use rebound_core::event::Fact;
-use rebound_core::leader::flight::{self, Look, Noted};
+use rebound_core::leader::recording::{self, Record, ScalingRound};
 use rebound_core::limits::{RESULT_BYTES_BEFORE, RESULT_BYTES_MAX};
 use rebound_core::plan::Observation;
 use rebound_core::records::Joined;
-use rebound_core::replica::{Desired, DesiredRun, Input, SnapshotOrder};
+use rebound_core::replica::{Desired, DesiredRun, Input, SendSnapshot};
 use rebound_core::version::DOCUMENTS;
 use rebound_service::backend::{ApiError, ErrorCode, Loader, overloaded};
 
 use super::*;
-use crate::drivers::store::aside::Aside;
 use crate::drivers::store::photos::Reader;
+use crate::drivers::store::staging::StagedSnapshot;
 use crate::drivers::store::thread::{JOBS_FOR_WRITES, Read};
 
 /// Maximum number of a snapshot's or backup's chunks that wait in memory for their receiver.
@@ -25,7 +25,7 @@ const PLAN_AT_ONCE: usize = 256;
 
 /// A received snapshot that has just been offered to the replica, and the channel that reports whether the snapshot
 /// will be installed.
-pub(super) type Shown = (Aside, oneshot::Sender<bool>);
+pub(super) type OfferedSnapshot = (StagedSnapshot, oneshot::Sender<bool>);
 
 /// True if this fact says that the cluster has moved to a newer version.
 fn raises_version(fact: &Fact) -> bool {
@@ -33,21 +33,21 @@ fn raises_version(fact: &Fact) -> bool {
 }
 
 impl Node {
-    pub(super) async fn dispatch(&mut self, out: Output, shown: Option<Shown>) {
+    pub(super) async fn dispatch(&mut self, out: Output, snapshot: Option<OfferedSnapshot>) {
         let Output {
             send,
             persist,
             replies,
             desired,
             verdicts,
-            hang_up,
-            hang_up_all,
+            disconnect,
+            disconnect_all,
             plan,
             snapshots,
             events,
             retired,
             halt,
-            orders,
+            document_tasks,
             calls,
         } = out;
         if let Some(halt) = halt {
@@ -57,37 +57,37 @@ impl Node {
             drop(tokio::task::spawn_blocking(move || drop(retired)));
         }
         self.peers.send(send);
-        self.persist(persist, shown).await;
-        let leads = self.standing.borrow().status.role == RaftRole::Leader;
+        self.persist(persist, snapshot).await;
+        let leads = self.status.borrow().status.role == RaftRole::Leader;
         if events.iter().any(|event| raises_version(&event.fact)) {
             // Agents learn the size limit of results only from the welcome message, when they connect. A newer cluster
             // version may raise that limit, so make all agents reconnect. Their work goes on meanwhile.
-            self.hang_up_all();
+            self.disconnect_all();
         }
         for (ask, answer) in replies {
             self.reply(ask, answer);
         }
         for (worker, desired) in desired {
-            self.desire(worker, desired);
+            self.send_desired(worker, desired);
         }
         for (worker, judged) in verdicts {
             if let Some(link) = self.links.get(&worker) {
-                link.answers(&judged);
+                link.send_verdicts(&judged);
             }
         }
-        for worker in hang_up {
+        for worker in disconnect {
             if let Some(link) = self.links.remove(&worker) {
                 link.close(None);
             }
         }
-        if hang_up_all {
-            self.hang_up_all();
+        if disconnect_all {
+            self.disconnect_all();
             // This server no longer leads, so abort its snapshot transfers. The followers would reject these snapshots
             // in the end, and until then could not receive one from the new leader.
             self.sending.drain(..).for_each(|one| one.abort());
             let _ = self.reports.send(ReportWork::StopAll);
         }
-        for order in orders {
+        for order in document_tasks {
             // Sending fails if the tokio task that makes shelf reports is not running, as in some tests. The request is
             // then dropped.
             let _ = self.reports.send(ReportWork::Do(order));
@@ -101,30 +101,37 @@ impl Node {
         self.call_cloud(calls);
         if let Some(recorder) = self.recorder.as_ref().filter(|_| leads) {
             let state = self.replica.state();
-            let noted = events.iter().filter_map(|event| flight::of_event(event, state));
-            noted.for_each(|noted| recorder.note(noted));
+            let noted = events
+                .iter()
+                .filter_map(|event| recording::of_event(event, state));
+            noted.for_each(|noted| recorder.record(noted));
         }
         telemetry::events(&events, leads);
     }
 
     /// Closes the streams of all agents.
-    fn hang_up_all(&mut self) {
+    fn disconnect_all(&mut self) {
         for link in std::mem::take(&mut self.links).into_values() {
             link.close(None);
         }
     }
 
-    async fn persist(&mut self, persist: Option<rebound_core::replica::Persist>, shown: Option<Shown>) {
+    async fn persist(
+        &mut self,
+        persist: Option<rebound_core::replica::Persist>,
+        snapshot: Option<OfferedSnapshot>,
+    ) {
         let installs = persist.as_ref().is_some_and(|order| order.install.is_some());
         let mut aside = None;
-        if let Some((received, installed)) = shown {
+        if let Some((received, installed)) = snapshot {
             // The sender of the snapshot may have given up, so ignore an error.
             let _ = installed.send(installs);
             aside = installs.then_some(received);
         }
         let Some(order) = persist else { return };
         if !order.digests.is_empty() {
-            self.roster.judge(&self.roster.digests().note(&order.digests));
+            self.roster
+                .judge(&self.roster.digests().record_own(&order.digests));
         }
         if order.id != PersistId(0) {
             self.persists_in_flight += 1;
@@ -154,7 +161,7 @@ impl Node {
         }
     }
 
-    fn reply(&mut self, ask: AskId, answer: Result<Answer, Refused>) {
+    fn reply(&mut self, ask: RequestId, answer: Result<Answer, RequestError>) {
         let Some(waiter) = self.waiters.remove(&ask) else {
             return;
         };
@@ -173,14 +180,14 @@ impl Node {
     }
 
     /// Has the store read the records that an answer names. The store does so after the writes that it has received.
-    fn load(&self, answer: Answer, loader: Loader, answering: Answering<()>) {
+    fn load(&self, answer: Answer, loader: Loader, sender: ReplySender<()>) {
         let read = Box::new(move |reader: Option<&Reader>| {
             // If the caller has gone, skip the read from disk.
-            if answering.is_closed() {
+            if sender.is_closed() {
                 return;
             }
             let reader = reader.ok_or_else(|| overloaded("too many results and tasks are being read"));
-            let _ = answering.send(reader.map(|reader| loader(answer, reader)));
+            let _ = sender.send(reader.map(|reader| loader(answer, reader)));
         });
         self.read(Lane::Answers, read);
     }
@@ -202,17 +209,18 @@ impl Node {
             )));
             return;
         };
-        let most = match self.replica.state().version() >= DOCUMENTS {
-            true => RESULT_BYTES_MAX,
-            false => RESULT_BYTES_BEFORE,
+        let max = if self.replica.state().version() >= DOCUMENTS {
+            RESULT_BYTES_MAX
+        } else {
+            RESULT_BYTES_BEFORE
         };
-        link.welcome(&cluster, worker, term, now, orphan_for, most);
+        link.welcome(&cluster, worker, term, now, orphan_for, max);
         if let Some(older) = self.links.insert(worker, link) {
             older.close(None);
         }
     }
 
-    fn desire(&self, worker: WorkerId, desired: Desired) {
+    fn send_desired(&self, worker: WorkerId, desired: Desired) {
         let Some(link) = self.links.get(&worker).cloned() else {
             return;
         };
@@ -244,20 +252,21 @@ impl Node {
     /// thread, which costs less than waking another thread. A large plan, or any plan that decides on machines, runs on
     /// another thread, so that the replica does not wait.
     fn plan(&self, seen: Observation) {
-        let (policy, control, recorder) = (self.policy, self.control.clone(), self.recorder.clone());
+        let (policy, control, recorder) = (self.placement, self.control.clone(), self.recorder.clone());
         let tasks = seen.demand.len().saturating_mul(seen.workers.len());
         let small = seen.fleet.is_none() && tasks <= PLAN_AT_ONCE;
         let answer = move || {
             let plan = plan(&policy, &seen);
             if let (Some(recorder), Some(fleet)) = (recorder, seen.fleet) {
-                let look = Look::new(seen.at, seen.now, *fleet, plan.scale.clone());
-                recorder.note(Noted::Look(Box::new(look)));
+                let round = ScalingRound::new(seen.at, seen.now, *fleet, plan.scale.clone());
+                recorder.record(Record::Round(Box::new(round)));
             }
             let _ = control.send(Input::Planned(plan).into());
         };
-        match small {
-            true => answer(),
-            false => drop(tokio::task::spawn_blocking(answer)),
+        if small {
+            answer();
+        } else {
+            drop(tokio::task::spawn_blocking(answer));
         }
     }
 
@@ -288,7 +297,7 @@ impl Node {
         }
     }
 
-    async fn send_snapshot(&mut self, order: SnapshotOrder) {
+    async fn send_snapshot(&mut self, order: SendSnapshot) {
         let (chunks, waiting) = mpsc::channel(CHUNKS_AHEAD);
         self.store(Job::Snapshot(chunks)).await;
         let (to, control) = (order.to, self.control.clone());

@@ -5,24 +5,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rebound_core::limits::ASK_TIMEOUT_MAX;
-use rebound_core::replica::{Answer, Input, Request, WorkerReport};
-use rebound_core::reply::Refused;
+use rebound_core::limits::REQUEST_TIMEOUT_MAX;
+use rebound_core::replica::{Answer, Input, Request, WorkerMessage};
+use rebound_core::reply::RequestError;
 use rebound_core::state::State;
 use rebound_core::types::{Caller, ReplicaId, TraceId, WorkerId};
 use rebound_service::backend::{self, Backup, Loader, NodeStatus, Origin, overloaded};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::link::Link;
-use crate::drivers::store::aside::Aside;
-use crate::telemetry::{self, Sums};
+use crate::drivers::store::staging::StagedSnapshot;
+use crate::telemetry::{self, Totals};
 
 /// Maximum number of queued raft messages from other servers; when the queue is full, the servers' streams wait.
 pub const PEER_INPUTS_MAX: usize = 64;
 /// Maximum number of callers' requests that wait for the replica; further callers are told to retry.
-pub const ASKS_WAITING_MAX: usize = 512;
+pub const REQUESTS_WAITING_MAX: usize = 512;
 /// Maximum total size of the callers' requests that wait for the replica, in bytes; further callers are told to retry.
-pub const ASK_BYTES_WAITING_MAX: u64 = 32 * 1024 * 1024;
+pub const REQUEST_BYTES_WAITING_MAX: u64 = 32 * 1024 * 1024;
 /// Maximum number of queued first messages of agents; agents beyond this are told to retry. The messages have a queue
 /// of their own, so that a crowd of clients cannot keep new workers out.
 pub const GREETS_WAITING_MAX: usize = 256;
@@ -33,32 +33,32 @@ pub const REPORTS_MAX: usize = 64;
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
 /// A complete received snapshot. The replica decides whether to install it.
-pub struct Received {
+pub struct ReceivedSnapshot {
     /// The raft message that came with the snapshot.
     pub message: Bytes,
     /// The snapshot's state, loaded from the verified records.
     pub state: Box<State>,
     /// The snapshot's records, stored on disk beside the current ones.
-    pub aside: Aside,
+    pub staged: StagedSnapshot,
     /// Receives true once the replica has ordered the installation of the snapshot, else false.
     pub installed: oneshot::Sender<bool>,
 }
 
 /// Where to send the answer to a question.
-pub type Answering<T> = oneshot::Sender<Result<T, Refused>>;
+pub type ReplySender<T> = oneshot::Sender<Result<T, RequestError>>;
 
 /// The party that waits for an answer.
 pub enum Waiter {
     /// A caller waits for the answer to its question.
-    Call(Answering<Answer>),
+    Call(ReplySender<Answer>),
     /// A caller waits until the records that the answer names are read from the disk.
-    Load(Loader, Answering<()>),
+    Load(Loader, ReplySender<()>),
     /// An agent waits for the replica to accept it. The agent's stream begins when the answer is sent.
-    Agent(Arc<Link>, Answering<()>),
+    Agent(Arc<Link>, ReplySender<()>),
 }
 
 /// A caller's question, queued for the replica.
-pub struct Ask {
+pub struct QueuedRequest {
     pub(super) by: Caller,
     pub(super) is_tenant: bool,
     pub(super) trace: TraceId,
@@ -66,27 +66,27 @@ pub struct Ask {
     pub(super) request: Request,
     pub(super) waiter: Waiter,
     pub(super) since: Instant,
-    pub(super) _weight: Weight,
+    pub(super) _weight: BytesPermit,
 }
 
 /// A reservation of bytes in a queue's budget; dropping it gives them back.
-pub(super) struct Weight {
+pub(super) struct BytesPermit {
     all: Arc<AtomicU64>,
     bytes: u64,
 }
 
-impl Weight {
+impl BytesPermit {
     /// Reserves `bytes` of the queue's budget; `None` when they do not fit.
-    fn reserve(all: &Arc<AtomicU64>, bytes: u64, most: u64) -> Option<Weight> {
-        let weight = Weight {
+    fn reserve(all: &Arc<AtomicU64>, bytes: u64, max: u64) -> Option<BytesPermit> {
+        let permit = BytesPermit {
             all: all.clone(),
             bytes,
         };
-        (all.fetch_add(bytes, Ordering::Relaxed) + bytes <= most).then_some(weight)
+        (all.fetch_add(bytes, Ordering::Relaxed) + bytes <= max).then_some(permit)
     }
 }
 
-impl Drop for Weight {
+impl Drop for BytesPermit {
     fn drop(&mut self) {
         self.all.fetch_sub(self.bytes, Ordering::Relaxed);
     }
@@ -95,28 +95,33 @@ impl Drop for Weight {
 /// Passes clients' calls and agents' reports to the replica.
 #[derive(Clone)]
 pub struct Handle {
-    asks: mpsc::Sender<Ask>,
-    greets: mpsc::Sender<Ask>,
-    asks_bytes: Arc<AtomicU64>,
-    reports: mpsc::Sender<(WorkerId, Arc<Link>, WorkerReport)>,
-    standing: watch::Receiver<NodeStatus>,
+    requests: mpsc::Sender<QueuedRequest>,
+    hellos: mpsc::Sender<QueuedRequest>,
+    request_bytes: Arc<AtomicU64>,
+    reports: mpsc::Sender<(WorkerId, Arc<Link>, WorkerMessage)>,
+    status: watch::Receiver<NodeStatus>,
     leader: watch::Receiver<Option<ReplicaId>>,
     control: mpsc::UnboundedSender<Control>,
 }
 
 #[tonic::async_trait]
 impl backend::Node for Handle {
-    async fn ask(&self, origin: Origin, request: Request) -> Result<Answer, Refused> {
+    async fn ask(&self, origin: Origin, request: Request) -> Result<Answer, RequestError> {
         self.put(origin, request, Waiter::Call).await
     }
 
-    async fn ask_and_load(&self, origin: Origin, request: Request, loader: Loader) -> Result<(), Refused> {
+    async fn ask_and_load(
+        &self,
+        origin: Origin,
+        request: Request,
+        loader: Loader,
+    ) -> Result<(), RequestError> {
         self.put(origin, request, |answering| Waiter::Load(loader, answering))
             .await
     }
 
     fn status(&self) -> NodeStatus {
-        self.standing.borrow().clone()
+        self.status.borrow().clone()
     }
 
     fn leader(&self) -> Option<ReplicaId> {
@@ -133,7 +138,7 @@ impl backend::Node for Handle {
 impl Handle {
     /// Asks the replica to accept an agent, with a new session or with the agent's previous one. Once this succeeds,
     /// the session uses `link`.
-    pub async fn greet(&self, origin: Origin, request: Request, link: Arc<Link>) -> Result<(), Refused> {
+    pub async fn hello(&self, origin: Origin, request: Request, link: Arc<Link>) -> Result<(), RequestError> {
         self.put(origin, request, |answering| Waiter::Agent(link, answering))
             .await
     }
@@ -143,18 +148,18 @@ impl Handle {
         &self,
         origin: Origin,
         request: Request,
-        waiter: impl FnOnce(Answering<T>) -> Waiter,
-    ) -> Result<T, Refused> {
+        waiter: impl FnOnce(ReplySender<T>) -> Waiter,
+    ) -> Result<T, RequestError> {
         let (answering, answer) = oneshot::channel();
         let (waiter, since) = (waiter(answering), Instant::now());
         let (queue, bytes_max) = match waiter {
-            Waiter::Call(_) | Waiter::Load(..) => (&self.asks, ASK_BYTES_WAITING_MAX),
+            Waiter::Call(_) | Waiter::Load(..) => (&self.requests, REQUEST_BYTES_WAITING_MAX),
             // Agents need no byte budget: their requests are short, and their queue limits how many can wait.
-            Waiter::Agent(..) => (&self.greets, u64::MAX),
+            Waiter::Agent(..) => (&self.hellos, u64::MAX),
         };
-        let weight = Weight::reserve(&self.asks_bytes, request.bytes() as u64, bytes_max);
-        let timeout = origin.timeout.min(Duration::from_micros(ASK_TIMEOUT_MAX));
-        let ask = Ask {
+        let permit = BytesPermit::reserve(&self.request_bytes, request.bytes() as u64, bytes_max);
+        let timeout = origin.timeout.min(Duration::from_micros(REQUEST_TIMEOUT_MAX));
+        let ask = QueuedRequest {
             by: origin.by,
             is_tenant: origin.is_tenant,
             trace: origin.trace,
@@ -162,36 +167,36 @@ impl Handle {
             request,
             waiter,
             since,
-            _weight: weight.ok_or_else(|| overloaded("too many bytes of requests are waiting"))?,
+            _weight: permit.ok_or_else(|| overloaded("too many bytes of requests are waiting"))?,
         };
         queue.try_send(ask).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => overloaded("too many requests wait"),
             // The question was never queued, so it is safe to try another server.
-            mpsc::error::TrySendError::Closed(_) => Refused::NotLeader { leader: None },
+            mpsc::error::TrySendError::Closed(_) => RequestError::NotLeader { leader: None },
         })?;
         let answer = tokio::time::timeout(timeout + ANSWER_GRACE, answer)
             .await
             // The replica has the question and may still carry it out.
-            .map_err(|_| Refused::Unknown)?;
+            .map_err(|_| RequestError::Unknown)?;
         telemetry::answered(since.elapsed());
-        answer.map_err(|_| Refused::Unknown)?
+        answer.map_err(|_| RequestError::Unknown)?
     }
 
     /// Passes a worker's report to the replica, waiting for room in the queue. False when this server is stopping.
-    pub async fn report(&self, worker: WorkerId, link: &Arc<Link>, report: WorkerReport) -> bool {
+    pub async fn report(&self, worker: WorkerId, link: &Arc<Link>, report: WorkerMessage) -> bool {
         self.reports.send((worker, link.clone(), report)).await.is_ok()
     }
 
-    /// Asks the replica for the [`Sums`]; `None` when the server is stopping.
-    pub async fn sums(&self) -> Option<Sums> {
+    /// Asks the replica for the [`Totals`]; `None` when the server is stopping.
+    pub async fn totals(&self) -> Option<Totals> {
         let (answering, answer) = oneshot::channel();
-        self.control.send(Control::Sums(answering)).ok()?;
+        self.control.send(Control::Totals(answering)).ok()?;
         answer.await.ok()
     }
 
     /// A channel that holds this server's latest status, and reports when the status has changed.
     pub fn watch(&self) -> watch::Receiver<NodeStatus> {
-        self.standing.clone()
+        self.status.clone()
     }
 
     /// A channel that holds the leader that this server knows. It holds this server's own id only once this server is
@@ -216,8 +221,8 @@ pub enum Control {
     Input(Input),
     /// A caller wants a backup of this server. The caller waits until there is a state to back up.
     Backup(oneshot::Sender<Backup>),
-    /// A caller wants the [`Sums`] of the current state.
-    Sums(oneshot::Sender<Sums>),
+    /// A caller wants the [`Totals`] of the current state.
+    Totals(oneshot::Sender<Totals>),
     /// This server must stop.
     Stop,
 }
@@ -232,11 +237,11 @@ impl From<Input> for Control {
 pub struct Inbox {
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
     pub(super) peers: mpsc::Receiver<Bytes>,
-    pub(super) asks: mpsc::Receiver<Ask>,
-    pub(super) greets: mpsc::Receiver<Ask>,
-    pub(super) asks_bytes: Arc<AtomicU64>,
-    pub(super) reports: mpsc::Receiver<(WorkerId, Arc<Link>, WorkerReport)>,
-    pub(super) snapshots: mpsc::Receiver<Received>,
+    pub(super) requests: mpsc::Receiver<QueuedRequest>,
+    pub(super) hellos: mpsc::Receiver<QueuedRequest>,
+    pub(super) request_bytes: Arc<AtomicU64>,
+    pub(super) reports: mpsc::Receiver<(WorkerId, Arc<Link>, WorkerMessage)>,
+    pub(super) snapshots: mpsc::Receiver<ReceivedSnapshot>,
 }
 
 /// The sending ends of [`Inbox`].
@@ -246,10 +251,10 @@ pub struct Senders {
     /// Queue for raft messages from other servers.
     pub peers: mpsc::Sender<Bytes>,
     /// Queue for complete snapshots received from a leader.
-    pub snapshots: mpsc::Sender<Received>,
+    pub snapshots: mpsc::Sender<ReceivedSnapshot>,
     /// Queues for clients' calls and agents' streams.
     pub handle: Handle,
-    pub(super) standing: watch::Sender<NodeStatus>,
+    pub(super) status: watch::Sender<NodeStatus>,
     pub(super) leader: watch::Sender<Option<ReplicaId>>,
 }
 
@@ -257,28 +262,28 @@ pub struct Senders {
 pub fn queues() -> (Senders, Inbox) {
     let (control, control_in) = mpsc::unbounded_channel();
     let (peers, peers_in) = mpsc::channel(PEER_INPUTS_MAX);
-    let (asks, asks_in) = mpsc::channel(ASKS_WAITING_MAX);
-    let (greets, greets_in) = mpsc::channel(GREETS_WAITING_MAX);
+    let (requests, asks_in) = mpsc::channel(REQUESTS_WAITING_MAX);
+    let (hellos, greets_in) = mpsc::channel(GREETS_WAITING_MAX);
     let (reports, reports_in) = mpsc::channel(REPORTS_MAX);
     let (snapshots, snapshots_in) = mpsc::channel(1);
-    let (standing, standing_in) = watch::channel(NodeStatus::default());
+    let (status, standing_in) = watch::channel(NodeStatus::default());
     let (leader, leader_in) = watch::channel(None);
-    let asks_bytes = Arc::<AtomicU64>::default();
+    let request_bytes = Arc::<AtomicU64>::default();
     let handle = Handle {
-        asks,
-        greets,
-        asks_bytes: asks_bytes.clone(),
+        requests,
+        hellos,
+        request_bytes: request_bytes.clone(),
         reports,
-        standing: standing_in,
+        status: standing_in,
         leader: leader_in,
         control: control.clone(),
     };
     let inbox = Inbox {
         control: control_in,
         peers: peers_in,
-        asks: asks_in,
-        greets: greets_in,
-        asks_bytes,
+        requests: asks_in,
+        hellos: greets_in,
+        request_bytes,
         reports: reports_in,
         snapshots: snapshots_in,
     };
@@ -288,7 +293,7 @@ pub fn queues() -> (Senders, Inbox) {
             peers,
             snapshots,
             handle,
-            standing,
+            status,
             leader,
         },
         inbox,
@@ -317,25 +322,25 @@ mod tests {
         let (senders, mut inbox) = queues();
         let handle = &senders.handle;
         let ask = |bytes| handle.ask(Origin::internal("default", "test"), question(bytes));
-        let most = ASK_BYTES_WAITING_MAX as usize / EACH;
-        let mut waiting: Vec<_> = (0..2 * most).map(|_| Box::pin(ask(EACH))).collect();
-        let refused: Vec<Refused> = waiting
+        let max = REQUEST_BYTES_WAITING_MAX as usize / EACH;
+        let mut waiting: Vec<_> = (0..2 * max).map(|_| Box::pin(ask(EACH))).collect();
+        let refused: Vec<RequestError> = waiting
             .iter_mut()
             .filter_map(futures_util::FutureExt::now_or_never)
             .filter_map(Result::err)
             .collect();
-        assert_eq!(inbox.asks.len(), most - 1, "each has a head as well");
-        assert_eq!(refused.len(), 2 * most - inbox.asks.len());
+        assert_eq!(inbox.requests.len(), max - 1, "each has a head as well");
+        assert_eq!(refused.len(), 2 * max - inbox.requests.len());
         for refusal in refused {
-            let Refused::Overloaded { what, retry_after } = refusal else {
+            let RequestError::Overloaded { what, retry_after } = refusal else {
                 panic!("{refusal:?}");
             };
             assert_eq!(what, "too many bytes of requests are waiting");
             assert!(!retry_after.is_zero());
         }
-        while inbox.asks.try_recv().is_ok() {}
+        while inbox.requests.try_recv().is_ok() {}
         assert_eq!(
-            inbox.asks_bytes.load(Ordering::Relaxed),
+            inbox.request_bytes.load(Ordering::Relaxed),
             0,
             "what was taken weighs nothing"
         );
@@ -344,6 +349,6 @@ mod tests {
             futures_util::FutureExt::now_or_never(&mut again).is_none(),
             "it waits for its answer"
         );
-        assert_eq!(inbox.asks.len(), 1);
+        assert_eq!(inbox.requests.len(), 1);
     }
 }

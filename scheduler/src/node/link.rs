@@ -8,7 +8,7 @@ use futures_util::stream::unfold;
 use rebound_core::codec::agent;
 use rebound_core::records::Joined;
 use rebound_core::replica::{Desired, DesiredRun};
-use rebound_core::reply::Judged;
+use rebound_core::reply::RunVerdict;
 use rebound_core::types::{ClusterId, Term, Time, WorkerId};
 use rebound_proto::v1;
 use rebound_proto::v1::server_message::Body;
@@ -31,7 +31,7 @@ struct Session {
     cluster: ClusterId,
     worker: WorkerId,
     /// Specs and photos already sent on this stream; they are not repeated.
-    said: agent::Said,
+    sent: agent::SentCache,
     /// The error that the agent receives when the stream closes.
     why: Option<ApiError>,
 }
@@ -107,12 +107,12 @@ impl Link {
     /// Encodes a worker's desired set, leaving out the specs and photos that the agent already has.
     pub fn desired(&self, desired: &Desired, uris: impl FnMut(&DesiredRun) -> Joined) -> v1::Desired {
         let session = &mut *self.session();
-        agent::desired(&session.cluster, desired, uris, &mut session.said)
+        agent::desired(&session.cluster, desired, uris, &mut session.sent)
     }
 
     /// Sends the agent the verdicts on the results that it reported.
-    pub fn answers(&self, judged: &[Judged]) {
-        self.send(Body::Answers(agent::answers(judged)));
+    pub fn send_verdicts(&self, judged: &[RunVerdict]) {
+        self.send(Body::Answers(agent::verdicts(judged)));
     }
 
     /// The worker whose session uses this link; 0 before the welcome.

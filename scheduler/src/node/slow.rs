@@ -10,12 +10,12 @@ use crate::telemetry;
 /// Calls of the replica that use more CPU time than this are logged, however many inputs they had.
 const SLOW: Duration = Duration::from_millis(10);
 /// Shortest interval between two log lines about slow calls.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const LOG_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the replica's calls and logs the slow ones.
 #[derive(Default)]
-pub(super) struct Slow {
-    told: Option<Instant>,
+pub(super) struct SlowCallLog {
+    logged: Option<Instant>,
 }
 
 /// A call of the replica in progress.
@@ -24,7 +24,7 @@ pub(super) struct Call {
     cpu: Duration,
     inputs: usize,
     /// How many of the call's inputs are questions of callers.
-    asks: usize,
+    requests: usize,
     /// How many of the call's inputs are reports of workers.
     reports: usize,
 }
@@ -38,7 +38,7 @@ impl Call {
             .filter(|input| matches!(input, Input::Worker { .. }));
         Call {
             inputs: inputs.len(),
-            asks: asks.count(),
+            requests: asks.count(),
             reports: reports.count(),
             cpu: thread_time(),
             begun: Instant::now(),
@@ -46,22 +46,22 @@ impl Call {
     }
 }
 
-impl Slow {
+impl SlowCallLog {
     /// Ends the measurement of a call, and logs the call if it was slow.
     pub fn end(&mut self, call: Call, out: &Output) {
         let (took, cpu) = (call.begun.elapsed(), thread_time().saturating_sub(call.cpu));
         telemetry::handled(took, cpu, call.inputs);
-        let told_lately = self.told.is_some_and(|told| told.elapsed() < TELL_EVERY);
+        let told_lately = self.logged.is_some_and(|told| told.elapsed() < LOG_EVERY);
         if cpu < SLOW || told_lately {
             return;
         }
-        self.told = Some(Instant::now());
+        self.logged = Some(Instant::now());
         let persist = out.persist.as_ref();
         warn!(
             ms = took.as_secs_f64() * 1e3,
             cpu_ms = cpu.as_secs_f64() * 1e3,
             inputs = call.inputs,
-            asks = call.asks,
+            asks = call.requests,
             reports = call.reports,
             replies = out.replies.len(),
             events = out.events.len(),

@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::drivers::credentials::{self, ServerCredentials};
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::from_status;
-use crate::drivers::{flight, peers};
+use crate::drivers::{peers, recording};
 
 pub(super) struct ThisServer {
     pub config: Arc<Config>,
@@ -76,7 +76,7 @@ impl Host for ThisServer {
     }
 
     fn flights(&self) -> io::Result<Vec<PathBuf>> {
-        let files = flight::files(&self.config.data_dir.join(flight::FOLDER))?;
+        let files = recording::files(&self.config.data_dir.join(recording::FOLDER))?;
         Ok(files.into_iter().map(|(path, _)| path).collect())
     }
 

@@ -99,7 +99,7 @@ pub(crate) async fn serve_clients(
         // Each handshake has a task of its own: many agents may reconnect at the same time, and one thread would be too
         // slow for all handshakes.
         async move {
-            tokio::spawn(async move { connection.greet(live.as_deref()).await })
+            tokio::spawn(async move { connection.handshake(live.as_deref()).await })
                 .await
                 .ok()?
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rebound_aws::Access;
-use rebound_cloudwatch::{CloudWatch, Figure, SECONDS, Unit, monthly_usd};
+use rebound_cloudwatch::{CloudWatch, Metric, SECONDS, Unit, monthly_usd};
 use rebound_core::types::{MicroUsd, SECOND};
 use rebound_service::backend::Node as _;
 use tokio::task::JoinHandle;
@@ -13,10 +13,10 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::config::CloudWatchConfig;
 use crate::node::{Handle, NodeStatus};
-use crate::telemetry::{self, Sums};
+use crate::telemetry::{self, Totals};
 
 /// What the exported metrics cost in a month, in USD.
-pub fn a_month() -> f64 {
+pub fn monthly_cost() -> f64 {
     monthly_usd(FIGURES)
 }
 
@@ -24,11 +24,11 @@ pub fn a_month() -> f64 {
 pub const FIGURES: usize = 11;
 
 /// Exports metrics to CloudWatch whenever this server leads, until the server stops.
-pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
+pub async fn export(config: CloudWatchConfig, cluster: String, handle: Handle) {
     let access = Access::or_local(config.address);
     let cloud = CloudWatch::new(&config.region, &config.namespace, &cluster, &access).await;
     let cloud = Arc::new(cloud);
-    let a_month = format!("{:.2} USD", a_month());
+    let a_month = format!("{:.2} USD", monthly_cost());
     tracing::info!(region = config.region, a_month, "CloudWatch is told figures");
     let mut seconds = interval(Duration::from_secs(1));
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -43,10 +43,10 @@ pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
             (gathered, before) = (Vec::new(), None);
             continue;
         }
-        let Some(sums) = handle.sums().await else {
+        let Some(sums) = handle.totals().await else {
             return;
         };
-        gathered.push((SystemTime::now(), figures(&now, sums, before.unwrap_or(sums))));
+        gathered.push((SystemTime::now(), metrics(&now, sums, before.unwrap_or(sums))));
         before = Some(sums);
         if gathered.len() < SECONDS {
             continue;
@@ -54,7 +54,7 @@ pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
         let told = std::mem::take(&mut gathered);
         if let Some(last) = call.take() {
             if !last.is_finished() {
-                telemetry::figures_told(false);
+                telemetry::metrics_exported(false);
                 call = Some(last);
                 continue;
             }
@@ -63,7 +63,7 @@ pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
         let (cloud, is_news) = (cloud.clone(), is_taken);
         call = Some(tokio::spawn(async move {
             let done = cloud.put(&told).await;
-            telemetry::figures_told(done.is_ok());
+            telemetry::metrics_exported(done.is_ok());
             match &done {
                 Err(why) if is_news => tracing::warn!(why, "CloudWatch did not accept the metrics"),
                 _ => {}
@@ -73,28 +73,32 @@ pub async fn tell(config: CloudWatchConfig, cluster: String, handle: Handle) {
     }
 }
 
-/// The metrics of one second. `then` holds the totals at the start of that second, and `sums` those at its end.
-fn figures(now: &NodeStatus, sums: Sums, then: Sums) -> Vec<Figure> {
-    let seconds = sums.at.saturating_sub(then.at).max(1) as f64 / SECOND as f64;
+/// The metrics of one second. `then` holds the totals at the start of that second, and `totals` those at its end.
+fn metrics(now: &NodeStatus, totals: Totals, then: Totals) -> Vec<Metric> {
+    let seconds = totals.at.saturating_sub(then.at).max(1) as f64 / SECOND as f64;
     let rate = |now: u64, before: u64| now.saturating_sub(before) as f64 / seconds;
     let figures: [(_, _, f64); FIGURES] = [
         ("PhotosWaiting", Unit::Count, now.tasks_waiting as f64),
-        ("PhotosWithWorkers", Unit::Count, now.tasks_given as f64),
+        ("PhotosWithWorkers", Unit::Count, now.tasks_assigned as f64),
         (
             "OldestJobWaits",
             Unit::Seconds,
-            sums.oldest as f64 / SECOND as f64,
+            totals.oldest as f64 / SECOND as f64,
         ),
-        ("PhotosComing", Unit::Rate, rate(sums.submitted, then.submitted)),
-        ("PhotosEnding", Unit::Rate, rate(sums.ended, then.ended)),
+        ("PhotosComing", Unit::Rate, rate(totals.submitted, then.submitted)),
+        ("PhotosEnding", Unit::Rate, rate(totals.ended, then.ended)),
         ("JobsOpen", Unit::Count, now.jobs_open as f64),
         ("Workers", Unit::Count, now.workers as f64),
-        ("Machines", Unit::Count, sums.machines as f64),
-        ("MachinesCostAnHour", Unit::Usd, MicroUsd(sums.cost).dollars()),
-        ("SpentToday", Unit::Usd, MicroUsd(sums.spent.1).dollars()),
-        ("SpotVcpuCostsAnHour", Unit::Usd, MicroUsd(sums.vcpu.0).dollars()),
+        ("Machines", Unit::Count, totals.machines as f64),
+        ("MachinesCostAnHour", Unit::Usd, MicroUsd(totals.cost).dollars()),
+        ("SpentToday", Unit::Usd, MicroUsd(totals.spent.1).dollars()),
+        (
+            "SpotVcpuCostsAnHour",
+            Unit::Usd,
+            MicroUsd(totals.vcpu.0).dollars(),
+        ),
     ];
-    let figure = |(name, unit, value)| Figure { name, unit, value };
+    let figure = |(name, unit, value)| Metric { name, unit, value };
     figures.into_iter().map(figure).collect()
 }
 
@@ -104,14 +108,14 @@ mod tests {
 
     #[test]
     fn rates_are_those_of_the_last_second() {
-        let sums = |at, submitted, ended| Sums {
+        let sums = |at, submitted, ended| Totals {
             at: at * SECOND,
             submitted,
             ended,
-            ..Sums::default()
+            ..Totals::default()
         };
-        let figures = |now, before| figures(&NodeStatus::default(), now, before);
-        let of = |name: &str, figures: &[Figure]| {
+        let figures = |now, before| metrics(&NodeStatus::default(), now, before);
+        let of = |name: &str, figures: &[Metric]| {
             let found = figures.iter().find(|figure| figure.name == name);
             found.expect("it is told").value
         };

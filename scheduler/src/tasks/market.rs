@@ -1,5 +1,5 @@
-//! Watches spot prices and tells the replica what each pool costs. [`Watch::run`] asks the cloud for prices and keeps
-//! the pricer's ranking of pools up to date.
+//! Watches spot prices and tells the replica what each pool costs. [`MarketWatcher::run`] asks the cloud for prices and
+//! keeps the pricer's ranking of pools up to date.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use rebound_core::state::hour_of;
 use rebound_core::types::{SECOND, Time};
 use rebound_pricer::experience::Experience;
 use rebound_pricer::health::Health;
-use rebound_pricer::teller::{Beforehand, LATELY, Teller};
+use rebound_pricer::tracker::{MarketSetup, MarketTracker, RECENT_WINDOW};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -26,18 +26,18 @@ pub use files::{FilesError, check, load};
 const SILENT_MAX: u64 = 2 * 60 * SECOND;
 
 /// Watches the market of machines: asks the cloud for spot prices, and tells the replica what each pool costs.
-pub struct Watch {
+pub struct MarketWatcher {
     cloud: Arc<dyn Cloud>,
     clock: Clock,
     every: Duration,
-    teller: Teller,
+    tracker: MarketTracker,
     heard: Time,
     billed: u64,
     /// Whether the spot prices were considered reliable at the last check.
     believed: bool,
 }
 
-impl Watch {
+impl MarketWatcher {
     /// Creates a watcher that asks the cloud for spot prices at the interval `every`.
     ///
     /// # Errors
@@ -46,15 +46,15 @@ impl Watch {
     pub fn new(
         cloud: Arc<dyn Cloud>,
         clock: Clock,
-        mut known: Beforehand,
+        mut known: MarketSetup,
         every: Duration,
-    ) -> Result<Watch, FilesError> {
-        known.places.from = Time(clock.now().wall.0.saturating_add(SILENT_MAX));
-        Ok(Watch {
+    ) -> Result<MarketWatcher, FilesError> {
+        known.zones.from = Time(clock.now().wall.0.saturating_add(SILENT_MAX));
+        Ok(MarketWatcher {
             cloud,
             clock,
             every,
-            teller: Teller::new(known).map_err(FilesError::File)?,
+            tracker: MarketTracker::new(known).map_err(FilesError::File)?,
             heard: Time(0),
             billed: 0,
             believed: false,
@@ -73,16 +73,16 @@ impl Watch {
         loop {
             tokio::select! {
                 _ = ticks.tick() => {
-                    self.hear(&mut fails).await;
-                    self.hear_bill(&tell).await;
+                    self.poll_prices(&mut fails).await;
+                    self.poll_bill(&tell).await;
                 }
                 changed = experience.changed() => if changed.is_err() { return },
             }
             let now = self.clock.now().wall;
-            self.note_health(now);
+            self.log_health(now);
             let learnt = experience.borrow_and_update().clone();
-            self.teller.learn(&learnt, now);
-            let market = Arc::new(self.teller.market(now));
+            self.tracker.ingest_experience(&learnt, now);
+            let market = Arc::new(self.tracker.market(now));
             if tell.send(Input::Market(market).into()).is_err() {
                 return;
             }
@@ -90,14 +90,14 @@ impl Watch {
     }
 
     /// Logs when spot prices stop or start being reliable.
-    fn note_health(&mut self, now: Time) {
-        let health = self.teller.health(now);
+    fn log_health(&mut self, now: Time) {
+        let health = self.tracker.health(now);
         telemetry::prices_believed(health == Health::Live);
         match self.changes(health) {
             Some(true) => tracing::info!("spot prices are reliable"),
             Some(false) => tracing::warn!(
                 %health,
-                since_us = self.teller.believed(now).0,
+                since_us = self.tracker.trusted_until(now).0,
                 "spot prices are unreliable: nothing is bought on spot once they are older than the policy's stale_after"
             ),
             None => {}
@@ -112,7 +112,7 @@ impl Watch {
     }
 
     /// Fetches the cloud's bill once in each clock hour. If that fails, the next call of this function tries again.
-    async fn hear_bill(&mut self, tell: &mpsc::UnboundedSender<Control>) {
+    async fn poll_bill(&mut self, tell: &mpsc::UnboundedSender<Control>) {
         let hour = hour_of(self.clock.now().wall);
         if hour == self.billed {
             return;
@@ -128,15 +128,15 @@ impl Watch {
         }
     }
 
-    async fn hear(&mut self, fails: &mut bool) {
-        // Ask for no prices older than `LATELY`: the pricer does not use them.
-        let lately = Time(self.clock.now().wall.0.saturating_sub(LATELY));
+    async fn poll_prices(&mut self, fails: &mut bool) {
+        // Ask for no prices older than `RECENT_WINDOW`: the pricer does not use them.
+        let lately = Time(self.clock.now().wall.0.saturating_sub(RECENT_WINDOW));
         let told = self.cloud.prices(self.heard.max(lately)).await;
         let now = self.clock.now().wall;
         match told {
             Ok(told) => {
                 self.heard = told.iter().map(|one| one.at).max().unwrap_or(self.heard);
-                let intake = self.teller.hear(&told, now);
+                let intake = self.tracker.ingest(&told, now);
                 if let Some((at, why)) = intake.refused.first() {
                     let pool = told.get(*at).map(|one| rebound_pricer::pool::text(&one.pool));
                     tracing::warn!(count = intake.refused.len(), ?pool, %why, "ignored implausible spot prices");

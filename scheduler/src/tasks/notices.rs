@@ -16,7 +16,7 @@ use crate::node::{Control, Handle, leads};
 /// Pause after a failed attempt to read a queue.
 const RETRY: Duration = Duration::from_secs(5);
 /// How often the machines of all regions are listed, even where the cluster knows of none.
-const LOOK_EVERY: Duration = Duration::from_secs(600);
+const LIST_EVERY: Duration = Duration::from_secs(600);
 
 /// Reads a region's queue whenever this server leads, until the server stops.
 pub async fn read(region: Region, access: Access, handle: Handle, tell: mpsc::UnboundedSender<Control>) {
@@ -33,16 +33,16 @@ pub async fn read(region: Region, access: Access, handle: Handle, tell: mpsc::Un
 
 /// Lists the machines of all regions when this server begins to lead, and regularly after that: machines may run that
 /// the cluster does not know, for example after a restore from an older backup.
-pub async fn look(regions: Vec<String>, handle: Handle, tell: mpsc::UnboundedSender<Control>) {
+pub async fn list_regions(regions: Vec<String>, handle: Handle, tell: mpsc::UnboundedSender<Control>) {
     let mut standing = handle.watch();
     while standing.wait_for(leads).await.is_ok() {
         for region in &regions {
-            if tell.send(Input::Look(region.clone()).into()).is_err() {
+            if tell.send(Input::ListRegion(region.clone()).into()).is_err() {
                 return;
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(LIST_EVERY) => {}
             heard = standing.wait_for(|now| !leads(now)) => if heard.is_err() { return },
         }
     }
@@ -74,7 +74,7 @@ async fn listen(queue: &Queue, tell: &mpsc::UnboundedSender<Control>) {
             match notices::read(&message.body) {
                 Ok(None) => {}
                 Ok(Some(news)) => {
-                    if tell.send(Input::News(news).into()).is_err() {
+                    if tell.send(Input::MachineNotice(news).into()).is_err() {
                         return;
                     }
                 }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use metrics::{counter, gauge};
 use rebound_core::command::Sent;
 use rebound_core::event::{Cause, Event, Fact, Verdict};
-use rebound_core::state::Gone;
+use rebound_core::state::Termination;
 use rebound_core::state::visits::REPORT;
 
 /// Updates the counters for events from applied log entries, such as a job's end; some events have no counter. The
@@ -30,12 +30,12 @@ fn count(fact: &Fact) {
             kept!(Counter, counter!("rebound_jobs_ended_total", "how" => "done")).increment(1)
         }
         Fact::JobCancelled { .. } => counter!("rebound_jobs_ended_total", "how" => "cancelled").increment(1),
-        Fact::RunGiven { count, .. } => {
+        Fact::RunAssigned { count, .. } => {
             kept!(Counter, counter!("rebound_tasks_given_total")).increment(*count)
         }
         Fact::TasksLate { late, .. } => counter!("rebound_tasks_late_total").increment(*late),
         Fact::Dropped { count, .. } => counter!("rebound_tasks_dropped_total").increment(*count),
-        Fact::RunRegiven { count, .. } => counter!("rebound_tasks_regiven_total").increment(*count),
+        Fact::RunReassigned { count, .. } => counter!("rebound_tasks_regiven_total").increment(*count),
         Fact::PieceDropped { .. } => kept!(Counter, counter!("rebound_pieces_dropped_total")).increment(1),
         Fact::Recorded {
             cause: None, count, ..
@@ -79,9 +79,9 @@ fn count(fact: &Fact) {
         Fact::MachineKnown { .. } => counter!("rebound_machines_started_total").increment(1),
         Fact::MachineGone { how, paid, .. } => {
             let how = match how {
-                Gone::Ended => "ended",
-                Gone::Reclaimed => "reclaimed",
-                Gone::ByItself => "by_itself",
+                Termination::Ended => "ended",
+                Termination::Reclaimed => "reclaimed",
+                Termination::ByItself => "by_itself",
             };
             counter!("rebound_machines_ended_total", "how" => how).increment(1);
             counter!("rebound_machines_paid_microusd_total").increment(*paid);

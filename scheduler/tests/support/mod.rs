@@ -84,9 +84,10 @@ pub fn scratch() -> tempfile::TempDir {
         .lines()
         .last()
         .and_then(|free| free.trim().trim_end_matches('M').parse().ok());
-    match free.is_some_and(|free: u64| free > ROOM_MIB) {
-        true => tempfile::tempdir_in(MEMORY).unwrap(),
-        false => tempfile::tempdir().unwrap(),
+    if free.is_some_and(|free: u64| free > ROOM_MIB) {
+        tempfile::tempdir_in(MEMORY).unwrap()
+    } else {
+        tempfile::tempdir().unwrap()
     }
 }
 

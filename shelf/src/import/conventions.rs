@@ -86,17 +86,17 @@ fn has_fractions(table: &Table<'_>, notes: &mut Notes) -> bool {
         (Field::FacingShare, 1.0),
         (Field::Tolerance, TOLERANCE_FRACTION_MAX),
     ];
-    let column = limits.into_iter().find_map(|(field, most)| {
+    let column = limits.into_iter().find_map(|(field, max)| {
         let column = &table.columns.all[table.columns.position(field)?];
-        (column.unit == "%").then_some((field, most, &column.name))
+        (column.unit == "%").then_some((field, max, &column.name))
     });
-    let Some((field, most, name)) = column else {
+    let Some((field, max, name)) = column else {
         return false;
     };
     let numbers = cells(table, field).filter_map(|cell| cell.replace(',', ".").parse::<f64>().ok());
     let numbers: Vec<f64> = numbers.collect();
     let has_fractions =
-        numbers.iter().all(|number| *number <= most) && numbers.iter().any(|number| number.fract() != 0.0);
+        numbers.iter().all(|number| *number <= max) && numbers.iter().any(|number| number.fract() != 0.0);
     if has_fractions {
         notes.doubt(format!(
             "All numbers of `{name}` are small, so 0.2 was read as 20 %. If it is 0.2 %, write the sign % in the cells."

@@ -162,7 +162,7 @@ impl Lists {
     ///
     /// If it has too many entries or too much text.
     pub fn check_size(&self, file: &str, kind: Kind) -> Result<(), FileError> {
-        let (count, most) = match kind {
+        let (count, max) = match kind {
             Kind::Products => (self.products.len(), PRODUCTS_MAX),
             Kind::Stores => (self.stores.len(), STORES_MAX),
             Kind::MustStock => (self.must_stock.len(), RULES_MAX),
@@ -171,8 +171,8 @@ impl Lists {
             Kind::Targets => (self.targets.len(), TARGETS_MAX),
             Kind::Displays => (self.displays.len(), RULES_MAX),
         };
-        let problem = if count > most {
-            format!("there are more than {most} rows with {}", kind.name())
+        let problem = if count > max {
+            format!("there are more than {max} rows with {}", kind.name())
         } else if self.text.get(&kind).is_some_and(|text| *text > TEXT_MAX) {
             format!(
                 "all {} together have more than {} MiB of text",
@@ -225,8 +225,8 @@ impl Lists {
         } in &mut places
         {
             names.correct(name);
-            let most = shelves.entry((name.clone(), place.bay)).or_default();
-            *most = place.shelf.max(*most);
+            let max = shelves.entry((name.clone(), place.bay)).or_default();
+            *max = place.shelf.max(*max);
         }
         for row in places
             .iter_mut()

@@ -6,7 +6,7 @@
 //! are compared, and an affine map is fitted to those that match.
 
 use super::compare::{Comparison, compare};
-use super::view::{Beside, Item, Kind, Label, View};
+use super::view::{Item, Kind, Label, Neighbour, View};
 use crate::geometry::Transform;
 
 /// Maximum number of hints. A hint is a pair of items, one on each photo, that suggests an offset between the photos.
@@ -144,10 +144,10 @@ fn candidates(first: &View, second: &View) -> Vec<[usize; 2]> {
 /// for price tags, which form no groups.
 fn is_same_end(ours: &Item, theirs: &Item) -> bool {
     let sides = [0, 1].map(|side| [ours.beside[side], theirs.beside[side]]);
-    let is_end = sides.iter().any(|side| side.contains(&Beside::Other));
+    let is_end = sides.iter().any(|side| side.contains(&Neighbour::Other));
     let clash = sides
         .iter()
-        .any(|side| side.contains(&Beside::Other) && side.contains(&Beside::Equal));
+        .any(|side| side.contains(&Neighbour::Other) && side.contains(&Neighbour::Equal));
     match ours.label {
         Label::Price(_) => true,
         Label::Gap => false,
@@ -183,8 +183,8 @@ fn hints(first: &View, second: &View, pairs: &[[usize; 2]], start: &Transform) -
 fn by_support(hints: Vec<Hint>, facing: f64) -> Vec<Hint> {
     let agree = |one: &Hint, other: &Hint| {
         let distance = (one.at[0] - other.at[0]).abs() + (one.at[1] - other.at[1]).abs();
-        let most = AGREEMENT.0 * facing + AGREEMENT.1 * distance;
-        (one.shift[0] - other.shift[0]).abs() < most && (one.shift[1] - other.shift[1]).abs() < most
+        let max = AGREEMENT.0 * facing + AGREEMENT.1 * distance;
+        (one.shift[0] - other.shift[0]).abs() < max && (one.shift[1] - other.shift[1]).abs() < max
     };
     let support = |one: &Hint| {
         hints

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::groups::{Groups, Member};
 use super::view::View;
 use crate::geometry::{Area, Transform};
-use crate::shelf::{Display, Place, Shelf};
+use crate::shelf::{Display, ItemRef, Shelf};
 
 /// Two areas are the same display if their intersection is more than this fraction of the smaller area. The smaller
 /// area counts because a photo's edge may cut a display off.
@@ -55,7 +55,7 @@ pub fn mark(shelves: &mut [Option<Shelf>], photos: &[u32], views: &[View], maps:
     }
 }
 
-fn display_mut(shelves: &mut [Option<Shelf>], at: Place) -> Option<&mut Display> {
+fn display_mut(shelves: &mut [Option<Shelf>], at: ItemRef) -> Option<&mut Display> {
     let shelf = shelves[at.photo as usize].as_mut()?;
     shelf.displays.get_mut(at.index as usize)
 }
@@ -78,8 +78,8 @@ impl Finder<'_> {
         (0..self.displays(photo).len()).map(move |index| [photo, index])
     }
 
-    fn place(&self, [photo, index]: Member) -> Place {
-        Place {
+    fn place(&self, [photo, index]: Member) -> ItemRef {
+        ItemRef {
             photo: self.photos[photo],
             index: index as u32,
         }
@@ -106,7 +106,7 @@ impl Finder<'_> {
 
     /// Each group in `same` is one physical display, seen on several photos. Picks one member of each group as the
     /// original, and maps the other members to it. Prefers a member with a known brand, then the largest in pixels.
-    fn duplicates(&self, same: &Groups) -> BTreeMap<Place, Place> {
+    fn duplicates(&self, same: &Groups) -> BTreeMap<ItemRef, ItemRef> {
         let mut duplicates = BTreeMap::new();
         for group in same.iter() {
             let quality = |[photo, index]: &&Member| {
@@ -122,8 +122,8 @@ impl Finder<'_> {
     }
 
     /// For each display that is not a duplicate: all photos that show it.
-    fn photos_of(&self, duplicates: &BTreeMap<Place, Place>) -> BTreeMap<Place, BTreeSet<u32>> {
-        let mut photos: BTreeMap<Place, BTreeSet<u32>> = BTreeMap::new();
+    fn photos_of(&self, duplicates: &BTreeMap<ItemRef, ItemRef>) -> BTreeMap<ItemRef, BTreeSet<u32>> {
+        let mut photos: BTreeMap<ItemRef, BTreeSet<u32>> = BTreeMap::new();
         for member in (0..self.photos.len()).flat_map(|photo| self.members(photo)) {
             let place = self.place(member);
             let original = duplicates.get(&place).copied().unwrap_or(place);
@@ -134,7 +134,7 @@ impl Finder<'_> {
 
     /// Finds displays that are not certain duplicates but may be, and maps each to its possible original. Two displays
     /// on the same photo are never duplicates of each other.
-    fn doubtful(&self, duplicates: &BTreeMap<Place, Place>) -> BTreeMap<Place, Place> {
+    fn doubtful(&self, duplicates: &BTreeMap<ItemRef, ItemRef>) -> BTreeMap<ItemRef, ItemRef> {
         let photos = self.photos_of(duplicates);
         let mut certain: Vec<Member> = Vec::new();
         let mut doubtful = BTreeMap::new();
@@ -179,10 +179,12 @@ impl Finder<'_> {
                     let back = map.inverse().map(|back| moved(ours.area, &back));
                     shows(first, mapped) || back.is_some_and(|area| shows(second, area))
                 };
-                match part > SAME {
-                    true => Match::Same(part),
-                    false if is_on_both() => Match::Perhaps,
-                    false => Match::Different,
+                if part > SAME {
+                    Match::Same(part)
+                } else if is_on_both() {
+                    Match::Perhaps
+                } else {
+                    Match::Different
                 }
             }
             // The photos belong to one shelving unit but do not overlap, so they show different displays.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::align::fit;
 use super::view::{Item, Kind, View};
 use crate::geometry::Transform;
-use crate::shelf::{Place, Shelf};
+use crate::shelf::{ItemRef, Shelf};
 
 /// A fixture (a shelf unit in a store), or the part of it that a series of overlapping photos covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Fixture {
     /// The fixture's shelves from top to bottom, each with its facings from left to right. Duplicates, and facings that
     /// a photo's edge cuts off, are left out. A shelf on which only tags or gaps were found is listed too, and is
     /// empty.
-    pub rows: Vec<Vec<Place>>,
+    pub rows: Vec<Vec<ItemRef>>,
 }
 
 /// Puts the photos together that [`merge`](super::merge) has found to overlap. A photo that overlaps with no other is a
@@ -66,7 +66,7 @@ struct Frame {
 type Shared = BTreeMap<[usize; 2], Vec<[usize; 2]>>;
 
 fn shared(photos: &[u32], read: &[&Shelf], views: &[View]) -> Shared {
-    let mut groups: BTreeMap<Place, Vec<[usize; 2]>> = BTreeMap::new();
+    let mut groups: BTreeMap<ItemRef, Vec<[usize; 2]>> = BTreeMap::new();
     for (at, view) in views.iter().enumerate() {
         let facings = (0..)
             .zip(&view.items)
@@ -74,7 +74,7 @@ fn shared(photos: &[u32], read: &[&Shelf], views: &[View]) -> Shared {
         for (item, Item { index, .. }) in facings {
             let (photo, index) = (photos[at], *index);
             let place = read[at].facings[index].duplicate_of;
-            let place = place.unwrap_or(Place {
+            let place = place.unwrap_or(ItemRef {
                 photo,
                 index: index as u32,
             });
@@ -115,7 +115,7 @@ fn attach(views: &[View], shared: &Shared, frames: &[Option<Frame>]) -> Option<(
 #[derive(Default)]
 struct Draft {
     photos: Vec<(f64, u32)>,
-    rows: BTreeMap<i64, Vec<(f64, Place)>>,
+    rows: BTreeMap<i64, Vec<(f64, ItemRef)>>,
 }
 
 impl Draft {
@@ -126,7 +126,7 @@ impl Draft {
             let row = self.rows.entry(frame.row + i64::from(item.row)).or_default();
             if item.kind == Kind::Facing && shelf.facings[item.index].duplicate_of.is_none() {
                 let index = item.index as u32;
-                row.push((x(item.centre), Place { photo, index }));
+                row.push((x(item.centre), ItemRef { photo, index }));
             }
         }
     }

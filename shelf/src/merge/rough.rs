@@ -107,8 +107,8 @@ impl Photos<'_> {
             let at = self.items(pairs[one])[0].centre;
             let agreeing = pairs.iter().zip(&shifts).filter_map(|(pair, shift)| {
                 let [ours, _] = self.items(*pair);
-                let most = AGREEMENT.0 * self.first.facing + AGREEMENT.1 * distance(at, ours.centre);
-                (distance(shifts[one], *shift) < most).then_some(ours.weight)
+                let max = AGREEMENT.0 * self.first.facing + AGREEMENT.1 * distance(at, ours.centre);
+                (distance(shifts[one], *shift) < max).then_some(ours.weight)
             });
             agreeing.sum::<f64>()
         };

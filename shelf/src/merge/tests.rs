@@ -1,3 +1,4 @@
+mod accuracy;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +10,8 @@ use super::{Fixture, fixtures, merge};
 use crate::geometry::Area;
 use crate::price::Price;
 use crate::report::Overlap;
-use crate::shelf::{Cut, Display, Facing, Gap, Part, Place, Shelf, Tag};
-use store::{Photo, Store, VIEW};
+use crate::shelf::{Cut, Display, Facing, Gap, ItemRef, Part, Shelf, Tag};
+use store::Store;
 
 /// A photo of a shelf. Each letter is a facing of that product, `?` one that was not recognised, and a space is free.
 fn photo(rows: &[&str]) -> Option<Shelf> {
@@ -54,7 +55,7 @@ fn cut(photo: Option<Shelf>, is_right: bool) -> Option<Shelf> {
 
 /// The facings of a fixture, written as for [`photo`].
 fn written(fixture: &Fixture, shelves: &[Option<Shelf>]) -> Vec<String> {
-    let letter = |place: &Place| {
+    let letter = |place: &ItemRef| {
         let facing = &shelves[place.photo as usize].as_ref().unwrap().facings[place.index as usize];
         facing.sku.clone().unwrap_or("?".into())
     };
@@ -98,7 +99,7 @@ fn what_two_photos_show_counts_once_and_the_fixture_is_put_together() {
 /// Describes each display on a photo after merging. A duplicate is described by the place of its original, such as
 /// `0.1` for photo 0, display 1. A possible duplicate gets a `?` after that place. Any other display gives `counts`.
 fn displays(shelves: &[Option<Shelf>], photo: usize) -> Vec<String> {
-    let name = |place: Place| format!("{}.{}", place.photo, place.index);
+    let name = |place: ItemRef| format!("{}.{}", place.photo, place.index);
     let displays = shelves[photo].iter().flat_map(|shelf| &shelf.displays);
     let said = displays.map(
         |display| match (display.duplicate_of, display.maybe_duplicate_of) {
@@ -388,7 +389,7 @@ fn check(before: &[Option<Shelf>], after: &[Option<Shelf>]) {
         super::clear(shelf);
     }
     assert_eq!(restored, before, "nothing is deleted or changed");
-    let shelf = |place: Place| after[place.photo as usize].as_ref().unwrap();
+    let shelf = |place: ItemRef| after[place.photo as usize].as_ref().unwrap();
     for (photo, from) in (0..)
         .zip(after)
         .filter_map(|(photo, shelf)| Some((photo, shelf.as_ref()?)))
@@ -407,7 +408,7 @@ fn check(before: &[Option<Shelf>], after: &[Option<Shelf>]) {
     let placed = fixtures(after)
         .into_iter()
         .flat_map(|fixture| fixture.rows.into_iter().flatten());
-    let placed: Vec<Place> = placed.collect();
+    let placed: Vec<ItemRef> = placed.collect();
     assert_eq!(
         placed.len(),
         count(after),
@@ -454,30 +455,30 @@ fn the_order_of_photos_does_not_change_what_counts() {
 
 #[test]
 fn any_content_is_merged_without_a_fault() {
-    let mut dice = SmallRng::seed_from_u64(1);
+    let mut rng = SmallRng::seed_from_u64(1);
     for _ in 0..300 {
-        let most = [3, 2000, i32::MAX][dice.random_range(0..3)];
+        let max = [3, 2000, i32::MAX][rng.random_range(0..3)];
         let mut shelf = || {
-            let mut area = || Area::from([0; 4].map(|_| dice.random_range(-most..=most)));
+            let mut area = || Area::from([0; 4].map(|_| rng.random_range(-max..=max)));
             let areas: Vec<Area> = (0..40).map(|_| area()).collect();
             let mut shelf = Shelf {
-                width: dice.random_range(0..3) * 1000,
+                width: rng.random_range(0..3) * 1000,
                 height: 1000,
                 ..Shelf::default()
             };
             for area in areas {
-                let row = if dice.random_bool(0.1) {
+                let row = if rng.random_bool(0.1) {
                     u32::MAX
                 } else {
-                    dice.random_range(0..4)
+                    rng.random_range(0..4)
                 };
-                let known = dice.random_range(0..6);
-                let duplicate_of = Some(Place {
+                let known = rng.random_range(0..6);
+                let duplicate_of = Some(ItemRef {
                     photo: 7,
                     index: known,
                 });
                 let sku = (known > 0).then(|| known.to_string());
-                match dice.random_range(0..4) {
+                match rng.random_range(0..4) {
                     0 => shelf.tags.push(Tag {
                         price: Some(Price(known)),
                         area,
@@ -507,83 +508,5 @@ fn any_content_is_merged_without_a_fault() {
         before.iter_mut().flatten().for_each(super::clear);
         merge(&mut shelves);
         check(&before, &shelves);
-    }
-}
-
-/// How accurately photos of generated shelves are merged. All values are in percent.
-#[derive(Debug)]
-struct Figures {
-    /// Excess of facings over the true number, if the facings of all photos are simply added up.
-    sum: f64,
-    /// The same after merging.
-    merged: f64,
-    /// Percentage of the pairs of neighbouring photos that were merged.
-    found: f64,
-    /// Percentage of the merged pairs of photos that were wrongly aligned.
-    misaligned: f64,
-}
-
-/// Merges photos of 60 generated fixtures, and measures the accuracy. On these fixtures, up to `longest` facings of one
-/// product stand side by side.
-fn measure(longest: u32, overlap: f64) -> Figures {
-    let (mut sum, mut merged, mut truth) = (0, 0, 0);
-    let (mut neighbours, mut found, mut misaligned) = (0, 0, 0);
-    for seed in 1_000_000..1_000_060 {
-        let count = 2 + seed as usize % 4;
-        let photos = Store::new(seed, [longest, 60], 5, VIEW[0] * count as f64).walk(count as u32, overlap);
-        let mut shelves: Vec<_> = photos.iter().map(|photo| Some(photo.shelf.clone())).collect();
-        let mut overlaps = merge(&mut shelves);
-        overlaps.retain(|overlap| overlap.merged);
-        sum += photos.iter().map(|photo| photo.truth.len()).sum::<usize>();
-        merged += self::count(&shelves);
-        truth += photos
-            .iter()
-            .flat_map(|photo| &photo.truth)
-            .collect::<BTreeSet<_>>()
-            .len();
-        neighbours += count - 1;
-        found += overlaps.len();
-        misaligned += overlaps
-            .iter()
-            .filter(|overlap| !is_aligned(overlap.photos, &photos, &shelves))
-            .count();
-    }
-    let percent = |part: usize, all: usize| 100.0 * part as f64 / all as f64;
-    Figures {
-        sum: percent(sum, truth) - 100.0,
-        merged: percent(merged, truth) - 100.0,
-        found: percent(found, neighbours),
-        misaligned: percent(misaligned, found),
-    }
-}
-
-/// Whether most of the facings that merging has matched between two photos really are the same packs.
-fn is_aligned(pair: [u32; 2], photos: &[Photo], shelves: &[Option<Shelf>]) -> bool {
-    let facings = |photo: u32| {
-        let facings = &shelves[photo as usize].as_ref().unwrap().facings;
-        let place = |(index, facing): (u32, &Facing)| facing.duplicate_of.unwrap_or(Place { photo, index });
-        (0..)
-            .zip(facings)
-            .map(place)
-            .zip(&photos[photo as usize].truth)
-            .collect::<BTreeMap<_, _>>()
-    };
-    let [ours, theirs] = pair.map(facings);
-    let shared: Vec<bool> = ours
-        .iter()
-        .filter_map(|(place, truth)| Some(theirs.get(place)? == truth))
-        .collect();
-    2 * shared.iter().filter(|same| **same).count() > shared.len()
-}
-
-#[test]
-fn merged_photos_count_far_better_than_their_sum() {
-    for longest in [1, 6, 12] {
-        for overlap in [0.15, 0.25, 0.35] {
-            let figures = measure(longest, overlap);
-            println!("groups of up to {longest:2}, overlap {overlap:.2}: {figures:.1?}");
-            assert!(figures.sum > 8.0 && figures.merged.abs() < 2.0, "{figures:?}");
-            assert!(figures.found > 70.0 && figures.misaligned < 5.0, "{figures:?}");
-        }
     }
 }

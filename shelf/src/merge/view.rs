@@ -49,7 +49,7 @@ pub struct Item {
     /// Width and height.
     pub size: [f64; 2],
     /// Whether the item's left and right neighbours are the same product as the item.
-    pub beside: [Beside; 2],
+    pub beside: [Neighbour; 2],
 }
 
 /// Which list of a [`Shelf`] an item is from.
@@ -74,7 +74,7 @@ pub enum Label {
 
 /// An item's neighbour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Beside {
+pub enum Neighbour {
     /// The same product.
     Equal,
     Other,
@@ -184,7 +184,7 @@ impl Item {
             weight: 0.0,
             centre: [f64::midpoint(left, right), f64::midpoint(top, bottom)],
             size: [(right - left).max(1.0), (bottom - top).max(1.0)],
-            beside: [Beside::Unknown; 2],
+            beside: [Neighbour::Unknown; 2],
         }
     }
 
@@ -293,9 +293,9 @@ fn note_neighbours(items: &mut [Item]) {
         let (left, right) = (items[at - 1], items[at]);
         if left.line() == right.line() {
             let beside = match left.label.agrees(right.label) {
-                Some(true) => Beside::Equal,
-                Some(false) => Beside::Other,
-                None => Beside::Unknown,
+                Some(true) => Neighbour::Equal,
+                Some(false) => Neighbour::Other,
+                None => Neighbour::Unknown,
             };
             items[at - 1].beside[1] = beside;
             items[at].beside[0] = beside;

@@ -47,7 +47,7 @@ impl<'a> Belief<'a> {
     }
 
     /// The probability that the pack is a product for which `is` holds.
-    pub fn that(&self, is: impl Fn(&Product) -> bool) -> f64 {
+    pub fn probability(&self, is: impl Fn(&Product) -> bool) -> f64 {
         self.iter()
             .filter(|(product, _)| is(product))
             .map(|(_, probability)| probability)
@@ -55,11 +55,11 @@ impl<'a> Belief<'a> {
     }
 
     pub fn of(&self, product: &Product) -> f64 {
-        self.that(|other| std::ptr::eq(other, product))
+        self.probability(|other| std::ptr::eq(other, product))
     }
 
     fn none(&self) -> f64 {
-        (1.0 - self.that(|_| true)).max(NONE_LEAST)
+        (1.0 - self.probability(|_| true)).max(NONE_LEAST)
     }
 
     /// Gives a product at least these odds against "none of these".
@@ -88,14 +88,14 @@ impl<'a> Belief<'a> {
         self.scale(none);
     }
 
-    /// Keeps the best `most` products.
-    pub fn truncate(&mut self, most: usize) {
-        self.0.truncate(most);
+    /// Keeps the best `max` products.
+    pub fn truncate(&mut self, max: usize) {
+        self.0.truncate(max);
     }
 
     /// Scales the products and `none` so that they add up to 1, and sorts.
     fn scale(&mut self, none: f64) {
-        let all = self.that(|_| true) + none;
+        let all = self.probability(|_| true) + none;
         self.0.iter_mut().for_each(|(_, probability)| *probability /= all);
         self.0.sort_by(|one, other| {
             other

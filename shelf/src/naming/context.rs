@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::belief::Belief;
 use super::weights::{CATEGORY, ELSEWHERE, NEIGHBOUR, PLANNED, PLANNED_BESIDE};
-use super::{Look, is_same_height};
+use super::{PackClues, is_same_height};
 use crate::catalogue::{Catalogue, Product, Store};
 use crate::read::Index;
 use crate::shelf::Facing;
@@ -43,7 +43,7 @@ impl<'a> Plan<'a> {
 /// The packs of one photo, and what each may be by its pictures and words.
 pub struct Context<'a> {
     facings: &'a [Facing],
-    looks: &'a [Look<'a>],
+    clues: &'a [PackClues<'a>],
     beliefs: &'a [Belief<'a>],
     /// For each product, the packs that may show it, with their probabilities.
     places: BTreeMap<&'a str, Vec<(usize, f64)>>,
@@ -52,7 +52,7 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub fn new(facings: &'a [Facing], looks: &'a [Look<'a>], beliefs: &'a [Belief<'a>]) -> Context<'a> {
+    pub fn new(facings: &'a [Facing], clues: &'a [PackClues<'a>], beliefs: &'a [Belief<'a>]) -> Context<'a> {
         let (mut places, mut categories) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
         for (at, belief) in beliefs.iter().enumerate() {
             for (product, probability) in belief.iter() {
@@ -65,7 +65,7 @@ impl<'a> Context<'a> {
         }
         Context {
             facings,
-            looks,
+            clues,
             beliefs,
             places,
             categories,
@@ -74,9 +74,9 @@ impl<'a> Context<'a> {
 
     /// The evidence that the pack `at` is a product. The pack's own group has had its say, and is left out.
     pub fn evidence(&self, at: usize, index: &'a Index, plan: &'a Plan<'a>) -> impl Fn(&Product) -> f64 {
-        let (pack, group) = (&self.facings[at], self.looks[at].object.group);
+        let (pack, group) = (&self.facings[at], self.clues[at].object.group);
         let is_other =
-            move |other: usize| other != at && (group.is_none() || self.looks[other].object.group != group);
+            move |other: usize| other != at && (group.is_none() || self.clues[other].object.group != group);
         let is_near = move |other: usize| {
             let other = &self.facings[other];
             other.row == pack.row && pack.area.shared(other.area)[0] > -NEAR * f64::from(pack.area.width())
@@ -95,7 +95,7 @@ impl<'a> Context<'a> {
                 });
             let planned = plan.0.get(product.sku.as_str()).map_or(0.0, |beside| {
                 let is_beside =
-                    |other: &usize| self.beliefs[*other].that(|it| beside.contains(it.sku.as_str()));
+                    |other: &usize| self.beliefs[*other].probability(|it| beside.contains(it.sku.as_str()));
                 PLANNED + PLANNED_BESIDE * neighbours.iter().map(is_beside).fold(0.0, f64::max)
             });
             let usual = index.share_of(&product.category);

@@ -3,18 +3,18 @@
 //! A tag belongs to what stands above it, and to the equal packs beside that. Any other pack gets no tag: its own tag
 //! may have been missed, and a neighbour's price would be a wrong one.
 
-use super::{Look, TagLook};
+use super::{PackClues, TagClues};
 use crate::geometry::Area;
 use crate::report::rules::Rules;
 use crate::shelf::{Facing, Shelf};
 
-/// Sets the tags of the shelf's facings and gaps. `looks` has one entry for each facing.
-pub fn assign(shelf: &mut Shelf, looks: &[Look<'_>]) {
+/// Sets the tags of the shelf's facings and gaps. `clues` has one entry for each facing.
+pub fn assign(shelf: &mut Shelf, clues: &[PackClues<'_>]) {
     let row = Packs {
         facings: &shelf.facings,
-        looks,
+        clues,
     };
-    let mut tags: Vec<Option<usize>> = vec![None; looks.len()];
+    let mut tags: Vec<Option<usize>> = vec![None; clues.len()];
     let mut of_gaps = vec![None; shelf.gaps.len()];
     let off = |pack: usize, tag: usize| x(shelf.facings[pack].area).abs_diff(x(shelf.tags[tag].area));
     for (at, tag) in shelf.tags.iter().enumerate() {
@@ -72,7 +72,7 @@ pub fn assign(shelf: &mut Shelf, looks: &[Look<'_>]) {
 
 /// Forgets prices in a faint print that differ from the agreed price of their product in one digit. Such a digit is
 /// more often misread than wrong.
-pub fn forget_misread(shelf: &mut Shelf, looks: &[TagLook], rules: &Rules<'_>) {
+pub fn forget_misread(shelf: &mut Shelf, looks: &[TagClues], rules: &Rules<'_>) {
     for facing in &shelf.facings {
         let (Some(tag), Some(sku)) = (facing.tag.map(|tag| tag as usize), &facing.sku) else {
             continue;
@@ -100,7 +100,7 @@ fn widest(things: impl Iterator<Item = (usize, f64)>) -> Option<(usize, f64)> {
 /// The packs of a photo, sorted by row and from left to right.
 struct Packs<'a> {
     facings: &'a [Facing],
-    looks: &'a [Look<'a>],
+    clues: &'a [PackClues<'a>],
 }
 
 impl Packs<'_> {
@@ -113,7 +113,7 @@ impl Packs<'_> {
     fn are_equal(&self, one: usize, other: usize) -> Option<bool> {
         match (&self.facings[one].sku, &self.facings[other].sku) {
             (Some(one), Some(other)) => Some(one == other),
-            _ => Some(self.looks[one].object.group? == self.looks[other].object.group?),
+            _ => Some(self.clues[one].object.group? == self.clues[other].object.group?),
         }
     }
 

@@ -4,9 +4,9 @@ use jiff::civil::date;
 
 use crate::catalogue::{Catalogue, Period, Place, Planogram, PriceRule, Product, Scope, Store};
 use crate::price::Price;
-use crate::read::tests::Dice;
+use crate::read::tests::Rng;
 use crate::read::{self, Index};
-use crate::seen::{Match, Object, Seen, Word};
+use crate::seen::{Match, Object, Recognised, Word};
 use crate::shelf::Shelf;
 use crate::visit::{Outcome, Photo, Visit};
 
@@ -64,10 +64,10 @@ fn catalogue() -> Catalogue {
 /// A photo of rows of packs. A pack is written as its clues: `lime=60` is a candidate with its score in percent, `#1`
 /// its group, `^140` its height, `_2,49` a word on a tag below it, and anything else a word on the pack. `gap` is a
 /// gap.
-fn photo(rows: &[&[&str]]) -> Seen {
-    let mut seen = Seen {
+fn photo(rows: &[&[&str]]) -> Recognised {
+    let mut recognised = Recognised {
         gallery: Some("ab12".into()),
-        ..Seen::default()
+        ..Recognised::default()
     };
     let object = |class: &str, area: [i32; 4]| Object {
         class: class.into(),
@@ -82,7 +82,7 @@ fn photo(rows: &[&[&str]]) -> Seen {
             let mut word = |text: &str, top: i32| {
                 let corners = [[10, 0], [80, 0], [80, 20], [10, 20]].map(|[x, y]| [left + x, top + y]);
                 let (text, confidence) = (text.into(), 0.9);
-                seen.words.push(Word {
+                recognised.words.push(Word {
                     text,
                     confidence,
                     corners,
@@ -101,22 +101,23 @@ fn photo(rows: &[&[&str]]) -> Seen {
                     _ => word(clue, floor - 100),
                 }
             }
-            seen.objects.push(pack);
+            recognised.objects.push(pack);
             if clues.contains('_') {
-                seen.objects
+                recognised
+                    .objects
                     .push(object(Object::TAG, [left + 5, floor + 2, left + 85, floor + 40]));
             }
         }
     }
-    seen.photo = Some(crate::seen::Photo {
+    recognised.photo = Some(crate::seen::Photo {
         width: 100 * rows[0].len() as u32 + 100,
         height: 300 * rows.len() as u32 + 100,
         ..Default::default()
     });
-    seen
+    recognised
 }
 
-fn visit(store: &str, photos: Vec<Seen>) -> Vec<Shelf> {
+fn visit(store: &str, photos: Vec<Recognised>) -> Vec<Shelf> {
     let photo = |(task, seen)| Photo {
         job: 1,
         task,
@@ -309,9 +310,9 @@ fn any_scores_give_sorted_probabilities_in_any_order_of_the_boxes() {
         "_VELDRA",
         "gap",
     ];
-    let mut dice = Dice(1);
+    let mut rng = Rng(1);
     for round in 0..100 {
-        let mut pack = |_| [0; 3].map(|_| clues[dice.below(clues.len())]).join(" ");
+        let mut pack = |_| [0; 3].map(|_| clues[rng.below(clues.len())]).join(" ");
         let packs: Vec<String> = (0..12).map(&mut pack).collect();
         let packs: Vec<&str> = packs.iter().map(String::as_str).collect();
         let mut seen = photo(&[&packs[..6], &packs[6..]]);

@@ -32,10 +32,12 @@ impl Page<'_> {
 
     pub fn actions(&self) -> Markup {
         let actions = &self.report.actions;
-        let nothing = match () {
-            () if !self.report.complete && !self.report.is_partial() => self.labels.no_actions_yet,
-            () if self.report.all_checked => self.texts.no_actions,
-            () => self.texts.not_all_checked,
+        let nothing = if !self.report.complete && !self.report.is_partial() {
+            self.labels.no_actions_yet
+        } else if self.report.all_checked {
+            self.texts.no_actions
+        } else {
+            self.texts.not_all_checked
         };
         let list = html! {
             @if actions.is_empty() {

@@ -6,7 +6,7 @@ use super::holes::without_packs;
 use super::index::Index;
 use super::notation::Notation;
 use super::scene::{Scene, Text};
-use crate::naming::{Clues, Look, TagLook};
+use crate::naming::{Clues, PackClues, TagClues};
 use crate::shelf::{Facing, Gap, Shelf, Tag};
 
 /// Two gaps are one if less than this fraction of the smaller width lies between them, and no pack.
@@ -30,7 +30,7 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
             is_boxed: true,
             ..Facing::default()
         });
-        clues.packs.push(Look {
+        clues.packs.push(PackClues {
             object: pack.object,
             words: words(&pack.texts),
         });
@@ -42,7 +42,7 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
             row,
             duplicate_of: None,
         });
-        clues.tags.push(TagLook {
+        clues.tags.push(TagClues {
             words: scene
                 .tag_texts
                 .get(at)

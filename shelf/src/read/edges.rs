@@ -1,6 +1,6 @@
 //! The front edges of shelves, where the price tags are. They divide a photo into rows. Start with [`Edges::of_tags`].
 
-use super::tilt::Spot;
+use super::tilt::Rect;
 
 /// A tag is on the same edge as the next tag above it if it is at most this many tag heights lower.
 const WITHIN_EDGE: f64 = 1.5;
@@ -27,9 +27,9 @@ pub struct Edges {
 
 impl Edges {
     /// The edges on which price tags are.
-    pub fn of_tags(tags: &[Spot]) -> Edges {
-        let height = median(tags.iter().map(Spot::height)).unwrap_or(0.0);
-        let mut levels: Vec<f64> = tags.iter().map(Spot::y).collect();
+    pub fn of_tags(tags: &[Rect]) -> Edges {
+        let height = median(tags.iter().map(Rect::height)).unwrap_or(0.0);
+        let mut levels: Vec<f64> = tags.iter().map(Rect::y).collect();
         levels.sort_by(f64::total_cmp);
         let mut edges: Vec<(usize, f64)> = levels
             .chunk_by(|one, next| next - one <= WITHIN_EDGE * height)
@@ -56,7 +56,7 @@ impl Edges {
 
     /// Finds the boundaries between rows without using price tags. A boundary lies in the middle of each empty
     /// horizontal strip that is more than `least` pixels tall.
-    pub fn between(things: &[Spot], least: f64) -> Edges {
+    pub fn between(things: &[Rect], least: f64) -> Edges {
         let mut spans: Vec<(f64, f64)> = things.iter().map(|thing| (thing.top, thing.bottom)).collect();
         spans.sort_by(|one, other| one.0.total_cmp(&other.0));
         let mut levels = Vec::new();
@@ -71,20 +71,21 @@ impl Edges {
     }
 
     /// Adds edges on which no tag was read: splits each row that is too tall at the empty strips between its contents.
-    pub fn add_missing(&mut self, things: &[Spot]) {
+    pub fn add_missing(&mut self, things: &[Rect]) {
         let Some(usual) = usual_distance(&self.levels) else {
             return;
         };
         let missing = |row: usize| {
-            let here: Vec<Spot> = things
+            let here: Vec<Rect> = things
                 .iter()
                 .filter(|thing| self.row(thing) == row)
                 .copied()
                 .collect();
-            let all = here.iter().copied().reduce(Spot::union).unwrap_or_default();
-            match all.height() > HIGH_ROW * usual {
-                true => Edges::between(&here, BETWEEN_ROWS * usual).levels,
-                false => Vec::new(),
+            let all = here.iter().copied().reduce(Rect::union).unwrap_or_default();
+            if all.height() > HIGH_ROW * usual {
+                Edges::between(&here, BETWEEN_ROWS * usual).levels
+            } else {
+                Vec::new()
             }
         };
         let missing: Vec<f64> = (0..self.most_rows()).flat_map(missing).collect();
@@ -103,25 +104,25 @@ impl Edges {
     }
 
     /// The row of a thing that stands between two edges.
-    pub fn row(&self, thing: &Spot) -> usize {
+    pub fn row(&self, thing: &Rect) -> usize {
         self.levels.partition_point(|level| *level < thing.y())
     }
 
     /// The row whose products a price tag is for: the one above the tag's edge.
-    pub fn row_of_tag(&self, tag: &Spot) -> usize {
+    pub fn row_of_tag(&self, tag: &Rect) -> usize {
         self.levels.partition_point(|level| *level + self.reach < tag.y())
     }
 
     /// True if `thing` is on an edge.
-    pub fn has(&self, thing: &Spot) -> bool {
+    pub fn has(&self, thing: &Rect) -> bool {
         self.levels
             .iter()
             .any(|level| (level - thing.y()).abs() <= self.reach)
     }
 
     /// True if two things are on the same edge.
-    pub fn are_on_one(&self, one: &Spot, other: &Spot) -> bool {
-        let is_on = |level: &f64, thing: &Spot| (level - thing.y()).abs() <= self.reach;
+    pub fn are_on_one(&self, one: &Rect, other: &Rect) -> bool {
+        let is_on = |level: &f64, thing: &Rect| (level - thing.y()).abs() <= self.reach;
         self.levels
             .iter()
             .any(|level| is_on(level, one) && is_on(level, other))

@@ -91,10 +91,10 @@ mod tests {
     use super::super::tests::{Noise, Shop, USUAL};
     use super::*;
     use crate::read::Index;
-    use crate::seen::{Object, Seen};
+    use crate::seen::{Object, Recognised};
 
-    fn faults_of(seen: &Seen) -> Vec<Fault> {
-        shelf(seen, &Index::default()).faults
+    fn faults_of(recognised: &Recognised) -> Vec<Fault> {
+        shelf(recognised, &Index::default()).faults
     }
 
     #[test]
@@ -109,7 +109,7 @@ mod tests {
         let shop = Shop::new(3, 40);
         let (seen, _) = shop.photo(1, Noise { roll: 0.0, ..USUAL });
         let with = |photo: Photo| {
-            faults_of(&Seen {
+            faults_of(&Recognised {
                 photo: Some(photo),
                 ..seen.clone()
             })
@@ -131,13 +131,13 @@ mod tests {
             [Fault::Dark, Fault::Glare]
         );
         assert_eq!(
-            faults_of(&Seen {
+            faults_of(&Recognised {
                 photo: None,
                 ..seen.clone()
             }),
             []
         );
-        assert_eq!(faults_of(&Seen::default()), [Fault::NoShelf]);
+        assert_eq!(faults_of(&Recognised::default()), [Fault::NoShelf]);
         let poster = Object {
             class: Object::DISPLAY.into(),
             confidence: 0.8,
@@ -145,9 +145,9 @@ mod tests {
             ..Object::default()
         };
         assert_eq!(
-            faults_of(&Seen {
+            faults_of(&Recognised {
                 objects: vec![poster],
-                ..Seen::default()
+                ..Recognised::default()
             }),
             []
         );

@@ -53,7 +53,7 @@ pub struct Group {
 
 /// One way to split the leftmost packs and tags of a row into groups: an entry of the dynamic programming table.
 #[derive(Clone, Default)]
-struct Way {
+struct Split {
     surprise: f64,
     /// How many tags come before the last group.
     tags: usize,
@@ -75,8 +75,8 @@ pub struct Tags<'a> {
 pub fn groups(packs: &[Pack<'_>], tags: Tags<'_>) -> Vec<Group> {
     let count = tags.places.len();
     // `ways[p][t]` is the cheapest way to split the first `p` packs and the first `t` tags into groups.
-    let mut ways: Vec<Vec<Option<Way>>> = vec![vec![None; count + 1]; packs.len() + 1];
-    ways[0][0] = Some(Way::default());
+    let mut ways: Vec<Vec<Option<Split>>> = vec![vec![None; count + 1]; packs.len() + 1];
+    ways[0][0] = Some(Split::default());
     for from in 0..=packs.len() {
         let members = members(packs, from);
         for used in 0..=count {
@@ -87,7 +87,7 @@ pub fn groups(packs: &[Pack<'_>], tags: Tags<'_>) -> Vec<Group> {
                 let way = &mut ways[last.packs.end][used + usize::from(last.tag.is_some())];
                 let surprise = before + surprise;
                 if way.as_ref().is_none_or(|way| surprise < way.surprise) {
-                    *way = Some(Way {
+                    *way = Some(Split {
                         surprise,
                         tags: used,
                         last,

@@ -9,8 +9,8 @@ use std::iter::repeat_n;
 use super::groups::Group;
 use super::index::Name;
 use super::pack::Pack;
-use super::row::{Habits, Row, UNREAD};
-use super::tilt::Spot;
+use super::row::{Row, RowStyle, UNREAD};
+use super::tilt::Rect;
 use crate::geometry::Area;
 use crate::shelf::Facing;
 
@@ -83,9 +83,9 @@ pub fn missed(rows: &[Row<'_>]) -> f64 {
 impl<'a> Row<'a> {
     /// Finds the gaps in this row. Where it is more likely that the recogniser missed all words of a pack, adds a pack
     /// instead of a gap. `missed` is the rate of missed words on this photo, 0 to 1.
-    pub fn find_holes(&mut self, habits: Habits, missed: f64) {
+    pub fn find_holes(&mut self, style: RowStyle, missed: f64) {
         let (mut holes, mut unread) = (Vec::new(), Vec::new());
-        for free in (0..=self.packs.len()).flat_map(|next| self.free_before(next, habits)) {
+        for free in (0..=self.packs.len()).flat_map(|next| self.free_before(next, style)) {
             let packs = free.unread(missed);
             if packs.is_empty() {
                 holes.push(free.hole);
@@ -104,7 +104,7 @@ impl<'a> Row<'a> {
     }
 
     /// The free places between the pack at index `next` and the previous pack.
-    fn free_before(&self, next: usize, habits: Habits) -> Vec<Free<'_, 'a>> {
+    fn free_before(&self, next: usize, style: RowStyle) -> Vec<Free<'_, 'a>> {
         let before = next.checked_sub(1).map(|at| &self.packs[at]);
         let after = self.packs.get(next);
         let mut free = (
@@ -126,7 +126,7 @@ impl<'a> Row<'a> {
             return Vec::from_iter(is_free.then_some(Free { hole, group: after }));
         }
         let mut found = Vec::new();
-        if habits.tags_are_centred {
+        if style.tags_are_centred {
             let ended = groups().find(|group| group.packs.end == next);
             let begun = groups().find(|group| group.packs.start == next);
             if let Some(hole) = ended.and_then(|group| self.free_end(group, 1.0, free)) {
@@ -158,9 +158,10 @@ impl<'a> Row<'a> {
         let places = (2.0 * side * self.off_centre(group)?)
             .round()
             .min((room / width + 1.0 - GAP).floor());
-        let (left, right) = match side > 0.0 {
-            true => (free.0?, free.0? + (places * width).min(room)),
-            false => (free.1? - (places * width).min(room), free.1?),
+        let (left, right) = if side > 0.0 {
+            (free.0?, free.0? + (places * width).min(room))
+        } else {
+            (free.1? - (places * width).min(room), free.1?)
         };
         (places >= 1.0).then_some(Hole {
             left,
@@ -239,7 +240,7 @@ impl<'a> Free<'_, 'a> {
         let width = (right - left) / places;
         let unread = |place: usize| {
             let left = left + width * place as f64;
-            let spot = Spot {
+            let rect = Rect {
                 left,
                 right: left + width,
                 ..pack.spot
@@ -249,7 +250,7 @@ impl<'a> Free<'_, 'a> {
                 ..pack.name
             };
             Pack {
-                spot,
+                spot: rect,
                 name,
                 words: Vec::new(),
                 ..pack.clone()

@@ -3,7 +3,7 @@
 use super::edges::median;
 use super::print::{Print, is_per_unit, may_be_price};
 use super::scene::{Text, Thing};
-use super::tilt::Spot;
+use super::tilt::Rect;
 use crate::geometry::Area;
 
 /// Raised cents begin at most this far behind the whole number, in heights of that number.
@@ -28,7 +28,7 @@ const CLEAR_HEIGHT: f64 = 20.0;
 pub struct Label {
     /// What the tag gives as the price; `None`: nothing was read that can be trusted.
     pub print: Option<Print>,
-    pub spot: Spot,
+    pub spot: Rect,
     pub area: Area,
     /// The height of the print in pixels.
     height: f64,

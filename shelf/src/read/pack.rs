@@ -3,7 +3,7 @@
 use strsim::normalized_levenshtein;
 
 use super::index::{Name, Read};
-use super::tilt::Spot;
+use super::tilt::Rect;
 use crate::geometry::Area;
 
 /// If a pack is identified with less confidence than this, in percent, it may take its neighbours' product instead.
@@ -18,7 +18,7 @@ const ABOVE_WORDS: f64 = 0.4;
 pub struct Pack<'a> {
     /// The pack's box if a detector has found it. Otherwise the box around its words, which is later widened to the
     /// pack's likely width.
-    pub spot: Spot,
+    pub spot: Rect,
     /// The detector's box on the photo, and whether it reaches the photo's edge.
     pub boxed: Option<(Area, bool)>,
     /// True if the photo's left or right side may cut off some of the words.
@@ -37,7 +37,7 @@ impl Pack<'_> {
 
     /// The box of the whole pack, in a row between the heights `ceiling` and `floor`. If only the pack's words were
     /// found, the box is estimated and reaches down to `floor`.
-    pub fn whole(&self, ceiling: Option<f64>, floor: Option<f64>) -> Spot {
+    pub fn whole(&self, ceiling: Option<f64>, floor: Option<f64>) -> Rect {
         if self.is_boxed() {
             return self.spot;
         }
@@ -46,7 +46,7 @@ impl Pack<'_> {
             .max(self.spot.bottom);
         let top = self.spot.top - ABOVE_WORDS * (bottom - self.spot.top);
         let top = top.max(ceiling.unwrap_or(f64::MIN)).min(self.spot.top);
-        Spot {
+        Rect {
             top,
             bottom,
             ..self.spot

@@ -6,7 +6,7 @@
 
 use super::index::{Index, Name, Read};
 use super::pack::Pack;
-use super::tilt::Spot;
+use super::tilt::Rect;
 
 /// Words join a brand's pack if their centre is at most this far from the brand's centre, in widths of the printed
 /// brand. A brand fills 40 to 90 % of its pack's width, so the words of the next pack are further away.
@@ -18,7 +18,7 @@ const LEAST_LETTERS: usize = 3;
 #[derive(Clone, Debug)]
 pub struct Line {
     pub words: Vec<Read>,
-    pub spot: Spot,
+    pub spot: Rect,
     pub is_cut: bool,
 }
 
@@ -79,7 +79,7 @@ fn join(packs: &mut Vec<Vec<Line>>, line: Line) {
 
 /// Builds a pack from these lines of text, without identifying its product; `None` if the text may be noise.
 fn pack<'a>(lines: Vec<Line>) -> Option<Pack<'a>> {
-    let spot = lines.iter().map(|line| line.spot).reduce(Spot::union)?;
+    let spot = lines.iter().map(|line| line.spot).reduce(Rect::union)?;
     let is_cut = lines.iter().any(|line| line.is_cut);
     let words: Vec<Read> = lines.into_iter().flat_map(|line| line.words).collect();
     let is_word = |word: &Read| !word.term.is_amount && word.term.text.chars().count() >= LEAST_LETTERS;
@@ -101,9 +101,10 @@ impl Line {
         // the neighbouring pack, however near it is.
         let is_outside =
             self.is_cut && (self.spot.left > brand.spot.right || self.spot.right < brand.spot.left);
-        match is_outside {
-            true => f64::INFINITY,
-            false => (brand.spot.x() - self.spot.x()).abs() / brand.spot.width().max(1.0),
+        if is_outside {
+            f64::INFINITY
+        } else {
+            (brand.spot.x() - self.spot.x()).abs() / brand.spot.width().max(1.0)
         }
     }
 
@@ -141,7 +142,7 @@ impl Line {
         let all = letters(words).max(1.0);
         let x = |at: usize| self.spot.left + self.spot.width() * letters(&words[..at]) / all;
         let part = |ends: &[usize]| Line {
-            spot: Spot {
+            spot: Rect {
                 left: x(ends[0]),
                 right: x(ends[1]),
                 ..self.spot
@@ -160,7 +161,7 @@ mod tests {
 
     /// A line of text with its left end and width.
     fn line(index: &Index, text: &str, left: f64, width: f64, top: f64) -> Line {
-        let spot = Spot {
+        let rect = Rect {
             left,
             right: left + width,
             top,
@@ -168,7 +169,7 @@ mod tests {
         };
         Line {
             words: index.read(text),
-            spot,
+            spot: rect,
             is_cut: false,
         }
     }

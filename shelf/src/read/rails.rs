@@ -5,7 +5,7 @@
 //! one row, also if their bays have shelves at different heights. Two lines above each other never share a row.
 
 use super::edges::median;
-use super::tilt::Spot;
+use super::tilt::Rect;
 
 /// Neighbours are in one line if their feet differ by at most this fraction of the smaller height.
 const LEVEL: f64 = 0.2;
@@ -44,17 +44,20 @@ pub struct Rails {
 /// A pack or gap, or the place above a tag.
 #[derive(Clone, Copy, Debug)]
 struct Item {
-    spot: Spot,
+    spot: Rect,
     is_tag: bool,
 }
 
 impl Rails {
     /// Puts things that stand on shelves (packs and gaps) and price tags into rows.
-    pub fn of(things: &[Spot], tags: &[Spot]) -> Rails {
-        let usual = median(things.iter().map(Spot::height)).unwrap_or(0.0);
-        let standing = things.iter().map(|&spot| Item { spot, is_tag: false });
+    pub fn of(things: &[Rect], tags: &[Rect]) -> Rails {
+        let usual = median(things.iter().map(Rect::height)).unwrap_or(0.0);
+        let standing = things.iter().map(|&rect| Item {
+            spot: rect,
+            is_tag: false,
+        });
         let above_tags = tags.iter().map(|tag| Item {
-            spot: Spot {
+            spot: Rect {
                 top: tag.top - (ABOVE_TAG * usual).max(tag.height()),
                 bottom: tag.top,
                 ..*tag
@@ -103,7 +106,7 @@ impl Rails {
     }
 
     /// The row in which a line of text stands; `None` if it is above, below or between the rows.
-    pub fn row_of_text(&self, text: &Spot) -> Option<usize> {
+    pub fn row_of_text(&self, text: &Rect) -> Option<usize> {
         let distance = |item: &Item| {
             let outside = (item.spot.top - text.y()).max(text.y() - item.spot.bottom);
             let is_near = text.y() <= item.spot.bottom && outside <= item.spot.height();
@@ -162,11 +165,11 @@ impl Item {
 
     fn rests_on(&self, other: &Item) -> bool {
         let (upper, lower) = (self.spot, other.spot);
-        let most = f64::min(
+        let max = f64::min(
             RESTS.0 * upper.height().min(lower.height()),
             RESTS.1 * upper.width().min(lower.width()),
         );
-        !other.is_tag && self.is_above(other) && lower.top - upper.bottom < most
+        !other.is_tag && self.is_above(other) && lower.top - upper.bottom < max
     }
 }
 

@@ -8,7 +8,7 @@ use super::holes::Hole;
 use super::index::Name;
 use super::label::Label;
 use super::pack::Pack;
-use super::tilt::Spot;
+use super::tilt::Rect;
 
 /// Minimum confidence in a product that was recognised on at least two packs of a group, in percent.
 const CONFIRMED: u8 = 92;
@@ -45,28 +45,28 @@ pub struct Row<'a> {
 
 /// What the rows of a photo have in common.
 #[derive(Clone, Copy, Debug)]
-pub struct Habits {
+pub struct RowStyle {
     /// How much of a pack's width its words take.
     text_part: f64,
     /// True if tags are in the middle of their groups.
     pub tags_are_centred: bool,
 }
 
-impl Habits {
-    pub fn of(rows: &[Row<'_>]) -> Habits {
-        let habits = Habits {
+impl RowStyle {
+    pub fn of(rows: &[Row<'_>]) -> RowStyle {
+        let style = RowStyle {
             text_part: text_part(rows),
             tags_are_centred: false,
         };
         let mut grouped = rows.to_vec();
-        grouped.iter_mut().for_each(|row| row.group(habits));
+        grouped.iter_mut().for_each(|row| row.group(style));
         let off = grouped
             .iter()
             .flat_map(|row| row.groups.iter().filter_map(|group| row.off_centre(group)));
         let tags_are_centred = median(off.map(f64::abs)).is_some_and(|off| off <= CENTRED);
-        Habits {
+        RowStyle {
             tags_are_centred,
-            ..habits
+            ..style
         }
     }
 }
@@ -94,10 +94,10 @@ impl Row<'_> {
     }
 
     /// Finds groups of equal packs, and gives the packs of each a common name, tag and width.
-    pub fn group(&mut self, habits: Habits) {
-        self.widen(habits.text_part);
+    pub fn group(&mut self, style: RowStyle) {
+        self.widen(style.text_part);
         let places: Vec<f64> = self.tags.iter().map(|tag| tag.spot.x()).collect();
-        let (are_centred, sides) = (habits.tags_are_centred, self.sides);
+        let (are_centred, sides) = (style.tags_are_centred, self.sides);
         self.groups = groups(
             &self.packs,
             Tags {
@@ -180,12 +180,13 @@ impl Row<'_> {
         let margin = usual * (1.0 - text_part) / 2.0;
         for pack in self.packs.iter_mut().filter(|pack| pack.is_cut) {
             // The pack goes on outside the photo.
-            let Spot { left, right, .. } = pack.spot;
-            let (left, right) = match left - self.sides.0 < self.sides.1 - right {
-                true => (left.min(right + margin - usual), right + margin),
-                false => (left - margin, right.max(left - margin + usual)),
+            let Rect { left, right, .. } = pack.spot;
+            let (left, right) = if left - self.sides.0 < self.sides.1 - right {
+                (left.min(right + margin - usual), right + margin)
+            } else {
+                (left - margin, right.max(left - margin + usual))
             };
-            pack.spot = Spot {
+            pack.spot = Rect {
                 left,
                 right,
                 ..pack.spot

@@ -4,9 +4,9 @@ use super::edges::{Edges, median};
 use super::label::{Label, SMALL_PRINT, forget_small_prints, prints};
 use super::print::Print;
 use super::rails::Rails;
-use super::tilt::{Direction, Spot, Tilt};
+use super::tilt::{Direction, Rect, Tilt};
 use crate::geometry::Area;
-use crate::seen::{Object, Seen, Word};
+use crate::seen::{Object, Recognised, Word};
 
 /// Maximum number of words, and of objects, that are read on one photo. Agents record a few hundred.
 const EACH_MAX: usize = 1000;
@@ -53,7 +53,7 @@ pub struct Scene<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Text<'a> {
     pub text: &'a str,
-    pub spot: Spot,
+    pub spot: Rect,
     /// True if the photo's left or right side may cut the text off.
     pub is_cut: bool,
     pub area: Area,
@@ -65,14 +65,14 @@ pub struct Text<'a> {
 #[derive(Clone, Debug)]
 pub struct Thing<'a> {
     pub object: &'a Object,
-    pub spot: Spot,
+    pub spot: Rect,
     pub texts: Vec<Text<'a>>,
     /// True if the box reaches an edge of the photo.
     pub is_cut: bool,
 }
 
 impl<'a> Scene<'a> {
-    pub fn of(seen: &'a Seen) -> Scene<'a> {
+    pub fn of(seen: &'a Recognised) -> Scene<'a> {
         let words = &seen.words[..seen.words.len().min(EACH_MAX)];
         let objects = &seen.objects[..seen.objects.len().min(EACH_MAX)];
         let tilt = tilt(words, objects);
@@ -131,13 +131,13 @@ impl<'a> Scene<'a> {
 
     /// The rows that the boxes show. [`Rails::rows`] has those of the packs, then of the gaps, then of the tags.
     pub fn rails(&self) -> Rails {
-        let things: Vec<Spot> = self
+        let things: Vec<Rect> = self
             .packs
             .iter()
             .chain(&self.gaps)
             .map(|thing| thing.spot)
             .collect();
-        let tags: Vec<Spot> = self.tags.iter().map(|tag| tag.spot).collect();
+        let tags: Vec<Rect> = self.tags.iter().map(|tag| tag.spot).collect();
         Rails::of(&things, &tags)
     }
 
@@ -174,14 +174,14 @@ impl<'a> Scene<'a> {
             .iter()
             .map(|(print, text)| Label::around(*print, text))
             .collect();
-        let all: Vec<Spot> = found.iter().map(|tag| tag.spot).collect();
+        let all: Vec<Rect> = found.iter().map(|tag| tag.spot).collect();
         found.retain(|small| !all.iter().any(|large| is_small_print(&small.spot, large)));
         // Small print may be all that the photo shows of a tag at its side.
         let usual = median(found.iter().map(|tag| tag.spot.height())).unwrap_or(0.0);
         found.retain(|tag| tag.spot.height() >= SMALL_PRINT * usual);
-        let spots: Vec<Spot> = self.tags.iter().chain(&found).map(|tag| tag.spot).collect();
+        let spots: Vec<Rect> = self.tags.iter().chain(&found).map(|tag| tag.spot).collect();
         self.edges = Edges::of_tags(&spots);
-        let least_height = PRICE_HEIGHT * median(spots.iter().map(Spot::height)).unwrap_or(0.0);
+        let least_height = PRICE_HEIGHT * median(spots.iter().map(Rect::height)).unwrap_or(0.0);
         for (print, text) in bare {
             if self.edges.has(&text.spot) && text.spot.height() >= least_height {
                 found.push(Label::around(print, &text));
@@ -192,9 +192,9 @@ impl<'a> Scene<'a> {
         others.retain(|text| !self.edges.has(&text.spot));
         self.texts = others;
         self.add_largest_prints(found);
-        let texts: Vec<Spot> = self.texts.iter().map(|text| text.spot).collect();
+        let texts: Vec<Rect> = self.texts.iter().map(|text| text.spot).collect();
         if self.tags.is_empty() {
-            let height = median(texts.iter().map(Spot::height)).unwrap_or(0.0);
+            let height = median(texts.iter().map(Rect::height)).unwrap_or(0.0);
             self.edges = Edges::between(&texts, BETWEEN_ROWS * height);
         }
         self.edges.add_missing(&texts);
@@ -231,14 +231,14 @@ fn repeats_tag(tag: &Object, other: &Object) -> bool {
 }
 
 /// True if `small` is a smaller print on the tag of `large`, such as an old price or a unit price.
-fn is_small_print(small: &Spot, large: &Spot) -> bool {
+fn is_small_print(small: &Rect, large: &Rect) -> bool {
     small.height() < SMALL_PRINT * large.height()
         && small.space_to(large) < ON_TAG * large.height()
         && (small.y() - large.y()).abs() < large.height()
 }
 
 impl<'a> Thing<'a> {
-    fn new(object: &'a Object, tilt: &Tilt, seen: &Seen) -> Thing<'a> {
+    fn new(object: &'a Object, tilt: &Tilt, recognised: &Recognised) -> Thing<'a> {
         let Area {
             left,
             top,
@@ -250,7 +250,7 @@ impl<'a> Thing<'a> {
             let (from, to) = (f64::from(from), f64::from(to));
             side > 0 && from.min(f64::from(side) - to) <= AT_EDGE * (to - from)
         };
-        let photo = seen.photo.unwrap_or_default();
+        let photo = recognised.photo.unwrap_or_default();
         Thing {
             object,
             spot: tilt.spot(&corners),
@@ -279,9 +279,9 @@ impl Text<'_> {
 }
 
 /// True if a text is so close to a side of the photo that another letter may be outside.
-fn is_cut(text: Area, seen: &Seen) -> bool {
+fn is_cut(text: Area, recognised: &Recognised) -> bool {
     let letter = text.height() / 2;
-    let width = seen
+    let width = recognised
         .photo
         .map_or(i32::MAX, |photo| i32::try_from(photo.width).unwrap_or(i32::MAX));
     text.left <= letter || text.right >= width.saturating_sub(letter)

@@ -78,9 +78,10 @@ pub fn amount_in(text: &str) -> Option<(f64, String)> {
 
 /// The text's words in small letters without accents. Points and commas stay only within numbers, as points.
 fn split(text: &str) -> Vec<String> {
-    let text: Cow<'_, str> = match text.is_ascii() {
-        true => text.into(),
-        false => DecomposingNormalizerBorrowed::new_nfkd().normalize(text),
+    let text: Cow<'_, str> = if text.is_ascii() {
+        text.into()
+    } else {
+        DecomposingNormalizerBorrowed::new_nfkd().normalize(text)
     };
     let mut words = Vec::new();
     let mut word = String::new();

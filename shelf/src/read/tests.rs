@@ -7,7 +7,7 @@ mod shop;
 
 use score::Score;
 use shop::Truth;
-pub use shop::{Dice, Noise, Shop};
+pub use shop::{Noise, Rng, Shop};
 
 use super::*;
 use crate::catalogue::{Catalogue, Product};
@@ -118,9 +118,9 @@ fn a_shelf_is_read_from_its_words() {
         word("3.79", 200, 480),
     ];
     let shelf = shelf(
-        &Seen {
+        &Recognised {
             words,
-            ..Seen::default()
+            ..Recognised::default()
         },
         &index,
     );
@@ -154,12 +154,12 @@ fn packs_that_the_sides_cut_off_are_kept_apart() {
         ..Photo::default()
     };
     let words = [("VELDRA", 30), ("KORVIN", 150), ("KORVIN", 250), ("VEL", 385)];
-    let seen = Seen {
+    let recognised = Recognised {
         words: words.map(|(text, x)| word(text, x, 100)).into(),
         photo: Some(photo),
-        ..Seen::default()
+        ..Recognised::default()
     };
-    let shelf = shelf(&seen, &index);
+    let shelf = shelf(&recognised, &index);
     assert_eq!(facings(&shelf), ["0 0 -", "0 0 -"]);
     let cut: Vec<_> = shelf
         .cut
@@ -198,10 +198,10 @@ fn what_a_detector_has_found_counts() {
         word("VELDRA", 545, 50),
     ];
     let shelf = shelf(
-        &Seen {
+        &Recognised {
             words,
             objects,
-            ..Seen::default()
+            ..Recognised::default()
         },
         &index,
     );
@@ -219,7 +219,7 @@ fn what_a_detector_has_found_counts() {
 
 /// Reads 200 photos of one shop, and scores the results against the truth. Before a photo is read, the callback
 /// `change` may add a detector's findings to it.
-fn score(noise: Noise, change: impl Fn(&mut Seen, &Truth, u64)) -> Score {
+fn score(noise: Noise, change: impl Fn(&mut Recognised, &Truth, u64)) -> Score {
     let shop = Shop::new(1, 60);
     let index = Index::new(shop.catalogue.clone());
     let mut score = Score::default();
@@ -257,7 +257,9 @@ fn most_of_a_shelf_is_read_from_its_words() {
 #[test]
 fn almost_everything_is_read_if_a_detector_finds_the_packs() {
     for (known, right) in [(0, [99, 97, 94]), (100, [99, 99, 95])] {
-        let detect = |seen: &mut Seen, truth: &Truth, seed| seen.objects = truth.objects(seed, USUAL, known);
+        let detect = |recognised: &mut Recognised, truth: &Truth, seed| {
+            recognised.objects = truth.objects(seed, USUAL, known)
+        };
         score(USUAL, detect).check(right, [1, 2, 12], [95, 1]);
     }
 }
@@ -293,46 +295,45 @@ fn anything_that_was_recorded_can_be_read() {
         "2 for 5",
     ];
     let classes = ["product", "price-tag", "gap", "display", "", "000000"];
-    let mut dice = Dice(1);
+    let mut rng = Rng(1);
     for round in 0..3000 {
         let mut side = || match round % 3 {
-            0 => dice.below(usize::MAX) as i32,
-            1 => dice.below(4) as i32,
-            _ => dice.below(2000) as i32,
+            0 => rng.below(usize::MAX) as i32,
+            1 => rng.below(4) as i32,
+            _ => rng.below(2000) as i32,
         };
         let corners: Vec<[[i32; 2]; 4]> = (0..12)
             .map(|_| std::array::from_fn(|_| [side(), side()]))
             .collect();
-        let mut seen = Seen::default();
+        let mut recognised = Recognised::default();
         for corners in corners {
             let (text, class) = (
-                texts[dice.below(texts.len())].into(),
-                classes[dice.below(classes.len())].into(),
+                texts[rng.below(texts.len())].into(),
+                classes[rng.below(classes.len())].into(),
             );
-            let confidence = [f64::NAN, -1.0, 0.5, 1e300][dice.below(4)];
-            match dice.chance(50) {
-                true => seen.words.push(Word {
+            let confidence = [f64::NAN, -1.0, 0.5, 1e300][rng.below(4)];
+            if rng.chance(50) {
+                recognised.words.push(Word {
                     text,
                     confidence,
                     corners,
-                }),
-                false => {
-                    let area = Area {
-                        left: corners[0][0],
-                        top: corners[0][1],
-                        right: corners[1][0],
-                        bottom: corners[1][1],
-                    };
-                    seen.objects.push(Object {
-                        class,
-                        confidence,
-                        area,
-                        ..Object::default()
-                    });
-                }
+                });
+            } else {
+                let area = Area {
+                    left: corners[0][0],
+                    top: corners[0][1],
+                    right: corners[1][0],
+                    bottom: corners[1][1],
+                };
+                recognised.objects.push(Object {
+                    class,
+                    confidence,
+                    area,
+                    ..Object::default()
+                });
             }
         }
-        let shelf = shelf(&seen, &index);
+        let shelf = shelf(&recognised, &index);
         assert!(
             shelf
                 .facings

@@ -1,7 +1,7 @@
 //! Estimates the slope of the shelves on a photo. Photos are taken at an angle, so shelves rise or fall, and not all to
 //! the same degree. Start with [`Tilt::fit`].
 //!
-//! All later steps of reading a shelf work on straightened positions ([`Spot`]), where shelves are level.
+//! All later steps of reading a shelf work on straightened positions ([`Rect`]), where shelves are level.
 
 use crate::geometry::Area;
 
@@ -32,7 +32,7 @@ pub struct Tilt {
 
 /// An upright rectangle on the straightened photo, in pixels.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Spot {
+pub struct Rect {
     pub left: f64,
     pub top: f64,
     pub right: f64,
@@ -96,9 +96,9 @@ impl Tilt {
     }
 
     /// The straightened rectangle of an object with these corners, clockwise from the top left.
-    pub fn spot(&self, corners: &[[i32; 2]; 4]) -> Spot {
+    pub fn spot(&self, corners: &[[i32; 2]; 4]) -> Rect {
         let [a, b, c, d] = corners.map(|[x, y]| self.straighten([f64::from(x), f64::from(y)]));
-        Spot {
+        Rect {
             left: (a.0 + d.0) / 2.0,
             top: (a.1 + b.1) / 2.0,
             right: (b.0 + c.0) / 2.0,
@@ -106,13 +106,13 @@ impl Tilt {
         }
     }
 
-    /// The smallest upright rectangle of the photo that contains `spot`.
-    pub fn area(&self, spot: Spot) -> Area {
+    /// The smallest upright rectangle of the photo that contains `rect`.
+    pub fn area(&self, rect: Rect) -> Area {
         let corners = [
-            (spot.left, spot.top),
-            (spot.right, spot.top),
-            (spot.right, spot.bottom),
-            (spot.left, spot.bottom),
+            (rect.left, rect.top),
+            (rect.right, rect.top),
+            (rect.right, rect.bottom),
+            (rect.left, rect.bottom),
         ];
         Area::around(&corners.map(|(x, y)| {
             let (x, y) = self.tilted(x, y);
@@ -121,7 +121,7 @@ impl Tilt {
     }
 }
 
-impl Spot {
+impl Rect {
     pub fn width(&self) -> f64 {
         self.right - self.left
     }
@@ -146,24 +146,24 @@ impl Spot {
     }
 
     /// True if the centre of `other` is in this rectangle.
-    pub fn contains(&self, other: &Spot) -> bool {
+    pub fn contains(&self, other: &Rect) -> bool {
         (self.left..=self.right).contains(&other.x()) && (self.top..=self.bottom).contains(&other.y())
     }
 
     /// True if the two rectangles overlap horizontally by at least half of the smaller width, at whatever heights.
-    pub fn shares_column(&self, other: &Spot) -> bool {
+    pub fn shares_column(&self, other: &Rect) -> bool {
         let both = -self.space_to(other);
         both > 0.0 && both >= self.width().min(other.width()) / 2.0
     }
 
     /// The horizontal space between two rectangles; negative if they overlap.
-    pub fn space_to(&self, other: &Spot) -> f64 {
+    pub fn space_to(&self, other: &Rect) -> f64 {
         self.left.max(other.left) - self.right.min(other.right)
     }
 
     #[must_use]
-    pub fn union(self, other: Spot) -> Spot {
-        Spot {
+    pub fn union(self, other: Rect) -> Rect {
+        Rect {
             left: self.left.min(other.left),
             top: self.top.min(other.top),
             right: self.right.max(other.right),

@@ -9,9 +9,9 @@ use super::label::Label;
 use super::notation::Notation;
 use super::pack::Pack;
 use super::packs::{self, Line};
-use super::row::{Habits, Row};
+use super::row::{Row, RowStyle};
 use super::scene::{Scene, Thing};
-use super::tilt::Spot;
+use super::tilt::Rect;
 use crate::shelf::{Candidate, Facing, Gap, Part, Shelf, Tag};
 
 /// Adds the scene's rows to `shelf`.
@@ -118,14 +118,14 @@ fn boxed<'a>(thing: &Thing<'_>, index: &'a Index) -> Pack<'a> {
 /// Groups the equal packs of each row, gives each group its price tag, and finds gaps if words were read. Sets aside
 /// packs that the photo's sides cut off, and sorts each row from left to right. Drops empty rows at the bottom.
 fn arranged(mut rows: Vec<Row<'_>>, has_words: bool) -> Vec<Row<'_>> {
-    let habits = Habits::of(&rows);
+    let style = RowStyle::of(&rows);
     for row in &mut rows {
-        row.group(habits);
+        row.group(style);
     }
     let missed = holes::missed(&rows);
     for row in &mut rows {
         if has_words {
-            row.find_holes(habits, missed);
+            row.find_holes(style, missed);
         }
         row.leave_out_cut();
         row.sort();
@@ -179,11 +179,11 @@ fn add(shelf: &mut Shelf, number: u32, row: &Row<'_>, scene: &Scene<'_>, notatio
         .packs
         .iter()
         .map(whole)
-        .reduce(Spot::union)
+        .reduce(Rect::union)
         .unwrap_or_default();
     shelf.gaps.extend(row.holes.iter().map(|hole| Gap {
         area: hole.boxed.unwrap_or_else(|| {
-            scene.tilt.area(Spot {
+            scene.tilt.area(Rect {
                 left: hole.left,
                 right: hole.right,
                 ..packs

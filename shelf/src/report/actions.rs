@@ -3,7 +3,7 @@
 use crate::catalogue::Catalogue;
 use crate::geometry::Area;
 use crate::language::Texts;
-use crate::shelf::Place;
+use crate::shelf::ItemRef;
 use crate::visit::{Answer, Verdict};
 
 use super::rules::Rules;
@@ -22,7 +22,7 @@ pub struct Draft {
 
 impl Draft {
     /// An action for a facing.
-    pub fn at(place: Place, task: Task, sku: &str, scene: &Scene) -> Draft {
+    pub fn at(place: ItemRef, task: Task, sku: &str, scene: &Scene) -> Draft {
         let area = scene.pack(place).map(|pack| pack.facing.area);
         Draft {
             task,
@@ -37,8 +37,8 @@ impl Draft {
     fn id(&self) -> String {
         let sku = &self.sku;
         match &self.task {
-            // `Refill` and `Place` share an id. A new photo may show the product's empty place, so that `Place` becomes
-            // `Refill`, and the rep's answer must stay with the action.
+            // `Refill` and `ItemRef` share an id. A new photo may show the product's empty place, so that `ItemRef`
+            // becomes `Refill`, and the rep's answer must stay with the action.
             Task::Refill | Task::Place => format!("missing:{sku}"),
             Task::MoreFacings { .. } => format!("facings:{sku}"),
             Task::Move {

@@ -12,14 +12,14 @@ pub fn align(first: usize, second: usize, worth: impl Fn(usize, usize) -> u32) -
     let width = second + 1;
     // `most[i * width + j]` is the highest total score for aligning the first sequence from index `i` with the second
     // from index `j`.
-    let mut most = vec![0; (first + 1) * width];
+    let mut max = vec![0; (first + 1) * width];
     for i in (0..first).rev() {
         for j in (0..second).rev() {
             let at = i * width + j;
-            let unpaired = most[at + 1].max(most[at + width]);
-            most[at] = match worth(i, j) {
+            let unpaired = max[at + 1].max(max[at + width]);
+            max[at] = match worth(i, j) {
                 0 => unpaired,
-                worth => unpaired.max(worth + most[at + width + 1]),
+                worth => unpaired.max(worth + max[at + width + 1]),
             };
         }
     }
@@ -28,16 +28,16 @@ pub fn align(first: usize, second: usize, worth: impl Fn(usize, usize) -> u32) -
     while i < first && j < second {
         let at = i * width + j;
         let worth = worth(i, j);
-        if worth > 0 && most[at] == worth + most[at + width + 1] {
+        if worth > 0 && max[at] == worth + max[at + width + 1] {
             pairs.push((i, j));
             (i, j) = (i + 1, j + 1);
-        } else if most[at] == most[at + width] {
+        } else if max[at] == max[at + width] {
             i += 1;
         } else {
             j += 1;
         }
     }
-    (most[0], pairs)
+    (max[0], pairs)
 }
 
 #[cfg(test)]

@@ -67,11 +67,14 @@ impl<'a> Coverage<'a> {
     /// How well the photos cover the place of this product.
     pub fn of(&self, product: &Product) -> Cover {
         let category = product.category.as_str();
-        match () {
-            () if !self.complete => Cover::Incomplete,
-            () if self.has_poor => Cover::Poor,
-            () if self.hidden.as_ref().is_none_or(|all| all.contains(category)) => Cover::Retake,
-            () => self.shelf_of(product),
+        if !self.complete {
+            Cover::Incomplete
+        } else if self.has_poor {
+            Cover::Poor
+        } else if self.hidden.as_ref().is_none_or(|all| all.contains(category)) {
+            Cover::Retake
+        } else {
+            self.shelf_of(product)
         }
     }
 
@@ -127,15 +130,15 @@ fn categories<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<&'a str, Cover> 
         }
     }
     let cover = |(category, (products, facings)): (&'a str, (BTreeSet<&str>, usize))| {
-        let cover = match () {
-            () if missing
-                .get(category)
-                .is_none_or(|missing| *missing <= products.len()) =>
-            {
-                Cover::Whole
-            }
-            () if products.len() >= PRODUCTS_LEAST || facings >= FACINGS_LEAST => Cover::Partly,
-            () => Cover::Elsewhere,
+        let cover = if missing
+            .get(category)
+            .is_none_or(|missing| *missing <= products.len())
+        {
+            Cover::Whole
+        } else if products.len() >= PRODUCTS_LEAST || facings >= FACINGS_LEAST {
+            Cover::Partly
+        } else {
+            Cover::Elsewhere
         };
         (category, cover)
     };

@@ -36,11 +36,14 @@ pub fn checks(
         };
         return Some(found).filter(|found| found.found > 0).into_iter().collect();
     }
-    let why = match () {
-        () if !complete => Some(WhyNoDisplays::PhotosMissing),
-        () if retakes.iter().any(Retake::may_hide) => Some(WhyNoDisplays::RetakeNeeded),
-        () if !were_sought(photos, shelves) => Some(WhyNoDisplays::NotSought),
-        () => None,
+    let why = if !complete {
+        Some(WhyNoDisplays::PhotosMissing)
+    } else if retakes.iter().any(Retake::may_hide) {
+        Some(WhyNoDisplays::RetakeNeeded)
+    } else if !were_sought(photos, shelves) {
+        Some(WhyNoDisplays::NotSought)
+    } else {
+        None
     };
     let has_unknown = shown.iter().any(|display| display.brand.is_none());
     let checks = rules.displays.iter().map(|(brand, rule)| {

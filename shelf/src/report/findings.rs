@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::catalogue::{self, Catalogue};
-use crate::shelf::{Place, Shelf};
+use crate::shelf::{ItemRef, Shelf};
 use crate::visit::{Photo, Visit};
 
 use super::actions::{actions, corrections};
@@ -61,7 +61,7 @@ impl Report {
             .into_iter()
             .filter_map(|plan| Fit::new(plan, &layout, catalogue));
         let fits: Vec<Fit> = fits.collect();
-        let in_place: BTreeMap<Place, &str> = fits.iter().flat_map(|fit| fit.in_place(&layout)).collect();
+        let in_place: BTreeMap<ItemRef, &str> = fits.iter().flat_map(|fit| fit.in_place(&layout)).collect();
         let scene = Scene::new(&shelves, &recognition, catalogue, &in_place, layout);
         let rules = Rules::new(catalogue, &store, visit.day, scene.by_sku.keys().copied());
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::geometry::Area;
 use crate::merge;
-use crate::shelf::{Facing, Place, Shelf};
+use crate::shelf::{Facing, ItemRef, Shelf};
 
 /// The facings that count, by fixture and row.
 pub struct Layout<'a> {
     /// The fixtures, each as its rows from the top.
     pub fixtures: Vec<Vec<Row>>,
-    spots: BTreeMap<Place, Spot>,
+    spots: BTreeMap<ItemRef, Spot>,
     /// Numbers for the products and brands on the photos, since numbers are compared faster than texts.
     names: BTreeMap<&'a str, u32>,
 }
@@ -21,7 +21,7 @@ pub type Row = Vec<Stand>;
 /// A facing in its row.
 #[derive(Clone, Copy, Debug)]
 pub struct Stand {
-    pub place: Place,
+    pub place: ItemRef,
     pub area: Area,
     /// The number of the facing's product, as [`Layout::name`] gives it. If the product is not known, `brand` has the
     /// number of the brand.
@@ -59,7 +59,7 @@ impl<'a> Layout<'a> {
         for (fixture, rows) in fixtures.map(|fixture| fixture.rows).enumerate() {
             let mut stands = Vec::new();
             for (row, places) in rows.into_iter().enumerate() {
-                let facing = |place: Place| Some((place, facing(shelves, place)?));
+                let facing = |place: ItemRef| Some((place, facing(shelves, place)?));
                 let facings = places.into_iter().filter_map(facing).enumerate();
                 stands.push(
                     facings
@@ -75,7 +75,7 @@ impl<'a> Layout<'a> {
         layout
     }
 
-    fn stand(&mut self, place: Place, facing: &'a Facing) -> Stand {
+    fn stand(&mut self, place: ItemRef, facing: &'a Facing) -> Stand {
         let mut number = |name: &'a String| {
             let next = self.names.len() as u32;
             *self.names.entry(name).or_insert(next)
@@ -101,12 +101,12 @@ impl<'a> Layout<'a> {
     }
 
     /// Where a facing stands. A duplicate has the spot of the facing that counts.
-    pub fn spot(&self, place: Place, facing: &Facing) -> Option<Spot> {
+    pub fn spot(&self, place: ItemRef, facing: &Facing) -> Option<Spot> {
         self.spots.get(&facing.duplicate_of.unwrap_or(place)).copied()
     }
 }
 
-fn facing(shelves: &[Option<Shelf>], place: Place) -> Option<&Facing> {
+fn facing(shelves: &[Option<Shelf>], place: ItemRef) -> Option<&Facing> {
     let shelf = shelves.get(place.photo as usize)?.as_ref()?;
     shelf.facings.get(place.index as usize)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::shelf::Place;
+use crate::shelf::ItemRef;
 
 use super::Task;
 use super::actions::Draft;
@@ -14,7 +14,7 @@ use super::unknown::Unknown;
 /// the facings that stand as planned.
 pub fn moves<'a>(
     fits: &[Fit<'a>],
-    in_place: &BTreeMap<Place, &str>,
+    in_place: &BTreeMap<ItemRef, &str>,
     scene: &Scene<'a>,
     unknown: &[Unknown],
 ) -> Vec<Draft> {
@@ -23,7 +23,7 @@ pub fn moves<'a>(
         if facings.iter().any(|facing| in_place.contains_key(facing)) {
             continue;
         }
-        let is_sure = |at: &&Place| scene.pack(**at).is_some_and(|pack| !scene.is_doubtful(pack));
+        let is_sure = |at: &&ItemRef| scene.pack(**at).is_some_and(|pack| !scene.is_doubtful(pack));
         let Some(facing) = facings.iter().find(is_sure) else {
             continue;
         };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::seen::Seen;
+use crate::seen::Recognised;
 use crate::visit::{Outcome, Photo};
 
 /// The photos of a visit without repetitions, in an order that does not depend on how they arrived.
@@ -17,7 +17,7 @@ pub fn distinct(photos: &[Photo]) -> Vec<&Photo> {
         .chunk_by(|a, b| a.uri == b.uri)
         .filter_map(latest)
         .filter(|photo| match &photo.outcome {
-            Outcome::Seen(seen) if *seen != Seen::default() => contents.insert(content(seen)),
+            Outcome::Seen(seen) if *seen != Recognised::default() => contents.insert(content(seen)),
             _ => true,
         })
         .collect()
@@ -35,18 +35,18 @@ fn latest<'a>(same: &[&'a Photo]) -> Option<&'a Photo> {
 }
 
 /// Turns the recogniser's result for a photo into a sortable key, which is used to detect duplicate photos.
-fn content(seen: &Seen) -> impl Ord {
-    let words: Vec<_> = seen
+fn content(recognised: &Recognised) -> impl Ord {
+    let words: Vec<_> = recognised
         .words
         .iter()
         .map(|word| (word.text.as_str(), word.corners, word.confidence.to_bits()))
         .collect();
-    let objects: Vec<_> = seen
+    let objects: Vec<_> = recognised
         .objects
         .iter()
         .map(|object| (object.class.as_str(), object.area, object.confidence.to_bits()))
         .collect();
-    let photo = seen.photo.map(|photo| {
+    let photo = recognised.photo.map(|photo| {
         let measured = [photo.sharpness, photo.brightness, photo.glare].map(f64::to_bits);
         (photo.width, photo.height, measured)
     });
@@ -73,9 +73,9 @@ mod tests {
             confidence: 0.5,
             corners: [[0, 0], [9, 0], [9, 5], [0, 5]],
         };
-        Outcome::Seen(Seen {
+        Outcome::Seen(Recognised {
             words: vec![word],
-            ..Seen::default()
+            ..Recognised::default()
         })
     }
 
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn photos_of_which_nothing_was_recorded_are_all_kept() {
-        let nothing = || Outcome::Seen(Seen::default());
+        let nothing = || Outcome::Seen(Recognised::default());
         assert_eq!(
             kept(&[photo("a", 1, nothing()), photo("b", 1, nothing())]).len(),
             2

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::catalogue::{Catalogue, Place as Planned, Planogram};
 use crate::geometry::Area;
-use crate::shelf::Place;
+use crate::shelf::ItemRef;
 
 use super::Region;
 use super::align::align;
@@ -86,7 +86,7 @@ impl<'a> Fit<'a> {
     }
 
     /// The facings that stand as planned, with the numbers of their products.
-    pub fn in_place(&self, layout: &Layout) -> Vec<(Place, &'a str)> {
+    pub fn in_place(&self, layout: &Layout) -> Vec<(ItemRef, &'a str)> {
         let mut in_place = Vec::new();
         for Match { row, pairs, .. } in &self.rows {
             let row = layout.row(*row);
@@ -151,9 +151,12 @@ impl Match {
             row: self.row,
             orders: left.map_or(0, |left| order(left) + 1)..right.map_or(usize::MAX, order),
             // If the two ends of the span are on different photos, use only the left end.
-            area: shown.reduce(|one, other| match one.0 == other.0 {
-                true => (one.0, one.1.union(other.1)),
-                false => one,
+            area: shown.reduce(|one, other| {
+                if one.0 == other.0 {
+                    (one.0, one.1.union(other.1))
+                } else {
+                    one
+                }
             })?,
         };
         Some((distance(left) + distance(right), span))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::geometry::Area;
 use crate::price::Price;
-use crate::shelf::{Place, Shelf, Tag};
+use crate::shelf::{ItemRef, Shelf, Tag};
 
 use super::actions::Draft;
 use super::rules::Rules;
@@ -28,10 +28,10 @@ struct Reading<'a> {
 }
 
 /// All price tags, with their places. Those that several photos show are there several times.
-pub fn tags(shelves: &[Option<Shelf>]) -> impl Iterator<Item = (Place, &Tag)> {
+pub fn tags(shelves: &[Option<Shelf>]) -> impl Iterator<Item = (ItemRef, &Tag)> {
     (0..).zip(shelves).flat_map(|(photo, shelf)| {
         let tags = (0..).zip(shelf.iter().flat_map(|shelf| &shelf.tags));
-        tags.map(move |(index, tag)| (Place { photo, index }, tag))
+        tags.map(move |(index, tag)| (ItemRef { photo, index }, tag))
     })
 }
 
@@ -102,8 +102,8 @@ pub fn checks(scene: &Scene, rules: &Rules, moves: &[Draft]) -> (Vec<PriceCheck>
 
 /// One price reading for each physical tag. If photos show the same tag with different prices, one was misread. The
 /// agreed price then wins, because a misreading hardly ever gives exactly that price.
-fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>> {
-    let mut readings: BTreeMap<Place, Reading> = BTreeMap::new();
+fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<ItemRef, Reading<'a>> {
+    let mut readings: BTreeMap<ItemRef, Reading> = BTreeMap::new();
     for (place, tag) in tags(scene.shelves) {
         let Some(seen) = tag.price else { continue };
         let Some(sku) = owner(scene, place, |sku| rules.agrees(sku, seen)) else {
@@ -134,7 +134,7 @@ fn readings<'a>(scene: &Scene<'a>, rules: &Rules) -> BTreeMap<Place, Reading<'a>
 /// The product that a price tag is for. Facings are assigned to the nearest tag, which may be a neighbour's. So this
 /// prefers a product whose agreed price is on the tag, and then the product with the most facings. `None`: that product
 /// was not recognised, or the tag has no facings.
-fn owner<'a>(scene: &Scene<'a>, tag: Place, agrees: impl Fn(&str) -> Option<bool>) -> Option<&'a str> {
+fn owner<'a>(scene: &Scene<'a>, tag: ItemRef, agrees: impl Fn(&str) -> Option<bool>) -> Option<&'a str> {
     let mut products: BTreeMap<Option<&str>, u32> = BTreeMap::new();
     for pack in &scene.packs[tag.photo as usize] {
         if pack.facing.tag == Some(tag.index) {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalogue::{Catalogue, Product};
 use crate::geometry::Area;
 use crate::language::Texts;
-use crate::shelf::{Place, Shelf};
+use crate::shelf::{ItemRef, Shelf};
 use crate::visit::{Answer, Confirmed, Photo, Verdict};
 
 use super::likeness::{self, Likeness};
@@ -162,7 +162,7 @@ pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>
             .and_then(|pack| find(pack, photos, shelves));
         for (photo, shelf) in (0..).zip(shelves.iter_mut()) {
             for (index, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
-                if confirmed == Some(facing.duplicate_of.unwrap_or(Place { photo, index })) {
+                if confirmed == Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index })) {
                     likeness::name(facing, sku, 100, catalogue);
                     facing.candidates.clear();
                 } else if answer.verdict == Verdict::No && facing.sku.as_deref() == Some(sku) {
@@ -174,10 +174,10 @@ pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>
 }
 
 /// The facing that counts for a confirmed pack; `None` if another photo has replaced the pack's.
-fn find(pack: &Confirmed, photos: &[&Photo], shelves: &[Option<Shelf>]) -> Option<Place> {
+fn find(pack: &Confirmed, photos: &[&Photo], shelves: &[Option<Shelf>]) -> Option<ItemRef> {
     let mut all = (0..).zip(photos.iter().zip(shelves));
     let (photo, (_, shelf)) = all.find(|(_, (photo, _))| (photo.job, photo.task) == (pack.job, pack.task))?;
     let mut facings = (0..).zip(&shelf.as_ref()?.facings);
     let (index, facing) = facings.find(|(_, facing)| facing.area == pack.area)?;
-    Some(facing.duplicate_of.unwrap_or(Place { photo, index }))
+    Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index }))
 }

@@ -48,11 +48,14 @@ impl Method {
         let Outcome::Seen(seen) = &photo.outcome else {
             return None;
         };
-        Some(match () {
-            () if seen.gallery.is_some() => Method::Pictures,
-            () if seen.compares_packs() => Method::Looks,
-            () if seen.objects.is_empty() => Method::Words,
-            () => Method::Detector,
+        Some(if seen.gallery.is_some() {
+            Method::Pictures
+        } else if seen.compares_packs() {
+            Method::Looks
+        } else if seen.objects.is_empty() {
+            Method::Words
+        } else {
+            Method::Detector
         })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::catalogue::{Catalogue, Product};
 use crate::price::Price;
-use crate::shelf::{Facing, Place, Shelf};
+use crate::shelf::{Facing, ItemRef, Shelf};
 
 use super::layout::Layout;
 use super::recognition::Recognition;
@@ -19,14 +19,14 @@ pub struct Scene<'a> {
     pub packs: Vec<Vec<Pack<'a>>>,
     /// The facings of each product, without duplicates from overlapping photos. Facings of unknown products are left
     /// out.
-    pub by_sku: BTreeMap<&'a str, Vec<Place>>,
+    pub by_sku: BTreeMap<&'a str, Vec<ItemRef>>,
     pub layout: Layout<'a>,
 }
 
 /// A facing with what the catalogue says about its product.
 #[derive(Clone, Copy, Debug)]
 pub struct Pack<'a> {
-    pub at: Place,
+    pub at: ItemRef,
     pub facing: &'a Facing,
     /// The product's number: as recognised, or else as planned for this place. `None`: not known.
     pub sku: Option<&'a str>,
@@ -46,7 +46,7 @@ impl<'a> Scene<'a> {
         shelves: &'a [Option<Shelf>],
         recognition: &'a Recognition,
         catalogue: &'a Catalogue,
-        planned: &BTreeMap<Place, &'a str>,
+        planned: &BTreeMap<ItemRef, &'a str>,
         layout: Layout<'a>,
     ) -> Scene<'a> {
         let mut products: BTreeMap<&str, Option<&Product>> = BTreeMap::new();
@@ -54,7 +54,7 @@ impl<'a> Scene<'a> {
         for (photo, shelf) in (0..).zip(shelves) {
             let facings = shelf.iter().flat_map(|shelf| &shelf.facings);
             let look_up = |(index, facing): (u32, &'a Facing)| {
-                let at = Place { photo, index };
+                let at = ItemRef { photo, index };
                 let sku = facing.sku.as_deref().or_else(|| planned.get(&at).copied());
                 let product =
                     sku.and_then(|sku| *products.entry(sku).or_insert_with(|| catalogue.product(sku)));
@@ -64,7 +64,7 @@ impl<'a> Scene<'a> {
         }
         add_brands(&mut packs, catalogue);
         packs.iter_mut().for_each(|photo| spread_categories(photo));
-        let mut by_sku: BTreeMap<&str, Vec<Place>> = BTreeMap::new();
+        let mut by_sku: BTreeMap<&str, Vec<ItemRef>> = BTreeMap::new();
         for pack in packs.iter().flatten().filter(|pack| pack.counts()) {
             if let Some(sku) = pack.sku {
                 by_sku.entry(sku).or_default().push(pack.at);
@@ -81,11 +81,11 @@ impl<'a> Scene<'a> {
     }
 
     /// The facings of a product, without duplicates from overlapping photos.
-    pub fn facings(&self, sku: &str) -> &[Place] {
+    pub fn facings(&self, sku: &str) -> &[ItemRef] {
         self.by_sku.get(sku).map_or(&[], Vec::as_slice)
     }
 
-    pub fn pack(&self, place: Place) -> Option<&Pack<'a>> {
+    pub fn pack(&self, place: ItemRef) -> Option<&Pack<'a>> {
         self.packs.get(place.photo as usize)?.get(place.index as usize)
     }
 
@@ -109,7 +109,7 @@ impl<'a> Scene<'a> {
 }
 
 impl<'a> Pack<'a> {
-    fn new(at: Place, facing: &'a Facing, sku: Option<&'a str>, product: Option<&'a Product>) -> Pack<'a> {
+    fn new(at: ItemRef, facing: &'a Facing, sku: Option<&'a str>, product: Option<&'a Product>) -> Pack<'a> {
         let text = |of: fn(&Product) -> &String| product.and_then(|product| known(of(product)));
         Pack {
             at,

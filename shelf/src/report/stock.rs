@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::catalogue::Product;
-use crate::shelf::Place;
+use crate::shelf::ItemRef;
 use crate::visit::{Answer, Photo, Verdict};
 
 use super::abbreviations::is_printed;
@@ -125,7 +125,7 @@ impl<'a> Check<'_, 'a> {
             .iter()
             .filter(|facing| facing.may_be(product, &[], self.rules));
         // The page shows this pack, so take a whole one if there is one.
-        let is_cut = |at: &&Place| self.scene.pack(**at).is_some_and(|pack| pack.facing.is_cut);
+        let is_cut = |at: &&ItemRef| self.scene.pack(**at).is_some_and(|pack| pack.facing.is_cut);
         if let Some(first) = facings.iter().min_by_key(is_cut).filter(|_| is_covered)
             && perhaps.take(lacking).count() < lacking
         {
@@ -176,10 +176,12 @@ impl<'a> Check<'_, 'a> {
                     let was_sought = is_compared || !recognition.uses(Method::Pictures);
                     let is_shown =
                         is_empty || (was_sought && cover == Cover::Whole && self.is_surely_named(product));
-                    match () {
-                        () if is_shown && !is_near && !may_be_unknown => Finding::Missing,
-                        () if is_compared => Finding::Question,
-                        () => unsure(Some(Cause::NoPicture)),
+                    if is_shown && !is_near && !may_be_unknown {
+                        Finding::Missing
+                    } else if is_compared {
+                        Finding::Question
+                    } else {
+                        unsure(Some(Cause::NoPicture))
                     }
                 } else {
                     match cover {

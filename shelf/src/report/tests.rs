@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::catalogue::Scope;
 use crate::price::Price;
-use crate::shelf::{Facing, Fault, Place};
+use crate::shelf::{Facing, Fault, ItemRef};
 use crate::visit::{Outcome, Verdict};
 
 use super::*;
@@ -437,7 +437,7 @@ fn a_misread_price_is_not_a_wrong_price() {
     );
     // Now both photos show the same tag. The agreed price was read on one photo, so the 1.89 on the other counts as a
     // misreading.
-    visited.shelves[1].as_mut().unwrap().tags[0].duplicate_of = Some(Place { photo: 0, index: 0 });
+    visited.shelves[1].as_mut().unwrap().tags[0].duplicate_of = Some(ItemRef { photo: 0, index: 0 });
     let report = visited.report();
     assert_eq!(texts(&report), [""; 0]);
     assert_eq!(report.figures.price_compliance, ratio(1, 1));
@@ -494,12 +494,12 @@ fn what_two_photos_show_counts_once() {
     let mut visited = Visited::new(catalogue, &["oat nut*2=299", "nut*2=299 corn"]);
     let second = visited.shelves[1].as_mut().unwrap();
     for index in 0..2 {
-        second.facings[index].duplicate_of = Some(Place {
+        second.facings[index].duplicate_of = Some(ItemRef {
             photo: 0,
             index: index as u32 + 1,
         });
     }
-    second.tags[0].duplicate_of = Some(Place { photo: 0, index: 0 });
+    second.tags[0].duplicate_of = Some(ItemRef { photo: 0, index: 0 });
     let report = visited.report();
     assert_eq!(
         texts(&report),

@@ -15,10 +15,10 @@ use rebound_core::types::SECOND;
 use serde::Serialize;
 
 use super::causes::{self, lift_caps};
-use super::compare::{Line, line, unbettered};
+use super::compare::{Line, line, pareto_optimal};
 use super::frontier::{self, AS_IS, Choice};
-use super::keep::{Keep, ways};
-use super::{Case, PlayArgs, Policy, beside, policies};
+use super::standby::{StandbyOption, options};
+use super::{Case, PlayArgs, Policy, in_parallel, policies};
 
 /// A trial is in time if at least this percentage of its photos is done by the deadline.
 const IN_TIME: f64 = 99.0;
@@ -49,7 +49,7 @@ pub struct AdviseArgs {
 /// What a trial of `rebound sim advise` changes in the scenario or its policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum What {
+enum Variation {
     /// Nothing: the trial plays the scenario as it is.
     #[default]
     AsIs,
@@ -66,7 +66,7 @@ enum What {
 }
 
 struct Trial {
-    what: What,
+    what: Variation,
     name: String,
     /// Lowest possible cost of the machines that the trial keeps running, in USD. It is 0 if the trial keeps no machine
     /// running, or if this cost is unknown.
@@ -78,8 +78,8 @@ struct Trial {
 }
 
 #[derive(Clone, Default, Serialize)]
-struct Tried {
-    what: What,
+struct TrialResult {
+    what: Variation,
     name: String,
     /// The lines to add to the policy's file to get this trial's settings, except for caps; empty if none are needed.
     toml: String,
@@ -90,11 +90,14 @@ struct Tried {
     line: Line,
 }
 
-impl What {
+impl Variation {
     /// True if a trial has the scenario's own pools and deadline, so that it can be compared with the unchanged
     /// scenario.
     fn is_same(self) -> bool {
-        matches!(self, What::AsIs | What::Sooner | What::Kept | What::Caps)
+        matches!(
+            self,
+            Variation::AsIs | Variation::Sooner | Variation::Kept | Variation::Caps
+        )
     }
 }
 
@@ -103,7 +106,7 @@ struct Advice {
     scenario: String,
     /// The advice in words.
     advice: Vec<String>,
-    tried: Vec<Tried>,
+    tried: Vec<TrialResult>,
     /// The unchanged scenario, and the trials that no other trial with the same pools and deadline beats in cost,
     /// median age and late photos; sorted by cost.
     frontier: Vec<Choice>,
@@ -118,7 +121,7 @@ pub fn run(ctx: &mut Context, args: &AdviseArgs) -> Result<Exit, Failure> {
     };
     let case = Arc::new(Case::of_file(ctx, &args.scenario, &given)?);
     let trials = trials(&case, &args.policy)?;
-    let caps = trials[0].policy.scaling.caps;
+    let caps = trials[0].policy.buying.caps;
     // Trials that keep machines running are slow to play and seldom pay off. So play them last, and skip one if its
     // kept machines alone cost at least as much as the cheapest other trial whose photos are in time.
     let (kept, first): (Vec<Trial>, Vec<Trial>) = trials.into_iter().partition(|one| one.least_usd > 0.0);
@@ -129,7 +132,7 @@ pub fn run(ctx: &mut Context, args: &AdviseArgs) -> Result<Exit, Failure> {
     tried.sort_by_key(|one| one.what);
     mark(&mut tried);
     let frontier = choose(&tried);
-    let mut advice = words(&tried, &caps);
+    let mut advice = describe(&tried, &caps);
     let photos = tried.first().map_or(0.0, |one| one.line.photos);
     advice.extend(frontier::sooner(&frontier, photos));
     if let Some(one) = dear.iter().min_by(|a, b| a.least_usd.total_cmp(&b.least_usd)) {
@@ -148,37 +151,42 @@ pub fn run(ctx: &mut Context, args: &AdviseArgs) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-fn play(case: &Case, trials: &[Trial], threads: Option<usize>) -> Result<Vec<Tried>, Failure> {
+fn play(case: &Case, trials: &[Trial], threads: Option<usize>) -> Result<Vec<TrialResult>, Failure> {
     let each: Vec<(&Trial, u64)> = trials
         .iter()
         .flat_map(|trial| case.seeds().map(move |seed| (trial, seed)))
         .collect();
-    let runs = beside(&each, threads, |(trial, seed)| {
-        trial.case.roughly(&trial.policy, *seed, case.asked.deadline)
+    let runs = in_parallel(&each, threads, |(trial, seed)| {
+        trial
+            .case
+            .play_roughly(&trial.policy, *seed, case.options.deadline)
     })?;
     let seeds = case.seeds().count();
-    let tried = trials.iter().zip(runs.chunks(seeds)).map(|(trial, runs)| Tried {
-        what: trial.what,
-        name: trial.name.clone(),
-        toml: trial.toml.clone(),
-        best: false,
-        line: line(&trial.case, &trial.policy.name, &runs.iter().collect::<Vec<_>>()),
-    });
+    let tried = trials
+        .iter()
+        .zip(runs.chunks(seeds))
+        .map(|(trial, runs)| TrialResult {
+            what: trial.what,
+            name: trial.name.clone(),
+            toml: trial.toml.clone(),
+            best: false,
+            line: line(&trial.case, &trial.policy.name, &runs.iter().collect::<Vec<_>>()),
+        });
     Ok(tried.collect())
 }
 
 /// The lowest cost of a trial whose photos are in time, in USD. Counts only trials with the scenario's own pools and
 /// deadline; infinite if there is none.
-fn best(tried: &[Tried]) -> f64 {
+fn best(tried: &[TrialResult]) -> f64 {
     let same = tried.iter().filter(|one| one.what.is_same());
     let in_time = same.filter(|one| is_in_time(&one.line));
     in_time.map(|one| one.line.cost_usd).fold(f64::INFINITY, f64::min)
 }
 
-/// Sets the field [`Tried::best`] of those trials that have the scenario's own pools and deadline.
-fn mark(tried: &mut [Tried]) {
-    let mut same: Vec<&mut Tried> = tried.iter_mut().filter(|one| one.what.is_same()).collect();
-    let best = unbettered(same.iter().map(|one| &one.line));
+/// Sets the field [`TrialResult::best`] of those trials that have the scenario's own pools and deadline.
+fn mark(tried: &mut [TrialResult]) {
+    let mut same: Vec<&mut TrialResult> = tried.iter_mut().filter(|one| one.what.is_same()).collect();
+    let best = pareto_optimal(same.iter().map(|one| &one.line));
     for (one, best) in same.iter_mut().zip(best) {
         one.best = best;
     }
@@ -186,7 +194,7 @@ fn mark(tried: &mut [Tried]) {
 
 /// The trials that no other trial beats in cost, median age and late photos. Only trials with the scenario's own pools
 /// and deadline are compared. The first of `tried` must be the unchanged scenario.
-fn choose(tried: &[Tried]) -> Vec<Choice> {
+fn choose(tried: &[TrialResult]) -> Vec<Choice> {
     let Some((now, others)) = tried.split_first() else {
         return Vec::new();
     };
@@ -206,41 +214,49 @@ fn trials(case: &Arc<Case>, policy: &str) -> Result<Vec<Trial>, Failure> {
         policy: policy.clone(),
         toml: String::new(),
     };
-    let mut all = vec![of(What::AsIs, AS_IS.to_owned(), case.clone())];
+    let mut all = vec![of(Variation::AsIs, AS_IS.to_owned(), case.clone())];
     // Skip the following trials if the policy is a baseline: most baselines ignore the settings that the trials change.
     if policy.baseline.is_none() {
         for setting in SOONER {
-            let mut trial = of(What::Sooner, setting.to_owned(), case.clone());
+            let mut trial = of(Variation::Sooner, setting.to_owned(), case.clone());
             trial.policy = policies(&[format!("{name}:{setting}")])?.remove(0);
             trial.toml = setting.replace('=', " = ");
             all.push(trial);
         }
         let scenario = case.scenario(&policy, case.seeds().start)?;
         let span = (scenario.from, scenario.until);
-        all.extend(ways(&scenario).into_iter().map(|keep: Keep| {
-            let mut trial = uncapped(of(What::Kept, keep.name.clone(), case.clone()));
-            keep.add_to(&mut trial.policy.scaling);
-            trial.least_usd = keep.least_usd(&case.played, span);
-            trial.toml = keep.toml();
+        all.extend(options(&scenario).into_iter().map(|option: StandbyOption| {
+            let mut trial = uncapped(of(Variation::Kept, option.name.clone(), case.clone()));
+            option.add_to(&mut trial.policy.buying);
+            trial.least_usd = option.least_usd(&case.played, span);
+            trial.toml = option.toml();
             trial
         }));
     }
-    all.push(uncapped(of(What::Caps, "without caps".to_owned(), case.clone())));
+    all.push(uncapped(of(
+        Variation::Caps,
+        "without caps".to_owned(),
+        case.clone(),
+    )));
     for kind in other_types(case)? {
         let with = case.changed(|play| play.market.pools.push(format!("{kind}@*")))?;
-        all.push(of(What::Pool, format!("with {kind}"), with.into()));
+        all.push(of(Variation::Pool, format!("with {kind}"), with.into()));
     }
     for percent in DEADLINES {
-        let seconds = (case.asked.deadline * percent / 100 / SECOND).max(1);
+        let seconds = (case.options.deadline * percent / 100 / SECOND).max(1);
         let with = case.changed(|play| play.market.deadline = format!("{seconds}s"))?;
-        all.push(of(What::Deadline, format!("within {seconds} s"), with.into()));
+        all.push(of(
+            Variation::Deadline,
+            format!("within {seconds} s"),
+            with.into(),
+        ));
     }
     Ok(all)
 }
 
 /// Removes the caps from a trial's policy. The advice later says how high the caps must be to allow what it bought.
 fn uncapped(mut trial: Trial) -> Trial {
-    lift_caps(&mut trial.policy.scaling);
+    lift_caps(&mut trial.policy.buying);
     trial
 }
 
@@ -266,27 +282,27 @@ fn is_in_time(line: &Line) -> bool {
 }
 
 /// The advice in words, from the results of all trials. `caps` are the caps of the unchanged policy.
-fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
+fn describe(tried: &[TrialResult], caps: &Caps) -> Vec<String> {
     let Some(now) = tried.first() else {
         return Vec::new();
     };
-    let of = |what: What| tried.iter().filter(move |one| one.what == what);
-    let least = |what: What| {
-        let good = of(what).filter(|one| is_in_time(&one.line));
+    let of = |variation: Variation| tried.iter().filter(move |one| one.what == variation);
+    let least = |variation: Variation| {
+        let good = of(variation).filter(|one| is_in_time(&one.line));
         good.min_by(|a, b| a.line.cost_usd.total_cmp(&b.line.cost_usd))
     };
-    let money = |one: &Tried| {
+    let money = |one: &TrialResult| {
         format!(
             "{:.2} USD in place of {:.2}",
             one.line.cost_usd, now.line.cost_usd
         )
     };
     let is_late = !is_in_time(&now.line);
-    let free = least(What::Caps);
-    let cheaper = |kept: &&Tried, than: &Tried| kept.line.cost_usd < than.line.cost_usd;
+    let free = least(Variation::Caps);
+    let cheaper = |kept: &&TrialResult, than: &TrialResult| kept.line.cost_usd < than.line.cost_usd;
     // Trials that keep machines ready also run without caps. So recommend such a trial only if it costs less than the
     // trial that only removes the caps.
-    let kept = least(What::Kept).filter(|kept| free.is_none_or(|free| cheaper(kept, free)));
+    let kept = least(Variation::Kept).filter(|kept| free.is_none_or(|free| cheaper(kept, free)));
     let mut all = Vec::new();
     all.push(match kept {
         Some(kept) if is_late || cheaper(&kept, now) => format!(
@@ -295,7 +311,7 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
             now.line.late_percent,
             kept.name,
             money(kept),
-            room(&kept.line, caps),
+            caps_warning(&kept.line, caps),
             kept.toml.trim_end()
         ),
         _ if !is_late => format!("Keep no machines: {IN_TIME} % of photos are in time anyway."),
@@ -306,20 +322,20 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
         ),
     });
     if let Some(free) = free.filter(|_| is_late) {
-        let room = room(&free.line, caps);
+        let room = caps_warning(&free.line, caps);
         all.push(format!(
             "Caps are in the way: without them photos are in time for {}.{room}",
             money(free)
         ));
     }
-    all.push(match least(What::Pool) {
+    all.push(match least(Variation::Pool) {
         Some(pool) if pool.line.cost_usd < now.line.cost_usd || !is_in_time(&now.line) => {
             format!("Add a pool: {} costs {}.", pool.name, money(pool))
         }
         Some(_) => "No other type of the market is worth adding.".to_owned(),
         None => "All types of the market are bought already, or none of the others is in time.".to_owned(),
     });
-    all.push(match least(What::Deadline) {
+    all.push(match least(Variation::Deadline) {
         Some(other) if other.line.cost_usd < now.line.cost_usd => {
             format!(
                 "The deadline that saves most: {} costs {}, and half of the photos are done within {:.0} s in place of {:.0} s.",
@@ -335,8 +351,8 @@ fn words(tried: &[Tried], caps: &Caps) -> Vec<String> {
 }
 
 /// A warning that a trial needed more machines, vCPUs or money a day than the caps allow; empty if it did not.
-fn room(line: &Line, caps: &Caps) -> String {
-    causes::room((line.machines_most, line.vcpus_most, line.day_usd_most), caps)
+fn caps_warning(line: &Line, caps: &Caps) -> String {
+    causes::peak_use((line.machines_most, line.vcpus_most, line.day_usd_most), caps)
 }
 
 fn show(out: &mut Out, all: &Advice) -> io::Result<()> {
@@ -374,9 +390,9 @@ mod tests {
 
     use super::*;
 
-    fn tried(what: What, name: &str, cost_usd: f64, late_percent: f64) -> Tried {
-        Tried {
-            what,
+    fn tried(variation: Variation, name: &str, cost_usd: f64, late_percent: f64) -> TrialResult {
+        TrialResult {
+            what: variation,
             name: name.to_owned(),
             line: Line {
                 cost_usd,
@@ -384,18 +400,18 @@ mod tests {
                 late_photos: late_percent,
                 ..Line::default()
             },
-            ..Tried::default()
+            ..TrialResult::default()
         }
     }
 
     #[test]
     fn machines_that_cost_more_by_themselves_are_not_worth_a_try() {
-        let late = tried(What::AsIs, "as it is", 5.0, 20.0);
+        let late = tried(Variation::AsIs, "as it is", 5.0, 20.0);
         assert_eq!(best(&[late]), f64::INFINITY);
         let all = [
-            tried(What::Kept, "spares", 9.0, 0.0),
-            tried(What::Caps, "without caps", 8.0, 1.0),
-            tried(What::Deadline, "within 9 s", 4.0, 0.5),
+            tried(Variation::Kept, "spares", 9.0, 0.0),
+            tried(Variation::Caps, "without caps", 8.0, 1.0),
+            tried(Variation::Deadline, "within 9 s", 4.0, 0.5),
         ];
         assert_eq!(best(&all), 8.0, "with the same deadline");
         let mut all = all.to_vec();
@@ -409,34 +425,34 @@ mod tests {
     #[test]
     fn what_is_advised_is_in_time_and_costs_least() {
         let late = [
-            tried(What::AsIs, "as it is", 5.0, 20.0),
-            tried(What::Kept, "few", 6.0, 9.0),
-            tried(What::Kept, "many", 9.0, 0.0),
-            tried(What::Kept, "all", 12.0, 0.0),
-            tried(What::Deadline, "within 9 s", 4.0, 0.5),
+            tried(Variation::AsIs, "as it is", 5.0, 20.0),
+            tried(Variation::Kept, "few", 6.0, 9.0),
+            tried(Variation::Kept, "many", 9.0, 0.0),
+            tried(Variation::Kept, "all", 12.0, 0.0),
+            tried(Variation::Deadline, "within 9 s", 4.0, 0.5),
         ];
         let caps = BuyingPolicy::default().caps;
-        let words = words(&late, &caps);
+        let words = describe(&late, &caps);
         assert!(
             words[0].contains("many is in time for 9.00 USD in place of 5.00"),
             "{words:?}"
         );
         assert!(words[2].contains("within 9 s costs 4.00"), "{words:?}");
         let fine = [
-            tried(What::AsIs, "as it is", 5.0, 0.1),
-            tried(What::Kept, "few", 6.0, 0.0),
+            tried(Variation::AsIs, "as it is", 5.0, 0.1),
+            tried(Variation::Kept, "few", 6.0, 0.0),
         ];
-        assert!(super::words(&fine, &caps)[0].starts_with("Keep no machines"));
-        let free = tried(What::Caps, "without caps", 5.5, 0.0);
+        assert!(super::describe(&fine, &caps)[0].starts_with("Keep no machines"));
+        let free = tried(Variation::Caps, "without caps", 5.5, 0.0);
         let [now, few, many, ..] = late;
-        let words = super::words(&[now, few, many, free], &caps);
+        let words = super::describe(&[now, few, many, free], &caps);
         assert!(words[0].starts_with("Keep no machines"), "{words:?}");
         assert!(words[1].contains("for 5.50 USD"), "{words:?}");
         let line = |vcpus_most| Line {
             vcpus_most,
             ..Line::default()
         };
-        assert_eq!(room(&line(caps.vcpus.into()), &caps), "");
-        assert!(room(&line(u64::from(caps.vcpus) + 1), &caps).contains("caps allow"));
+        assert_eq!(caps_warning(&line(caps.vcpus.into()), &caps), "");
+        assert!(caps_warning(&line(u64::from(caps.vcpus) + 1), &caps).contains("caps allow"));
     }
 }

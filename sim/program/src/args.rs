@@ -104,9 +104,12 @@ pub struct TypeArgs {
 impl PlayArgs {
     /// Sentences for people that say how long photos and boots are assumed to take, and who measured that.
     pub fn sources(&self) -> Vec<String> {
-        let by = |source: &str| match source.is_empty() {
-            true => "assumed".to_owned(),
-            false => source.to_owned(),
+        let by = |source: &str| {
+            if source.is_empty() {
+                "assumed".to_owned()
+            } else {
+                source.to_owned()
+            }
         };
         let photos = match &self.throughput {
             Some(table) => format!(
@@ -323,9 +326,10 @@ impl File {
         else {
             return failure;
         };
-        let key = match field.starts_with("types.") {
-            true => field.to_owned(),
-            false => field.replace('-', "_"),
+        let key = if field.starts_with("types.") {
+            field.to_owned()
+        } else {
+            field.replace('-', "_")
         };
         let line = line_of(&self.text, &key);
         Failure {

@@ -13,13 +13,13 @@ use rebound_console::policy;
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
 use rebound_core::types::{MicroUsd, SECOND, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
-use rebound_dev::command::market::{Asked, Opened, Source};
+use rebound_dev::command::market::{MarketOptions, OpenedMarket, Source};
 use rebound_pricer::file;
-use rebound_pricer::pool::chosen;
+use rebound_pricer::pool::is_selected;
 use rebound_sim::baseline::Baseline;
 use rebound_sim::play::arrivals::Arrivals;
 use rebound_sim::play::{
-    Outcome, Played, Scenario, Timing, Wave, Week, kind, least, load, play, step, whole,
+    Outcome, Scenario, SimMarket, Timing, Wave, Week, faultless_cloud, least, load, play, step, whole,
 };
 use serde::Serialize;
 
@@ -45,8 +45,8 @@ pub struct Policy {
     pub name: String,
     /// The buying policy of the simulated cluster. If a baseline of another system decides what to buy, only the limits
     /// of this policy apply, such as its caps on machines and money.
-    pub scaling: BuyingPolicy,
-    /// The baseline that decides in place of `scaling`; `None` if `scaling` decides.
+    pub buying: BuyingPolicy,
+    /// The baseline that decides in place of `buying`; `None` if `buying` decides.
     pub baseline: Option<Baseline>,
 }
 
@@ -79,13 +79,13 @@ pub struct Case {
     /// The scenario's options.
     pub play: PlayArgs,
     /// The options of the market, checked and parsed.
-    pub asked: Asked,
+    pub options: MarketOptions,
     /// How long photos and boots usually take.
     timing: Timing,
     /// How long photos and boots take on instance types for which that differs from the usual times.
     types: BTreeMap<String, Timing>,
     /// The market to play. If each seed generates its own market, this is the market of the first seed.
-    pub played: Arc<Played>,
+    pub played: Arc<SimMarket>,
     /// The time in the market at which the simulation begins.
     pub from: Time,
     source: Source,
@@ -138,7 +138,7 @@ impl Case {
     /// Opens a scenario. Also returns notes about its market.
     fn read(name: String, play: PlayArgs) -> Result<(Case, Vec<String>), Failure> {
         let own = &play.market;
-        let asked = own.check(play.hours)?;
+        let options = own.check(play.hours)?;
         let (timing, mut types) = play.timings()?;
         if !(0.0..=TAKEN_PERCENT_MAX).contains(&play.taken_percent) {
             return Err(Failure::usage(format!("must be 0 to {TAKEN_PERCENT_MAX}")).at("--taken-percent"));
@@ -158,11 +158,11 @@ impl Case {
             Failure::usage("name a scenario file, or a market with --market").at("--market")
         })?;
         let source = Source::of(market, own.era.map(Into::into))?;
-        let Opened {
+        let OpenedMarket {
             played,
             from,
             mut notes,
-        } = source.open(own, &asked, play.first.unwrap_or(1))?;
+        } = source.open(own, &options, play.first.unwrap_or(1))?;
         let is_played = |kind: &String| played.spot.keys().any(|pool| pool.instance_type == *kind);
         if let Some(kind) = types.keys().find(|kind| !is_played(kind)) {
             return Err(Failure::usage(format!("no pool of the market is of type {kind}")).at("--types"));
@@ -181,22 +181,22 @@ impl Case {
         }
         let fastest = types.values().map(|timing| timing.photo).min();
         let fastest = fastest.map_or(timing.photo, |photo| photo.min(timing.photo));
-        if asked.deadline <= fastest {
+        if options.deadline <= fastest {
             let seconds = fastest as f64 / SECOND as f64;
             let why = format!("nothing can be in time: one photo takes {seconds} s; allow more time");
             return Err(Failure::usage(why).at("--deadline"));
         }
         for pattern in &own.pools {
             let one = std::slice::from_ref(pattern);
-            if !played.spot.keys().any(|pool| chosen(one, pool)) {
+            if !played.spot.keys().any(|pool| is_selected(one, pool)) {
                 notes.push(format!("--pools {pattern}: the market has no such pool"));
             }
         }
-        let until = Time(from.0 + asked.length);
+        let until = Time(from.0 + options.length);
         let came = play
             .arrivals
             .as_ref()
-            .map(|path| came(path, play.photos_each, (from, until)));
+            .map(|path| arrivals(path, play.photos_each, (from, until)));
         let waves = match came.transpose()? {
             None => None,
             Some((waves, more)) => {
@@ -206,7 +206,7 @@ impl Case {
         };
         let case = Case {
             name,
-            asked,
+            options,
             timing,
             types,
             played: Arc::new(played),
@@ -220,7 +220,7 @@ impl Case {
 
     /// The end of the played time: all waves of photos begin before it.
     pub fn until(&self) -> Time {
-        Time(self.from.0 + self.asked.length)
+        Time(self.from.0 + self.options.length)
     }
 
     /// The seeds: each policy is played once under each of them.
@@ -235,9 +235,10 @@ impl Case {
     ///
     /// What is wrong with one of them.
     pub fn policies(&self) -> Result<Vec<Policy>, Failure> {
-        let names = match self.play.policies.is_empty() {
-            true => POLICIES.map(str::to_owned).to_vec(),
-            false => self.play.policies.clone(),
+        let names = if self.play.policies.is_empty() {
+            POLICIES.map(str::to_owned).to_vec()
+        } else {
+            self.play.policies.clone()
         };
         policies(&names)
     }
@@ -249,7 +250,7 @@ impl Case {
     /// What is wrong with pools or prices.
     pub fn scenario(&self, policy: &Policy, seed: u64) -> Result<Scenario, Failure> {
         let own = &self.play.market;
-        let drawn = self.source.of_seed(own, &self.asked, self.from, seed)?;
+        let drawn = self.source.of_seed(own, &self.options, self.from, seed)?;
         let (from, until) = (self.from, self.until());
         let waves = self.waves.clone();
         Ok(Scenario {
@@ -260,7 +261,7 @@ impl Case {
                 Some(week) => week.draw(seed, from, until),
                 None => load::waves(own.load.into(), seed, from, until),
             }),
-            deadline: self.asked.deadline,
+            deadline: self.options.deadline,
             photos_per_job: PHOTOS_PER_JOB as u64,
             photo: self.timing.photo,
             boot: self.timing.boot,
@@ -268,10 +269,10 @@ impl Case {
             taken: (self.play.taken_percent * 10_000.0) as u64,
             never_join: 0,
             die_at_boot: 0,
-            policy: policy.scaling.clone(),
+            policy: policy.buying.clone(),
             baseline: policy.baseline.clone(),
-            nature: kind(),
-            step: step(self.asked.deadline, self.asked.length),
+            behaviour: faultless_cloud(),
+            step: step(self.options.deadline, self.options.length),
             seed,
             watch: tick,
         })
@@ -282,7 +283,7 @@ impl Case {
     /// # Errors
     ///
     /// What is wrong with the market.
-    pub fn otherwise(&self, policy: &Policy, seed: u64, photo: u64, boot: u64) -> Result<Outcome, Failure> {
+    pub fn play_varied(&self, policy: &Policy, seed: u64, photo: u64, boot: u64) -> Result<Outcome, Failure> {
         let mut scenario = self.scenario(policy, seed)?;
         let scaled = |timing: Timing| Timing {
             photo: timing.photo * photo / 100,
@@ -323,18 +324,18 @@ impl Case {
     /// # Errors
     ///
     /// What is wrong with the market.
-    pub fn alone(&self, policy: &Policy, seed: u64) -> Result<Run, Failure> {
+    pub fn play(&self, policy: &Policy, seed: u64) -> Result<Run, Failure> {
         alone(&self.scenario(policy, seed)?, policy)
     }
 
-    /// Like [`Case::alone`], but faster and less exact. It uses the longest time steps that suit the shorter of
+    /// Like [`Case::play`], but faster and less exact. It uses the longest time steps that suit the shorter of
     /// `deadline` (in µs) and the scenario's own deadline. For trials with thousands of machines, and to compare
     /// different deadlines.
     ///
     /// # Errors
     ///
     /// What is wrong with the market.
-    pub fn roughly(&self, policy: &Policy, seed: u64, deadline: u64) -> Result<Run, Failure> {
+    pub fn play_roughly(&self, policy: &Policy, seed: u64, deadline: u64) -> Result<Run, Failure> {
         let mut scenario = self.scenario(policy, seed)?;
         scenario.step = step(scenario.deadline.min(deadline), u64::MAX);
         alone(&scenario, policy)
@@ -365,7 +366,7 @@ pub(super) fn outcome(scenario: &Scenario) -> Result<Outcome, Failure> {
 
 /// Reads from a recording the photos that arrive in the period `span`. For each photo in the file, `each` photos are
 /// played. Also returns notes for people.
-fn came(path: &Path, each: f64, span: (Time, Time)) -> Result<(Vec<Wave>, Vec<String>), Failure> {
+fn arrivals(path: &Path, each: f64, span: (Time, Time)) -> Result<(Vec<Wave>, Vec<String>), Failure> {
     let name = path.display().to_string();
     let wrong = |why: String| Failure::usage(why).at("--arrivals");
     if !(each > 0.0 && each <= 1e6) {
@@ -385,29 +386,32 @@ fn came(path: &Path, each: f64, span: (Time, Time)) -> Result<(Vec<Wave>, Vec<St
 /// What is wrong with one of them.
 pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
     let ours = |name: &str| {
-        let wrong = |failure: Failure| match name.contains(':') || Path::new(name).exists() {
-            true => failure.at("--policies"),
-            false => Failure::usage(format!(
-                "{name}: is neither a file nor one of the policies that `rebound sim policies` lists"
-            ))
-            .at("--policies"),
+        let wrong = |failure: Failure| {
+            if name.contains(':') || Path::new(name).exists() {
+                failure.at("--policies")
+            } else {
+                Failure::usage(format!(
+                    "{name}: is neither a file nor one of the policies that `rebound sim policies` lists"
+                ))
+                .at("--policies")
+            }
         };
         Ok::<_, Failure>(policy::load(name).map_err(wrong)?.or(Mode::Act))
     };
     let load = |name: &String| {
         let (caps, rest): (Vec<&str>, Vec<&str>) =
             name.split(':').partition(|part| part.starts_with("caps."));
-        let (scaling, baseline) = match Baseline::parse(&rest.join(":")) {
+        let (buying, baseline) = match Baseline::parse(&rest.join(":")) {
             None => (ours(name)?, None),
             Some(read) => {
                 let baseline = read.map_err(|why| Failure::usage(why).at("--policies"))?;
                 let capped = ours(&[&POLICIES[..1], &caps].concat().join(":"))?;
-                (baseline.scaling(&capped), Some(baseline))
+                (baseline.policy(&capped), Some(baseline))
             }
         };
         Ok(Policy {
             name: name.clone(),
-            scaling,
+            buying,
             baseline,
         })
     };
@@ -416,7 +420,7 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
     let ours = all
         .iter()
         .filter(|policy| policy.baseline.is_none() && !sets(policy));
-    let widest = ours.map(|policy| policy.scaling.caps).reduce(|a, b| Caps {
+    let widest = ours.map(|policy| policy.buying.caps).reduce(|a, b| Caps {
         instances: a.instances.max(b.instances),
         vcpus: a.vcpus.max(b.vcpus),
         hour: a.hour.max(b.hour),
@@ -425,21 +429,21 @@ pub fn policies(names: &[String]) -> Result<Vec<Policy>, Failure> {
     });
     // A commitment (a reservation or a savings plan) is paid for whether it is used or not. To keep costs comparable,
     // each policy without commitments gets a copy of the longest list of commitments among the policies.
-    let paid = all.iter().map(|policy| policy.scaling.commitments.clone());
+    let paid = all.iter().map(|policy| policy.buying.commitments.clone());
     let paid = paid.max_by_key(Vec::len).unwrap_or_default();
     for policy in all
         .iter_mut()
-        .filter(|policy| policy.scaling.commitments.is_empty())
+        .filter(|policy| policy.buying.commitments.is_empty())
     {
-        policy.scaling.commitments.clone_from(&paid);
+        policy.buying.commitments.clone_from(&paid);
     }
     for policy in all.iter_mut().filter(|policy| !sets(policy)) {
-        policy.scaling.caps = widest.unwrap_or(policy.scaling.caps);
+        policy.buying.caps = widest.unwrap_or(policy.buying.caps);
     }
     for policy in &mut all {
-        policy.scaling.mode = Mode::Act;
+        policy.buying.mode = Mode::Act;
         // Turn off the canary limit, which allows only a few machines of a new image until one of them has joined.
-        policy.scaling.brakes.canary = u32::MAX;
+        policy.buying.brakes.canary = u32::MAX;
     }
     Ok(all)
 }
@@ -474,7 +478,7 @@ fn tick(played: u64) {
 /// # Errors
 ///
 /// The first error in that order.
-pub fn beside<T: Sync, R: Send>(
+pub fn in_parallel<T: Sync, R: Send>(
     all: &[T],
     threads: Option<usize>,
     one: impl Fn(&T) -> Result<R, Failure> + Sync,
@@ -515,9 +519,9 @@ mod tests {
     fn a_policy_of_another_system_may_have_caps_of_its_own() {
         let names = ["default", "keda", "keda:caps.vcpus=400:poll=10"].map(str::to_owned);
         let all = policies(&names).unwrap();
-        let vcpus: Vec<u32> = all.iter().map(|policy| policy.scaling.caps.vcpus).collect();
+        let vcpus: Vec<u32> = all.iter().map(|policy| policy.buying.caps.vcpus).collect();
         assert_eq!(vcpus, [2_000, 2_000, 400]);
-        assert_eq!(all[2].baseline.as_ref().unwrap().known.name, "keda");
+        assert_eq!(all[2].baseline.as_ref().unwrap().kind.name, "keda");
         assert!(policies(&["keda:caps.cpus=400".to_owned()]).is_err());
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use rebound_console::exit::Failure;
 use rebound_console::output::{counted, time};
-use rebound_core::codec::fleet::{brake_words, cap_words, lacking_words};
+use rebound_core::codec::fleet::{cap_name, describe_brake, describe_shortage};
 use rebound_core::event::Fact;
-use rebound_core::plan::{Capped, Lacking};
+use rebound_core::plan::{Capped, ShortageCause};
 use rebound_core::policy::{BuyingPolicy, Caps};
 use rebound_core::types::{MicroUsd, Time};
 use rebound_sim::play::{Outcome, QUOTA};
@@ -21,10 +21,10 @@ use super::{Case, Policy, Run};
 const EXPLAINED: usize = 10;
 
 /// Facts about machines, oldest first.
-type Story = [(Time, Fact)];
+type MachineEvents = [(Time, Fact)];
 
 /// The results of playing the first of the compared policies again without caps. `None` in
-/// [`Played`](super::run::Played) if no photo was late, or if no cap prevented a purchase or made it smaller.
+/// [`RunView`](super::run::RunView) if no photo was late, or if no cap prevented a purchase or made it smaller.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Uncapped {
     /// The caps that prevented purchases or made them smaller: names of the policy's fields.
@@ -46,16 +46,16 @@ pub struct Uncapped {
 ///
 /// What is wrong with the market.
 pub fn uncapped(case: &Case, policy: &Policy, run: &Run) -> Result<Option<Uncapped>, Failure> {
-    let caps = caps_met(run.outcome.story.iter().map(|(_, fact)| fact));
+    let caps = caps_met(run.outcome.machine_events.iter().map(|(_, fact)| fact));
     if run.outcome.late_photos == 0 || caps.is_empty() {
         return Ok(None);
     }
     let mut free = policy.clone();
-    lift_caps(&mut free.scaling);
-    let free = case.alone(&free, run.seed)?;
+    lift_caps(&mut free.buying);
+    let free = case.play(&free, run.seed)?;
     let days = free.outcome.days.iter().map(|day| day.micro_usd);
     Ok(Some(Uncapped {
-        caps: caps.into_keys().map(cap_words).collect(),
+        caps: caps.into_keys().map(cap_name).collect(),
         cost_usd: free.cost_usd,
         late_percent: late_percent(&free.outcome),
         p50_age_s: free.outcome.age.p50_us as f64 / 1e6,
@@ -66,22 +66,22 @@ pub fn uncapped(case: &Case, policy: &Policy, run: &Run) -> Result<Option<Uncapp
 }
 
 /// Removes all limits on machines, vCPUs and money from a policy.
-pub fn lift_caps(scaling: &mut BuyingPolicy) {
-    scaling.caps = Caps {
+pub fn lift_caps(policy: &mut BuyingPolicy) {
+    policy.caps = Caps {
         instances: QUOTA,
         vcpus: QUOTA,
         hour: u64::MAX,
         day: u64::MAX,
-        ..scaling.caps
+        ..policy.caps
     };
-    scaling.schedules.iter_mut().for_each(|one| one.at_most = None);
-    scaling.environments.iter_mut().for_each(|one| one.day = 0);
+    policy.schedules.iter_mut().for_each(|one| one.at_most = None);
+    policy.environments.iter_mut().for_each(|one| one.day = 0);
 }
 
 impl Uncapped {
     /// Returns a message that says whether the policy's caps made photos late, and if so, what it would cost to lift
     /// the caps. `run` has the results with caps.
-    pub fn words(&self, run: &Run, caps: &Caps) -> String {
+    pub fn describe(&self, run: &Run, caps: &Caps) -> String {
         let late = late_percent(&run.outcome);
         let names = self.caps.join(" and ");
         if self.late_percent + 0.005 >= late {
@@ -95,14 +95,14 @@ impl Uncapped {
             self.late_percent,
             self.cost_usd,
             run.cost_usd,
-            room((self.machines_most, self.vcpus_most, self.day_usd_most), caps)
+            peak_use((self.machines_most, self.vcpus_most, self.day_usd_most), caps)
         )
     }
 }
 
 /// Returns a sentence that compares the peak use of machines, vCPUs and dollars a day with the caps. Returns an empty
 /// string if all three are within the caps.
-pub fn room((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
+pub fn peak_use((machines, vcpus, day): (u64, u64, f64), caps: &Caps) -> String {
     let capped = MicroUsd(caps.day).dollars();
     if machines <= u64::from(caps.instances) && vcpus <= u64::from(caps.vcpus) && day <= capped {
         return String::new();
@@ -125,14 +125,14 @@ fn caps_met<'a>(facts: impl Iterator<Item = &'a Fact>) -> BTreeMap<Capped, u64> 
 
 /// Says that a brake stopped all launches, and why, if one did.
 pub fn braked(outcome: &Outcome) -> Option<String> {
-    outcome.story.iter().find_map(stopped)
+    outcome.machine_events.iter().find_map(stopped)
 }
 
 fn stopped((at, fact): &(Time, Fact)) -> Option<String> {
     let Fact::Braked { brake } = fact else {
         return None;
     };
-    let why = brake_words(brake);
+    let why = describe_brake(brake);
     Some(format!("a brake stopped all launches at {}: {why}", time(at.0)))
 }
 
@@ -147,7 +147,7 @@ pub fn latest(run: &Run, waves: &[rebound_sim::play::Wave], deadline: u64) -> Op
         let (late, photos) = (grouped(&late.to_string()), grouped(&wave.photos.to_string()));
         let first = format!("{}: {late} of {photos} photos late", time(wave.at.0));
         let until = Time(wave.at.0 + wave.over + deadline);
-        Some((first, meanwhile(&run.outcome.story, wave.at, until)))
+        Some((first, meanwhile(&run.outcome.machine_events, wave.at, until)))
     };
     let list: Vec<_> = all.iter().take(EXPLAINED).filter_map(one).collect();
     (!list.is_empty()).then_some(Part::List(list))
@@ -156,11 +156,11 @@ pub fn latest(run: &Run, waves: &[rebound_sim::play::Wave], deadline: u64) -> Op
 /// Says what delayed photos between `from` and `until`: a brake, caps, machines that the cloud took back, pools without
 /// capacity, and shortages that the policy reported. A brake or a shortage that began before `from` and still lasted is
 /// included.
-fn meanwhile(story: &Story, from: Time, until: Time) -> Vec<String> {
-    let story = &story[..story.partition_point(|(at, _)| *at <= until)];
-    let (before, during) = story.split_at(story.partition_point(|(at, _)| *at < from));
+fn meanwhile(events: &MachineEvents, from: Time, until: Time) -> Vec<String> {
+    let events = &events[..events.partition_point(|(at, _)| *at <= until)];
+    let (before, during) = events.split_at(events.partition_point(|(at, _)| *at < from));
     let mut lines: Vec<String> = Vec::new();
-    lines.extend(story.iter().rev().find_map(stopped));
+    lines.extend(events.iter().rev().find_map(stopped));
     let lacked = before.iter().rev().find_map(|(_, fact)| match fact {
         Fact::Short { short } => Some(*short),
         _ => None,
@@ -171,18 +171,21 @@ fn meanwhile(story: &Story, from: Time, until: Time) -> Vec<String> {
         _ => None,
     });
     // Skip shortages that a brake caused: the brake and its reason already have a line.
-    for short in lacked.chain(lacks).filter(|short| short.why != Lacking::Braked) {
+    for short in lacked
+        .chain(lacks)
+        .filter(|short| short.why != ShortageCause::Braked)
+    {
         lines.push(format!(
             "photos that would be late, as the policy said: {}; {}",
             grouped(&short.missing.to_string()),
-            lacking_words(short.why)
+            describe_shortage(short.why)
         ));
     }
     let launches = during.iter().map(|(_, fact)| fact);
     for (cap, count) in caps_met(launches.filter(|fact| matches!(fact, Fact::Launched { .. }))) {
         lines.push(format!(
             "{} made {} smaller than needed",
-            cap_words(cap),
+            cap_name(cap),
             counted(count, "purchase")
         ));
     }
@@ -203,15 +206,15 @@ fn meanwhile(story: &Story, from: Time, until: Time) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use rebound_core::plan::{Short, Sizing};
+    use rebound_core::plan::{Shortage, Sizing};
     use rebound_core::state::Brake;
     use rebound_core::types::LaunchId;
 
     use super::*;
 
-    fn short(why: Lacking) -> Fact {
+    fn short(why: ShortageCause) -> Fact {
         Fact::Short {
-            short: Some(Short {
+            short: Some(Shortage {
                 why,
                 missing: 900,
                 due: Time(9),
@@ -237,7 +240,7 @@ mod tests {
         let brake = Brake::Launches { count: 600 };
         let story = [
             (Time(5), Fact::Braked { brake }),
-            (Time(6), short(Lacking::Braked)),
+            (Time(6), short(ShortageCause::Braked)),
             (Time(50), launched(None)),
         ];
         for (from, until) in [(4, 9), (10, 20), (30, 40)] {
@@ -255,7 +258,7 @@ mod tests {
     #[test]
     fn a_shortage_lasts_until_its_end() {
         let story = [
-            (Time(5), short(Lacking::AllClosed)),
+            (Time(5), short(ShortageCause::AllClosed)),
             (Time(20), Fact::Short { short: None }),
         ];
         let said = |from, until| meanwhile(&story, Time(from), Time(until)).remove(0);
@@ -269,7 +272,7 @@ mod tests {
             (Time(5), launched(Some(Capped::Vcpus))),
             (Time(6), launched(Some(Capped::Vcpus))),
             (Time(7), launched(Some(Capped::Canary))),
-            (Time(8), short(Lacking::Capped(Capped::Instances))),
+            (Time(8), short(ShortageCause::Capped(Capped::Instances))),
         ];
         let lines = meanwhile(&story, Time(0), Time(9));
         assert!(
@@ -304,7 +307,7 @@ mod tests {
             vcpus_most: u64::from(caps.vcpus) + 8,
             ..Uncapped::default()
         };
-        let words = free.words(&run, &caps);
+        let words = free.describe(&run, &caps);
         assert!(
             words.starts_with(
                 "caps.vcpus made photos late: without caps, 0.00 % are late in place of 9.70 %, for 19.25 USD in place of 18.52. It took up to 5 machines"
@@ -315,6 +318,6 @@ mod tests {
             late_percent: 9.7,
             ..free
         };
-        assert!(same.words(&run, &caps).ends_with("as many photos are late."));
+        assert!(same.describe(&run, &caps).ends_with("as many photos are late."));
     }
 }

@@ -37,7 +37,7 @@ pub struct CommitmentsArgs {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct CommitmentsView {
     from: String,
     until: String,
     hours: usize,
@@ -89,7 +89,7 @@ pub fn run(ctx: &mut Context, args: &CommitmentsArgs) -> Result<Exit, Failure> {
     };
     let advice = advise(&base, discounts, args.seed);
     let us: u64 = base.values().flat_map(|used| &used.hours).sum();
-    let shown = Shown {
+    let view = CommitmentsView {
         from: time(span.0.0),
         until: time(span.1.0),
         hours: ((span.1.0 - span.0.0) / rebound_core::policy::HOUR + 1) as usize,
@@ -97,7 +97,7 @@ pub fn run(ctx: &mut Context, args: &CommitmentsArgs) -> Result<Exit, Failure> {
         buy_nothing: advice.iter().all(|one| one.units == 0.0),
         advice: advice.iter().map(line).collect(),
     };
-    ctx.out.one(&shown, show)?;
+    ctx.out.one(&view, show)?;
     Ok(Exit::Ok)
 }
 
@@ -154,9 +154,10 @@ fn line(one: &Advice) -> Line {
             Kind::Zonal => "reserved_in_zone",
             Kind::Capacity => "capacity_reservation",
         },
-        of: match parts.is_empty() {
-            true => "all machines".to_owned(),
-            false => parts.join(" "),
+        of: if parts.is_empty() {
+            "all machines".to_owned()
+        } else {
+            parts.join(" ")
         },
         break_even_percent: round(one.break_even),
         used_percent: round(one.used),
@@ -166,7 +167,7 @@ fn line(one: &Advice) -> Line {
     }
 }
 
-fn show(out: &mut Out, all: &Shown) -> std::io::Result<()> {
+fn show(out: &mut Out, all: &CommitmentsView) -> std::io::Result<()> {
     out.line(&format!(
         "{} to {}: {} machine-hours on demand in {} hours; spot is never covered",
         all.from, all.until, all.on_demand_hours, all.hours
@@ -198,8 +199,9 @@ fn show(out: &mut Out, all: &Shown) -> std::io::Result<()> {
         ]);
     }
     out.table(&mut table)?;
-    out.line(match all.buy_nothing {
-        true => "Buy nothing: each commitment would cost more than it saves.",
-        false => "Buy one of these kinds, not several: each covers the same machines.",
+    out.line(if all.buy_nothing {
+        "Buy nothing: each commitment would cost more than it saves."
+    } else {
+        "Buy one of these kinds, not several: each covers the same machines."
     })
 }

@@ -14,7 +14,7 @@ use rebound_sim::play::{Day, Outcome};
 use rebound_sim::report::Part;
 use serde::Serialize;
 
-use super::{Case, PlayArgs, Run, beside, each_seed, page};
+use super::{Case, PlayArgs, Run, each_seed, in_parallel, page};
 
 /// Half the width of a 95 % confidence interval of a mean, in standard errors. The first entry is for two values, the
 /// second for three, and so on (Student's t-distribution).
@@ -131,7 +131,7 @@ pub fn conclusion(lines: &[Line]) -> Option<String> {
 
 /// Says for each policy's results whether they are on the Pareto frontier of cost and lateness: all cheaper results
 /// have more late photos.
-pub fn unbettered<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<bool> {
+pub fn pareto_optimal<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<bool> {
     let mut all: Vec<(usize, &Line)> = lines.into_iter().enumerate().collect();
     all.sort_by(|(_, a), (_, b)| by_cost(a, b));
     let mut best = vec![false; all.len()];
@@ -185,9 +185,10 @@ impl Comparison {
     /// The comparison's title. A scenario with a description (`about`) gives its own name; otherwise the title is the
     /// market's name.
     pub fn name(&self) -> &str {
-        match self.about.is_empty() {
-            true => &self.market,
-            false => &self.scenario,
+        if self.about.is_empty() {
+            &self.market
+        } else {
+            &self.scenario
         }
     }
 }
@@ -216,9 +217,12 @@ pub fn run(ctx: &mut Context, args: &CompareArgs) -> Result<Exit, Failure> {
 fn compare(case: &Case, args: &CompareArgs) -> Result<Comparison, Failure> {
     let policies = case.policies()?;
     let all = each_seed(case.seeds(), policies.len());
-    let runs = beside(&all, args.threads, |(at, seed)| match args.no_bounds {
-        true => case.alone(&policies[*at], *seed),
-        false => case.run(&policies[*at], *seed),
+    let runs = in_parallel(&all, args.threads, |(at, seed)| {
+        if args.no_bounds {
+            case.play(&policies[*at], *seed)
+        } else {
+            case.run(&policies[*at], *seed)
+        }
     })?;
     let of = |name: &String| runs.iter().filter(|run| run.policy == *name).collect::<Vec<_>>();
     let lines = policies
@@ -240,7 +244,7 @@ fn compare(case: &Case, args: &CompareArgs) -> Result<Comparison, Failure> {
         until: time(case.until().0),
         pools: case.played.spot.len(),
         seeds: case.seeds().count() as u64,
-        hurry: hurry(case, &of(&policies[0].name)),
+        hurry: spares_hint(case, &of(&policies[0].name)),
         policies: lines.collect(),
         pairs: pairs.collect(),
         runs,
@@ -307,16 +311,16 @@ pub fn line(case: &Case, name: &str, runs: &[&Run]) -> Line {
 fn slack(case: &Case, runs: &[&Run]) -> Option<f64> {
     let ready: Vec<u64> = runs.iter().filter_map(|run| run.outcome.ready_us).collect();
     let mean = ready.iter().sum::<u64>() as f64 / ready.len().max(1) as f64;
-    (mean > 0.0).then(|| case.asked.deadline as f64 / mean)
+    (mean > 0.0).then(|| case.options.deadline as f64 / mean)
 }
 
 /// A hint that advises the user to keep machines ready. `None` unless photos were late and the deadline is short
 /// compared with the time that new machines take to get ready.
-pub fn hurry(case: &Case, runs: &[&Run]) -> Option<String> {
+pub fn spares_hint(case: &Case, runs: &[&Run]) -> Option<String> {
     let is_late = runs.iter().any(|run| run.outcome.late_photos > 0);
     let slack = slack(case, runs).filter(|slack| is_late && *slack < SLACK_MIN);
     slack.map(|slack| {
-        let due = case.asked.deadline as f64 / SECOND as f64;
+        let due = case.options.deadline as f64 / SECOND as f64;
         format!(
             "Machines took {:.0} s to be ready, and photos are due after {due:.0} s: bought when photos come, they are late or cost several times as much. `rebound sim advise` finds what must be kept ready, and what that costs.",
             due / slack

@@ -34,17 +34,17 @@ pub struct FitArgs {
 }
 
 #[derive(Debug, Serialize)]
-struct Found {
+struct FittedWeek {
     week: Week,
-    recorded: Like,
+    recorded: ArrivalStats,
     /// The figures of simulated arrivals, averaged over all draws. Each draw samples the typical week for a period as
     /// long as the recording.
-    drawn: Like,
+    drawn: ArrivalStats,
 }
 
 /// Figures by which recorded and drawn arrivals are compared.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-struct Like {
+struct ArrivalStats {
     photos_an_hour: f64,
     busiest_hour: f64,
     /// Share of hours without photos, in percent.
@@ -68,7 +68,7 @@ pub fn run(ctx: &mut Context, args: &FitArgs) -> Result<Exit, Failure> {
     let found = find(&all, begin, hours).map_err(|why| wrong(format!("{name}: {why}")))?;
     let text = toml::to_string(&found.week).map_err(|error| Failure::failed(error.to_string()))?;
     ctx.out.one(&found, |out, found| {
-        let words = |one: &Like| {
+        let words = |one: &ArrivalStats| {
             format!(
                 "{:.0} photos an hour, {:.0} in the busiest, none in {:.0} % of hours",
                 one.photos_an_hour, one.busiest_hour, one.empty_hours_percent
@@ -86,7 +86,7 @@ pub fn run(ctx: &mut Context, args: &FitArgs) -> Result<Exit, Failure> {
 
 /// Finds the typical week of the arrivals, as if the first photos came at `begin`. If `hours` (in µs) is given, only
 /// the arrivals within this time after `begin` are used.
-fn find(all: &Arrivals, begin: Time, hours: Option<u64>) -> Result<Found, String> {
+fn find(all: &Arrivals, begin: Time, hours: Option<u64>) -> Result<FittedWeek, String> {
     let used = hours.unwrap_or(all.length());
     if used > all.length().div_ceil(HOUR) * HOUR {
         let hours = all.length() as f64 / HOUR as f64;
@@ -100,13 +100,13 @@ fn find(all: &Arrivals, begin: Time, hours: Option<u64>) -> Result<Found, String
     let from = Time(begin.0 / HOUR * HOUR);
     let until = Time((begin.0 + used).div_ceil(HOUR) * HOUR);
     let week = Week::of(&came, from, until).ok_or("no photo comes")?;
-    let drawn: Vec<Like> = (1..=DRAWS)
-        .map(|seed| like(&week.draw(seed, from, until), from, until))
+    let drawn: Vec<ArrivalStats> = (1..=DRAWS)
+        .map(|seed| stats(&week.draw(seed, from, until), from, until))
         .collect();
-    let mean = |of: fn(&Like) -> f64| round(drawn.iter().map(of).sum::<f64>() / drawn.len() as f64);
-    Ok(Found {
-        recorded: like(&came, from, until),
-        drawn: Like {
+    let mean = |of: fn(&ArrivalStats) -> f64| round(drawn.iter().map(of).sum::<f64>() / drawn.len() as f64);
+    Ok(FittedWeek {
+        recorded: stats(&came, from, until),
+        drawn: ArrivalStats {
             photos_an_hour: mean(|one| one.photos_an_hour),
             busiest_hour: mean(|one| one.busiest_hour),
             empty_hours_percent: mean(|one| one.empty_hours_percent),
@@ -119,7 +119,7 @@ fn round(number: f64) -> f64 {
     (number * 10.0).round() / 10.0
 }
 
-fn like(waves: &[Wave], from: Time, until: Time) -> Like {
+fn stats(waves: &[Wave], from: Time, until: Time) -> ArrivalStats {
     let mut hours = vec![0u64; (until.0 - from.0).div_ceil(HOUR).max(1) as usize];
     for wave in waves {
         let at = ((wave.at.0 - from.0) / HOUR) as usize;
@@ -128,7 +128,7 @@ fn like(waves: &[Wave], from: Time, until: Time) -> Like {
         }
     }
     let count = hours.len() as f64;
-    Like {
+    ArrivalStats {
         photos_an_hour: round(hours.iter().sum::<u64>() as f64 / count),
         busiest_hour: hours.iter().copied().max().unwrap_or(0) as f64,
         empty_hours_percent: round(

@@ -85,7 +85,7 @@ impl Choice {
         )
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         format!(
             "{} USD, half of the photos done within {:.0} s, {:.2} % late",
             money(self.cost_usd),
@@ -97,30 +97,32 @@ impl Choice {
 
 /// An amount in USD for people: with cents, or with hundredths of a cent if it is less than a dollar.
 fn money(usd: f64) -> String {
-    match usd.abs() < 1.0 {
-        true => format!("{usd:.4}"),
-        false => format!("{usd:.2}"),
+    if usd.abs() < 1.0 {
+        format!("{usd:.4}")
+    } else {
+        format!("{usd:.2}")
     }
 }
 
 /// Tells people what the choices offer compared with the present settings: the same for less money, photos that are
 /// done sooner, and fewer late photos. `photos`: how many were played.
-pub fn words(all: &[Choice], photos: f64) -> Vec<String> {
+pub fn describe(all: &[Choice], photos: f64) -> Vec<String> {
     let Some(now) = all.iter().find(|one| one.present) else {
         return Vec::new();
     };
     let best = as_good(all, now);
-    let mut words = vec![match best.present {
-        false => format!(
+    let mut words = vec![if best.present {
+        format!(
+            "Nothing that was tried beats the settings as they are: {}.",
+            now.describe()
+        )
+    } else {
+        format!(
             "{} beats the current settings: {}; now {}.",
             best.name,
-            best.words(),
-            now.words()
-        ),
-        true => format!(
-            "Nothing that was tried beats the settings as they are: {}.",
-            now.words()
-        ),
+            best.describe(),
+            now.describe()
+        )
     }];
     words.extend(sooner(all, photos));
     let fewest = all.iter().min_by_key(|one| {
@@ -261,7 +263,7 @@ mod tests {
         assert_eq!(names(&all), [("cheap", true), (AS_IS, true), ("soon", true)]);
         assert_eq!(all[2].usd_a_minute_sooner, Some(2.0));
         assert_eq!(all[0].usd_a_minute_sooner, None);
-        let words = words(&all, 10_000.0);
+        let words = describe(&all, 10_000.0);
         assert!(words[0].starts_with("Nothing that was tried beats"), "{words:?}");
         assert!(
             words[1].starts_with(
@@ -278,7 +280,7 @@ mod tests {
         let now = line(17.0, 186.0, 0.001);
         let all = frontier(&now, &[("spare_percent=20", line(19.0, 186.0, 0.0))]);
         assert_eq!(names(&all), [(AS_IS, true)]);
-        assert_eq!(words(&all, 1e6).len(), 2);
+        assert_eq!(describe(&all, 1e6).len(), 2);
         let better = frontier(
             &now,
             &[
@@ -292,7 +294,7 @@ mod tests {
             (AS_IS, false),
         ];
         assert_eq!(names(&better), expected);
-        let words = words(&better, 1e6);
+        let words = describe(&better, 1e6);
         assert!(
             words[0].starts_with("keep_percent=0 beats the current settings"),
             "{words:?}"
@@ -306,7 +308,7 @@ mod tests {
     #[test]
     fn fewer_late_photos_have_their_price() {
         let all = frontier(&line(5.0, 100.0, 9.7), &[("more", line(6.0, 100.0, 0.0))]);
-        let words = words(&all, 1e6);
+        let words = describe(&all, 1e6);
         assert!(
             words[2].ends_with("with more: 0.00 % in place of 9.70 %, for 6.00 USD in place of 5.00."),
             "{words:?}"

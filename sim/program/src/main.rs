@@ -3,19 +3,19 @@
 
 mod advise;
 mod args;
+mod baselines;
 mod case;
 mod causes;
 mod commitments;
 mod compare;
 mod fit;
 mod frontier;
-mod keep;
-mod others;
 mod page;
 mod record;
 mod replay;
 mod run;
 mod sim;
+mod standby;
 mod sweep;
 
 use std::process::ExitCode;
@@ -28,7 +28,7 @@ use rebound_console::settings::Global;
 use rebound_console::version::VERSION;
 
 use args::{File, PlayArgs};
-use case::{Case, Policy, Run, beside, each_seed, policies};
+use case::{Case, Policy, Run, each_seed, in_parallel, policies};
 
 /// Shows what policies cost, and which faults the cluster withstands, in virtual time.
 #[derive(Debug, Parser)]

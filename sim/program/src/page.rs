@@ -6,7 +6,7 @@ use rebound_api::decisions::ReasonView;
 use rebound_console::exit::Failure;
 use rebound_console::output::{counted, duration, time};
 use rebound_console::shown::reason_lines;
-use rebound_core::codec::fleet::because;
+use rebound_core::codec::fleet::launch_reason;
 use rebound_core::event::Fact;
 use rebound_core::plan::Sizing;
 use rebound_core::policy::HOUR;
@@ -18,7 +18,7 @@ use rebound_sim::report::{Chart, Line, Page, Part, grouped};
 
 use super::causes::latest;
 use super::compare::{self, Comparison};
-use super::run::{HEAD, Played, cells, late_percent, spent, words};
+use super::run::{HEAD, RunView, cells, describe, late_percent, spent};
 use super::{Case, Policy, Run};
 
 /// Maximum number of pools that a chart shows by name. The chart of machines sums up the remaining pools in one line;
@@ -30,7 +30,7 @@ const EXPLAINED: usize = 10;
 /// Name of the baseline that always runs enough machines for the busiest time.
 const PEAK: &str = "peak";
 /// A short description of what each policy does, for HTML pages.
-const TOLD: [(&str, &str); 12] = [
+const POLICY_DESCRIPTIONS: [(&str, &str); 12] = [
     (
         "default",
         "buys the cheapest machines that finish photos by their deadline",
@@ -117,28 +117,28 @@ pub fn compared(all: &[Comparison]) -> Page {
 /// # Errors
 ///
 /// When the simulated market cannot be regenerated from the seed.
-pub fn played(case: &Case, played: &Played) -> Result<Page, Failure> {
+pub fn played(case: &Case, view: &RunView) -> Result<Page, Failure> {
     let policies = case.policies()?;
-    let waves = counted(played.waves as u64, "wave");
+    let waves = counted(view.waves as u64, "wave");
     let mut parts = vec![
         Part::Text(format!(
             "{} to {}, seed {}: {waves} of photos, each to be done within {}.",
-            played.from, played.until, played.seed, case.play.market.deadline
+            view.from, view.until, view.seed, case.play.market.deadline
         )),
         Part::Table {
             head: HEAD.map(str::to_owned).to_vec(),
-            rows: played.runs.iter().map(|run| cells(run).to_vec()).collect(),
+            rows: view.runs.iter().map(|run| cells(run).to_vec()).collect(),
         },
-        Part::Terms(policies.iter().map(told).collect()),
+        Part::Terms(policies.iter().map(describe_policy).collect()),
     ];
     let mark = |run: &Run| Line::marks(&run.policy, vec![(run.cost_usd, late_percent(&run.outcome))]);
-    parts.push(Part::Chart(frontier(played.runs.iter().map(mark).collect())));
-    parts.extend(played.causes.iter().cloned().map(Part::Text));
-    parts.extend(played.hurry.iter().cloned().map(Part::Text));
-    parts.extend(played.sources.iter().cloned().map(Part::Text));
-    parts.extend(played.otherwise.iter().map(|one| Part::Text(words(one))));
-    for (policy, run) in policies.iter().zip(&played.runs) {
-        let scenario = case.scenario(policy, played.seed)?;
+    parts.push(Part::Chart(frontier(view.runs.iter().map(mark).collect())));
+    parts.extend(view.causes.iter().cloned().map(Part::Text));
+    parts.extend(view.hurry.iter().cloned().map(Part::Text));
+    parts.extend(view.sources.iter().cloned().map(Part::Text));
+    parts.extend(view.otherwise.iter().map(|one| Part::Text(describe(one))));
+    for (policy, run) in policies.iter().zip(&view.runs) {
+        let scenario = case.scenario(policy, view.seed)?;
         let from = case.from;
         parts.push(Part::Heading(run.policy.clone()));
         parts.push(Part::Text(spent(run)));
@@ -146,7 +146,10 @@ pub fn played(case: &Case, played: &Played) -> Result<Page, Failure> {
         let charts = charts(&run.outcome, &scenario.market, from);
         parts.extend(charts.into_iter().map(Part::Chart));
         for (title, list) in [
-            ("What cost most, and why it was bought:", dearest(run, from)),
+            (
+                "What cost most, and why it was bought:",
+                costliest_launches(run, from),
+            ),
             (
                 "What was latest:",
                 latest(run, &scenario.waves, scenario.deadline),
@@ -160,9 +163,9 @@ pub fn played(case: &Case, played: &Played) -> Result<Page, Failure> {
         }
     }
     Ok(Page {
-        title: format!("{}: cost and lateness", played.scenario),
-        conclusion: conclusion(&played.runs, case.asked.length),
-        about: played.about.clone(),
+        title: format!("{}: cost and lateness", view.scenario),
+        conclusion: conclusion(&view.runs, case.options.length),
+        about: view.about.clone(),
         parts,
         // Show details only of the first policy, which the scenario is about. The details of the others appear after a
         // click.
@@ -229,12 +232,12 @@ fn conclusion(runs: &[Run], length: u64) -> String {
 }
 
 /// A policy's name, and a short description of what it does.
-fn told(policy: &Policy) -> (String, String) {
+fn describe_policy(policy: &Policy) -> (String, String) {
     let kind = policy.name.split(':').next().unwrap_or(&policy.name);
-    let known = TOLD.iter().find(|(name, _)| *name == kind);
+    let known = POLICY_DESCRIPTIONS.iter().find(|(name, _)| *name == kind);
     let text = match (known, &policy.baseline) {
         (Some((_, text)), _) => (*text).to_owned(),
-        (None, Some(baseline)) => baseline.known.about.to_owned(),
+        (None, Some(baseline)) => baseline.kind.about.to_owned(),
         (None, None) => "is the policy of this file".to_owned(),
     };
     let changed = if kind == policy.name {
@@ -264,9 +267,9 @@ fn hours(from: Time, at: Time) -> f64 {
     at.0.saturating_sub(from.0) as f64 / HOUR as f64
 }
 
-fn charts(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time) -> Vec<Chart> {
+fn charts(outcome: &Outcome, market: &rebound_sim::play::SimMarket, from: Time) -> Vec<Chart> {
     let moments = &outcome.moments;
-    let of = |value: &dyn Fn(&rebound_sim::play::Moment) -> f64| -> Vec<(f64, f64)> {
+    let of = |value: &dyn Fn(&rebound_sim::play::Sample) -> f64| -> Vec<(f64, f64)> {
         moments
             .iter()
             .map(|moment| (hours(from, moment.at), value(moment)))
@@ -325,7 +328,7 @@ fn charts(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time) -> 
     // bought come first.
     let until = moments.last().map_or(from, |moment| moment.at);
     let room = |pool: &Pool| {
-        let had = market.rooms.get(pool)?;
+        let had = market.capacities.get(pool)?;
         let first = had.partition_point(|(at, _)| *at <= from).saturating_sub(1);
         let mut points: Vec<(Time, u32)> = had[first..].to_vec();
         points.retain(|(at, _)| *at < until);
@@ -335,7 +338,7 @@ fn charts(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time) -> 
             .map(|(at, room)| (hours(from, *at), f64::from(*room)));
         Some(Line::steps(&text(pool), points.collect()))
     };
-    let unused = market.rooms.keys().filter(|pool| !named.contains(pool));
+    let unused = market.capacities.keys().filter(|pool| !named.contains(pool));
     let rooms = named.iter().copied().chain(unused).filter_map(room);
     let rooms: Vec<Line> = rooms.take(POOLS).collect();
     if !rooms.is_empty() {
@@ -346,7 +349,12 @@ fn charts(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time) -> 
 
 /// Lines of the chart of prices: spot prices of the pools that were used. Marks show launches, and the moments at which
 /// the policy left a spot pool because of its price or returned to it.
-fn prices(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time, pools: &[&Pool]) -> Vec<Line> {
+fn prices(
+    outcome: &Outcome,
+    market: &rebound_sim::play::SimMarket,
+    from: Time,
+    pools: &[&Pool],
+) -> Vec<Line> {
     let spots: BTreeSet<Pool> = pools.iter().map(|pool| on_spot(pool)).collect();
     let share = |pool: &Pool, at: Time| {
         let price = market.spot_at(pool, at)?.0 as f64;
@@ -358,11 +366,11 @@ fn prices(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time, poo
         Line::steps(&text(pool), points.collect())
     };
     let mut lines: Vec<Line> = spots.iter().take(POOLS).map(line).collect();
-    let changes = outcome.story.iter().filter_map(|(at, fact)| match fact {
+    let changes = outcome.machine_events.iter().filter_map(|(at, fact)| match fact {
         Fact::PoolDear { flip } => Some((hours(from, *at), share(&flip.pool, *at)?)),
         _ => None,
     });
-    let launches = outcome.story.iter().filter_map(|(at, fact)| match fact {
+    let launches = outcome.machine_events.iter().filter_map(|(at, fact)| match fact {
         Fact::Launched { pools, .. } => {
             let pool = pools.first()?;
             let price = match pool.market {
@@ -385,8 +393,8 @@ fn prices(outcome: &Outcome, market: &rebound_sim::play::Played, from: Time, poo
 }
 
 /// The launches whose machines cost the most, with their reasons.
-fn dearest(run: &Run, from: Time) -> Option<Part> {
-    let story = run.outcome.story.iter();
+fn costliest_launches(run: &Run, from: Time) -> Option<Part> {
+    let story = run.outcome.machine_events.iter();
     let bill = run.outcome.bill.lines.iter();
     let bill: BTreeMap<&str, u64> = bill.map(|line| (line.machine.as_str(), line.micro_usd)).collect();
     let mut costs: BTreeMap<LaunchId, u64> = BTreeMap::new();
@@ -424,7 +432,7 @@ fn dearest(run: &Run, from: Time) -> Option<Part> {
                 grouped(&why.photos.to_string()),
                 why.have
             )],
-            _ => reason_lines(&ReasonView::from(&because(why))),
+            _ => reason_lines(&ReasonView::from(&launch_reason(why))),
         };
         (first, why)
     };

@@ -11,7 +11,7 @@ use rebound_client::limits::FRAME_WAIT;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::counted;
-use rebound_scheduler::drivers::flight::ENDING;
+use rebound_scheduler::drivers::recording::ENDING;
 use serde::Serialize;
 
 /// Options of `rebound sim record`: where to store the recordings.
@@ -97,11 +97,12 @@ async fn download(client: &Client, address: &str, folder: &Path) -> Result<(usiz
         let part = part.map_err(|status| Failure::failed(format!("it broke off: {}", status.message())))?;
         let Some(part) = part else { break };
         let path = folder.join(file_name(&part.name)?);
-        let mut file = match names.insert(part.name) {
-            true => File::create(&path),
-            false => File::options().append(true).open(&path),
-        }
-        .map_err(failed)?;
+        let opened = if names.insert(part.name) {
+            File::create(&path)
+        } else {
+            File::options().append(true).open(&path)
+        };
+        let mut file = opened.map_err(failed)?;
         file.write_all(&part.bytes).map_err(failed)?;
         bytes += part.bytes.len() as u64;
     }

@@ -17,8 +17,8 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::{MicroUsd, Time};
 use rebound_dev::command::PHOTOS_PER_JOB;
 use rebound_dev::command::market::BOOT;
-use rebound_scheduler::drivers::flight::{ENDING, Entries};
-use rebound_sim::play::{Scenario, kind, play, step};
+use rebound_scheduler::drivers::recording::{ENDING, Entries};
+use rebound_sim::play::{Scenario, faultless_cloud, play, step};
 use rebound_sim::replay::Replay;
 use serde::Serialize;
 
@@ -44,7 +44,7 @@ pub struct ReplayArgs {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct ReplayView {
     from: Option<String>,
     until: Option<String>,
     looks: u64,
@@ -53,12 +53,12 @@ struct Shown {
     unlike: u64,
     first_unlike: Option<String>,
     paid_usd: f64,
-    policy: Option<Other>,
+    policy: Option<OtherPolicy>,
     played: Vec<Cost>,
 }
 
 #[derive(Serialize)]
-struct Other {
+struct OtherPolicy {
     name: String,
     differed: u64,
     in_force: TallyView,
@@ -89,33 +89,34 @@ pub fn run(ctx: &mut Context, args: &ReplayArgs) -> Result<Exit, Failure> {
         Ok::<_, Failure>((name.clone(), file.or(Mode::Act)))
     });
     let other = other.transpose()?;
-    let replay = read(&args.flights, other.as_ref().map(|(_, scaling)| scaling.clone()))?;
-    if replay.looks == 0 {
+    let replay = read(&args.flights, other.as_ref().map(|(_, policy)| policy.clone()))?;
+    if replay.rounds == 0 {
         return Err(Failure::usage(
             "these recordings contain no decisions: no policy looked at machines then",
         )
         .at("FLIGHT"));
     }
-    let played = match args.no_cost {
-        true => Vec::new(),
-        false => costs(ctx, &replay, other.as_ref())?,
+    let played = if args.no_cost {
+        Vec::new()
+    } else {
+        costs(ctx, &replay, other.as_ref())?
     };
-    let shown = Shown {
+    let view = ReplayView {
         from: replay.span.map(|(from, _)| time(from.0)),
         until: replay.span.map(|(_, until)| time(until.0)),
-        looks: replay.looks,
+        looks: replay.rounds,
         missed: replay.missed,
-        unlike: replay.unlike,
+        unlike: replay.mismatches,
         first_unlike: replay
-            .first_unlike
+            .first_mismatch
             .as_ref()
             .map(|(at, was, again)| format!("{}: decided {was:?}, this build {again:?}", time(at.0))),
         paid_usd: MicroUsd(replay.paid).rounded_dollars(),
-        policy: other.map(|(name, _)| Other {
+        policy: other.map(|(name, _)| OtherPolicy {
             name,
-            differed: replay.book.differed,
-            in_force: (&replay.book.live).into(),
-            other: (&replay.book.trial).into(),
+            differed: replay.trial.differed,
+            in_force: (&replay.trial.live).into(),
+            other: (&replay.trial.trial).into(),
             differences: replay
                 .differences
                 .iter()
@@ -131,8 +132,8 @@ pub fn run(ctx: &mut Context, args: &ReplayArgs) -> Result<Exit, Failure> {
         }),
         played,
     };
-    ctx.out.one(&shown, show)?;
-    Ok(if shown.unlike == 0 { Exit::Ok } else { Exit::Failed })
+    ctx.out.one(&view, show)?;
+    Ok(if view.unlike == 0 { Exit::Ok } else { Exit::Failed })
 }
 
 /// Reads the entries of all recordings in order of time. Each server recorded only what it saw while it led.
@@ -241,7 +242,7 @@ fn costs(
             die_at_boot: 0,
             policy,
             baseline: None,
-            nature: kind(),
+            behaviour: faultless_cloud(),
             step: step(deadline, until.0 - from.0),
             seed: 1,
             watch: |_| {},
@@ -257,7 +258,7 @@ fn costs(
     policies.into_iter().map(one).collect()
 }
 
-fn show(out: &mut Out, all: &Shown) -> std::io::Result<()> {
+fn show(out: &mut Out, all: &ReplayView) -> std::io::Result<()> {
     let none = String::new();
     out.line(&format!(
         "{} to {}: {} decisions recorded, {} more were not; machines that ended had cost {:.4} USD",

@@ -14,8 +14,8 @@ use rebound_sim::report::Page;
 use serde::Serialize;
 
 use super::causes::{self, Uncapped};
-use super::compare::hurry;
-use super::{Case, PlayArgs, Policy, Run, beside, page};
+use super::compare::spares_hint;
+use super::{Case, PlayArgs, Policy, Run, in_parallel, page};
 
 /// Options of `rebound sim run`: the scenario to play.
 #[derive(Debug, Args)]
@@ -42,7 +42,7 @@ pub struct RunArgs {
 /// One result of the sensitivity check. The check replays the first of the compared policies with photos or boots that
 /// take more or less time than was measured or assumed.
 #[derive(Clone, Debug, Serialize)]
-pub struct Otherwise {
+pub struct Sensitivity {
     /// Which duration was changed: `photo` for the time to process a photo, or `boot` for a machine's boot time.
     pub what: &'static str,
     /// The changed duration, in percent of the measured or assumed one.
@@ -57,7 +57,7 @@ const OFF: u64 = 30;
 
 /// The results of playing a scenario under one seed.
 #[derive(Debug, Serialize)]
-pub struct Played {
+pub struct RunView {
     /// The scenario file's name, without its ending.
     pub scenario: String,
     /// A description of the scenario, shown to people.
@@ -80,7 +80,7 @@ pub struct Played {
     pub hurry: Option<String>,
     /// The sensitivity check: the results of the first policy in `runs` if photos or boots take more or less time than
     /// was measured or assumed.
-    pub otherwise: Vec<Otherwise>,
+    pub otherwise: Vec<Sensitivity>,
     /// What `-o html` shows: charts over time, the reasons for the most expensive launches, and what delayed late
     /// photos.
     pub page: Page,
@@ -98,7 +98,7 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
     let (policies, seed) = (case.policies()?, case.seeds().start);
     let one = |policy: &Policy| case.run(policy, seed);
     let begun = Instant::now();
-    let runs = beside(&policies, args.threads, one)?;
+    let runs = in_parallel(&policies, args.threads, one)?;
     let events: u64 = runs.iter().map(|run| run.outcome.events).sum();
     let took = begun.elapsed().as_secs_f64();
     ctx.out.note(&format!(
@@ -106,7 +106,7 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
         events as f64 / took.max(f64::MIN_POSITIVE)
     ));
     let otherwise = match (args.as_is, policies.first()) {
-        (false, Some(first)) => otherwise(&case, first, seed, args.threads)?,
+        (false, Some(first)) => sensitivities(&case, first, seed, args.threads)?,
         _ => Vec::new(),
     };
     let waves = match policies.first() {
@@ -117,14 +117,14 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
         (Some(first), Some(run)) => causes::uncapped(&case, first, run)?,
         _ => None,
     };
-    let mut played = Played {
+    let mut view = RunView {
         scenario: case.name.clone(),
         about: case.play.about.clone(),
         from: time(case.from.0),
         until: time(case.until().0),
         seed,
         waves,
-        hurry: hurry(&case, &runs.iter().take(1).collect::<Vec<_>>()),
+        hurry: spares_hint(&case, &runs.iter().take(1).collect::<Vec<_>>()),
         sources: case.play.sources(),
         causes: causes(&runs, uncapped.as_ref(), policies.first()),
         uncapped,
@@ -132,10 +132,10 @@ pub fn run(ctx: &mut Context, args: &RunArgs) -> Result<Exit, Failure> {
         otherwise,
         page: Page::default(),
     };
-    played.page = page::played(&case, &played)?;
+    view.page = page::played(&case, &view)?;
     let shown = match ctx.out.format {
-        Format::Html => ctx.out.line(&played.page.html()),
-        _ => ctx.out.one(&played, show),
+        Format::Html => ctx.out.line(&view.page.html()),
+        _ => ctx.out.one(&view, show),
     };
     shown.map_err(|error| Failure::failed(error.to_string()))?;
     Ok(Exit::Ok)
@@ -147,24 +147,24 @@ fn causes(runs: &[Run], uncapped: Option<&Uncapped>, first: Option<&Policy>) -> 
         return Vec::new();
     };
     let braked = causes::braked(&run.outcome).map(|why| format!("With {}, {why}.", run.policy));
-    let capped = uncapped.map(|free| free.words(run, &policy.scaling.caps));
+    let capped = uncapped.map(|free| free.describe(run, &policy.buying.caps));
     braked.into_iter().chain(capped).collect()
 }
 
-fn otherwise(
+fn sensitivities(
     case: &Case,
     policy: &Policy,
     seed: u64,
     threads: Option<usize>,
-) -> Result<Vec<Otherwise>, Failure> {
+) -> Result<Vec<Sensitivity>, Failure> {
     let all = ["photo", "boot"].map(|what| [(what, 100 - OFF), (what, 100 + OFF)]);
-    beside(all.as_flattened(), threads, |(what, percent)| {
+    in_parallel(all.as_flattened(), threads, |(what, percent)| {
         let (photo, boot) = match *what {
             "photo" => (*percent, 100),
             _ => (100, *percent),
         };
-        let outcome = case.otherwise(policy, seed, photo, boot)?;
-        Ok(Otherwise {
+        let outcome = case.play_varied(policy, seed, photo, boot)?;
+        Ok(Sensitivity {
             what,
             percent: *percent,
             cost_usd: MicroUsd(outcome.micro_usd).rounded_dollars(),
@@ -178,7 +178,7 @@ pub fn late_percent(outcome: &Outcome) -> f64 {
     outcome.late_photos as f64 * 100.0 / outcome.photos.max(1) as f64
 }
 
-fn show(out: &mut Out, all: &Played) -> io::Result<()> {
+fn show(out: &mut Out, all: &RunView) -> io::Result<()> {
     out.line(&all.page.conclusion)?;
     out.line(&format!(
         "{}: {} to {}, seed {}: {}",
@@ -196,12 +196,12 @@ fn show(out: &mut Out, all: &Played) -> io::Result<()> {
     all.causes.iter().try_for_each(|words| out.line(words))?;
     all.hurry.iter().try_for_each(|words| out.line(words))?;
     all.sources.iter().try_for_each(|words| out.line(words))?;
-    all.otherwise.iter().try_for_each(|one| out.line(&words(one)))
+    all.otherwise.iter().try_for_each(|one| out.line(&describe(one)))
 }
 
 /// Formats one result of the sensitivity check as a sentence: the cost and the share of late photos if photos or boots
 /// take more or less time than assumed.
-pub fn words(one: &Otherwise) -> String {
+pub fn describe(one: &Sensitivity) -> String {
     let what = match one.what {
         "photo" => "a photo takes",
         _ => "a machine's boot takes",

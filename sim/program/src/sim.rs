@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::plant::PlantArgs;
-use rebound_world::faults::{Choice, Kind};
+use rebound_world::faults::{FaultFilter, FaultKind};
 use rebound_world::fuzz::{self, Run, Summary};
 use rebound_world::shrink;
 use rebound_world::world::Outcome;
@@ -62,7 +62,7 @@ impl SimCommand {
 /// The end of the help of `rebound sim fuzz`. Each paragraph is one line, which clap wraps to the width of the
 /// terminal.
 fn kinds_help() -> String {
-    let kinds = Kind::ALL.map(|(kind, ..)| kind.name()).join(", ");
+    let kinds = FaultKind::ALL.map(|(kind, ..)| kind.name()).join(", ");
     format!(
         "Kinds of faults: {kinds}.\n\nA trace has one line an event, in four columns: seconds of virtual time; who (s2 a \
          server, a0 an agent, c7 a client, - the world); what happens, or * for something that is counted; more about it."
@@ -105,11 +105,11 @@ pub struct FuzzArgs {
 }
 
 impl FuzzArgs {
-    fn choice(&self) -> Result<Choice, Failure> {
-        let kinds = |names: &[String], field| -> Result<BTreeSet<Kind>, Failure> {
+    fn choice(&self) -> Result<FaultFilter, Failure> {
+        let kinds = |names: &[String], field| -> Result<BTreeSet<FaultKind>, Failure> {
             names.iter().map(|name| kind(name, field)).collect()
         };
-        Ok(Choice {
+        Ok(FaultFilter {
             only: self
                 .only
                 .as_deref()
@@ -120,23 +120,23 @@ impl FuzzArgs {
     }
 
     /// The command line that repeats a seed's run.
-    fn repeat(&self, seed: u64, choice: &Choice) -> String {
+    fn repeat(&self, seed: u64, filter: &FaultFilter) -> String {
         let names =
-            |kinds: &BTreeSet<Kind>| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
+            |kinds: &BTreeSet<FaultKind>| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
         let mut line = format!("rebound sim fuzz --seed {seed}");
-        if let Some(only) = &choice.only {
+        if let Some(only) = &filter.only {
             line += &format!(" --only {}", names(only));
         }
-        if !choice.without.is_empty() {
-            line += &format!(" --without {}", names(&choice.without));
+        if !filter.without.is_empty() {
+            line += &format!(" --without {}", names(&filter.without));
         }
         line
     }
 }
 
-fn kind(name: &str, field: &'static str) -> Result<Kind, Failure> {
-    Kind::named(name).ok_or_else(|| {
-        let all = Kind::ALL.map(|(kind, ..)| kind.name()).join(", ");
+fn kind(name: &str, field: &'static str) -> Result<FaultKind, Failure> {
+    FaultKind::named(name).ok_or_else(|| {
+        let all = FaultKind::ALL.map(|(kind, ..)| kind.name()).join(", ");
         Failure::usage(format!(
             "there is no kind of fault named {name:?}; there are {all}"
         ))
@@ -152,7 +152,7 @@ struct Violation {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct FuzzReport {
     seeds: u64,
     simulated_s: f64,
     wall_s: f64,
@@ -174,7 +174,7 @@ pub fn run(ctx: &mut Context, command: &SimCommand) -> Result<Exit, Failure> {
         SimCommand::Fit(args) => crate::fit::run(ctx, args),
         SimCommand::Record(args) => ctx.block_on(crate::record::run, args.folder.clone()),
         SimCommand::Replay(args) => crate::replay::run(ctx, args),
-        SimCommand::Policies => crate::others::run(ctx),
+        SimCommand::Policies => crate::baselines::run(ctx),
     }
 }
 
@@ -206,7 +206,7 @@ fn run_seeds(ctx: &mut Context, args: &FuzzArgs) -> Result<Exit, Failure> {
     }
 }
 
-fn fuzz(ctx: &mut Context, args: &FuzzArgs, choice: Choice) -> Result<Exit, Failure> {
+fn fuzz(ctx: &mut Context, args: &FuzzArgs, filter: FaultFilter) -> Result<Exit, Failure> {
     let (first, count) = args.seed.map_or((args.first, args.seeds), |seed| (seed, 1));
     let processors = || std::thread::available_parallelism().map_or(1, usize::from);
     let began = Instant::now();
@@ -218,27 +218,27 @@ fn fuzz(ctx: &mut Context, args: &FuzzArgs, choice: Choice) -> Result<Exit, Fail
         count,
         twice: TWICE.min(count),
         threads: args.threads.unwrap_or_else(processors),
-        choice,
+        choice: filter,
     };
     let go_on = || until.is_none_or(|until| Instant::now() < until);
     let shows = args.seed.is_none() && !ctx.out.quiet;
     let begins = |seeds: &BTreeSet<u64>| {
         if shows {
-            note_under_way(seeds);
+            print_progress(seeds);
         }
     };
     let summary = fuzz::run(&run, go_on, begins, |outcome| {
         if !outcome.violations.is_empty() {
-            tell(ctx, args, outcome, &run.choice);
+            print_summary(ctx, args, outcome, &run.choice);
         }
     });
-    let whole_run = summary.seeds >= WHOLE_RUN && run.choice == Choice::default();
+    let whole_run = summary.seeds >= WHOLE_RUN && run.choice == FaultFilter::default();
     report(ctx, &summary, whole_run, began.elapsed().as_secs_f64())
 }
 
 /// Prints the seeds that are running; called whenever a seed begins. If a seed hangs or ends the process, the last
 /// printed line contains it.
-fn note_under_way(seeds: &BTreeSet<u64>) {
+fn print_progress(seeds: &BTreeSet<u64>) {
     let seeds = seeds.iter().map(u64::to_string).collect::<Vec<_>>();
     // The run must go on even if stderr is closed.
     drop(writeln!(
@@ -248,7 +248,7 @@ fn note_under_way(seeds: &BTreeSet<u64>) {
     ));
 }
 
-fn tell(ctx: &mut Context, args: &FuzzArgs, outcome: &Outcome, choice: &Choice) {
+fn print_summary(ctx: &mut Context, args: &FuzzArgs, outcome: &Outcome, filter: &FaultFilter) {
     // With `--seed`, the faults were printed before the run.
     if args.seed.is_none() {
         ctx.out
@@ -258,18 +258,18 @@ fn tell(ctx: &mut Context, args: &FuzzArgs, outcome: &Outcome, choice: &Choice) 
         ctx.out.note(&format!("  {violation}"));
     }
     if !outcome.violations.is_empty() {
-        let line = args.repeat(outcome.seed, choice);
+        let line = args.repeat(outcome.seed, filter);
         ctx.out.note(&format!("  repeat: {line}"));
     }
 }
 
 /// Runs a seed, and prints each of its events to stdout.
-fn trace(ctx: &mut Context, args: &FuzzArgs, seed: u64, choice: &Choice) -> Result<Exit, Failure> {
+fn trace(ctx: &mut Context, args: &FuzzArgs, seed: u64, filter: &FaultFilter) -> Result<Exit, Failure> {
     let mut to = BufWriter::new(std::io::stdout());
     // The run goes on even if the reader has seen enough and closed the pipe.
     let line = move |line: &str| drop(writeln!(to, "{line}"));
-    let outcome = fuzz::trace_seed(seed, choice, Box::new(line));
-    tell(ctx, args, &outcome, choice);
+    let outcome = fuzz::trace_seed(seed, filter, Box::new(line));
+    print_summary(ctx, args, &outcome, filter);
     Ok(if outcome.violations.is_empty() {
         Exit::Ok
     } else {
@@ -278,8 +278,8 @@ fn trace(ctx: &mut Context, args: &FuzzArgs, seed: u64, choice: &Choice) -> Resu
 }
 
 /// Finds the kinds of faults that a seed's failure needs.
-fn shrink_one(ctx: &mut Context, args: &FuzzArgs, seed: u64, choice: &Choice) -> Result<Exit, Failure> {
-    let shrunk = shrink::shrink(seed, choice, |kind, stays| {
+fn shrink_one(ctx: &mut Context, args: &FuzzArgs, seed: u64, filter: &FaultFilter) -> Result<Exit, Failure> {
+    let shrunk = shrink::shrink(seed, filter, |kind, stays| {
         let what = if stays { "fails without it" } else { "needed" };
         ctx.out.note(&format!("{:<12} {what}", kind.name()));
     });
@@ -287,11 +287,11 @@ fn shrink_one(ctx: &mut Context, args: &FuzzArgs, seed: u64, choice: &Choice) ->
         ctx.out.note(&format!("seed {seed} does not fail"));
         return Ok(Exit::Ok);
     };
-    let choice = Choice {
+    let filter = FaultFilter {
         only: Some(shrunk.kinds),
-        ..Choice::default()
+        ..FaultFilter::default()
     };
-    tell(ctx, args, &shrunk.outcome, &choice);
+    print_summary(ctx, args, &shrunk.outcome, &filter);
     Ok(Exit::Failed)
 }
 
@@ -303,7 +303,7 @@ fn report(ctx: &mut Context, summary: &Summary, whole_run: bool, wall_s: f64) ->
         faults: outcome.faults.clone(),
         violations: outcome.violations.clone(),
     });
-    let report = Report {
+    let report = FuzzReport {
         seeds: summary.seeds,
         simulated_s: summary.virtual_us as f64 / 1e6,
         wall_s,

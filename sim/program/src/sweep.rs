@@ -11,9 +11,9 @@ use rebound_console::output::{Format, Out, counted};
 use rebound_sim::report::{Line as Drawn, Page, Part};
 use serde::Serialize;
 
-use super::compare::{Line, by_cost, line, unbettered};
+use super::compare::{Line, by_cost, line, pareto_optimal};
 use super::frontier::{self, Choice};
-use super::{Case, PlayArgs, beside, each_seed, policies};
+use super::{Case, PlayArgs, each_seed, in_parallel, policies};
 
 /// Maximum number of combinations of settings in one sweep.
 const SETTINGS_MAX: usize = 10_000;
@@ -44,7 +44,7 @@ pub struct SweepArgs {
 
 /// The results of one combination of settings.
 #[derive(Debug, Serialize)]
-struct Tried {
+struct SweepResult {
     #[serde(flatten)]
     line: Line,
     /// True if every cheaper combination has more late photos. Unlike `frontier`, this ignores the photos' median
@@ -60,7 +60,7 @@ struct Sweep {
     /// The results of the policy without changes.
     unchanged: Line,
     /// The results of all combinations, sorted by cost.
-    tried: Vec<Tried>,
+    tried: Vec<SweepResult>,
     /// The original policy and the Pareto frontier, sorted by cost. The frontier has the combinations that no other one
     /// beats in cost, median latency of photos and late photos.
     frontier: Vec<Choice>,
@@ -80,9 +80,9 @@ pub fn run(ctx: &mut Context, args: &SweepArgs) -> Result<Exit, Failure> {
     let case = Case::of_file(ctx, &args.scenario, &given)?;
     let all = policies(&names).map_err(|failure| failure.at("--set"))?;
     let each = each_seed(case.seeds(), all.len());
-    let runs = beside(&each, args.threads, |(at, seed)| match *at {
+    let runs = in_parallel(&each, args.threads, |(at, seed)| match *at {
         0 => case.run(&all[0], *seed),
-        at => case.alone(&all[at], *seed),
+        at => case.play(&all[at], *seed),
     })?;
     let of = |at: usize| runs.iter().skip(at).step_by(all.len()).collect::<Vec<_>>();
     let mut lines: Vec<Line> = (0..all.len())
@@ -92,7 +92,7 @@ pub fn run(ctx: &mut Context, args: &SweepArgs) -> Result<Exit, Failure> {
     let named = lines.iter().map(|line| (settings(&args.policy, line), line));
     let frontier = frontier::choices(&unchanged, named);
     let sweep = Sweep {
-        advice: frontier::words(&frontier, unchanged.photos),
+        advice: frontier::describe(&frontier, unchanged.photos),
         frontier,
         scenario: case.name.clone(),
         policy: args.policy.clone(),
@@ -133,11 +133,11 @@ fn mixtures(policy: &str, sets: &[String]) -> Result<Vec<String>, Failure> {
 }
 
 /// Sorts combinations by cost, and marks those that no other one beats in cost and late photos.
-fn ranked(mut lines: Vec<Line>) -> Vec<Tried> {
+fn ranked(mut lines: Vec<Line>) -> Vec<SweepResult> {
     lines.sort_by(by_cost);
-    let best = unbettered(&lines);
+    let best = pareto_optimal(&lines);
     let tried = lines.into_iter().zip(best);
-    tried.map(|(line, best)| Tried { line, best }).collect()
+    tried.map(|(line, best)| SweepResult { line, best }).collect()
 }
 
 /// The settings that a result is for, such as `keep_percent=50 spare_percent=5`.

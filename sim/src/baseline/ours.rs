@@ -7,14 +7,14 @@
 use rebound_core::policy::Schedule;
 use rebound_core::types::SECOND;
 
-use super::look::Look;
-use super::{Buyer, Known, Setting};
+use super::round::ScalingRound;
+use super::{BaselineKind, Buyer, Setting};
 use crate::play::RECOGNISER;
 
 const HOUR: u64 = 3_600 * SECOND;
 
 /// Our policy, but it sizes the fleet as if machines were ready immediately.
-pub const NO_BOOT: Known = Known {
+pub const NO_BOOT: BaselineKind = BaselineKind {
     name: "no-boot",
     about: "ours, sized as if a machine worked as soon as it is asked for",
     source: "an ablation: shows the benefit of taking the boot time of machines into account",
@@ -24,7 +24,7 @@ pub const NO_BOOT: Known = Known {
 };
 
 /// Our policy, but it keeps a minimum number of machines, whatever the load: by default one, all day.
-pub const FLOOR: Known = Known {
+pub const FLOOR: BaselineKind = BaselineKind {
     name: "floor",
     about: "our policy with a minimum number of machines, all day or during certain hours",
     source: "minimum capacity of an Auto Scaling group; the best one is known in hindsight alone: sweep it",
@@ -73,10 +73,10 @@ pub fn floor(name: &str, cron: String, hours: u64, machines: u32) -> Schedule {
 struct AtOnce;
 
 impl Buyer for AtOnce {
-    fn decide(&mut self, look: &mut Look) {
-        let now = look.now;
-        look.ours(|fleet| {
-            fleet.control.scaling.ready = 1;
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let now = round.now;
+        round.delegate_to_policy(|fleet| {
+            fleet.control.policy.ready = 1;
             for record in fleet.pools.values_mut() {
                 record.ready.clear();
             }
@@ -90,7 +90,7 @@ impl Buyer for AtOnce {
 struct AsItIs;
 
 impl Buyer for AsItIs {
-    fn decide(&mut self, look: &mut Look) {
-        look.ours(|_| {});
+    fn decide(&mut self, round: &mut ScalingRound) {
+        round.delegate_to_policy(|_| {});
     }
 }

@@ -2,8 +2,8 @@
 
 use rebound_core::types::{Market, SECOND, Time};
 
-use super::look::{Look, slots_for};
-use super::{Buyer, Known, Setting, Settings};
+use super::round::{ScalingRound, slots_for};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::{Scenario, Wave};
 
 const MINUTE: u64 = 60 * SECOND;
@@ -18,7 +18,7 @@ const SHARE: Setting = Setting {
 };
 
 /// Keeps the same number of on-demand machines day and night: enough for all but the busiest minutes.
-pub const ALWAYS: Known = Known {
+pub const ALWAYS: BaselineKind = BaselineKind {
     name: "peak",
     about: "as many machines on demand as 99.9 % of all minutes need, all day and night",
     source: "capacity planning for the peak; the peak is calculated from the photos of this run",
@@ -29,7 +29,7 @@ pub const ALWAYS: Known = Known {
 
 /// Keeps enough on-demand machines for the peak on weekdays, between the hours `open` and `close` (UTC). Keeps none at
 /// other times.
-pub const HOURS: Known = Known {
+pub const HOURS: BaselineKind = BaselineKind {
     name: "peak-hours",
     about: "the same from `open` to `close` o'clock (UTC) on weekdays, and nothing else",
     source: "a scheduled action of an Auto Scaling group",
@@ -113,18 +113,19 @@ fn needed(
 }
 
 impl Buyer for Peak {
-    fn decide(&mut self, look: &mut Look) {
-        let offers = look.group(Market::OnDemand);
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let offers = round.group(Market::OnDemand);
         if let (None, Some(first)) = (self.slots, offers.first()) {
             let deadline = self.deadline;
             let slots = |wave: &Wave| slots_for(wave.photos, first.speed, wave.over + deadline);
             self.slots = Some(needed(&self.waves, deadline, self.span, self.share, slots));
         }
-        let wanted = match self.is_open(look.now) {
-            true => self.slots.unwrap_or(0),
-            false => 0,
+        let wanted = if self.is_open(round.now) {
+            self.slots.unwrap_or(0)
+        } else {
+            0
         };
-        look.hold(&offers, wanted);
+        round.resize_to(&offers, wanted);
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use rebound_core::plan::Unit;
 use rebound_core::types::{Market, SECOND, Time};
 
-use super::look::{DRY_FOR, Look, Offer, slots_for, sum};
-use super::{Buyer, Known, Setting, Settings};
+use super::round::{DRY_FOR, Offer, ScalingRound, slots_for, sum};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::Scenario;
 
 /// Interval between two decisions of the HPA, in µs.
@@ -44,7 +44,7 @@ const NODES: &str = "Karpenter's documentation, \"Disruption\" and \"Settings\":
                      first; offerings without capacity are forgotten after three minutes";
 
 /// The baseline KEDA with Karpenter.
-pub const KEDA: Known = Known {
+pub const KEDA: BaselineKind = BaselineKind {
     name: "keda",
     about: "KEDA looks at the queue, the HPA adds pods step by step, Karpenter brings nodes for them",
     source: "KEDA's documentation, \"Scaling Deployments\" (pollingInterval 30 s, cooldownPeriod 300 s); Kubernetes, \"Horizontal Pod \
@@ -72,7 +72,7 @@ pub const KEDA: Known = Known {
 };
 
 /// The baseline with Karpenter alone, without KEDA.
-pub const KARPENTER: Known = Known {
+pub const KARPENTER: BaselineKind = BaselineKind {
     name: "karpenter",
     about: "as many pods as the deadline asks for, at once, and Karpenter's nodes for them",
     source: NODES,
@@ -126,10 +126,11 @@ impl Hpa {
             {
                 self.asked.pop_front();
             }
-            let most = self.asked.iter().map(|(_, pods)| *pods).max().unwrap_or(0);
-            self.pods = match self.last > self.pods {
-                true => self.last.min((self.pods + HPA_PODS).max(self.pods * 2)),
-                false => most.min(self.pods),
+            let max = self.asked.iter().map(|(_, pods)| *pods).max().unwrap_or(0);
+            self.pods = if self.last > self.pods {
+                self.last.min((self.pods + HPA_PODS).max(self.pods * 2))
+            } else {
+                max.min(self.pods)
             };
         }
         self.pods
@@ -158,31 +159,31 @@ impl Pods {
 
     /// Buys nodes for the waiting pods, all in one pool: the spot pool in which nodes for these pods cost least. If no
     /// spot pool has machines, the cheapest on-demand pool is used in the same way.
-    fn provision(&mut self, look: &mut Look, pods: u64) {
-        let mut offers = look.offers(Market::Spot);
+    fn provision(&mut self, round: &mut ScalingRound, pods: u64) {
+        let mut offers = round.offers(Market::Spot);
         if offers.is_empty() {
-            offers = look.offers(Market::OnDemand);
+            offers = round.offers(Market::OnDemand);
         }
         let nodes = |offer: &Offer| pods.div_ceil(u64::from(offer.speed.slots.max(1)));
         let best = offers
             .iter()
             .min_by_key(|offer| (nodes(offer) * offer.price(), offer.pool));
         if let Some(best) = best {
-            look.buy(best, u32::try_from(nodes(best)).unwrap_or(u32::MAX));
+            round.buy(best, u32::try_from(nodes(best)).unwrap_or(u32::MAX));
         }
     }
 
     /// Releases nodes that `pods` pods do not need. Without consolidation, only empty nodes may go. With it, partly
     /// used nodes may go too, and on-demand nodes are replaced by cheaper spot nodes, one at a time.
-    fn disrupt(&self, look: &mut Look, pods: u64) {
-        let there: Vec<&Unit> = look.machines().collect();
+    fn disrupt(&self, round: &mut ScalingRound, pods: u64) {
+        let there: Vec<&Unit> = round.machines().collect();
         let free = sum(&there).saturating_sub(pods);
         if !self.consolidates {
             let empty: Vec<&Unit> = there.into_iter().filter(|unit| unit.idle.is_some()).collect();
-            look.end(&empty, free);
+            round.release(&empty, free);
             return;
         }
-        look.end(&there, free);
+        round.release(&there, free);
         // Replace an on-demand node if spot is cheaper, but only while all nodes have started and none is surplus. Buy
         // the new node first; the next decision then releases the old one as surplus.
         let quiet = there
@@ -191,33 +192,33 @@ impl Pods {
         let dear = there.iter().find(|unit| unit.pool.market == Market::OnDemand);
         if let Some(dear) = dear.filter(|_| quiet) {
             let cheaper = |offer: &&Offer| offer.speed.slots >= dear.slots && offer.price() < dear.price.0;
-            let offers = look.offers(Market::Spot);
+            let offers = round.offers(Market::Spot);
             if let Some(offer) = offers.iter().find(cheaper) {
-                look.buy(offer, 1);
+                round.buy(offer, 1);
             }
         }
     }
 }
 
 impl Buyer for Pods {
-    fn decide(&mut self, look: &mut Look) {
-        let first = look.offers(Market::OnDemand).into_iter().next();
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let first = round.offers(Market::OnDemand).into_iter().next();
         let Some(first) = first else { return };
-        let needed = slots_for(look.backlog(), first.speed, self.latency);
+        let needed = slots_for(round.backlog(), first.speed, self.latency);
         let pods = match &mut self.hpa {
-            Some(hpa) => hpa.pods(look.now, needed),
+            Some(hpa) => hpa.pods(round.now, needed),
             None => needed,
         };
-        let waiting = pods.saturating_sub(sum(&look.machines().collect::<Vec<_>>()));
+        let waiting = pods.saturating_sub(sum(&round.machines().collect::<Vec<_>>()));
         if waiting == 0 {
             self.waits = None;
-            self.disrupt(look, pods);
+            self.disrupt(round, pods);
             return;
         }
-        let since = *self.waits.get_or_insert(look.now);
-        if look.now.0 >= since.0 + self.batch {
+        let since = *self.waits.get_or_insert(round.now);
+        if round.now.0 >= since.0 + self.batch {
             self.waits = None;
-            self.provision(look, waiting);
+            self.provision(round, waiting);
         }
     }
 }

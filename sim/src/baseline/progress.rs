@@ -4,12 +4,12 @@
 use rebound_core::plan::Unit;
 use rebound_core::types::{Market, Time};
 
-use super::look::{DRY_FOR, Look, slots_for};
-use super::{Buyer, Known, Setting, Settings};
+use super::round::{DRY_FOR, ScalingRound, slots_for};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::{Scenario, Wave};
 
 /// The baseline Uniform Progress. The description of this module explains it.
-pub const UNIFORM: Known = Known {
+pub const UNIFORM: BaselineKind = BaselineKind {
     name: "uniform-progress",
     about: "spot where there is any; on demand while photos are behind an even pace to their deadline, and back when they are \
             ahead of it again",
@@ -97,27 +97,27 @@ impl Progress {
 }
 
 impl Buyer for Progress {
-    fn decide(&mut self, look: &mut Look) {
-        let (spot, on_demand) = (look.group(Market::Spot), look.group(Market::OnDemand));
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let (spot, on_demand) = (round.group(Market::Spot), round.group(Market::OnDemand));
         let Some(speed) = spot.first().or(on_demand.first()).map(|offer| offer.speed) else {
             return;
         };
-        let backlog = look.backlog();
-        let pace = self.pace(look.now, |photos, time| slots_for(photos, speed, time));
+        let backlog = round.backlog();
+        let pace = self.pace(round.now, |photos, time| slots_for(photos, speed, time));
         if backlog == 0 {
-            look.hold(&spot, 0);
+            round.resize_to(&spot, 0);
             return;
         }
         let ahead = pace.came.saturating_sub(backlog) as f64 - pace.even as f64;
         let change = 2.0 * self.boot as f64 / 1e6 * pace.a_second;
-        let there: Vec<&Unit> = look.machines().collect();
-        let missing = pace.slots.saturating_sub(super::look::sum(&there));
+        let there: Vec<&Unit> = round.machines().collect();
+        let missing = pace.slots.saturating_sub(super::round::sum(&there));
         // Use spot if it is available. If not, use on-demand, but only while fewer photos are finished than at an even
         // pace.
-        match spot.is_empty() {
-            false => look.add(&spot, missing),
-            true if ahead < 0.0 => look.add(&on_demand, missing),
-            true => {}
+        if !spot.is_empty() {
+            round.add(&spot, missing);
+        } else if ahead < 0.0 {
+            round.add(&on_demand, missing);
         }
         // Release on-demand machines once spot is available and progress is ahead of an even pace by more than two boot
         // times. This lead is needed because the spot machines have to boot first.
@@ -126,7 +126,7 @@ impl Buyer for Progress {
                 .into_iter()
                 .filter(|unit| unit.pool.market == Market::OnDemand)
                 .collect();
-            look.end(&dear, u64::MAX);
+            round.release(&dear, u64::MAX);
         }
     }
 }

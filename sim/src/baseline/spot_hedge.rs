@@ -4,12 +4,12 @@
 use rebound_core::plan::Unit;
 use rebound_core::types::{Market, Time};
 
-use super::look::{DRY_FOR, Look, slots_for, sum};
-use super::{Buyer, Known, Setting, Settings};
+use super::round::{DRY_FOR, ScalingRound, slots_for, sum};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::Scenario;
 
 /// The baseline SpotHedge. The description of this module explains it.
-pub const SPOT_HEDGE: Known = Known {
+pub const SPOT_HEDGE: BaselineKind = BaselineKind {
     name: "spot-hedge",
     about: "a few more machines on spot than are needed, spread over zones, and on demand as long as spot is short",
     source: "Mao et al., \"SkyServe: Serving AI Models across Regions and Clouds with Spot Instances\", EuroSys 2025 \
@@ -78,15 +78,16 @@ impl SpotHedge {
 }
 
 impl Buyer for SpotHedge {
-    fn decide(&mut self, look: &mut Look) {
-        let (spot, on_demand) = (look.group(Market::Spot), look.group(Market::OnDemand));
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let (spot, on_demand) = (round.group(Market::Spot), round.group(Market::OnDemand));
         let Some(speed) = spot.first().or(on_demand.first()).map(|offer| offer.speed) else {
             return;
         };
-        self.needs(look.now, slots_for(look.backlog(), speed, self.latency));
+        self.needs(round.now, slots_for(round.backlog(), speed, self.latency));
         let hedged = (self.wanted as f64 * (1.0 + self.extra)).ceil() as u64;
         let of = |market: Market| -> Vec<&Unit> {
-            look.machines()
+            round
+                .machines()
                 .filter(|unit| unit.pool.market == market)
                 .collect()
         };
@@ -97,11 +98,11 @@ impl Buyer for SpotHedge {
             .copied()
             .collect();
         let (there, instead) = (sum(&on_spot), sum(&others));
-        look.add(&spot, hedged.saturating_sub(there));
-        look.end(&on_spot, there.saturating_sub(hedged));
+        round.add(&spot, hedged.saturating_sub(there));
+        round.release(&on_spot, there.saturating_sub(hedged));
         let fallback = self.wanted.min(hedged.saturating_sub(sum(&ready)));
-        look.add(&on_demand, fallback.saturating_sub(instead));
-        look.end(&others, instead.saturating_sub(fallback));
+        round.add(&on_demand, fallback.saturating_sub(instead));
+        round.release(&others, instead.saturating_sub(fallback));
     }
 }
 

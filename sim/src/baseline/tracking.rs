@@ -3,8 +3,8 @@
 
 use rebound_core::types::{Market, Time};
 
-use super::look::{DRY_FOR, Look, slots_for};
-use super::{Buyer, Known, Setting, Settings};
+use super::round::{DRY_FOR, ScalingRound, slots_for};
+use super::{BaselineKind, Buyer, Setting, Settings};
 use crate::play::Scenario;
 
 const SETTINGS: &[Setting] = &[
@@ -55,7 +55,7 @@ const SOURCE: &str = "Amazon EC2 Auto Scaling User Guide, \"Scaling policy based
                       policies\"; without machines there is no backlog per machine, so a separate alarm adds machines according to the backlog";
 
 /// The baseline policy that scales on-demand machines by EC2 Auto Scaling's target tracking.
-pub const ON_DEMAND: Known = Known {
+pub const ON_DEMAND: BaselineKind = BaselineKind {
     name: "tracking",
     about: "target tracking on the backlog per machine by CloudWatch, on demand",
     source: SOURCE,
@@ -65,7 +65,7 @@ pub const ON_DEMAND: Known = Known {
 };
 
 /// The baseline policy that scales spot machines by EC2 Auto Scaling's target tracking.
-pub const SPOT: Known = Known {
+pub const SPOT: BaselineKind = BaselineKind {
     name: "tracking-spot",
     about: "the same on spot, without a fallback if there is no spot",
     source: SOURCE,
@@ -127,17 +127,17 @@ impl Tracking {
 }
 
 impl Buyer for Tracking {
-    fn decide(&mut self, look: &mut Look) {
-        let offers = look.group(self.market);
-        if look.now >= self.next {
-            self.next = Time(look.now.0 + self.period);
-            let first = look.offers(Market::OnDemand).into_iter().next();
+    fn decide(&mut self, round: &mut ScalingRound) {
+        let offers = round.group(self.market);
+        if round.now >= self.next {
+            self.next = Time(round.now.0 + self.period);
+            let first = round.offers(Market::OnDemand).into_iter().next();
             let speed = offers.first().or(first.as_ref()).map(|offer| offer.speed);
             if let Some(speed) = speed {
-                self.point(look.now, slots_for(look.backlog(), speed, self.latency));
+                self.point(round.now, slots_for(round.backlog(), speed, self.latency));
             }
         }
-        look.hold(&offers, self.wanted);
+        round.resize_to(&offers, self.wanted);
     }
 }
 

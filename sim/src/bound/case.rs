@@ -26,7 +26,7 @@ pub struct PoolCase {
     /// Price changes, oldest first. The first price also holds before its own time.
     pub prices: Vec<Step>,
     /// Highest price that is ever paid for a machine: for spot, the on-demand price.
-    pub most: MicroUsd,
+    pub max: MicroUsd,
     /// Changes of the pool's capacity: the time, and the number of machines from then on. Unlimited before the first
     /// change.
     pub room: Vec<(Time, u32)>,
@@ -125,7 +125,7 @@ impl Case {
         if !(1..=POOLS_MAX).contains(&self.pools.len()) {
             return Err(CaseError(format!("there must be 1 to {POOLS_MAX} pools")));
         }
-        match self.pools.iter().find(|pool| !pool.is_sound()) {
+        match self.pools.iter().find(|pool| !pool.is_valid()) {
             Some(pool) => Err(CaseError(format!(
                 "{}: no price, no slot, or a number that is out of bounds",
                 pool.name
@@ -136,7 +136,7 @@ impl Case {
 }
 
 impl PoolCase {
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let sorted =
             self.prices.is_sorted_by_key(|step| step.at) && self.room.is_sorted_by_key(|(at, _)| *at);
         let dear = self.prices.iter().any(|step| step.price.0 > PRICE_MAX);

@@ -71,7 +71,7 @@ fn prices(pool: &PoolCase, from: u64, until: u64) -> Vec<Step> {
     let mut during = pool.prices[first..before(until).max(first + 1)].to_vec();
     during
         .iter_mut()
-        .for_each(|step| step.price = step.price.min(pool.most));
+        .for_each(|step| step.price = step.price.min(pool.max));
     during
 }
 
@@ -142,9 +142,9 @@ impl Search {
     }
 
     /// Searches for the cheapest machines for `photos` more photos; the machines chosen so far cost `paid`. The next
-    /// machine is of pool `first` with at most `most` photos, or of a later pool, so that each combination is tried
+    /// machine is of pool `first` with at most `max` photos, or of a later pool, so that each combination is tried
     /// only once.
-    fn try_from(&mut self, first: usize, most: usize, photos: usize, paid: u64) {
+    fn try_from(&mut self, first: usize, max: usize, photos: usize, paid: u64) {
         self.tried += 1;
         if photos == 0 {
             self.best = Some(paid);
@@ -152,9 +152,9 @@ impl Search {
         }
         for pool in first..self.costs.len() {
             let fits = self.left[pool] > 0 && self.free.0 > 0 && self.free.1 >= self.vcpus[pool];
-            let most = if pool == first { most } else { usize::MAX };
-            let most = most.min(photos).min(self.costs[pool].len() - 1);
-            for count in (1..=most).rev().take_while(|_| fits) {
+            let max = if pool == first { max } else { usize::MAX };
+            let max = max.min(photos).min(self.costs[pool].len() - 1);
+            for count in (1..=max).rev().take_while(|_| fits) {
                 let cost = paid + self.costs[pool][count];
                 let rest = self.least[photos - count];
                 let is_worse = self.best.is_some_and(|best| cost.saturating_add(rest) >= best);

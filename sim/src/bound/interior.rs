@@ -20,7 +20,7 @@ pub struct Solution {
     /// Dual price of each row: what one more unit of its limit is worth.
     pub prices: Vec<f64>,
     /// Upper bound on the objective `gain·x`. It is only approximate, because constraints may be slightly violated.
-    pub most: f64,
+    pub max: f64,
     /// Number of iterations that the solver took.
     pub steps: usize,
 }
@@ -58,7 +58,7 @@ fn dot(one: &[f64], other: &[f64]) -> f64 {
 }
 
 fn largest(all: &[f64]) -> f64 {
-    all.iter().fold(0.0, |most, one| one.abs().max(most))
+    all.iter().fold(0.0, |max, one| one.abs().max(max))
 }
 
 /// The largest multiple of a step that keeps all values at or above zero.
@@ -73,10 +73,10 @@ impl Point {
     fn first(program: &Program) -> Point {
         let x = vec![1.0; program.gain.len()];
         let unit = largest(&program.gain).max(1.0);
-        let prices = vec![unit; program.most.len()];
+        let prices = vec![unit; program.max.len()];
         let (rows, taken) = (program.rows(&x), program.columns(&prices));
         Point {
-            slack: both(&program.most, &rows, |most, row| (most - row).max(1.0)),
+            slack: both(&program.max, &rows, |max, row| (max - row).max(1.0)),
             lacks: both(&taken, &program.gain, |taken, gain| (taken - gain).max(unit)),
             x,
             prices,
@@ -142,10 +142,10 @@ pub fn solve(program: &Program, steps_max: usize) -> Solution {
     let normal = Normal::new(program);
     let mut factor = Factor::new(normal.shape.clone());
     let mut at = Point::first(program);
-    let sizes = (1.0 + largest(&program.most), 1.0 + largest(&program.gain));
+    let sizes = (1.0 + largest(&program.max), 1.0 + largest(&program.gain));
     let mut steps = 0;
     while steps < steps_max {
-        let free = both(&program.most, &program.rows(&at.x), |most, row| most - row);
+        let free = both(&program.max, &program.rows(&at.x), |max, row| max - row);
         let owed = both(&program.gain, &program.columns(&at.prices), |gain, taken| {
             gain - taken
         });
@@ -155,7 +155,7 @@ pub fn solve(program: &Program, steps_max: usize) -> Solution {
             products: at.products(0.0),
         };
         let gain = dot(&program.gain, &at.x);
-        let apart = (dot(&program.most, &at.prices) - gain).abs() / (1.0 + gain.abs());
+        let apart = (dot(&program.max, &at.prices) - gain).abs() / (1.0 + gain.abs());
         let wrong = (largest(&aim.rows) / sizes.0).max(largest(&aim.columns) / sizes.1);
         if apart.max(wrong) < CLOSE {
             break;
@@ -181,7 +181,7 @@ pub fn solve(program: &Program, steps_max: usize) -> Solution {
         steps += 1;
     }
     Solution {
-        most: dot(&program.most, &at.prices),
+        max: dot(&program.max, &at.prices),
         x: at.x,
         prices: at.prices,
         steps,
@@ -206,6 +206,6 @@ mod tests {
             near(found.prices[0], 0.0) && near(found.prices[1], 1.5) && near(found.prices[2], 1.0),
             "{found:?}"
         );
-        assert!(near(found.most, 36.0) && found.steps < 20, "{found:?}");
+        assert!(near(found.max, 36.0) && found.steps < 20, "{found:?}");
     }
 }

@@ -61,10 +61,10 @@ fn late(steps: &Steps, photo: &[u64]) -> u64 {
     let mut saves: Vec<(u64, u64)> = saves.collect();
     saves.sort_unstable_by(|one, other| other.cmp(one));
     let mut left = steps.late;
-    let most = saves.into_iter().find(|(_, photos)| {
+    let max = saves.into_iter().find(|(_, photos)| {
         let last = left < *photos;
         left = left.saturating_sub(*photos);
         last
     });
-    most.map_or(0, |(saves, _)| saves)
+    max.map_or(0, |(saves, _)| saves)
 }

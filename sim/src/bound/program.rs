@@ -10,7 +10,7 @@ pub struct Program {
     /// How much one unit of each unknown adds to the value that the program maximises.
     pub gain: Vec<f64>,
     /// Upper limit of each row of the program.
-    pub most: Vec<f64>,
+    pub max: Vec<f64>,
     ends: Vec<usize>,
     columns: Vec<u32>,
     factors: Vec<f64>,
@@ -25,14 +25,14 @@ impl Program {
         }
     }
 
-    /// Adds the row `sum of factor × unknown ≤ most`. Each unknown may occur only once.
-    pub fn row(&mut self, parts: impl IntoIterator<Item = (u32, f64)>, most: f64) {
+    /// Adds the row `sum of factor × unknown ≤ max`. Each unknown may occur only once.
+    pub fn row(&mut self, parts: impl IntoIterator<Item = (u32, f64)>, max: f64) {
         for (column, factor) in parts {
             self.columns.push(column);
             self.factors.push(factor);
         }
         self.ends.push(self.columns.len());
-        self.most.push(most);
+        self.max.push(max);
     }
 
     fn span(&self, row: usize) -> Range<usize> {
@@ -49,7 +49,7 @@ impl Program {
     /// The value of each row, for these values `x` of the unknowns.
     pub fn rows(&self, x: &[f64]) -> Vec<f64> {
         let row = |row| self.parts(row).map(|(column, factor)| factor * x[column]).sum();
-        (0..self.most.len()).map(row).collect()
+        (0..self.max.len()).map(row).collect()
     }
 
     /// For each unknown, the sum of factor × price over all rows: the price of what one unit of the unknown uses of the
@@ -87,7 +87,7 @@ impl Normal {
     /// Determines the matrix's shape.
     pub fn new(program: &Program) -> Normal {
         let count = program.gain.len();
-        let rows = || (0..program.most.len()).map(|row| &program.columns[program.span(row)]);
+        let rows = || (0..program.max.len()).map(|row| &program.columns[program.span(row)]);
         let met = rows().flat_map(|columns| pairs(columns).map(|(_, _, column, row)| (column, row)));
         let mut entries: Vec<(u32, u32)> = met.chain((0..count as u32).map(|one| (one, one))).collect();
         entries.sort_unstable();

@@ -18,7 +18,7 @@ mod machines;
 
 /// Highest value of a photo, as a multiple of the mean. Without this limit, photos that no plan can process would have
 /// infinite value.
-const DEAREST: f64 = 1_000.0;
+const PRICE_MAX: f64 = 1_000.0;
 /// A limit (on machines, vCPUs or a pool's capacity) is scarce while photos would use more than this share of it,
 /// assuming that they are processed evenly from arrival to deadline. Only a scarce limit gets a rent (a dual price); at
 /// other times its rent is 0.
@@ -26,12 +26,12 @@ const SCARCE: f64 = 1.0 / 3.0;
 
 /// The result of the search for photo values and rents.
 #[derive(Clone, Debug)]
-pub struct Found {
+pub struct SearchResult {
     /// The photo values and rents that were found.
     pub worth: Worth,
     /// Estimate of the highest bound that any photo values and rents can give. The unit is millionths of USD an hour,
     /// times µs.
-    pub most: f64,
+    pub max: f64,
     /// Approximate number of photos that no plan has capacity for, even if it uses up the allowed number of late
     /// photos.
     pub beyond: f64,
@@ -42,7 +42,7 @@ pub struct Found {
 /// The linear program under construction. Its units keep its numbers near 1. Photos are counted in multiples of the
 /// mean load (a group of photos that arrive together), and values in multiples of a photo's mean cost. Time is in
 /// minutes. A machine's gain is relative to the value of the photos that it processes in a minute.
-struct Sketch<'a> {
+struct ProgramBuilder<'a> {
     steps: &'a Steps,
     /// Number of photos in the mean load.
     load: f64,
@@ -64,16 +64,16 @@ struct Sketch<'a> {
 
 /// Finds the photo values and rents that give the highest bound, in at most `rounds_max` iterations of the solver.
 /// `plain` has the lowest cost of a photo in each step. There must be photos.
-pub fn best(steps: &Steps, plain: &[u64], rounds_max: usize) -> Found {
-    let mut sketch = Sketch::new(steps, plain);
-    let photos = sketch.photos();
-    let late = sketch.loads(&photos);
+pub fn best(steps: &Steps, plain: &[u64], rounds_max: usize) -> SearchResult {
+    let mut builder = ProgramBuilder::new(steps, plain);
+    let photos = builder.photos();
+    let late = builder.loads(&photos);
     for pool in 0..steps.pools.len() {
-        if !(0..steps.pools.len()).any(|other| sketch.is_spared(pool, other)) {
-            sketch.machines(pool, &photos);
+        if !(0..steps.pools.len()).any(|other| builder.is_spared(pool, other)) {
+            builder.machines(pool, &photos);
         }
     }
-    sketch.solve(&photos, late, rounds_max)
+    builder.solve(&photos, late, rounds_max)
 }
 
 /// The spans between neighbouring `times`, which may contain duplicates.
@@ -83,8 +83,8 @@ fn between(mut times: Vec<usize>) -> Vec<Range<usize>> {
     times.windows(2).map(|pair| pair[0]..pair[1]).collect()
 }
 
-impl<'a> Sketch<'a> {
-    fn new(steps: &'a Steps, plain: &[u64]) -> Sketch<'a> {
+impl<'a> ProgramBuilder<'a> {
+    fn new(steps: &'a Steps, plain: &[u64]) -> ProgramBuilder<'a> {
         let (mut photos, mut cost) = (0.0, 0.0);
         for load in &steps.loads {
             let least = plain[load.within.clone()].iter().min().copied().unwrap_or(0);
@@ -97,7 +97,7 @@ impl<'a> Sketch<'a> {
         for load in &steps.loads {
             times.extend([load.within.start, load.within.end]);
         }
-        let mut sketch = Sketch {
+        let mut builder = ProgramBuilder {
             steps,
             load: photos / steps.loads.len() as f64,
             unit: (cost / photos).max(1.0),
@@ -109,11 +109,11 @@ impl<'a> Sketch<'a> {
             rents: Vec::new(),
         };
         let mut limits = steps.limits.iter();
-        if limits.any(|limit| sketch.scarce(limit).contains(&true)) {
-            sketch.spans = between(sketch.places(times));
+        if limits.any(|limit| builder.scarce(limit).contains(&true)) {
+            builder.spans = between(builder.places(times));
         }
-        sketch.rents = steps.limits.iter().map(|limit| sketch.rent(limit)).collect();
-        sketch
+        builder.rents = steps.limits.iter().map(|limit| builder.rent(limit)).collect();
+        builder
     }
 
     /// Adds to `times` all steps at which the use of capacity can change: when a limit changes, and one boot time
@@ -123,7 +123,7 @@ impl<'a> Sketch<'a> {
             let comes = self.steps.loads.iter().map(|load| load.within.start);
             times.extend(comes.map(|comes| comes.saturating_sub(pool.boot)));
         }
-        let changes = self.steps.limits.iter().flat_map(|limit| limit.most.changes());
+        let changes = self.steps.limits.iter().flat_map(|limit| limit.max.changes());
         times.extend(changes.filter(|step| *step < self.steps.count));
         times
     }
@@ -170,8 +170,8 @@ impl<'a> Sketch<'a> {
             }
         }
         let is_scarce = |(span, taken): (&Range<usize>, f64)| {
-            let mut most = limit.most.within(span.clone());
-            most.any(|(_, most)| most > 0 && taken > SCARCE * most as f64)
+            let mut max = limit.max.within(span.clone());
+            max.any(|(_, max)| max > 0 && taken > SCARCE * max as f64)
         };
         self.spans.iter().zip(taken).map(is_scarce).collect()
     }
@@ -180,7 +180,7 @@ impl<'a> Sketch<'a> {
         let scarce = self.scarce(limit).into_iter().enumerate();
         let rent = |(at, scarce): (usize, bool)| {
             let span = self.spans[at].clone();
-            let units = limit.most.sum(span.clone()) as f64 / self.minute;
+            let units = limit.max.sum(span.clone()) as f64 / self.minute;
             scarce.then(|| self.unknown(span.end, -units * self.speed / self.load))
         };
         scarce.map(rent).collect()
@@ -189,7 +189,7 @@ impl<'a> Sketch<'a> {
     /// Adds an unknown for the value of a photo in each span.
     fn photos(&mut self) -> Vec<u32> {
         let photos = self.unknowns();
-        let rows = photos.iter().map(|photo| (vec![(*photo, 1.0)], DEAREST));
+        let rows = photos.iter().map(|photo| (vec![(*photo, 1.0)], PRICE_MAX));
         self.rows.extend(rows);
         photos
     }
@@ -220,7 +220,7 @@ impl<'a> Sketch<'a> {
         late
     }
 
-    fn solve(self, photos: &[u32], late: Option<u32>, rounds_max: usize) -> Found {
+    fn solve(self, photos: &[u32], late: Option<u32>, rounds_max: usize) -> SearchResult {
         let mut order: Vec<usize> = (0..self.unknowns.len()).collect();
         order.sort_by_key(|one| self.unknowns[*one].0);
         let mut places = vec![0; order.len()];
@@ -228,9 +228,9 @@ impl<'a> Sketch<'a> {
             places[*one] = place as u32;
         }
         let mut program = Program::new(order.iter().map(|one| self.unknowns[*one].1).collect());
-        for (parts, most) in &self.rows {
+        for (parts, max) in &self.rows {
             let parts = parts.iter().map(|(one, factor)| (places[*one as usize], *factor));
-            program.row(parts, *most);
+            program.row(parts, *max);
         }
         let found = solve(&program, rounds_max);
         let value = |one: u32, unit: f64| found.x[places[one as usize] as usize] * unit;
@@ -250,13 +250,13 @@ impl<'a> Sketch<'a> {
             rent
         });
         let rents = rents.collect();
-        Found {
+        SearchResult {
             worth: Worth {
                 photo,
                 late: late.map_or(WORTH_MAX, worth),
                 rents,
             },
-            most: found.most * self.unit * self.load,
+            max: found.max * self.unit * self.load,
             // The first rows cap the photo values. Their dual prices count the photos that no plan can process.
             beyond: found.prices[..photos.len()].iter().sum::<f64>() * self.load,
             rounds: found.steps,

@@ -52,7 +52,7 @@ pub struct Limit {
     /// How much of the resource one machine of each pool uses.
     pub takes: Vec<u64>,
     /// How much of the resource exists in each step.
-    pub most: Series,
+    pub max: Series,
 }
 
 /// A case whose time is divided into steps.
@@ -83,15 +83,15 @@ impl Steps {
             .collect();
         let rooms = case.pools.iter().enumerate().map(|(at, pool)| Limit {
             takes: (0..pools.len()).map(|other| u64::from(other == at)).collect(),
-            most: room(case, pool, count + pools[at].least),
+            max: room(case, pool, count + pools[at].least),
         });
         let machines = Limit {
             takes: vec![1; pools.len()],
-            most: Series::always(u64::from(case.machines)),
+            max: Series::always(u64::from(case.machines)),
         };
         let vcpus = Limit {
             takes: case.pools.iter().map(|pool| u64::from(pool.vcpus)).collect(),
-            most: Series::always(u64::from(case.vcpus)),
+            max: Series::always(u64::from(case.vcpus)),
         };
         let mut grain = (case.deadline_us / TOGETHER / case.step_us).max(1);
         let mut all = loads(case, grain, count);
@@ -113,7 +113,7 @@ impl Steps {
     pub fn closed(&self, pool: usize) -> impl Iterator<Item = Range<usize>> {
         let limits = self.limits.iter().filter(move |limit| limit.takes[pool] > 0);
         let all = self.count + self.pools[pool].least;
-        let none = limits.flat_map(move |limit| limit.most.within(0..all).filter(|(_, most)| *most == 0));
+        let none = limits.flat_map(move |limit| limit.max.within(0..all).filter(|(_, max)| *max == 0));
         none.map(|(steps, _)| steps)
     }
 }
@@ -131,7 +131,7 @@ impl Pool {
             let from = if at == 0 { 0 } else { step.at.0 };
             let until = pool.prices.get(at + 1).map_or(u64::MAX, |next| next.at.0);
             for one in &mut price[touched(case, from, until, count + least)] {
-                *one = (*one).min(step.price.0).min(pool.most.0);
+                *one = (*one).min(step.price.0).min(pool.max.0);
             }
         }
         Pool {
@@ -163,7 +163,7 @@ fn touched(case: &Case, from: u64, until: u64, count: usize) -> Range<usize> {
 /// Capacity of a pool in each step. After a reduction, the old capacity counts until the notice time is over, because
 /// machines that received an interruption notice still run.
 fn room(case: &Case, pool: &PoolCase, count: usize) -> Series {
-    let mut most = vec![0; count];
+    let mut max = vec![0; count];
     let (mut from, mut now) = (0, u64::from(u32::MAX));
     let next = pool.room.iter().map(|(at, room)| (at.0, u64::from(*room)));
     for (until, then) in next.chain([(u64::MAX, 0)]) {
@@ -172,13 +172,13 @@ fn room(case: &Case, pool: &PoolCase, count: usize) -> Series {
         let matters = from < until && (until > case.begin.0 || pool.there > 0);
         if matters {
             let stays = until.saturating_add(case.notice_us);
-            for one in &mut most[touched(case, from, stays, count)] {
+            for one in &mut max[touched(case, from, stays, count)] {
                 *one = (*one).max(now);
             }
         }
         (from, now) = (until, then);
     }
-    Series::of(&most)
+    Series::of(&max)
 }
 
 /// All photos, as loads. Photos that arrive in the same period of `grain` steps are merged into one load.
@@ -231,9 +231,10 @@ fn first_after(from: u64, end: u64, over: impl Fn(u64) -> bool) -> u64 {
     let (mut not, mut yes) = (from, end);
     while not + 1 < yes {
         let middle = not + (yes - not) / 2;
-        match over(middle) {
-            true => yes = middle,
-            false => not = middle,
+        if over(middle) {
+            yes = middle;
+        } else {
+            not = middle;
         }
     }
     yes

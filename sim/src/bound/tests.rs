@@ -41,7 +41,7 @@ fn pool(name: &str) -> PoolCase {
     PoolCase {
         name: name.into(),
         prices: vec![price(0, 360_000)],
-        most: MicroUsd(u64::MAX),
+        max: MicroUsd(u64::MAX),
         room: Vec::new(),
         vcpus: 2,
         slots: 2,
@@ -59,7 +59,7 @@ fn some_pool() -> impl Strategy<Value = PoolCase> {
         prices.sort_unstable();
         PoolCase {
             prices: prices.into_iter().map(|(from, each)| price(from, each)).collect(),
-            most: MicroUsd(600_000),
+            max: MicroUsd(600_000),
             vcpus: slots,
             slots,
             photo_us: photo * SECOND,
@@ -244,7 +244,7 @@ fn work_is_done_while_it_is_cheap() {
     // The price triples halfway to the deadline. So 20 machines that work for the first 150 s cost less than 10
     // machines that work for 300 s.
     is_near(of(&one).boot_aware_micro_usd, 20 * 180 * 100);
-    one.pools[0].most = MicroUsd(360_000);
+    one.pools[0].max = MicroUsd(360_000);
     is_near(of(&one).boot_aware_micro_usd, 10 * 330 * 100);
 }
 
@@ -279,7 +279,7 @@ fn what_does_not_fit_a_step_is_rounded_for_the_plan() {
     assert_eq!((pool.boot, pool.least), (1, 3), "30 s, and a minute");
     let first = |series: &series::Series| [0, 1, 2, 3, 4, 5].map(|step| series.at(step));
     assert_eq!(first(&pool.price), [900, 900, 100, 100, 200, 200]);
-    assert_eq!(first(&steps.limits[0].most), [5, 5, 5, 5, 3, 9]);
+    assert_eq!(first(&steps.limits[0].max), [5, 5, 5, 5, 3, 9]);
     // Two jobs arrive, at 610 s and 625 s, each due after 300 s.
     let loads: Vec<_> = steps
         .loads

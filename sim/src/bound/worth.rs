@@ -102,7 +102,7 @@ impl Worth {
         let mut start = (i128::MIN / 2, 0);
         let mut ends: VecDeque<(i128, usize)> = VecDeque::new();
         let mut all = Vec::new();
-        let mut most: Option<(i128, Range<usize>)> = None;
+        let mut max: Option<(i128, Range<usize>)> = None;
         for until in pool.boot..=steps.count + pool.least {
             let end = earned(until) - money(rent[until]);
             while ends.back().is_some_and(|(other, _)| *other <= end) {
@@ -129,9 +129,9 @@ impl Worth {
                 best = (longer, start.1 + pool.boot..until);
             }
             if best.0 <= 0 {
-                all.extend(most.take());
-            } else if most.as_ref().is_none_or(|(before, _)| best.0 > *before) {
-                most = Some(best);
+                all.extend(max.take());
+            } else if max.as_ref().is_none_or(|(before, _)| best.0 > *before) {
+                max = Some(best);
             }
         }
         let gain = |(gain, works): (i128, Range<usize>)| {
@@ -143,7 +143,7 @@ impl Worth {
                 worth,
             }
         };
-        all.into_iter().chain(most).map(gain).collect()
+        all.into_iter().chain(max).map(gain).collect()
     }
 
     /// Two lists with a value for each step: the price of a pool's machine, and the rent that it pays for scarce
@@ -176,7 +176,7 @@ impl Proven<'_> {
         sum -= i128::from(worth.late) * i128::from(steps.late);
         for (limit, rent) in steps.limits.iter().zip(&worth.rents) {
             for (part, rent) in rent.within(0..steps.count).filter(|(_, rent)| *rent > 0) {
-                let units = limit.most.sum(part).saturating_mul(u128::from(steps.us));
+                let units = limit.max.sum(part).saturating_mul(u128::from(steps.us));
                 let money = units.saturating_mul(u128::from(rent));
                 sum = sum.saturating_sub(i128::try_from(money).unwrap_or(i128::MAX));
             }

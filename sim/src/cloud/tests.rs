@@ -2,15 +2,15 @@ use rebound_core::state::Choice;
 
 use super::*;
 
-fn cloud(nature: Nature) -> SimCloud {
-    SimCloud::new(nature, Rng::new(1))
+fn cloud(behaviour: Behaviour) -> SimCloud {
+    SimCloud::new(behaviour, Rng::new(1))
 }
 
-fn kind() -> Nature {
-    Nature {
-        room: 4,
+fn kind() -> Behaviour {
+    Behaviour {
+        capacity: 4,
         quota: 100,
-        ..Nature::default()
+        ..Behaviour::default()
     }
 }
 
@@ -22,7 +22,7 @@ fn launch(count: u32, token: &str) -> CloudCall {
         price: MicroUsd(1),
         bound: MicroUsd(2),
     };
-    let wanted = Wanted {
+    let wanted = LaunchSpec {
         region: "r".into(),
         market: Market::Spot,
         choices: vec![choice("a"), choice("b")],
@@ -69,13 +69,13 @@ fn pools_run_dry_and_quotas_are_used_up() {
         "four in each of two pools"
     );
     assert_eq!(cloud.live().count(), 8);
-    let mut small = SimCloud::new(Nature { quota: 5, ..kind() }, Rng::new(1));
+    let mut small = SimCloud::new(Behaviour { quota: 5, ..kind() }, Rng::new(1));
     assert_eq!(ids(small.call(0, &launch(4, "t"), Time)).0.len(), 2);
 }
 
 #[test]
 fn lists_lag_behind_and_what_is_not_shown_cannot_be_ended() {
-    let mut cloud = cloud(Nature {
+    let mut cloud = cloud(Behaviour {
         lag: 300 * SECOND,
         ..kind()
     });
@@ -105,8 +105,8 @@ fn lists_lag_behind_and_what_is_not_shown_cannot_be_ended() {
 
 #[test]
 fn too_many_calls_at_once_are_refused() {
-    let mut cloud = cloud(Nature {
-        room: 1_000,
+    let mut cloud = cloud(Behaviour {
+        capacity: 1_000,
         quota: 100_000,
         ..kind()
     });
@@ -120,11 +120,11 @@ fn too_many_calls_at_once_are_refused() {
 #[test]
 fn a_spell_is_over_at_its_end_and_what_is_healed_is_well() {
     let mut cloud = cloud(kind());
-    cloud.befall(Trouble::Throttle, SECOND, 1_000_000);
+    cloud.inject(CloudFault::Throttle, SECOND, 1_000_000);
     let outcome = |cloud: &mut SimCloud, now, token| cloud.call(now, &launch(1, token), Time);
     assert!(matches!(outcome(&mut cloud, 0, "t"), CloudOutcome::Retry { .. }));
     assert_eq!(ids(outcome(&mut cloud, SECOND, "t")).0.len(), 1);
-    cloud.befall(Trouble::Throttle, 9 * SECOND, 1_000_000);
+    cloud.inject(CloudFault::Throttle, 9 * SECOND, 1_000_000);
     assert!(matches!(
         outcome(&mut cloud, 2 * SECOND, "u"),
         CloudOutcome::Retry { .. }
@@ -143,7 +143,7 @@ fn stale_lists_lack_what_is_new_and_show_what_has_ended_until_the_spell_is_over(
         other => panic!("{other:?}"),
     };
     let over = 300 * SECOND;
-    cloud.befall(Trouble::StaleList, over, 0);
+    cloud.inject(CloudFault::StaleList, over, 0);
     for id in started.into_iter().map(InstanceId) {
         cloud.reclaim(SECOND, &id);
     }
@@ -155,14 +155,14 @@ fn stale_lists_lack_what_is_new_and_show_what_has_ended_until_the_spell_is_over(
 #[test]
 fn while_pools_are_dry_fleets_come_in_each_manner() {
     let mut cloud = SimCloud::new(
-        Nature {
-            room: 1_000,
+        Behaviour {
+            capacity: 1_000,
             quota: 100_000,
             ..kind()
         },
         Rng::new(1),
     );
-    cloud.befall(Trouble::Dry, u64::MAX, 0);
+    cloud.inject(CloudFault::Dry, u64::MAX, 0);
     let dry = Pool {
         region: "r".into(),
         zone_id: "a".into(),

@@ -12,27 +12,27 @@ use rebound_core::types::{EntryId, Time};
 /// What is known of a user or worker. First, the user's role (`None` for a worker). Second, the lowest valid serial
 /// number of a certificate, which is the id of a log entry (`None` for a revoked user). Third, when the user got the
 /// role, or when the worker's last certificate was ordered.
-type Held = (Option<Role>, Option<EntryId>, Time);
+type Holder = (Option<Role>, Option<EntryId>, Time);
 
 /// What a secret is for, when it expires, and how many times it can still be redeemed.
-type Kept = (Purpose, Time, u32);
+type Secret = (Purpose, Time, u32);
 
 /// Users, workers and secrets.
 #[derive(Default)]
 pub(super) struct Access {
     now: Time,
-    holders: BTreeMap<Subject, Held>,
-    secrets: BTreeMap<[u8; 32], Kept>,
+    holders: BTreeMap<Subject, Holder>,
+    secrets: BTreeMap<[u8; 32], Secret>,
 }
 
 /// Whether a secret can be used at the time `now`.
-fn is_usable((purpose, expires, left): &Kept, now: Time) -> bool {
+fn is_usable((purpose, expires, left): &Secret, now: Time) -> bool {
     *expires > now && (*left > 0 || matches!(purpose, Purpose::Bearer(_)))
 }
 
 /// Whether the cluster's state must still contain this user or worker. Users never expire. A worker expires
 /// `WORKER_KNOWN_FOR` after its last certificate was ordered.
-fn is_known((role, _, at): &Held, now: Time) -> bool {
+fn is_known((role, _, at): &Holder, now: Time) -> bool {
     role.is_some() || at.0 + WORKER_KNOWN_FOR > now.0
 }
 
@@ -76,7 +76,7 @@ impl Access {
         }
     }
 
-    fn usable(&self, hash: &[u8; 32]) -> Option<&Kept> {
+    fn usable(&self, hash: &[u8; 32]) -> Option<&Secret> {
         self.secrets.get(hash).filter(|one| is_usable(one, self.now))
     }
 
@@ -122,8 +122,8 @@ impl Access {
             let kept = (one.purpose.clone(), one.expires, one.left);
             (*hash, kept)
         });
-        let holders: BTreeMap<Subject, Held> = holders.filter(|(_, one)| is_known(one, now)).collect();
-        let secrets: BTreeMap<[u8; 32], Kept> = secrets.filter(|(_, one)| is_usable(one, now)).collect();
+        let holders: BTreeMap<Subject, Holder> = holders.filter(|(_, one)| is_known(one, now)).collect();
+        let secrets: BTreeMap<[u8; 32], Secret> = secrets.filter(|(_, one)| is_usable(one, now)).collect();
         let (mut held, mut kept) = (self.holders.clone(), self.secrets.clone());
         held.retain(|_, one| is_known(one, now));
         kept.retain(|_, one| is_usable(one, now));

@@ -22,7 +22,7 @@ impl Clock {
         let id = self.from.map_or(index, |from| self.now.0.wrapping_sub(from));
         match entry.command {
             Command::Begin { cluster_version, .. } if self.version == 0 => self.version = cluster_version,
-            Command::Upgrade { to } => self.version = self.version.max(to),
+            Command::FinalizeUpgrade { to } => self.version = self.version.max(to),
             Command::AcceptClock { wall } => self.now = self.now.max(wall),
             _ => {}
         }

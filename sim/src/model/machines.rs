@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::command::Command;
 use rebound_core::limits::LAUNCHES_PER_PLAN_MAX;
-use rebound_core::state::EndWhy;
-use rebound_core::state::Sighting;
+use rebound_core::state::EndReason;
+use rebound_core::state::LaunchSpec;
+use rebound_core::state::MachineObservation;
 use rebound_core::state::Started;
-use rebound_core::state::Wanted;
 use rebound_core::types::{EntryId, Index, InstanceId, LaunchId, Market, Time, WorkerId};
 
 #[derive(Default)]
@@ -35,7 +35,7 @@ enum Spare {
 pub struct Machines {
     machines: BTreeMap<InstanceId, Machine>,
     /// What each launch asked for, and how many machines it has provided.
-    launches: BTreeMap<LaunchId, (Wanted, u32)>,
+    launches: BTreeMap<LaunchId, (LaunchSpec, u32)>,
     settled: BTreeSet<LaunchId>,
     frozen: bool,
 }
@@ -56,12 +56,12 @@ impl Machines {
                     let id = LaunchId(index * LAUNCHES_PER_PLAN_MAX + place as u64);
                     self.launches.insert(id, (buy.wanted.clone(), 0));
                 }
-                let rest = plan.rest.iter();
+                let rest = plan.stop.iter();
                 let mut none: Vec<WorkerId> = rest
-                    .filter_map(|one| self.rests(&one.machine, &lives, &holds))
+                    .filter_map(|one| self.stop_spare(&one.machine, &lives, &holds))
                     .collect();
-                let let_go = plan.let_go.iter();
-                none.extend(let_go.filter_map(|one| self.let_go(&one.machine, one.why, &lives, &holds)));
+                let let_go = plan.release.iter();
+                none.extend(let_go.filter_map(|one| self.release(&one.machine, one.why, &lives, &holds)));
                 none
             }
             Command::LaunchSettled(settled) => {
@@ -69,11 +69,13 @@ impl Machines {
                     settled
                         .started
                         .iter()
-                        .for_each(|started| self.known(settled.launch, started));
+                        .for_each(|started| self.register(settled.launch, started));
                 }
                 Vec::new()
             }
-            Command::Seen(all) => all.iter().filter_map(|one| self.seen(one, &lives)).collect(),
+            Command::MachinesObserved(all) => {
+                all.iter().filter_map(|one| self.observe(one, &lives)).collect()
+            }
             Command::NeverJoined(ids) => {
                 let waits = |one: &&mut Machine| !one.gone && one.worker.is_none();
                 for id in ids {
@@ -116,14 +118,14 @@ impl Machines {
         self.machines.values().any(|one| one.worker == Some(worker))
     }
 
-    fn let_go(
+    fn release(
         &mut self,
         id: &InstanceId,
-        why: EndWhy,
+        why: EndReason,
         lives: impl Fn(WorkerId) -> bool,
         holds: impl Fn(WorkerId) -> bool,
     ) -> Option<WorkerId> {
-        let by_choice = matches!(why, EndWhy::Idle | EndWhy::TooDear | EndWhy::Spare);
+        let by_choice = matches!(why, EndReason::Idle | EndReason::Overpriced | EndReason::Spare);
         let one = self.machines.get_mut(id).filter(|one| !one.gone && !one.ending)?;
         if by_choice && self.frozen {
             return None;
@@ -135,7 +137,7 @@ impl Machines {
 
     /// Marks an idle on-demand machine as stopping, unless launches are frozen. Returns its worker, which gets no new
     /// tasks.
-    fn rests(
+    fn stop_spare(
         &mut self,
         id: &InstanceId,
         lives: impl Fn(WorkerId) -> bool,
@@ -152,7 +154,7 @@ impl Machines {
         Some(worker)
     }
 
-    fn stands(&mut self, id: &InstanceId, at: Time) {
+    fn is_stopped(&mut self, id: &InstanceId, at: Time) {
         let may = |one: &&mut Machine| {
             let runs = matches!(one.spare, None | Some(Spare::Stopping));
             !one.gone && one.on_demand && runs && one.stopped.is_none_or(|before| at > before)
@@ -162,12 +164,12 @@ impl Machines {
         }
     }
 
-    fn known(&mut self, launch: LaunchId, started: &Started) {
+    fn register(&mut self, launch: LaunchId, started: &Started) {
         if self.machines.contains_key(&started.id) {
             return;
         }
         let launch = self.launches.get_mut(&launch);
-        let fits = |(wanted, given): &mut (Wanted, u32)| {
+        let fits = |(wanted, given): &mut (LaunchSpec, u32)| {
             let fits =
                 wanted.choice(&started.zone_id, &started.instance_type).is_some() && *given < wanted.count;
             *given += u32::from(fits);
@@ -187,23 +189,27 @@ impl Machines {
         );
     }
 
-    fn seen(&mut self, sighting: &Sighting, lives: impl Fn(WorkerId) -> bool) -> Option<WorkerId> {
-        match sighting {
-            Sighting::Unknown { launch, started, .. } => self.known(*launch, started),
-            Sighting::Gone { machine, .. } => self.machines.get_mut(machine)?.gone = true,
-            Sighting::Noticed { machine, .. } => {
+    fn observe(
+        &mut self,
+        observation: &MachineObservation,
+        lives: impl Fn(WorkerId) -> bool,
+    ) -> Option<WorkerId> {
+        match observation {
+            MachineObservation::Unknown { launch, started, .. } => self.register(*launch, started),
+            MachineObservation::Gone { machine, .. } => self.machines.get_mut(machine)?.gone = true,
+            MachineObservation::Noticed { machine, .. } => {
                 let one = self.machines.get_mut(machine).filter(|one| !one.gone)?;
                 one.noticed = true;
                 return one.worker.filter(|worker| lives(*worker));
             }
-            Sighting::Running { machine, since } => {
+            MachineObservation::Running { machine, since } => {
                 let one = self.machines.get_mut(machine).filter(|one| !one.gone)?;
                 if matches!(one.spare, Some(Spare::Still(at)) if *since > at) {
                     one.spare = None;
                 }
             }
-            Sighting::Stopped { machine, at } => self.stands(machine, *at),
-            Sighting::StartLacked { .. } | Sighting::Nothing { .. } => {}
+            MachineObservation::Stopped { machine, at } => self.is_stopped(machine, *at),
+            MachineObservation::StartLacked { .. } | MachineObservation::Nothing { .. } => {}
         }
         None
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rebound_core::types::{SECOND, Time};
 use rebound_pricer::error::FileError;
 use rebound_pricer::feed::{parse_time, text, time_text};
-use rebound_pricer::money::shown;
+use rebound_pricer::money::sanitised;
 use rebound_text::{Row, Table};
 
 use super::Wave;
@@ -88,7 +88,7 @@ impl Arrivals {
             let wrong = |problem: &str, fix: &str| row.error(header.get(when), problem, fix);
             let at = instant(&row.number(when, header.get(when))?, is_dated);
             let (at, has_zone) = at.ok_or_else(|| {
-                let problem = format!("`{}` is not a valid time", shown(row.get(when)));
+                let problem = format!("`{}` is not a valid time", sanitised(row.get(when)));
                 wrong(
                     &problem,
                     "write a minute's number, or a time as 2026-03-01T12:00:00Z",
@@ -112,7 +112,7 @@ impl Arrivals {
                     let count = row.number(column, header.get(column))?.parse::<f64>().ok();
                     let count = count.filter(|count| (0.0..=PHOTOS_MAX).contains(&(count * each)));
                     count.ok_or_else(|| {
-                        let problem = format!("`{}` is not a number of photos", shown(row.get(column)));
+                        let problem = format!("`{}` is not a number of photos", sanitised(row.get(column)));
                         row.error(header.get(column), problem, "write 0 or more")
                     })?
                 }
@@ -170,10 +170,14 @@ impl Arrivals {
             if at < from.0 { at + DAY } else { at }
         };
         let is_of_period = self.first < until.0 && from.0 < self.first + self.length;
-        let (begin, is_kept) = match self.is_dated {
-            true if is_of_period => (self.first, true),
-            true if same_day_time < until.0 => (same_day_time, true),
-            _ => (from.0, false),
+        let (begin, is_kept) = if !self.is_dated {
+            (from.0, false)
+        } else if is_of_period {
+            (self.first, true)
+        } else if same_day_time < until.0 {
+            (same_day_time, true)
+        } else {
+            (from.0, false)
         };
         // If the photos keep their recorded date or time of day, extend the recording to the end of its last day.
         // Assume that no more photos came on that day.
@@ -187,9 +191,10 @@ impl Arrivals {
             return Err(FileError::whole(&self.file, problem, "ask for fewer hours"));
         }
         if begin != self.first && (self.is_dated || self.first > 0) {
-            let first = match self.is_dated {
-                true => time_text(Time(self.first)),
-                false => format!("minute {}", self.first / MINUTE),
+            let first = if self.is_dated {
+                time_text(Time(self.first))
+            } else {
+                format!("minute {}", self.first / MINUTE)
             };
             let hint = if self.is_dated && !is_kept {
                 ", at another time of day"
@@ -241,9 +246,9 @@ mod tests {
     const SPAN: (Time, Time) = (Time(1_000 * SECOND), Time(1_180 * SECOND));
 
     /// What `play` returns: the arrivals as pairs (time in seconds, number of photos), and the notes for the user.
-    type Heard = (Vec<(u64, u64)>, Vec<String>);
+    type ParsedArrivals = (Vec<(u64, u64)>, Vec<String>);
 
-    fn play(text: &str, each: f64, span: (Time, Time)) -> Result<Heard, String> {
+    fn play(text: &str, each: f64, span: (Time, Time)) -> Result<ParsedArrivals, String> {
         let all = Arrivals::read("a.csv", text.as_bytes().to_vec(), each);
         let played = all.and_then(|all| all.within(span));
         let (waves, notes) = played.map_err(|error| error.to_string())?;

@@ -7,7 +7,7 @@ use rebound_core::state::hour_of;
 use rebound_core::types::{Market, MicroUsd, Pool, Time};
 use serde::Serialize;
 
-use super::Played;
+use super::SimMarket;
 use super::paid::free;
 use crate::cloud::{Instance, SimCloud};
 
@@ -48,9 +48,9 @@ pub struct Cost {
 
 /// What all machines cost in each of the last `hours` complete hours. Each pair is an hour, counted from 1970, and its
 /// cost in millionths of USD. Hours without cost are left out.
-pub fn by_hour(sim: &SimCloud, played: &Played, now: Time, hours: u64) -> Vec<(u64, u64)> {
+pub fn by_hour(sim: &SimCloud, market: &SimMarket, now: Time, hours: u64) -> Vec<(u64, u64)> {
     let this = hour_of(now);
-    let up_to = |hour: u64| cost(sim, played, Time(hour.saturating_mul(HOUR))).micro_usd;
+    let up_to = |hour: u64| cost(sim, market, Time(hour.saturating_mul(HOUR))).micro_usd;
     let first = this.saturating_sub(hours);
     let mut before = up_to(first);
     let each = (first..this).map(|hour| {
@@ -86,8 +86,8 @@ pub(super) fn spans(one: &Instance, until: Time) -> Vec<(Time, Time)> {
 }
 
 /// Cost of all machines up to `until`, under the market's own billing terms.
-pub fn cost(sim: &SimCloud, played: &Played, until: Time) -> Cost {
-    cost_by(&played.terms, &[], sim, played, until)
+pub fn cost(sim: &SimCloud, market: &SimMarket, until: Time) -> Cost {
+    cost_by(&market.terms, &[], sim, market, until)
 }
 
 /// Cost of all machines up to `until`, under these billing terms and commitments. Machines covered by a commitment cost
@@ -96,19 +96,19 @@ pub fn cost_by(
     terms: &Terms,
     commitments: &[Commitment],
     sim: &SimCloud,
-    played: &Played,
+    market: &SimMarket,
     until: Time,
 ) -> Cost {
     let mut all = Cost::default();
-    let machines: Vec<(&Pool, Vec<(Time, Time)>)> = match commitments.is_empty() {
-        true => Vec::new(),
-        false => sim
-            .ever()
+    let machines: Vec<(&Pool, Vec<(Time, Time)>)> = if commitments.is_empty() {
+        Vec::new()
+    } else {
+        sim.all_machines()
             .map(|(_, one)| (&one.pool, spans(one, until)))
-            .collect(),
+            .collect()
     };
     let mut free = free(commitments, &machines).into_iter();
-    for (id, one) in sim.ever() {
+    for (id, one) in sim.all_machines() {
         let taken = one.ended.is_some_and(|(_, taken)| taken);
         let free = free.next().unwrap_or_default();
         let runs = spans(one, until);
@@ -119,7 +119,7 @@ pub fn cost_by(
             market: Market::Spot,
             ..one.pool.clone()
         };
-        let on_demand = played.on_demand.get(&spot_pool).copied().unwrap_or(MicroUsd(0));
+        let on_demand = market.on_demand.get(&spot_pool).copied().unwrap_or(MicroUsd(0));
         let always = [Step {
             at: from,
             price: on_demand,
@@ -127,7 +127,7 @@ pub fn cost_by(
         let paid_for = but_for(&free, &runs, always[0]);
         // The price limit of a spot machine is its on-demand price, so it never costs more. Include price changes up to
         // the end of the minimum billed minute.
-        let steps = played.spot.get(&spot_pool).map_or(&[][..], |steps| &steps[..]);
+        let steps = market.spot.get(&spot_pool).map_or(&[][..], |steps| &steps[..]);
         let first = steps.partition_point(|step| step.at <= from).saturating_sub(1);
         let last = steps.partition_point(|step| step.at.0 <= to.0 + BILLED_MIN);
         let bounded: Vec<Step> = steps[first..last.max(first)]

@@ -8,10 +8,10 @@
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::feed::{self, Capacity, Format, Parsed};
-use rebound_pricer::pool::{ZoneNames, chosen, region_of, spot, text};
+use rebound_pricer::pool::{ZoneNames, is_selected, region_of, spot, text};
 
 use super::generated::{AFTER, BEFORE, begins};
-use super::{Era, Played, PlayedError};
+use super::{Era, MarketError, SimMarket};
 
 /// Shortest recording that is accepted, in µs. Recordings repeat for as long as the market lasts.
 const SHORTEST: u64 = 3_600 * SECOND;
@@ -59,9 +59,9 @@ impl std::fmt::Display for Placed {
 /// # Errors
 ///
 /// If the format is unknown.
-pub fn is_one(file: &str, bytes: Vec<u8>) -> Result<bool, PlayedError> {
+pub fn is_one(file: &str, bytes: Vec<u8>) -> Result<bool, MarketError> {
     let format = feed::text(file, bytes).and_then(|text| feed::detect(file, &text));
-    let format = format.map_err(|error| PlayedError(error.to_string()))?;
+    let format = format.map_err(|error| MarketError(error.to_string()))?;
     Ok(matches!(format, Format::SpotTrace | Format::Bamboo))
 }
 
@@ -71,17 +71,17 @@ impl Recording {
     /// # Errors
     ///
     /// The first error, with its file and line.
-    pub fn parse(file: &str, bytes: Vec<u8>) -> Result<Recording, PlayedError> {
+    pub fn parse(file: &str, bytes: Vec<u8>) -> Result<Recording, MarketError> {
         let parsed = feed::parse(file, bytes, &ZoneNames::new(), None);
-        let (_, parsed) = parsed.map_err(|error| PlayedError(error.to_string()))?;
+        let (_, parsed) = parsed.map_err(|error| MarketError(error.to_string()))?;
         let Parsed::Capacity(capacity) = parsed else {
-            return Err(PlayedError(format!(
+            return Err(MarketError(format!(
                 "{file}: contains no capacity; name SkyPilot spot traces, or Bamboo's ms,add|remove,node"
             )));
         };
         if capacity.end < SHORTEST {
             let seconds = capacity.end / SECOND;
-            return Err(PlayedError(format!(
+            return Err(MarketError(format!(
                 "{file}: lasts {seconds} s; an hour at least is needed"
             )));
         }
@@ -100,14 +100,14 @@ impl Recording {
 /// machine was available. With these, a pool's capacity is either `machines` or 0. Other recordings give the capacity
 /// directly.
 pub fn place(
-    played: &mut Played,
+    market: &mut SimMarket,
     recordings: &[Recording],
     machines: u32,
     hours: (Time, Time),
 ) -> Vec<Placed> {
     let mut left: Vec<&Recording> = recordings.iter().collect();
     let mut of: Vec<(Pool, Option<(&Recording, bool)>)> = Vec::new();
-    for pool in played.spot.keys() {
+    for pool in market.spot.keys() {
         let own = left.iter().position(|one| one.zone == pool.zone_id);
         of.push((pool.clone(), own.map(|at| (left.remove(at), true))));
     }
@@ -116,8 +116,8 @@ pub fn place(
     for (pool, own) in of {
         let own = own.or_else(|| rest.next().map(|one| (one, false)));
         if let Some((one, _)) = own {
-            let rooms = rooms(&one.capacity, machines, played.span.0, hours);
-            played.rooms.insert(pool.clone(), rooms);
+            let rooms = rooms(&one.capacity, machines, market.span.0, hours);
+            market.capacities.insert(pool.clone(), rooms);
         }
         let recording = own.map(|(one, by_zone)| (one.name.clone(), by_zone));
         placed.push(Placed { pool, recording });
@@ -128,8 +128,8 @@ pub fn place(
 /// Lists the changes of a pool's capacity between `from` and `until`, with a margin before and after. The recording
 /// starts at `first` and repeats.
 fn rooms(capacity: &Capacity, machines: u32, first: Time, (from, until): (Time, Time)) -> Vec<(Time, u32)> {
-    let most = capacity.points.iter().map(|(_, units)| *units).max();
-    let of_one = most.is_none_or(|most| most <= 1);
+    let max = capacity.points.iter().map(|(_, units)| *units).max();
+    let of_one = max.is_none_or(|max| max <= 1);
     let room = |units: u32| if of_one { units.min(1) * machines } else { units };
     // There are no machines before the recording's first entry.
     let begins = Some((0, 0)).filter(|_| capacity.points.first().is_none_or(|(at, _)| *at > 0));
@@ -162,22 +162,23 @@ pub fn market(
     recordings: &[Recording],
     (kind, on_demand): (&str, MicroUsd),
     pools: &[String],
-) -> Result<Played, PlayedError> {
+) -> Result<SimMarket, MarketError> {
     let first = begins(Era::Modern);
-    let mut played = Played {
+    let mut market = SimMarket {
         era: Era::Modern,
         spot: Default::default(),
         on_demand: Default::default(),
-        rooms: Default::default(),
+        capacities: Default::default(),
         terms: Terms::default(),
         span: (first, first),
     };
     let mut nameless = NAMELESS.iter();
     for one in recordings {
-        let wrong = |why: String| PlayedError(format!("{}: {why}", one.name));
-        let zone = match one.zone.is_empty() {
-            true => nameless.next().copied(),
-            false => Some(&*one.zone),
+        let wrong = |why: String| MarketError(format!("{}: {why}", one.name));
+        let zone = if one.zone.is_empty() {
+            nameless.next().copied()
+        } else {
+            Some(&*one.zone)
         };
         let zone = zone.ok_or_else(|| {
             let many = "begin their names with one, such as us-west-2b_v100_1.json";
@@ -186,7 +187,7 @@ pub fn market(
             ))
         })?;
         let pool = spot(kind, zone, &ZoneNames::new()).map_err(wrong)?;
-        if !chosen(pools, &pool) {
+        if !is_selected(pools, &pool) {
             continue;
         }
         let step = |(at, price): &(u64, MicroUsd)| Step {
@@ -194,25 +195,27 @@ pub fn market(
             price: *price,
         };
         let flat = (0, MicroUsd(on_demand.0.saturating_mul(SPOT_PERMILLE) / 1_000));
-        let steps = match one.capacity.prices.is_empty() {
-            true => vec![step(&flat)],
-            false => one.capacity.prices.iter().map(step).collect(),
+        let steps = if one.capacity.prices.is_empty() {
+            vec![step(&flat)]
+        } else {
+            one.capacity.prices.iter().map(step).collect()
         };
-        if played.spot.insert(pool.clone(), steps).is_some() {
+        if market.spot.insert(pool.clone(), steps).is_some() {
             return Err(wrong(format!(
                 "is the second recording for {zone}; name only one"
             )));
         }
-        played.on_demand.insert(pool, on_demand);
+        market.on_demand.insert(pool, on_demand);
         let end = Time(first.0.saturating_add(one.capacity.end));
-        played.span.1 = played.span.1.max(end);
+        market.span.1 = market.span.1.max(end);
     }
-    match played.spot.is_empty() {
-        true => Err(PlayedError(format!(
+    if market.spot.is_empty() {
+        Err(MarketError(format!(
             "no recording's pool fits --pools {}",
             pools.join(" ")
-        ))),
-        false => Ok(played),
+        )))
+    } else {
+        Ok(market)
     }
 }
 

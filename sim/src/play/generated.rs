@@ -1,7 +1,7 @@
 //! Generates a market instead of reading a recording: prices and capacity of a few pools, drawn from a seed by the
 //! pricer's generators.
 //!
-//! The result is a [`Played`] market, as from a recording. Each pool has its own random generator, with which its
+//! The result is a [`SimMarket`] market, as from a recording. Each pool has its own random generator, with which its
 //! prices and capacity are drawn from the beginning of the market on. So neither the choice of other pools nor the
 //! length of the market changes a pool.
 
@@ -12,9 +12,9 @@ use rebound_core::types::{MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::feed::Capacity;
 use rebound_pricer::generate::Profile;
 use rebound_pricer::on_demand::{Listed, OnDemand};
-use rebound_pricer::pool::{ZoneNames, chosen, spot, text};
+use rebound_pricer::pool::{ZoneNames, is_selected, spot, text};
 
-use super::{Era, POOL_ROOM, Played, PlayedError};
+use super::{Era, MarketError, POOL_ROOM, SimMarket};
 use crate::rng::Rng;
 
 /// Instance types with a price in [`OnDemand::of_2016`]: two small ones, and one with twenty times as many vCPUs.
@@ -55,18 +55,18 @@ pub fn generated(
     hours: (Time, Time),
     pools: &[String],
     on_demand: &OnDemand,
-) -> Result<Played, PlayedError> {
-    let broken = |error: rebound_pricer::error::FileError| PlayedError(error.to_string());
+) -> Result<SimMarket, MarketError> {
+    let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
     let profile = Profile::built_in(era).map_err(broken)?;
     let root = Rng::new(seed).branch("market");
     let (first, last) = hours;
     let from = Time(first.0.saturating_sub(BEFORE));
     let until = Time(last.0.saturating_add(AFTER));
-    let mut all = Played {
+    let mut all = SimMarket {
         era,
         spot: BTreeMap::new(),
         on_demand: BTreeMap::new(),
-        rooms: BTreeMap::new(),
+        capacities: BTreeMap::new(),
         terms: Terms::default(),
         span: hours,
     };
@@ -83,24 +83,27 @@ pub fn generated(
         if let Some(spells) = &profile.capacity {
             let span = until.0.saturating_sub(from.0);
             let capacity = spells.series(span, own.branch("capacity").draws());
-            all.rooms.insert(pool, rooms(from, &capacity));
+            all.capacities.insert(pool, rooms(from, &capacity));
         }
     }
     Ok(all)
 }
 
 /// The generated pools that match the patterns.
-fn wanted(patterns: &[String]) -> Result<Vec<Pool>, PlayedError> {
+fn wanted(patterns: &[String]) -> Result<Vec<Pool>, MarketError> {
     let names = ZoneNames::new();
     let every = TYPES
         .iter()
         .flat_map(|kind| ZONES.iter().map(|zone| spot(kind, zone, &names)));
     let every = every
         .collect::<Result<Vec<Pool>, String>>()
-        .map_err(PlayedError)?;
-    let fit: Vec<Pool> = every.into_iter().filter(|pool| chosen(patterns, pool)).collect();
+        .map_err(MarketError)?;
+    let fit: Vec<Pool> = every
+        .into_iter()
+        .filter(|pool| is_selected(patterns, pool))
+        .collect();
     if fit.is_empty() {
-        return Err(PlayedError(format!(
+        return Err(MarketError(format!(
             "no generated pool fits --pools {}; there are {} in {}: write {}@us-east-1*, or leave --pools out",
             patterns.join(" "),
             TYPES.join(", "),
@@ -111,11 +114,11 @@ fn wanted(patterns: &[String]) -> Result<Vec<Pool>, PlayedError> {
     Ok(fit)
 }
 
-fn price_of(pool: &Pool, on_demand: &OnDemand) -> Result<MicroUsd, PlayedError> {
+fn price_of(pool: &Pool, on_demand: &OnDemand) -> Result<MicroUsd, MarketError> {
     let kind = &pool.instance_type;
     match on_demand.get(&pool.region, kind) {
         Some(Listed::Price(price)) => Ok(*price),
-        _ => Err(PlayedError(format!(
+        _ => Err(MarketError(format!(
             "{kind}: no on-demand price is known of it in {}; give it with --on-demand {kind}=USD",
             pool.region
         ))),

@@ -6,9 +6,9 @@ use rebound_core::types::{Market, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::pool::{on_demand, text};
 
-use super::played::NOTICE;
+use super::market::NOTICE;
 use super::run::{DONE_WITHIN, START};
-use super::{Played, PlayedError, Scenario, slots};
+use super::{MarketError, Scenario, SimMarket, slots};
 use crate::bound::exact::exact;
 use crate::bound::{Bound, Case, PoolCase, bound};
 
@@ -28,8 +28,8 @@ const WAVES_MAX: usize = 500;
 /// # Errors
 ///
 /// If an instance type of the market is unknown, or no plan can finish all photos before the end.
-pub fn least(scenario: &Scenario, late: u64) -> Result<Bound, PlayedError> {
-    bound(&case(scenario, late)?).map_err(|error| PlayedError(error.to_string()))
+pub fn least(scenario: &Scenario, late: u64) -> Result<Bound, MarketError> {
+    bound(&case(scenario, late)?).map_err(|error| MarketError(error.to_string()))
 }
 
 /// The lowest cost of all waves in millionths of USD, if each wave has its own whole machines, which start for it and
@@ -42,7 +42,7 @@ pub fn least(scenario: &Scenario, late: u64) -> Result<Bound, PlayedError> {
 /// # Errors
 ///
 /// If an instance type of the market is unknown.
-pub fn whole(scenario: &Scenario) -> Result<Option<u64>, PlayedError> {
+pub fn whole(scenario: &Scenario) -> Result<Option<u64>, MarketError> {
     let span = scenario.until.0.saturating_sub(scenario.from.0);
     let waves = &scenario.waves;
     if waves.len() > WAVES_MAX || waves.len() as u64 * scenario.deadline > span {
@@ -67,8 +67,8 @@ pub fn whole(scenario: &Scenario) -> Result<Option<u64>, PlayedError> {
     Ok(each.sum())
 }
 
-fn case(scenario: &Scenario, late: u64) -> Result<Case, PlayedError> {
-    let broken = |error: rebound_pricer::error::FileError| PlayedError(error.to_string());
+fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {
+    let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
     let catalogue = Catalogue::built_in().map_err(broken)?;
     let mut pools = Vec::new();
     for spot in scenario.market.spot.keys() {
@@ -87,7 +87,7 @@ fn case(scenario: &Scenario, late: u64) -> Result<Case, PlayedError> {
         deadline_us: scenario.deadline,
         late,
         machines: caps.instances,
-        vcpus: caps.vcpus.min(scenario.nature.quota),
+        vcpus: caps.vcpus.min(scenario.behaviour.quota),
         notice_us: NOTICE,
         terms: terms(scenario),
         step_us: if is_long { COARSE } else { SECOND },
@@ -104,30 +104,30 @@ pub(super) fn terms(scenario: &Scenario) -> Terms {
     }
 }
 
-fn pool(scenario: &Scenario, catalogue: &Catalogue, pool: &Pool) -> Result<PoolCase, PlayedError> {
-    let market: &Played = &scenario.market;
-    let unknown = || PlayedError(format!("{} is not a known instance type", pool.instance_type));
+fn pool(scenario: &Scenario, catalogue: &Catalogue, pool: &Pool) -> Result<PoolCase, MarketError> {
+    let market: &SimMarket = &scenario.market;
+    let unknown = || MarketError(format!("{} is not a known instance type", pool.instance_type));
     let (facts, slots) = slots(catalogue, &pool.instance_type).ok_or_else(unknown)?;
     let spot = Pool {
         market: Market::Spot,
         ..pool.clone()
     };
-    let most = market.on_demand.get(&spot).copied().unwrap_or(MicroUsd(0));
+    let max = market.on_demand.get(&spot).copied().unwrap_or(MicroUsd(0));
     let always = vec![Step {
         at: scenario.from,
-        price: most,
+        price: max,
     }];
     let prices = match pool.market {
         Market::Spot => market.spot.get(&spot).cloned().unwrap_or_default(),
         _ => always,
     };
     let timing = scenario.timing(&pool.instance_type);
-    let plenty = || vec![(scenario.from, scenario.nature.room)];
+    let plenty = || vec![(scenario.from, scenario.behaviour.capacity)];
     Ok(PoolCase {
         name: text(pool),
         prices,
-        most,
-        room: market.rooms.get(pool).cloned().unwrap_or_else(plenty),
+        max,
+        room: market.capacities.get(pool).cloned().unwrap_or_else(plenty),
         vcpus: facts.vcpu,
         slots,
         photo_us: timing.photo,

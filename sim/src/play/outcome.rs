@@ -11,7 +11,7 @@ use super::split::{Bought, Split};
 /// Percentiles of how long photos took, in µs: from their first submission, even if that was rejected, until their
 /// results were recorded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Aged {
+pub struct AgePercentiles {
     /// Median time, in µs.
     pub p50_us: u64,
     /// 95th percentile of the time, in µs.
@@ -22,9 +22,9 @@ pub struct Aged {
     pub max_us: u64,
 }
 
-impl Aged {
+impl AgePercentiles {
     /// Calculates the percentiles from pairs of age and number of photos.
-    pub fn of(mut ages: Vec<(u64, u64)>) -> Aged {
+    pub fn of(mut ages: Vec<(u64, u64)>) -> AgePercentiles {
         ages.sort_unstable();
         let all: u64 = ages.iter().map(|(_, count)| count).sum();
         let at = |part: u64| {
@@ -36,7 +36,7 @@ impl Aged {
             });
             behind.map_or(0, |(age, _)| *age)
         };
-        Aged {
+        AgePercentiles {
             p50_us: at(500),
             p95_us: at(950),
             p99_us: at(990),
@@ -47,7 +47,7 @@ impl Aged {
 
 /// The state of the simulation at some time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct Sample {
     /// Time of the sample.
     pub at: Time,
     /// Number of unfinished photos in accepted jobs.
@@ -128,7 +128,7 @@ pub struct Outcome {
     /// Number of times that a brake stopped launches.
     pub brakes: u64,
     /// Age of photos when their results were recorded.
-    pub age: Aged,
+    pub age: AgePercentiles,
     /// Time from launch until a machine works: the 90th percentile in the pool with the most machines, in µs. `None` if
     /// no machine worked.
     pub ready_us: Option<u64>,
@@ -144,10 +144,10 @@ pub struct Outcome {
     pub days: Vec<Day>,
     /// Samples of the simulation's state over time.
     #[serde(skip)]
-    pub moments: Vec<Moment>,
+    pub moments: Vec<Sample>,
     /// Events that concern machines, in order.
     #[serde(skip)]
-    pub story: Vec<(Time, Fact)>,
+    pub machine_events: Vec<(Time, Fact)>,
     /// The bill of each machine.
     #[serde(skip)]
     pub bill: super::bill::Cost,
@@ -159,11 +159,16 @@ mod tests {
 
     #[test]
     fn percentiles_count_photos() {
-        let aged = Aged::of(vec![(30, 1), (10, 98), (20, 1)]);
+        let percentiles = AgePercentiles::of(vec![(30, 1), (10, 98), (20, 1)]);
         assert_eq!(
-            (aged.p50_us, aged.p95_us, aged.p99_us, aged.max_us),
+            (
+                percentiles.p50_us,
+                percentiles.p95_us,
+                percentiles.p99_us,
+                percentiles.max_us
+            ),
             (10, 10, 20, 30)
         );
-        assert_eq!(Aged::of(Vec::new()), Aged::default());
+        assert_eq!(AgePercentiles::of(Vec::new()), AgePercentiles::default());
     }
 }

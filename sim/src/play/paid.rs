@@ -57,10 +57,11 @@ fn places(count: usize, spans: Vec<(usize, Span)>, free: &mut [Vec<Span>]) {
     let mut running: BTreeSet<(Time, usize)> = BTreeSet::new();
     let mut placed: BTreeMap<usize, Time> = BTreeMap::new();
     for (now, begins, since, machine) in events {
-        match begins {
-            true => running.insert((since, machine)),
-            false => running.remove(&(since, machine)),
-        };
+        if begins {
+            running.insert((since, machine));
+        } else {
+            running.remove(&(since, machine));
+        }
         let first: BTreeSet<usize> = running.iter().take(count).map(|(_, machine)| *machine).collect();
         placed.retain(|machine, since| {
             let stays = first.contains(machine);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rebound_core::types::{Pool, SECOND};
 use rebound_pricer::feed::time_text;
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::pool::text;
 
 /// Longest plausible time between two prices of a pool, in µs. EC2 repeats each price once a day, even if it did not
@@ -22,12 +22,12 @@ struct Oddity {
 }
 
 impl Oddity {
-    fn note(&mut self, what: impl FnOnce() -> String) {
+    fn record(&mut self, what: impl FnOnce() -> String) {
         self.count += 1;
         self.first.get_or_insert_with(what);
     }
 
-    fn said(self) -> Option<String> {
+    fn describe(self) -> Option<String> {
         let first = self.first?;
         Some(match self.count {
             1 => first,
@@ -38,8 +38,8 @@ impl Oddity {
 
 /// Describes the irregularities in a price recording, each with its place in the file. `told` yields the recorded
 /// prices. They must be sorted by time, and by line within the same time.
-pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a Told>) -> Vec<String> {
-    let mut last: BTreeMap<&Pool, &Told> = BTreeMap::new();
+pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a ReportedPrice>) -> Vec<String> {
+    let mut last: BTreeMap<&Pool, &ReportedPrice> = BTreeMap::new();
     let [mut holes, mut again, mut other, mut unsorted, mut leaps] = [(); 5].map(|()| Oddity::default());
     let mut ordered = 0;
     for one in told {
@@ -56,29 +56,30 @@ pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a Told>) -> V
             since => format!("line {since}"),
         };
         if one.at == before.at {
-            match one.micros == before.micros {
-                true => again.note(|| format!("{}: repeats {}: it is counted once", place(), earlier())),
-                false => other.note(|| {
+            if one.micros == before.micros {
+                again.record(|| format!("{}: repeats {}: it is counted once", place(), earlier()));
+            } else {
+                other.record(|| {
                     let (place, earlier) = (place(), earlier());
                     format!("{place}: has another price than {earlier}, of the same pool and time: the later one counts")
-                }),
+                });
             }
             continue;
         }
         ordered += u64::from(line > since);
         if line < since {
-            unsorted.note(|| format!("{file}:{since}: is before line {line} in time: lines are sorted"));
+            unsorted.record(|| format!("{file}:{since}: is before line {line} in time: lines are sorted"));
         }
         let (low, high) = (one.micros.min(before.micros), one.micros.max(before.micros));
         if high / low.max(1) >= LEAP {
-            leaps.note(|| {
+            leaps.record(|| {
                 let (place, earlier, times) = (place(), earlier(), high / low.max(1));
                 format!("{place}: differs from {earlier} by a factor of {times}: is it in dollars an hour?")
             });
         }
         if one.at.0 - before.at.0 > HOLE {
             let days = (one.at.0 - before.at.0) as f64 / (24 * 3_600 * SECOND) as f64;
-            holes.note(|| {
+            holes.record(|| {
                 let (place, earlier) = (place(), earlier());
                 format!("{place}: comes {days:.1} days after {earlier}, of the same pool: the earlier price is assumed to hold until then")
             });
@@ -88,7 +89,7 @@ pub(super) fn remarks<'a>(file: &str, told: impl Iterator<Item = &'a Told>) -> V
     let unsorted = if ordered == 0 { Oddity::default() } else { unsorted };
     [holes, again, other, unsorted, leaps]
         .into_iter()
-        .filter_map(Oddity::said)
+        .filter_map(Oddity::describe)
         .collect()
 }
 
@@ -102,13 +103,13 @@ mod tests {
     /// The remarks for a file with these pairs of hour and price, one on each line from line 2 on.
     fn of(lines: &[(u64, i64)]) -> Vec<String> {
         let pool = spot("c5.large", "use1-az1", &ZoneNames::new()).unwrap();
-        let one = |(line, (hour, micros)): (u64, &(u64, i64))| Told {
+        let one = |(line, (hour, micros)): (u64, &(u64, i64))| ReportedPrice {
             pool: pool.clone(),
             at: Time(hour * 3_600 * SECOND),
             micros: *micros,
             line,
         };
-        let mut told: Vec<Told> = (2..).zip(lines).map(one).collect();
+        let mut told: Vec<ReportedPrice> = (2..).zip(lines).map(one).collect();
         told.sort_by_key(|one| one.at);
         remarks("a.csv", told.iter())
     }
@@ -116,7 +117,7 @@ mod tests {
     #[test]
     fn what_has_no_lines_is_named_by_its_pool_and_time() {
         let pool = spot("c5.large", "use1-az1", &ZoneNames::new()).unwrap();
-        let one = |micros| Told {
+        let one = |micros| ReportedPrice {
             pool: pool.clone(),
             at: Time(1_456_790_400 * SECOND),
             micros,

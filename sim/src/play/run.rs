@@ -1,49 +1,49 @@
 //! Runs a scenario: a queue of events, and a single replica that receives them as inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
-use rebound_core::command::{Command, Join};
+use rebound_core::command::Command;
 use rebound_core::event::{Event, Fact};
 use rebound_core::plan::plan;
 use rebound_core::policy::BuyingPolicy;
-use rebound_core::replica::{Answer, Input, Output, Question, Request};
+use rebound_core::replica::{Answer, ClientRequest, Input, Output, Request};
 use rebound_core::replica::{Config, Election, Recovered, Replica};
-use rebound_core::reply::{Refused, Rejected, Reply};
+use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::state::Founder;
 use rebound_core::state::State;
 use rebound_core::types::*;
 use rebound_pricer::catalogue::Catalogue;
-use rebound_pricer::experience::Experience;
-use rebound_pricer::health::Told;
-use rebound_pricer::teller::Teller;
+use rebound_pricer::tracker::MarketTracker;
 
 mod idle;
 mod machines;
-mod moments;
 mod notices;
 mod photos;
+mod prices;
+mod samples;
+mod workers;
 
 use super::bill::cost_by;
-use super::hand::Hand;
 use super::split::{bought, days, split};
-use super::{Aged, Carry, Outcome, PlayedError, RECOGNISER, Scenario, beforehand, least, photo_takes, slots};
+use super::worker::SimWorker;
+use super::{
+    AgePercentiles, MarketError, Outcome, RECOGNISER, Scenario, Transport, least, market_setup,
+    photo_resources,
+};
 use crate::baseline::Buying;
 use crate::cloud::SimCloud;
 use crate::rng::Rng;
 use photos::{Batch, Job, batches};
+use prices::PRICES_EVERY;
 
 /// How long the cluster runs before the first photos may arrive, in µs.
 pub(super) const START: u64 = 60 * SECOND;
-/// Interval at which prices are reported to the cluster again even if they did not change, in µs.
-const TOLD_EVERY: u64 = 60 * SECOND;
+
 /// How long a simulation may go on after `until`, in µs. `until` is the last moment at which a wave of photos may
 /// begin. Photos of accepted jobs count as late if they are unfinished when the simulation ends.
 pub(super) const DONE_WITHIN: u64 = 4 * 3_600 * SECOND;
-/// Interval at which unchanged prices are reported again while the cluster is idle, in µs. Prices must not be outdated
-/// when work arrives.
-const IDLE_TOLD: u64 = 5 * 60 * SECOND;
+
 /// Number of applied log entries to keep. A few are enough, because there are no followers that need them.
 const LOG_KEPT: u64 = 1_000;
 /// How long ended jobs are kept, in µs.
@@ -55,54 +55,54 @@ const PAUSE: u64 = 2;
 const ROUNDS_MAX: usize = 100_000;
 
 /// An event of the simulation.
-enum Happening {
+enum SimEvent {
     /// A batch of photos is submitted. For a retry after a rejection, the second field is the time of the first
     /// attempt.
     Submit(Batch, Option<u64>),
     Prices,
-    Room(Pool, u32),
+    Capacity(Pool, u32),
     Called(CallId, Box<CloudCall>),
     Answered(CallId, Box<CloudOutcome>),
     Boots(InstanceId),
     Dies(InstanceId),
-    Hand(usize),
+    Worker(usize),
     Noticed(InstanceId, u64),
     Taken(InstanceId),
 }
 
-enum Asker {
-    Steer,
+enum Requester {
+    SetPolicy,
     Submit(Batch, u64),
-    Hand(usize),
+    Worker(usize),
 }
 
 /// A running simulation.
-pub struct Play<'a> {
+pub struct Simulation<'a> {
     scenario: &'a Scenario,
     begun: u64,
     now: u64,
     replica: Replica,
-    teller: Teller,
+    tracker: MarketTracker,
     cloud: SimCloud,
     catalogue: Catalogue,
     /// The baseline that decides instead of the policy.
     buying: Option<Buying>,
     /// Resources that a photo needs.
     takes: Resources,
-    queue: BTreeMap<(u64, u64), Happening>,
+    queue: BTreeMap<(u64, u64), SimEvent>,
     number: u64,
     inputs: Vec<Input>,
-    asks: BTreeMap<AskId, Asker>,
-    hands: Vec<Hand>,
+    requests: BTreeMap<RequestId, Requester>,
+    workers: Vec<SimWorker>,
     of_machine: BTreeMap<InstanceId, usize>,
     of_worker: BTreeMap<WorkerId, usize>,
     jobs: BTreeMap<JobId, Job>,
     open: u64,
     ages: BTreeMap<u64, u64>,
     /// For each pool, how many of its price changes the cluster has been told.
-    told: BTreeMap<Pool, usize>,
-    told_at: u64,
-    steered: bool,
+    prices_sent: BTreeMap<Pool, usize>,
+    prices_sent_at: u64,
+    policy_set: bool,
     /// Whether the policy was told to keep no more spare machines, which happens once the last photo is finished.
     released: bool,
     rng: Rng,
@@ -113,45 +113,47 @@ pub struct Play<'a> {
     starting: BTreeMap<InstanceId, u64>,
     notices: notices::Notices,
     /// Passes calls to the cloud, and may lose them on the way. `None` if calls reach the cloud directly.
-    pub(super) carry: Option<&'a mut Carry<'a>>,
+    pub(super) transport: Option<&'a mut Transport<'a>>,
 }
 
 /// Ages of photos are rounded up to a multiple of this, in µs.
 const AGE_STEP: u64 = 10 * MILLISECOND;
 
-impl<'a> Play<'a> {
-    pub fn new(scenario: &'a Scenario) -> Result<Play<'a>, PlayedError> {
+impl<'a> Simulation<'a> {
+    pub fn new(scenario: &'a Scenario) -> Result<Simulation<'a>, MarketError> {
         let begun = scenario.from.0.saturating_sub(START);
-        let broken = |error: rebound_pricer::error::FileError| PlayedError(error.to_string());
-        let mut teller =
-            Teller::new(beforehand(&scenario.market, |kind| scenario.timing(kind).photo)?).map_err(broken)?;
+        let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
+        let mut tracker = MarketTracker::new(market_setup(&scenario.market, |kind| {
+            scenario.timing(kind).photo
+        })?)
+        .map_err(broken)?;
         let catalogue = Catalogue::built_in().map_err(broken)?;
-        let takes = photo_takes(&catalogue, &scenario.market);
-        teller.wants(RECOGNISER, &takes);
+        let takes = photo_resources(&catalogue, &scenario.market);
+        tracker.register_demand(RECOGNISER, &takes);
         let rng = Rng::new(scenario.seed);
-        let mut play = Play {
+        let mut simulation = Simulation {
             scenario,
             begun,
             now: begun,
             replica: replica(begun, scenario),
-            teller,
-            cloud: SimCloud::new(scenario.nature.clone(), rng.branch("cloud")),
+            tracker,
+            cloud: SimCloud::new(scenario.behaviour.clone(), rng.branch("cloud")),
             catalogue,
             buying: scenario.baseline.as_ref().map(|one| one.buyer(scenario)),
             takes,
             queue: BTreeMap::new(),
             number: 0,
             inputs: Vec::new(),
-            asks: BTreeMap::new(),
-            hands: Vec::new(),
+            requests: BTreeMap::new(),
+            workers: Vec::new(),
             of_machine: BTreeMap::new(),
             of_worker: BTreeMap::new(),
             jobs: BTreeMap::new(),
             open: 0,
             ages: BTreeMap::new(),
-            told: BTreeMap::new(),
-            told_at: 0,
-            steered: false,
+            prices_sent: BTreeMap::new(),
+            prices_sent_at: 0,
+            policy_set: false,
             released: false,
             rng: rng.branch("machines"),
             outcome: Outcome::default(),
@@ -159,11 +161,11 @@ impl<'a> Play<'a> {
             interrupted: BTreeSet::new(),
             starting: BTreeMap::new(),
             notices: notices::Notices::default(),
-            carry: None,
+            transport: None,
         };
-        play.cloud.volume = scenario.policy.billing.volume;
-        play.begin();
-        Ok(play)
+        simulation.cloud.volume = scenario.policy.billing.volume;
+        simulation.begin();
+        Ok(simulation)
     }
 
     fn begin(&mut self) {
@@ -171,11 +173,11 @@ impl<'a> Play<'a> {
         for (wave, one) in self.scenario.waves.iter().enumerate() {
             self.open += one.photos;
             for (at, count) in batches(one, self.scenario.photos_per_job, self.scenario.step) {
-                self.at(at, Happening::Submit(Batch { wave, count }, None));
+                self.at(at, SimEvent::Submit(Batch { wave, count }, None));
             }
         }
         let (from, until) = (self.begun, self.scenario.until.0 + DONE_WITHIN);
-        let mut changes: BTreeSet<u64> = (from..until).step_by(TOLD_EVERY as usize).collect();
+        let mut changes: BTreeSet<u64> = (from..until).step_by(PRICES_EVERY as usize).collect();
         for steps in self.scenario.market.spot.values() {
             let within = steps
                 .iter()
@@ -184,23 +186,23 @@ impl<'a> Play<'a> {
             changes.extend(within);
         }
         for at in changes {
-            self.at(at, Happening::Prices);
+            self.at(at, SimEvent::Prices);
         }
-        let rooms = self.scenario.market.rooms.clone();
-        for (pool, steps) in rooms {
+        let capacities = self.scenario.market.capacities.clone();
+        for (pool, steps) in capacities {
             for (at, room) in steps {
-                self.at(at.0.max(from), Happening::Room(pool.clone(), room));
+                self.at(at.0.max(from), SimEvent::Capacity(pool.clone(), room));
             }
         }
     }
 
-    fn at(&mut self, at: u64, what: Happening) {
+    fn at(&mut self, at: u64, what: SimEvent) {
         self.number += 1;
         self.queue.insert((at.max(self.now), self.number), what);
     }
 
     /// Runs until all photos are finished and all machines gone, or the time limit is reached.
-    pub fn run(mut self) -> Result<Outcome, PlayedError> {
+    pub fn run(mut self) -> Result<Outcome, MarketError> {
         let latest = self.scenario.until.0 + DONE_WITHIN;
         while self.now < latest && !self.is_over() {
             let wake = self.begun + self.replica.wake_at().0 * self.scenario.rate();
@@ -214,49 +216,49 @@ impl<'a> Play<'a> {
             while let Some(entry) = self.queue.first_entry().filter(|entry| entry.key().0 <= self.now) {
                 let what = entry.remove();
                 self.outcome.events += 1;
-                self.happens(what);
+                self.dispatch(what);
             }
             if idle && self.looks_ahead() {
                 // A policy with schedules or forecasts may buy machines before photos arrive. But an idle replica would
                 // rarely plan, because the simulation skips most of its ticks. Report prices to make it plan.
-                self.tell_prices();
+                self.send_prices();
             }
             self.handle();
-            self.times_notices();
-            self.notes_moment();
-            self.keeps_nothing();
-            self.cloud.forgets(self.now);
+            self.time_notices();
+            self.record_sample();
+            self.release_spares();
+            self.cloud.archive_ended(self.now);
         }
         Ok(self.sum_up())
     }
 
     /// Ends the spare machines (those kept stopped for the next burst) once all photos are finished, since no burst
     /// follows.
-    fn keeps_nothing(&mut self) {
+    fn release_spares(&mut self) {
         let over = self.now > self.scenario.until.0 && self.open == 0;
         if !over || self.released || self.scenario.policy.spares.is_none() {
             return;
         }
         self.released = true;
-        self.steer(BuyingPolicy {
+        self.set_policy(BuyingPolicy {
             spares: None,
             ..self.scenario.policy.clone()
         });
     }
 
-    fn steer(&mut self, scaling: BuyingPolicy) {
+    fn set_policy(&mut self, policy: BuyingPolicy) {
         // Photos arrive only once per time step. The policy must not mistake the gap between two steps for the end of a
         // burst, so make it wait for at least `PAUSE` steps.
-        let scaling = BuyingPolicy {
-            again: scaling.again.max(PAUSE * self.scenario.step),
-            ..scaling
+        let policy = BuyingPolicy {
+            again: policy.again.max(PAUSE * self.scenario.step),
+            ..policy
         };
-        let command = Command::Steer {
-            scaling: Box::new(scaling),
+        let command = Command::SetPolicy {
+            policy: Box::new(policy),
             check: None,
         };
-        self.ask(
-            Asker::Steer,
+        self.request(
+            Requester::SetPolicy,
             Request::command(command).expect("a client's command"),
         );
     }
@@ -300,45 +302,45 @@ impl<'a> Play<'a> {
             self.inputs.push(Input::Planned(plan));
         }
         for (ask, answer) in out.replies {
-            self.answered(ask, answer);
+            self.on_answer(ask, answer);
         }
         for (worker, desired) in out.desired {
             if let Some(at) = self.of_worker.get(&worker).copied() {
-                self.hands[at].told(desired, self.now);
-                self.hand_works(at);
+                self.workers[at].on_desired(desired, self.now);
+                self.run_worker(at);
             }
         }
-        for worker in out.hang_up {
+        for worker in out.disconnect {
             // The worker's session has ended, so the worker joins again.
             if let Some(at) = self.of_worker.remove(&worker) {
-                self.hands[at].session = None;
-                self.joins(at);
+                self.workers[at].session = None;
+                self.join_worker(at);
             }
         }
         for (id, call) in out.calls {
-            let way = self.cloud.way();
-            self.at(self.now + way, Happening::Called(id, Box::new(call)));
+            let way = self.cloud.latency();
+            self.at(self.now + way, SimEvent::Called(id, Box::new(call)));
         }
         for event in out.events {
-            self.note(event);
+            self.record(event);
         }
         // Set the policy only after the cluster is initialised: the policy may need a newer cluster version than an
         // uninitialised cluster has.
         let has_begun = self.replica.state().meta().cluster != ClusterId::default();
-        if !self.steered && has_begun && self.replica.status().ready {
-            self.steered = true;
-            self.steer(self.scenario.policy.clone());
-            self.tell_prices();
+        if !self.policy_set && has_begun && self.replica.status().ready {
+            self.policy_set = true;
+            self.set_policy(self.scenario.policy.clone());
+            self.send_prices();
         }
     }
 
-    fn ask(&mut self, asker: Asker, request: Request) {
+    fn request(&mut self, requester: Requester, request: Request) {
         self.number += 1;
-        let ask = AskId(self.number);
-        self.asks.insert(ask, asker);
-        let question = Question {
+        let id = RequestId(self.number);
+        self.requests.insert(id, requester);
+        let client_request = ClientRequest {
             is_tenant: false,
-            ask,
+            id,
             by: Caller {
                 environment: "default".into(),
                 actor: "planner".into(),
@@ -348,13 +350,13 @@ impl<'a> Play<'a> {
             timeout: None,
             request,
         };
-        self.inputs.push(Input::Client(Box::new(question)));
+        self.inputs.push(Input::Client(Box::new(client_request)));
     }
 
-    fn answered(&mut self, ask: AskId, answer: Result<Answer, Refused>) {
-        match (self.asks.remove(&ask), answer) {
+    fn on_answer(&mut self, ask: RequestId, answer: Result<Answer, RequestError>) {
+        match (self.requests.remove(&ask), answer) {
             (
-                Some(Asker::Submit(batch, at)),
+                Some(Requester::Submit(batch, at)),
                 Ok(Answer::Applied {
                     reply: Reply::Opened { job, .. },
                     ..
@@ -362,156 +364,58 @@ impl<'a> Play<'a> {
             ) => {
                 self.jobs.insert(job, Job::new(batch, at, self.scenario.deadline));
             }
-            (Some(Asker::Hand(at)), Ok(Answer::Welcome { worker, .. })) => {
-                self.hands[at].welcome(worker, self.now);
+            (Some(Requester::Worker(at)), Ok(Answer::Welcome { worker, .. })) => {
+                self.workers[at].welcome(worker, self.now);
                 self.of_worker.insert(worker, at);
-                self.repeats_notice(at, worker);
-                self.hand_works(at);
+                self.repeat_notice(at, worker);
+                self.run_worker(at);
             }
-            (Some(Asker::Hand(at)), _) => self.joins(at),
-            (Some(Asker::Submit(batch, at)), Err(refused)) => {
+            (Some(Requester::Worker(at)), _) => self.join_worker(at),
+            (Some(Requester::Submit(batch, at)), Err(refused)) => {
                 // Submit again a little later, like real clients.
                 let after = match &refused {
-                    Refused::Overloaded { retry_after, .. }
-                    | Refused::Rejected(Rejected::Full { retry_after, .. }) => {
+                    RequestError::Overloaded { retry_after, .. }
+                    | RequestError::Rejected(CommandError::Full { retry_after, .. }) => {
                         micros(*retry_after) * self.scenario.rate()
                     }
-                    Refused::Rejected(rejected) => panic!("a submit was rejected: {rejected}"),
+                    RequestError::Rejected(rejected) => panic!("a submit was rejected: {rejected}"),
                     _ => SECOND,
                 };
                 self.outcome.submits_refused += 1;
-                self.at(self.now + after.max(1), Happening::Submit(batch, Some(at)));
+                self.at(self.now + after.max(1), SimEvent::Submit(batch, Some(at)));
             }
             _ => {}
         }
     }
 
-    fn joins(&mut self, at: usize) {
-        let hand = &self.hands[at];
-        let Some(instance) = self
-            .cloud
-            .instances
-            .get(&hand.machine)
-            .filter(|one| one.is_live() && !hand.over)
-        else {
-            return;
-        };
-        let Some((facts, slots)) = slots(&self.catalogue, &instance.pool.instance_type) else {
-            return;
-        };
-        let join = Join {
-            name: hand.machine.0.clone(),
-            nonce: at as u64 + 1,
-            slots,
-            resources: Resources {
-                milli_cpu: facts.vcpu.saturating_mul(1_000),
-                memory_mib: facts.memory_mib,
-                gpus: facts.gpus,
-            },
-            pool: instance.pool.clone(),
-            recognisers: vec![Recogniser {
-                name: RECOGNISER.into(),
-                digest: Vec::new(),
-            }],
-            version: "play".into(),
-            up: self.now.saturating_sub(instance.runs),
-        };
-        let join = Box::new(join);
-        self.ask(Asker::Hand(at), Request::Hello { join, session: None });
-    }
-
-    fn hand_works(&mut self, at: usize) {
-        let now = self.now;
-        let hand = &mut self.hands[at];
-        let says = hand.work(now);
-        let (wake, session) = (hand.wake, hand.session);
-        if let Some(worker) = session {
-            let spoken = says.into_iter().map(|report| Input::Worker { worker, report });
-            self.inputs.extend(spoken);
-        }
-        self.wakes(at, wake);
-    }
-
-    /// Queues a worker's next event, unless an earlier one is queued already. Times are rounded up to whole steps, so
-    /// that the reports of workers are processed together, as on a real server.
-    fn wakes(&mut self, at: usize, wake: u64) {
-        let wake = match wake {
-            u64::MAX => return,
-            wake => wake.next_multiple_of(self.scenario.step),
-        };
-        if wake < self.hands[at].queued {
-            self.hands[at].queued = wake;
-            self.at(wake, Happening::Hand(at));
-        }
-    }
-
-    fn happens(&mut self, what: Happening) {
+    fn dispatch(&mut self, what: SimEvent) {
         match what {
-            Happening::Submit(batch, asked) => self.submits(batch, asked),
-            Happening::Prices => self.prices(),
-            Happening::Room(pool, room) => self.has_room(pool, room),
-            Happening::Called(id, call) => self.called(id, &call),
-            Happening::Answered(call, outcome) => {
+            SimEvent::Submit(batch, asked) => self.submit(batch, asked),
+            SimEvent::Prices => self.prices(),
+            SimEvent::Capacity(pool, room) => self.set_capacity(pool, room),
+            SimEvent::Called(id, call) => self.on_call(id, &call),
+            SimEvent::Answered(call, outcome) => {
                 let outcome = *outcome;
                 self.inputs.push(Input::CloudDone { call, outcome });
             }
-            Happening::Boots(machine) => self.boots(machine),
-            Happening::Dies(machine) => self.dies(&machine),
-            Happening::Hand(at) => {
-                self.hands[at].queued = u64::MAX;
-                let wake = self.hands[at].wake;
+            SimEvent::Boots(machine) => self.on_boot(machine),
+            SimEvent::Dies(machine) => self.on_boot_failure(&machine),
+            SimEvent::Worker(at) => {
+                self.workers[at].queued = u64::MAX;
+                let wake = self.workers[at].wake;
                 // The worker's wake time may have been postponed since this event was queued. If so, queue a new event.
-                match wake <= self.now {
-                    true => self.hand_works(at),
-                    false => self.wakes(at, wake),
+                if wake <= self.now {
+                    self.run_worker(at);
+                } else {
+                    self.schedule_wake(at, wake);
                 }
             }
-            Happening::Noticed(machine, at) => self.notices(&machine, at),
-            Happening::Taken(machine) => self.taken(&machine),
+            SimEvent::Noticed(machine, at) => self.on_notice(&machine, at),
+            SimEvent::Taken(machine) => self.on_reclaim(&machine),
         }
     }
 
-    /// Reports prices to the cluster if one has changed, or if the last report is too old. While the cluster is idle,
-    /// reports may be older.
-    fn prices(&mut self) {
-        let now = Time(self.now);
-        let changed = self.scenario.market.spot.iter().any(|(pool, steps)| {
-            let behind = steps.partition_point(|step| step.at <= now);
-            self.told.get(pool).is_none_or(|told| *told < behind)
-        });
-        if changed || !self.is_idle() || self.now >= self.told_at + IDLE_TOLD {
-            self.tell_prices();
-        }
-    }
-
-    fn tell_prices(&mut self) {
-        let now = Time(self.now);
-        self.told_at = self.now;
-        let mut told = Vec::new();
-        for (pool, steps) in &self.scenario.market.spot {
-            let behind = steps.partition_point(|step| step.at <= now);
-            let from = self.told.entry(pool.clone()).or_insert(behind.saturating_sub(64));
-            for step in &steps[(*from).min(behind)..behind] {
-                told.push(Told {
-                    pool: pool.clone(),
-                    at: step.at,
-                    micros: step.price.0 as i64,
-                    line: 0,
-                });
-            }
-            *from = behind;
-            if let Some(step) = behind.checked_sub(1).and_then(|at| steps.get(at)) {
-                self.cloud.prices.insert(pool.clone(), step.price);
-            }
-        }
-        self.teller.hear(&told, now);
-        let learnt = Experience::of(self.replica.state(), Vec::new());
-        self.teller.learn(&learnt, now);
-        let market = Arc::new(self.teller.market(now));
-        self.inputs.push(Input::Market(market));
-    }
-
-    fn note(&mut self, event: Event) {
+    fn record(&mut self, event: Event) {
         self.outcome.capped |= event.fact.cap().is_some();
         match &event.fact {
             Fact::Recorded { first, count, .. } => {
@@ -537,11 +441,11 @@ impl<'a> Play<'a> {
             | Fact::Short { .. } => {}
             _ => return,
         }
-        self.outcome.story.push((event.at, event.fact));
+        self.outcome.machine_events.push((event.at, event.fact));
     }
 
     fn sum_up(mut self) -> Outcome {
-        self.counts_unended();
+        self.count_unended();
         // Calculate two bills: one with the policy's billing terms, and one that is comparable with the lower bound on
         // cost.
         let terms = &self.scenario.policy.billing;
@@ -550,19 +454,19 @@ impl<'a> Play<'a> {
         let (bill, plain) = (by(terms), by(&least::terms(self.scenario)));
         let ages = self.ages.iter().map(|(age, count)| (age * AGE_STEP, *count));
         let state = self.replica.state();
-        let books = state.books(Time(self.now));
+        let books = state.ledger(Time(self.now));
         let ready = state.pools.iter().max_by_key(|(_, record)| record.started);
         Outcome {
             ledger_micro_usd: books.hours.iter().map(|(_, hour)| hour.money).sum(),
             micro_usd: bill.micro_usd,
-            split: split(&bill, &self.cloud, &self.hands, Time(self.now)),
+            split: split(&bill, &self.cloud, &self.workers, Time(self.now)),
             bought: bought(&bill),
             plain_micro_usd: plain.micro_usd,
             on_demand_micro_usd: bill.on_demand_micro_usd,
             machines: bill.lines.len() as u64,
             interruptions: self.interrupted.len() as u64,
             ready_us: ready.and_then(|(_, record)| record.ready_p90()),
-            age: Aged::of(ages.collect()),
+            age: AgePercentiles::of(ages.collect()),
             days: days(self.scenario, &bill, &self.outcome.late_by_wave),
             bill,
             ..self.outcome

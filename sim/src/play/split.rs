@@ -6,7 +6,7 @@ use rebound_core::types::{InstanceId, SECOND, Time};
 use serde::Serialize;
 
 use super::bill::{Cost, spans, volumes};
-use super::hand::Hand;
+use super::worker::SimWorker;
 use super::{Day, Scenario};
 use crate::cloud::SimCloud;
 
@@ -49,10 +49,10 @@ pub fn bought(bill: &Cost) -> BTreeMap<String, Bought> {
 }
 
 /// Splits a bill into boots, finished photos, interrupted photos and idle slots.
-pub(super) fn split(bill: &Cost, cloud: &SimCloud, hands: &[Hand], until: Time) -> Split {
-    let mut of_machine: BTreeMap<&InstanceId, Vec<&Hand>> = BTreeMap::new();
-    for hand in hands {
-        of_machine.entry(&hand.machine).or_default().push(hand);
+pub(super) fn split(bill: &Cost, cloud: &SimCloud, hands: &[SimWorker], until: Time) -> Split {
+    let mut of_machine: BTreeMap<&InstanceId, Vec<&SimWorker>> = BTreeMap::new();
+    for worker in hands {
+        of_machine.entry(&worker.machine).or_default().push(worker);
     }
     let mut all = Split::default();
     for line in &bill.lines {
@@ -63,7 +63,7 @@ pub(super) fn split(bill: &Cost, cloud: &SimCloud, hands: &[Hand], until: Time) 
         let hands = of_machine.get(&machine).map_or(&[][..], |hands| &hands[..]);
         let (mut ran, mut ready) = (0, 0);
         for (from, to) in spans(one, until) {
-            let joined = hands.iter().filter_map(|hand| hand.joined);
+            let joined = hands.iter().filter_map(|worker| worker.joined);
             let joined = joined.filter(|at| (from.0..to.0).contains(at)).min();
             ran += to.0 - from.0;
             ready += joined.map_or(0, |at| to.0 - at);
@@ -71,8 +71,8 @@ pub(super) fn split(bill: &Cost, cloud: &SimCloud, hands: &[Hand], until: Time) 
         let stood = volumes(cloud, one, until).min(line.micro_usd);
         let paid = line.micro_usd - stood;
         let share = |us: u64| (u128::from(paid) * u128::from(us) / u128::from(ran.max(1))) as u64;
-        let worked = share(hands.iter().map(|hand| hand.worked).sum::<u64>().min(ready));
-        let lost = share(hands.iter().map(|hand| hand.lost).sum::<u64>()).min(share(ready) - worked);
+        let worked = share(hands.iter().map(|worker| worker.worked).sum::<u64>().min(ready));
+        let lost = share(hands.iter().map(|worker| worker.lost).sum::<u64>()).min(share(ready) - worked);
         all.work_micro_usd += worked;
         all.lost_micro_usd += lost;
         all.idle_micro_usd += stood + share(ready) - worked - lost;
@@ -93,9 +93,10 @@ pub(super) fn days(scenario: &Scenario, bill: &Cost, late: &[u64]) -> Vec<Day> {
         let (mut at, mut left) = (line.from_us, line.micro_usd);
         while at < line.to_us {
             let ends = scenario.from.0 + (day(at) as u64 + 1) * DAY;
-            let until = match day(at) == last {
-                true => line.to_us,
-                false => ends.min(line.to_us),
+            let until = if day(at) == last {
+                line.to_us
+            } else {
+                ends.min(line.to_us)
             };
             let part = (u128::from(line.micro_usd) * u128::from(until - at) / lasts) as u64;
             all[day(at)].micro_usd += part;

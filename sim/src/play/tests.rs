@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use rebound_core::event::Fact;
-use rebound_core::plan::Lacking;
+use rebound_core::plan::ShortageCause;
 use rebound_core::policy::{BuyingPolicy, Caps, Foresight, Mode, Spares, Threshold};
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{Market, MicroUsd, Pool};
@@ -31,27 +31,27 @@ fn pool(zone: &str) -> Pool {
 }
 
 /// Three zones with spot at a fifth of the on-demand price of 0.40 USD.
-pub(super) fn market(era: Era) -> Played {
+pub(super) fn market(era: Era) -> SimMarket {
     let zones = ["use1-az1", "use1-az2", "use1-az3"].map(pool);
     let step = |at| Step {
         at: Time(BEGIN + at),
         price: MicroUsd(80_000),
     };
-    Played {
+    SimMarket {
         era,
         spot: zones.iter().map(|pool| (pool.clone(), vec![step(0)])).collect(),
         on_demand: zones
             .iter()
             .map(|pool| (pool.clone(), MicroUsd(400_000)))
             .collect(),
-        rooms: BTreeMap::new(),
+        capacities: BTreeMap::new(),
         terms: Terms::default(),
         span: (Time(BEGIN), Time(BEGIN + 100 * HOUR)),
     }
 }
 
 /// A scenario of one hour with these photos and generous caps.
-pub(super) fn scenario(market: Played, waves: Vec<Wave>) -> Scenario {
+pub(super) fn scenario(market: SimMarket, waves: Vec<Wave>) -> Scenario {
     Scenario {
         market: Arc::new(market),
         from: Time(BEGIN + HOUR),
@@ -77,7 +77,7 @@ pub(super) fn scenario(market: Played, waves: Vec<Wave>) -> Scenario {
             ..BuyingPolicy::default()
         },
         baseline: None,
-        nature: kind(),
+        behaviour: faultless_cloud(),
         step: step(SECOND, 0),
         seed: 1,
         watch: |_| {},
@@ -214,7 +214,7 @@ fn too_dear_a_price_moves_the_work_and_takes_its_machines() {
     assert!((1..=outcome.plain_micro_usd).contains(&least.boot_aware_micro_usd));
     assert!(outcome.notice_us <= HELD_MAX, "{} µs", outcome.notice_us);
     assert_eq!(outcome.notices_unmet, 0);
-    let on_demand = outcome.story.iter().filter(
+    let on_demand = outcome.machine_events.iter().filter(
         |(_, fact)| matches!(fact, Fact::Launched { pools, .. } if pools[0].market == Market::OnDemand),
     );
     assert!(on_demand.count() > 0);
@@ -268,10 +268,10 @@ fn a_template_whose_machines_die_at_boot_stops_the_buying() {
 #[test]
 fn other_pools_replace_a_dry_one_at_once_while_photos_keep_coming() {
     let mut market = market(Era::Modern);
-    market.rooms.insert(pool("use1-az2"), vec![(Time(BEGIN), 0)]);
+    market.capacities.insert(pool("use1-az2"), vec![(Time(BEGIN), 0)]);
     let mut scenario = scenario(market, vec![wave(12_000, 0), wave(1_800, MINUTE)]);
     scenario.policy.brakes.canary = u32::MAX;
-    let story = play(&scenario).expect("known types").story;
+    let story = play(&scenario).expect("known types").machine_events;
     let mut after = story
         .iter()
         .skip_while(|(_, fact)| !matches!(fact, Fact::PoolClosed { .. }));
@@ -301,7 +301,7 @@ fn pools_that_are_all_dry_are_not_asked_in_a_circle() {
         for pool in [on_demand(&pool), pool] {
             // The pools have machines again half an hour later.
             let steps = vec![(Time(BEGIN), 0), (Time(BEGIN + HOUR + 31 * MINUTE), 200)];
-            played.rooms.insert(pool, steps);
+            played.capacities.insert(pool, steps);
         }
     }
     let scenario = scenario(played, vec![wave(3_000, MINUTE)]);
@@ -315,21 +315,21 @@ fn pools_that_are_all_dry_are_not_asked_in_a_circle() {
     );
     assert_eq!((outcome.unended, outcome.late_photos), (0, 3_000));
     let short = |begins: bool| {
-        let at = outcome.story.iter().find_map(|(at, fact)| match fact {
+        let at = outcome.machine_events.iter().find_map(|(at, fact)| match fact {
             Fact::Short { short } if short.is_some() == begins => Some((*at, *short)),
             _ => None,
         });
         at.expect("it is said")
     };
     let times = outcome
-        .story
+        .machine_events
         .iter()
         .filter(|(_, fact)| matches!(fact, Fact::Short { short: None }));
     assert_eq!(times.count(), 1, "it ends once");
     let (said, why) = short(true);
     assert!(said < Time(BEGIN + HOUR + 2 * MINUTE), "{said:?}");
     let why = why.expect("it begins");
-    assert_eq!(why.why, Lacking::AllClosed);
+    assert_eq!(why.why, ShortageCause::AllClosed);
     assert!(why.not_before.is_some_and(|at| at > said));
     assert!(short(false).0 > Time(BEGIN + HOUR + 31 * MINUTE));
 }
@@ -426,7 +426,7 @@ fn a_zone_that_is_gone_in_three_minutes_is_made_up_for_in_a_quarter_of_an_hour()
     for pool in [pool("use1-az1"), on_demand(&pool("use1-az1"))] {
         let at = |minutes: u64| Time(BEGIN + gone + minutes * MINUTE);
         let steps = vec![(Time(BEGIN), 200), (at(0), 2), (at(1), 1), (at(2), 0)];
-        played.rooms.insert(pool, steps);
+        played.capacities.insert(pool, steps);
     }
     let minutes = (0..60).map(|minute| Wave {
         at: Time(BEGIN + HOUR + minute * MINUTE),
@@ -469,7 +469,7 @@ fn machines_with_a_notice_are_left_to_the_cloud_and_are_free_in_their_first_hour
     assert_eq!(outcome.unended, 0);
     assert!(outcome.interruptions > 3, "{}", outcome.interruptions);
     assert_eq!(outcome.bill.taken, outcome.interruptions, "none ended before");
-    let beside = MicroUsd(scenario.policy.billing.beside());
+    let beside = MicroUsd(scenario.policy.billing.extras());
     for line in outcome.bill.lines.iter().filter(|line| line.taken) {
         let ran = line.to_us - line.from_us;
         let free = rebound_core::policy::cost(beside, ran.max(MINUTE)) + 2;

@@ -38,7 +38,7 @@ pub struct Week {
 }
 
 /// Which field of a week is wrong, and what it must contain.
-pub type Wrong = (&'static str, &'static str);
+pub type FieldError = (&'static str, &'static str);
 
 impl Week {
     /// Checks whether waves can be drawn from this weekly pattern.
@@ -46,7 +46,7 @@ impl Week {
     /// # Errors
     ///
     /// Which field is wrong.
-    pub fn check(&self) -> Result<(), Wrong> {
+    pub fn check(&self) -> Result<(), FieldError> {
         let rates = |all: &[f64]| all.iter().all(|rate| (0.0..=WAVES_MAX).contains(rate));
         if self.waves.len() != 24 || !rates(&self.waves) {
             return Err(("waves", "must be 24 numbers, one for each hour, 0 to 3600"));
@@ -62,9 +62,10 @@ impl Week {
         }
         let day = (DAY / SECOND) as f64;
         let fits = |seconds: &f64| (0.0..=day).contains(seconds);
-        match !self.seconds.is_empty() && self.seconds.iter().all(fits) && self.seconds.is_sorted() {
-            true => Ok(()),
-            false => Err(("seconds", "must be numbers from 0 to 86400, the least first")),
+        if !self.seconds.is_empty() && self.seconds.iter().all(fits) && self.seconds.is_sorted() {
+            Ok(())
+        } else {
+            Err(("seconds", "must be numbers from 0 to 86400, the least first"))
         }
     }
 

@@ -92,31 +92,30 @@ impl Axis {
     fn of(values: impl Iterator<Item = f64>, marks: bool) -> Axis {
         let mut all: Vec<f64> = values.collect();
         all.sort_by(f64::total_cmp);
-        let (least, most) = (all.first().copied(), all.last().copied());
-        let (least, most) = (
-            least.unwrap_or(0.0),
-            most.filter(|most| *most > 0.0).unwrap_or(1.0),
-        );
+        let (least, max) = (all.first().copied(), all.last().copied());
+        let (least, max) = (least.unwrap_or(0.0), max.filter(|max| *max > 0.0).unwrap_or(1.0));
         let median = all.get(all.len().saturating_sub(1) / 2).copied().unwrap_or(0.0);
-        match marks && least > 0.0 && most > median * SQUEEZED {
-            true => Axis {
+        if marks && least > 0.0 && max > median * SQUEEZED {
+            Axis {
                 from: least / 1.2,
-                to: most * 1.2,
+                to: max * 1.2,
                 log: true,
-            },
-            false => Axis {
+            }
+        } else {
+            Axis {
                 from: 0.0,
-                to: most * 1.05,
+                to: max * 1.05,
                 log: false,
-            },
+            }
         }
     }
 
     /// Where a value is on the axis, from 0 to 1.
     fn place(&self, value: f64) -> f64 {
-        match self.log {
-            true => (value / self.from).ln() / (self.to / self.from).ln(),
-            false => (value - self.from) / (self.to - self.from),
+        if self.log {
+            (value / self.from).ln() / (self.to / self.from).ln()
+        } else {
+            (value - self.from) / (self.to - self.from)
         }
     }
 
@@ -125,9 +124,10 @@ impl Axis {
     fn labels(&self) -> Vec<f64> {
         let power = |value: f64| 10f64.powf(value.log10().floor());
         if self.log {
-            let steps = match self.to / self.from > 100.0 {
-                true => &[1.0][..],
-                false => &[1.0, 2.0, 5.0],
+            let steps = if self.to / self.from > 100.0 {
+                &[1.0][..]
+            } else {
+                &[1.0, 2.0, 5.0]
             };
             let mut all = Vec::new();
             let mut ten = power(self.from);
@@ -267,8 +267,8 @@ mod tests {
 
     #[test]
     fn labels_are_round_and_few() {
-        let labels = |most: f64| -> Vec<String> {
-            let axis = Axis::of([most].into_iter(), false);
+        let labels = |max: f64| -> Vec<String> {
+            let axis = Axis::of([max].into_iter(), false);
             axis.labels().into_iter().map(label).collect()
         };
         assert_eq!(labels(24.0), ["0", "5", "10", "15", "20", "25"]);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use rebound_agent::machine::{Config, Failure, Kept, Machine, Now, Spooled, TaskKey};
+use rebound_agent::machine::{Config, Failure, Machine, Now, SavedSession, Spooled, TaskKey};
 use rebound_core::types::{MILLISECOND, Resources, SECOND};
 use rebound_proto::v1;
 use rebound_sim::rng::Rng;
@@ -18,8 +18,8 @@ pub struct Stream {
     pub server: u64,
     /// The incarnation of the server to which the stream belongs. The number changes whenever the server starts, stops
     /// or crashes, which ends its streams.
-    pub life: u64,
-    /// The server that relays the stream, and its incarnation number (see `life`); `None` if the stream is direct.
+    pub epoch: u64,
+    /// The server that relays the stream, and its incarnation number (see `epoch`); `None` if the stream is direct.
     pub via: Option<(u64, u64)>,
 }
 
@@ -31,11 +31,11 @@ pub struct Agent {
     pub machine: Option<Machine>,
     /// The agent's incarnation number. It rises whenever the agent starts, stops or crashes, so that events for an
     /// earlier incarnation can be ignored.
-    pub life: u64,
+    pub epoch: u64,
     /// Results on the agent's disk: they survive the agent's process.
     pub spool: BTreeMap<TaskKey, Spooled>,
     /// While the agent is down: the session that it saved on its disk, and may resume when it starts again.
-    pub kept: Option<Kept>,
+    pub saved_session: Option<SavedSession>,
     /// The agent's stream to a server, if it has one.
     pub stream: Option<Stream>,
     /// The server that the agent tries next.
@@ -67,9 +67,9 @@ impl Agent {
         Agent {
             node,
             machine: None,
-            life: 0,
+            epoch: 0,
             spool: BTreeMap::new(),
-            kept: None,
+            saved_session: None,
             stream: None,
             next_server: 1,
             unreached: None,
@@ -103,7 +103,7 @@ impl Agent {
     /// Starts the agent's process, with the results in its spool.
     pub fn start(&mut self) {
         assert!(self.machine.is_none());
-        self.life += 1;
+        self.epoch += 1;
         let resources = Resources {
             milli_cpu: 1_000 * self.slots,
             memory_mib: 1_024 * self.slots,
@@ -128,7 +128,7 @@ impl Agent {
         };
         let spooled = self.spool.values().cloned().collect();
         let machine = Machine::new(config, spooled);
-        self.machine = Some(match self.kept.take() {
+        self.machine = Some(match self.saved_session.take() {
             Some(kept) => machine.resume(kept),
             None => machine,
         });
@@ -141,8 +141,8 @@ impl Agent {
         let Some(machine) = self.machine.take() else {
             return false;
         };
-        self.kept = machine.kept();
-        self.life += 1;
+        self.saved_session = machine.saved_session();
+        self.epoch += 1;
         true
     }
 

@@ -1,4 +1,4 @@
-//! Checks invariants while a simulation runs. Start with [`Checks::see`]. The invariants include:
+//! Checks invariants while a simulation runs. Start with [`Checks::observe`]. The invariants include:
 //!
 //! - C1: no job is deleted early.
 //! - C2: the same log gives the same state.
@@ -14,13 +14,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::event::{Cause, Event, Fact};
-use rebound_core::limits::REGIVES_MAX;
+use rebound_core::limits::REASSIGNMENTS_MAX;
 use rebound_core::records::table::Digest;
 use rebound_core::replica::{Promise, parse_hard_state, parse_promise};
 use rebound_core::replica::{RaftRole, Status};
 use rebound_core::state::Settings;
 use rebound_core::state::State;
-use rebound_core::state::{Allotment, Counts, Environment};
+use rebound_core::state::{Counts, Environment, Quota};
 use rebound_core::types::*;
 
 use crate::disk::{Disk, Image};
@@ -31,7 +31,7 @@ pub mod quorums;
 pub mod records;
 pub mod versions;
 
-use fresh::Fresh;
+use fresh::FreshnessCheck;
 use leases::Leases;
 use quorums::Quorums;
 
@@ -43,16 +43,16 @@ const FASTEST: (u64, u64) = (111, 100);
 pub struct Checks {
     settings: Settings,
     /// The highest quotas that each environment may ever have had; the default ones if it is not in this map.
-    most: BTreeMap<String, Allotment>,
+    max: BTreeMap<String, Quota>,
     /// The counters of all environments at some log indices. At the end, they are compared with a count from the log.
     pub booked: BTreeMap<Index, Vec<(String, Counts)>>,
     leaders: BTreeMap<Term, ReplicaId>,
     votes: BTreeMap<(Term, ReplicaId), ReplicaId>,
     digests: BTreeMap<Index, Digest>,
-    recorded: BTreeMap<(JobId, u64), (Index, Given)>,
-    holders: BTreeMap<(JobId, u64), (Index, Given, WorkerId)>,
+    recorded: BTreeMap<(JobId, u64), (Index, Fence)>,
+    holders: BTreeMap<(JobId, u64), (Index, Fence, WorkerId)>,
     /// How many times each task was assigned.
-    given: BTreeMap<(JobId, u64), u32>,
+    assigned: BTreeMap<(JobId, u64), u32>,
     /// For each suspect photo: the earliest time at which it may be assigned again. If its worker was lost, this is the
     /// time by which that worker must have stopped processing it.
     suspects: BTreeMap<(JobId, u64), Time>,
@@ -62,7 +62,7 @@ pub struct Checks {
     pub quorums: Quorums,
     /// Data for checking stale reads, which a server answers without asking the others. It holds the servers' answers,
     /// and when each server knew which entries to be committed.
-    pub fresh: Fresh,
+    pub fresh: FreshnessCheck,
     /// When each job ended, by the cluster's clock.
     ended: BTreeMap<JobId, Time>,
     /// Jobs that were deleted.
@@ -90,7 +90,7 @@ const VIOLATIONS_KEPT: usize = 20;
 /// Maximum number of times that a task may be assigned in any simulation. Simulations choose their settings at random,
 /// so this bound adds up the highest possible limits on failed attempts, on lost workers and on moves to another
 /// worker.
-const GIVEN_MAX: u32 = 10 + 11 + 1 + REGIVES_MAX;
+const ASSIGNED_MAX: u32 = 10 + 11 + 1 + REASSIGNMENTS_MAX;
 
 impl Checks {
     /// Creates the checks for a new cluster with these settings.
@@ -98,17 +98,17 @@ impl Checks {
         Checks {
             leases: Leases::new(settings.lease, settings.grace),
             settings,
-            most: BTreeMap::new(),
+            max: BTreeMap::new(),
             booked: BTreeMap::new(),
             leaders: BTreeMap::new(),
             votes: BTreeMap::new(),
             digests: BTreeMap::new(),
             recorded: BTreeMap::new(),
             holders: BTreeMap::new(),
-            given: BTreeMap::new(),
+            assigned: BTreeMap::new(),
             suspects: BTreeMap::new(),
             quorums: Quorums::default(),
-            fresh: Fresh::default(),
+            fresh: FreshnessCheck::default(),
             ended: BTreeMap::new(),
             deleted: BTreeSet::new(),
             entries: BTreeMap::new(),
@@ -130,7 +130,7 @@ impl Checks {
 
     /// Checks a replica's status and events. Call this after each call into the replica. `at` is the simulated time, in
     /// µs.
-    pub fn see(&mut self, id: ReplicaId, at: u64, status: &Status, events: &[Event]) {
+    pub fn observe(&mut self, id: ReplicaId, at: u64, status: &Status, events: &[Event]) {
         if status.role == RaftRole::Leader {
             let leader = *self.leaders.entry(status.term).or_insert(id);
             if leader != id {
@@ -141,9 +141,9 @@ impl Checks {
             }
         }
         self.same_state(id, status.applied, status.digest);
-        self.see_clock(at, status.now);
+        self.check_clock(at, status.now);
         for event in events {
-            self.fact(at, event);
+            self.check_fact(at, event);
         }
         self.facts_to = self.facts_to.max(events.last().map_or(0, |event| event.index));
     }
@@ -164,28 +164,28 @@ impl Checks {
     }
 
     /// The quotas that the settings give an environment by default.
-    fn plain(&self) -> Allotment {
-        Allotment {
+    fn default_quota(&self) -> Quota {
+        Quota {
             weight: 1,
             waiting: self.settings.waiting_max,
             jobs: self.settings.live_jobs_max,
-            given: self.settings.given_max,
+            assigned: self.settings.given_max,
         }
     }
 
     /// Notes that an operator may have given an environment the quotas `own`. A quota of 0 stands for the default in
     /// the settings.
-    pub fn may_have(&mut self, name: &str, own: Allotment) {
-        let plain = self.plain();
-        let most = self.most.entry(name.to_owned()).or_insert(plain);
+    pub fn allow_quota(&mut self, name: &str, own: Quota) {
+        let plain = self.default_quota();
+        let max = self.max.entry(name.to_owned()).or_insert(plain);
         let or = |own: u64, plain: u64| if own == 0 { plain } else { own };
-        most.waiting = most.waiting.max(or(own.waiting, plain.waiting));
-        most.jobs = most.jobs.max(or(own.jobs, plain.jobs));
-        most.given = most.given.max(or(own.given, plain.given));
+        max.waiting = max.waiting.max(or(own.waiting, plain.waiting));
+        max.jobs = max.jobs.max(or(own.jobs, plain.jobs));
+        max.assigned = max.assigned.max(or(own.assigned, plain.assigned));
     }
 
     /// Saves the counters of all environments in a state. At the end, they are compared with a count from the log.
-    pub fn note_books(&mut self, state: &State) {
+    pub fn save_counts(&mut self, state: &State) {
         let books = || {
             state
                 .environments
@@ -200,19 +200,19 @@ impl Checks {
     /// Q1: no environment exceeds the highest quotas that it may ever have had. (The reference model checks the quotas
     /// in force at each entry.) The queue may exceed its quota by the photos that workers held, because they return to
     /// it when an attempt fails.
-    pub fn books(&mut self, environment: &Environment) {
+    pub fn check_quotas(&mut self, environment: &Environment) {
         let counts = environment.counts;
-        let most = self.most.get(&environment.name).copied();
-        let most = most.unwrap_or_else(|| self.plain());
-        let waiting_max = most.waiting.saturating_add(most.given);
+        let max = self.max.get(&environment.name).copied();
+        let max = max.unwrap_or_else(|| self.default_quota());
+        let waiting_max = max.waiting.saturating_add(max.assigned);
         let over = [
-            ("unended jobs", environment.jobs, most.jobs),
-            ("photos with workers", counts.given, most.given),
+            ("unended jobs", environment.jobs, max.jobs),
+            ("photos with workers", counts.assigned, max.assigned),
             ("photos in the queue", counts.waiting, waiting_max),
         ];
-        for (what, has, most) in over.into_iter().filter(|(_, has, most)| has > most) {
+        for (what, has, max) in over.into_iter().filter(|(_, has, max)| has > max) {
             self.violated(format!(
-                "Q1: {} has {has} {what}; it may have {most}",
+                "Q1: {} has {has} {what}; it may have {max}",
                 environment.name
             ));
         }
@@ -221,12 +221,12 @@ impl Checks {
     /// Q2: the cluster has no more waiting photos and no more bytes of open jobs than its limits allow. Photos that
     /// return from workers to the queue may exceed the limit.
     pub fn cluster(&mut self, waiting: u64, bytes: u64) {
-        let most = &self.settings;
-        let given_max = self.most.values().map(|one| one.given).sum::<u64>();
-        let waiting_max = most
+        let max = &self.settings;
+        let given_max = self.max.values().map(|one| one.assigned).sum::<u64>();
+        let waiting_max = max
             .photos_waiting_max
-            .saturating_add(given_max.max(most.given_max));
-        if waiting > waiting_max || bytes > most.open_bytes_max {
+            .saturating_add(given_max.max(max.given_max));
+        if waiting > waiting_max || bytes > max.open_bytes_max {
             self.violated(format!(
                 "Q2: {waiting} photos wait in the cluster, and {bytes} bytes of open jobs are kept"
             ));
@@ -234,21 +234,21 @@ impl Checks {
     }
 
     /// Notes that a server's wall clock is now `ahead` µs ahead of the correct time; negative: behind.
-    pub fn wall_jumps(&mut self, ahead: i64) {
+    pub fn on_wall_jump(&mut self, ahead: i64) {
         self.wall_ahead = self.wall_ahead.max(ahead.max(0).unsigned_abs());
     }
 
     /// Checks that the cluster's clock runs no faster than [`FASTEST`], apart from a jump to a server's wall clock. The
     /// clock's advance is measured from its first reported value, which may come from an old log entry. So the limit on
     /// the advance counts all time since the simulation began, not only the time since that report.
-    fn see_clock(&mut self, at: u64, now: Time) {
+    fn check_clock(&mut self, at: u64, now: Time) {
         if now == Time(0) {
             return;
         }
         let first = *self.clock.get_or_insert(now);
-        let most = at * FASTEST.0 / FASTEST.1 + SECOND + self.wall_ahead;
+        let max = at * FASTEST.0 / FASTEST.1 + SECOND + self.wall_ahead;
         let passed = now.0.saturating_sub(first.0);
-        if passed > most {
+        if passed > max {
             self.violated(format!(
                 "clock: the cluster's went {} ms in {} ms",
                 passed / MILLISECOND,
@@ -323,7 +323,7 @@ impl Checks {
         self.leases.heard(worker, at);
     }
 
-    fn fact(&mut self, at: u64, event: &Event) {
+    fn check_fact(&mut self, at: u64, event: &Event) {
         let index = event.index;
         if let Fact::WorkerLost { worker, why, .. } = &event.fact
             && index > self.facts_to
@@ -343,32 +343,32 @@ impl Checks {
         let Some(job) = event.job else { return };
         match event.fact {
             Fact::Recorded {
-                first, count, given, ..
-            } => (first..first + count).for_each(|task| self.recorded_now(index, job, task, given)),
+                first, count, fence, ..
+            } => (first..first + count).for_each(|task| self.recorded_now(index, job, task, fence)),
             Fact::Dropped { first, count } => {
-                (first..first + count).for_each(|task| self.recorded_now(index, job, task, Given(index)));
+                (first..first + count).for_each(|task| self.recorded_now(index, job, task, Fence(index)));
             }
             _ if index <= self.facts_to => {}
             Fact::JobDone { .. } => drop(self.ended.insert(job, event.at)),
             Fact::JobDeleted { .. } => self.deleted_now(index, event.at, job),
-            Fact::RunGiven {
+            Fact::RunAssigned {
                 worker,
                 first,
                 count,
-                given,
+                fence,
             } => {
                 for task in first..first + count {
                     self.alone(event, job, task);
-                    self.given(index, job, task, given, worker);
+                    self.check_assigned(index, job, task, fence, worker);
                 }
             }
-            Fact::RunRegiven {
+            Fact::RunReassigned {
                 from,
                 to,
                 first,
                 count,
                 was,
-                given,
+                fence,
             } => {
                 for task in first..first + count {
                     if self.suspects.contains_key(&(job, task)) {
@@ -376,8 +376,8 @@ impl Checks {
                             "J5: suspect {job}/{task} was taken back at {index} from {from}, which may be at it"
                         ));
                     }
-                    self.taken_back(index, (job, task), (was, from));
-                    self.given(index, job, task, given, to);
+                    self.check_reassigned(index, (job, task), (was, from));
+                    self.check_assigned(index, job, task, fence, to);
                 }
             }
             _ => {}
@@ -387,9 +387,9 @@ impl Checks {
         }
     }
 
-    fn recorded_now(&mut self, index: Index, job: JobId, task: u64, given: Given) {
-        let first = *self.recorded.entry((job, task)).or_insert((index, given));
-        if first != (index, given) {
+    fn recorded_now(&mut self, index: Index, job: JobId, task: u64, fence: Fence) {
+        let first = *self.recorded.entry((job, task)).or_insert((index, fence));
+        if first != (index, fence) {
             let (before, _) = first;
             self.violated(format!(
                 "J2: task {job}/{task} was recorded at {before} and again at {index}"
@@ -409,8 +409,8 @@ impl Checks {
         self.deleted.insert(job);
     }
 
-    fn given(&mut self, index: Index, job: JobId, task: u64, given: Given, worker: WorkerId) {
-        if let Some((at, _, holder)) = self.holders.insert((job, task), (index, given, worker)) {
+    fn check_assigned(&mut self, index: Index, job: JobId, task: u64, fence: Fence, worker: WorkerId) {
+        if let Some((at, _, holder)) = self.holders.insert((job, task), (index, fence, worker)) {
             self.violated(format!(
                 "J3: task {job}/{task} was given to {worker} at {index} while {holder} held it since {at}"
             ));
@@ -420,11 +420,11 @@ impl Checks {
                 "J3: task {job}/{task} was given at {index} though it was recorded at {at}"
             ));
         }
-        let times = self.given.entry((job, task)).or_default();
+        let times = self.assigned.entry((job, task)).or_default();
         *times += 1;
-        if *times > GIVEN_MAX {
+        if *times > ASSIGNED_MAX {
             self.violated(format!(
-                "J5: task {job}/{task} was given {GIVEN_MAX} times and again at {index}"
+                "J5: task {job}/{task} was given {ASSIGNED_MAX} times and again at {index}"
             ));
         }
     }
@@ -455,9 +455,9 @@ impl Checks {
     }
 
     /// J3: a task that is taken back was held by this worker, under this fence.
-    fn taken_back(&mut self, index: Index, task: (JobId, u64), (was, from): (Given, WorkerId)) {
+    fn check_reassigned(&mut self, index: Index, task: (JobId, u64), (was, from): (Fence, WorkerId)) {
         let holder = self.holders.remove(&task);
-        if holder.is_none_or(|(_, given, worker)| (given, worker) != (was, from)) {
+        if holder.is_none_or(|(_, fence, worker)| (fence, worker) != (was, from)) {
             let (job, task) = task;
             self.violated(format!(
                 "J3: task {job}/{task} was taken back from {from} at {index}; {holder:?} held it"
@@ -488,7 +488,7 @@ impl Checks {
 
     /// A task that a worker other than `worker` holds, with its fence. `which`, any number, selects one of these tasks.
     /// `None` if there is none.
-    pub fn held_by_other(&self, worker: WorkerId, which: u64) -> Option<(JobId, u64, Given)> {
+    pub fn held_by_other(&self, worker: WorkerId, which: u64) -> Option<(JobId, u64, Fence)> {
         let others = || {
             self.holders
                 .iter()
@@ -498,12 +498,12 @@ impl Checks {
         let at = which.checked_rem(count)? as usize;
         others()
             .nth(at)
-            .map(|((job, task), (_, given, _))| (*job, *task, *given))
+            .map(|((job, task), (_, fence, _))| (*job, *task, *fence))
     }
 
     /// The fence under which a task's outcome was recorded.
-    pub fn recorded_by(&self, job: JobId, task: u64) -> Option<Given> {
-        self.recorded.get(&(job, task)).map(|(_, given)| *given)
+    pub fn recorded_by(&self, job: JobId, task: u64) -> Option<Fence> {
+        self.recorded.get(&(job, task)).map(|(_, fence)| *fence)
     }
 
     /// The number of recorded outcomes.
@@ -512,9 +512,9 @@ impl Checks {
     }
 
     /// All recorded outcomes: job, task, fence, and the index at which each was recorded.
-    pub fn recorded(&self) -> impl Iterator<Item = (JobId, u64, Given, Index)> + '_ {
+    pub fn recorded(&self) -> impl Iterator<Item = (JobId, u64, Fence, Index)> + '_ {
         self.recorded
             .iter()
-            .map(|((job, task), (index, given))| (*job, *task, *given, *index))
+            .map(|((job, task), (index, fence))| (*job, *task, *fence, *index))
     }
 }

@@ -7,7 +7,7 @@ use rebound_core::state::visits::{STORE_LABEL, VISIT_LABEL};
 use rebound_core::types::{JobId, MILLISECOND, Resources, SECOND};
 use rebound_sim::rng::Rng;
 
-use crate::history::job::Ask;
+use crate::history::job::Op;
 
 /// What a client does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct Client {
     /// A server has acknowledged the client's cancel.
     pub cancelled: bool,
     /// The id of the client's last request. `None` once a server has applied or rejected it, or has named the leader.
-    pub ask: Option<u64>,
+    pub request_id: Option<u64>,
     /// The server that the client asks.
     pub server: u64,
     /// Rises with each try of the client, so that late answers to earlier tries can be ignored.
@@ -98,7 +98,7 @@ impl Client {
             acked: 0,
             closed: false,
             cancelled: false,
-            ask: None,
+            request_id: None,
             server: rng.within(1, servers),
             tries: 0,
             call: None,
@@ -193,20 +193,20 @@ impl Client {
     }
 
     /// The client's current request, in the form that the linearizability check uses.
-    pub fn ask(&self) -> Option<Ask> {
+    pub fn history_op(&self) -> Option<Op> {
         Some(match self.step {
-            Step::Open => Ask::Open {
+            Step::Open => Op::Open {
                 photos: self.photos,
                 whole: self.at_once,
             },
-            Step::Append(offset) => Ask::Append {
+            Step::Append(offset) => Op::Append {
                 offset,
                 count: CHUNK.min(self.photos - offset),
             },
-            Step::Close => Ask::Close { total: self.photos },
+            Step::Close => Op::Close { total: self.photos },
             Step::Done => {
                 self.request()?;
-                Ask::Cancel
+                Op::Cancel
             }
         })
     }
@@ -219,7 +219,7 @@ impl Client {
 
     /// How long the client waits for an answer, in µs. The time doubles after each try without an answer, up to 16
     /// times the first one.
-    pub fn patience(&self) -> u64 {
+    pub fn timeout(&self) -> u64 {
         (800 * MILLISECOND) << self.unanswered.min(4)
     }
 

@@ -14,7 +14,7 @@ pub mod rot;
 
 use batch::Batch;
 pub use image::Image;
-pub use rot::{Damage, Place};
+pub use rot::{Damage, Location};
 
 /// What happens, when a server ends, to data that was written but not synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct Disk {
     /// Batches that are written but not yet durable, by number.
     tail: VecDeque<(u64, Batch)>,
     current: Image,
-    orders: u64,
+    persists: u64,
 }
 
 impl Disk {
@@ -60,14 +60,14 @@ impl Disk {
     /// Writes the first of the two batches of `order`, a replica's request to persist data. Only this batch may need a
     /// sync. Returns a sequence number for the request. `received` is the snapshot to install, if any.
     pub fn write_first(&mut self, order: &mut Persist, received: Option<Image>) -> u64 {
-        self.orders += 1;
-        self.push(2 * self.orders, Batch::first(order, received));
-        self.orders
+        self.persists += 1;
+        self.push(2 * self.persists, Batch::first(order, received));
+        self.persists
     }
 
     /// Writes the second of the two batches of a replica's request to persist data. This batch needs no sync.
     pub fn write_second(&mut self, order: &mut Persist) {
-        self.push(2 * self.orders + 1, Batch::second(order));
+        self.push(2 * self.persists + 1, Batch::second(order));
     }
 
     fn push(&mut self, number: u64, batch: Batch) {
@@ -127,8 +127,8 @@ impl Disk {
     }
 
     /// Damages one random durable record, and returns where it is. `None` if it finds none.
-    pub fn rot(&mut self, rng: &mut Rng) -> Option<Place> {
-        let place = self.durable.any_place(rng)?;
+    pub fn rot(&mut self, rng: &mut Rng) -> Option<Location> {
+        let place = self.durable.random_location(rng)?;
         let same = self.current.record(&place) == self.durable.record(&place);
         let bit = rng.any();
         self.durable.damage(&place, bit);
@@ -148,7 +148,7 @@ impl Disk {
     /// not match its checksum, the server cannot start.
     pub fn recover(&self) -> Result<Recovered, Damage> {
         let image = &self.current;
-        image.verify(|place| !matches!(place, Place::Kept(_)))?;
+        image.verify(|place| !matches!(place, Location::Kept(_)))?;
         let mut entries = Vec::new();
         for (at, (index, bytes)) in image.log.iter().enumerate() {
             assert_eq!(

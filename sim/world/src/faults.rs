@@ -11,7 +11,7 @@ use rebound_core::state::Settings;
 use rebound_core::types::{MILLISECOND, SECOND};
 use rebound_sim::rng::Rng;
 
-use crate::net::Weather;
+use crate::net::Conditions;
 
 pub mod cloud;
 pub mod extremes;
@@ -22,7 +22,7 @@ pub mod visits;
 
 use cloud::Cloud;
 use extremes::Extremes;
-pub use kind::{Kind, Strength};
+pub use kind::{FaultKind, Strength};
 use load::Load;
 use visits::Visits;
 
@@ -37,15 +37,15 @@ const SHORT_LOG: u64 = 40;
 /// Which kinds of faults may occur. Set by a person, or by the shrinker while it searches for the kinds that are needed
 /// to reproduce a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Choice {
+pub struct FaultFilter {
     /// Only these kinds of faults are allowed; `None`: all kinds.
-    pub only: Option<BTreeSet<Kind>>,
+    pub only: Option<BTreeSet<FaultKind>>,
     /// These kinds of faults are not allowed.
-    pub without: BTreeSet<Kind>,
+    pub without: BTreeSet<FaultKind>,
 }
 
-impl Choice {
-    fn allows(&self, kind: Kind) -> bool {
+impl FaultFilter {
+    fn allows(&self, kind: FaultKind) -> bool {
         self.only.as_ref().is_none_or(|only| only.contains(&kind)) && !self.without.contains(&kind)
     }
 }
@@ -56,8 +56,8 @@ pub struct Faults {
     /// The size of the cluster, its work, and how long faults strike.
     pub load: Load,
     /// The kinds of faults that occur in the simulation, with their strength.
-    pub kinds: BTreeMap<Kind, Strength>,
-    /// Extreme values of limits; `None` without [`Kind::Limits`].
+    pub kinds: BTreeMap<FaultKind, Strength>,
+    /// Extreme values of limits; `None` without [`FaultKind::Limits`].
     pub extremes: Option<Extremes>,
     /// The cloud in which the cluster buys machines; `None` if it buys none.
     pub cloud: Option<Cloud>,
@@ -67,17 +67,17 @@ pub struct Faults {
 
 impl Faults {
     /// Draws a seed's faults, load and limits. `root` is the seed's random generator.
-    pub fn of_seed(root: &Rng, choice: &Choice) -> Faults {
-        Faults::draw(&mut root.branch("faults"), choice)
+    pub fn of_seed(root: &Rng, filter: &FaultFilter) -> Faults {
+        Faults::draw(&mut root.branch("faults"), filter)
     }
 
     /// Draws faults, load and limits. `rng` is the random generator that was derived from the seed for this purpose.
-    fn draw(rng: &mut Rng, choice: &Choice) -> Faults {
+    fn draw(rng: &mut Rng, filter: &FaultFilter) -> Faults {
         let style = rng.within(0, 99);
-        // Leave out `Kind::Queue`, the faults of the queue that announces photos. Whether they occur is drawn below,
-        // together with whether the simulation has such a queue.
-        let all = Kind::ALL.iter().map(|(kind, ..)| *kind);
-        let all: Vec<Kind> = all.filter(|kind| *kind != Kind::Queue).collect();
+        // Leave out `FaultKind::Queue`, the faults of the queue that announces photos. Whether they occur is drawn
+        // below, together with whether the simulation has such a queue.
+        let all = FaultKind::ALL.iter().map(|(kind, ..)| *kind);
+        let all: Vec<FaultKind> = all.filter(|kind| *kind != FaultKind::Queue).collect();
         let mut chosen = BTreeSet::new();
         match style {
             0..20 => chosen.extend(rng.pick(&all)),
@@ -104,23 +104,23 @@ impl Faults {
             }
         }
         let mut own = rng.branch("queue");
-        let alone = choice
+        let alone = filter
             .only
             .as_ref()
-            .is_some_and(|only| only.contains(&Kind::Queue));
+            .is_some_and(|only| only.contains(&FaultKind::Queue));
         let visits = Visits::draw(&mut own, alone);
         if visits.is_some() && (alone || own.chance(WITH_TROUBLE)) {
-            chosen.insert(Kind::Queue);
+            chosen.insert(FaultKind::Queue);
         }
-        let strength = |kind: Kind| (kind, kind.strength(&mut rng.branch(kind.name()), strong));
-        let can = |kind: &Kind| cloud.is_some() || !kind.is_of_cloud();
-        let allowed = chosen.into_iter().filter(can).filter(|kind| choice.allows(*kind));
-        let kinds: BTreeMap<Kind, Strength> = allowed.map(strength).collect();
-        if let Some(cloud) = cloud.as_mut().filter(|_| !kinds.contains_key(&Kind::Dry)) {
+        let strength = |kind: FaultKind| (kind, kind.strength(&mut rng.branch(kind.name()), strong));
+        let can = |kind: &FaultKind| cloud.is_some() || !kind.is_of_cloud();
+        let allowed = chosen.into_iter().filter(can).filter(|kind| filter.allows(*kind));
+        let kinds: BTreeMap<FaultKind, Strength> = allowed.map(strength).collect();
+        if let Some(cloud) = cloud.as_mut().filter(|_| !kinds.contains_key(&FaultKind::Dry)) {
             cloud.has_plenty();
         }
         let extremes = kinds
-            .contains_key(&Kind::Limits)
+            .contains_key(&FaultKind::Limits)
             .then(|| Extremes::draw(&mut rng.branch("extremes")));
         Faults {
             load,
@@ -132,13 +132,13 @@ impl Faults {
     }
 
     /// The strength of this kind of fault; `None` if the kind does not occur in the simulation.
-    pub fn of(&self, kind: Kind) -> Option<Strength> {
+    pub fn of(&self, kind: FaultKind) -> Option<Strength> {
         self.kinds.get(&kind).copied()
     }
 
     /// The strength of this kind of fault in parts per million, such as the share of messages that it affects. Returns
     /// 0 if the kind does not occur.
-    pub fn ppm(&self, kind: Kind) -> u64 {
+    pub fn ppm(&self, kind: FaultKind) -> u64 {
         self.of(kind).map_or(0, |strength| strength.ppm)
     }
 
@@ -149,14 +149,14 @@ impl Faults {
     }
 
     /// How bad the network is during the storm, which is the time in which faults occur.
-    pub fn weather(&self) -> Weather {
+    pub fn network_conditions(&self) -> Conditions {
         let long = |kind| self.of(kind).map_or(0, |strength| strength.long);
-        Weather {
-            loss_ppm: self.ppm(Kind::Loss),
-            copy_ppm: self.ppm(Kind::Copies),
-            copy_late: long(Kind::Copies),
+        Conditions {
+            loss_ppm: self.ppm(FaultKind::Loss),
+            copy_ppm: self.ppm(FaultKind::Copies),
+            copy_late: long(FaultKind::Copies),
             delay_min: MILLISECOND / 5,
-            delay_max: MILLISECOND + long(Kind::Delay),
+            delay_max: MILLISECOND + long(FaultKind::Delay),
         }
     }
 
@@ -167,7 +167,7 @@ impl Faults {
         let plain = extremes
             .map(|extremes| extremes.settings.clone())
             .unwrap_or_default();
-        match self.of(Kind::Overload) {
+        match self.of(FaultKind::Overload) {
             None => plain,
             // The largest job still fits into these limits.
             Some(strength) => Settings {
@@ -183,11 +183,11 @@ impl Faults {
     /// it needs a snapshot.
     pub fn log_keep(&self) -> u64 {
         let ends = || {
-            [Kind::Crash, Kind::Rot, Kind::LostDisk]
+            [FaultKind::Crash, FaultKind::Rot, FaultKind::LostDisk]
                 .iter()
                 .any(|kind| self.of(*kind).is_some())
         };
-        match self.of(Kind::Lag) {
+        match self.of(FaultKind::Lag) {
             Some(lag) => self.load.log_keep.min(20 + lag.ppm % 200),
             None if self.load.short_log && ends() => self.load.log_keep.min(SHORT_LOG),
             None => self.load.log_keep,
@@ -200,7 +200,7 @@ impl fmt::Display for Faults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.load)?;
         for (kind, strength) in &self.kinds {
-            write!(f, "\n  {:<12} {}", kind.name(), kind.words(strength))?;
+            write!(f, "\n  {:<12} {}", kind.name(), kind.describe(strength))?;
         }
         if let Some(extremes) = &self.extremes {
             write!(f, "\n  {:<12} {extremes}", "")?;

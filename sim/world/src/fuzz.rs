@@ -10,9 +10,9 @@ use std::thread;
 use rebound_sim::rng::Rng;
 
 use crate::check::records;
-use crate::faults::{Choice, Faults};
-use crate::tally;
-use crate::trace::Tell;
+use crate::coverage;
+use crate::faults::{FaultFilter, Faults};
+use crate::trace::Sink;
 use crate::world::{Counters, Outcome, World};
 
 /// The results of a fuzz run.
@@ -35,7 +35,7 @@ pub struct Summary {
 impl Summary {
     /// Names of the counted events that must occur in at least one seed, but occurred in none.
     pub fn missing(&self) -> Vec<&'static str> {
-        tally::missing(&self.counters)
+        coverage::missing(&self.counters)
     }
 }
 
@@ -51,7 +51,7 @@ pub struct Run {
     /// Number of threads.
     pub threads: usize,
     /// The kinds of faults that may strike.
-    pub choice: Choice,
+    pub choice: FaultFilter,
 }
 
 thread_local! {
@@ -81,22 +81,22 @@ fn short(file: &str) -> &str {
 
 /// Describes a seed's load, faults and limits without running it. Print this before a run, because the run may hang or
 /// end the whole process.
-pub fn faults_of(seed: u64, choice: &Choice) -> String {
-    Faults::of_seed(&Rng::new(seed), choice).to_string()
+pub fn faults_of(seed: u64, filter: &FaultFilter) -> String {
+    Faults::of_seed(&Rng::new(seed), filter).to_string()
 }
 
 /// Runs one seed. A failed assertion counts as a violation.
-pub fn run_seed(seed: u64, choice: &Choice) -> Outcome {
-    guarded(seed, choice, |world| world.run())
+pub fn run_seed(seed: u64, filter: &FaultFilter) -> Outcome {
+    guarded(seed, filter, |world| world.run())
 }
 
-/// Runs one seed, and gives `tell` one line for each event; see [`crate::trace`].
-pub fn trace_seed(seed: u64, choice: &Choice, tell: Tell) -> Outcome {
-    guarded(seed, choice, |world| world.traced(tell).run())
+/// Runs one seed, and gives `sink` one line for each event; see [`crate::trace`].
+pub fn trace_seed(seed: u64, filter: &FaultFilter, sink: Sink) -> Outcome {
+    guarded(seed, filter, |world| world.traced(sink).run())
 }
 
-fn guarded(seed: u64, choice: &Choice, run: impl FnOnce(World) -> Outcome) -> Outcome {
-    let world = World::new(seed, choice);
+fn guarded(seed: u64, filter: &FaultFilter, run: impl FnOnce(World) -> Outcome) -> Outcome {
+    let world = World::new(seed, filter);
     let (faults, kinds) = (
         world.faults.to_string(),
         world.faults.kinds.keys().copied().collect(),
@@ -198,13 +198,13 @@ impl Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::faults::Kind;
+    use crate::faults::FaultKind;
 
     #[test]
     fn what_a_seed_brings_is_known_before_it_runs() {
         for seed in 1..=20 {
-            let world = World::new(seed, &Choice::default());
-            assert_eq!(faults_of(seed, &Choice::default()), world.faults.to_string());
+            let world = World::new(seed, &FaultFilter::default());
+            assert_eq!(faults_of(seed, &FaultFilter::default()), world.faults.to_string());
         }
     }
 
@@ -216,7 +216,7 @@ mod tests {
             count: 60,
             twice: 4,
             threads: 2,
-            choice: Choice::default(),
+            choice: FaultFilter::default(),
         };
         let begun = Mutex::new(BTreeSet::new());
         let begins = |under_way: &BTreeSet<u64>| {
@@ -246,7 +246,7 @@ mod tests {
             "these seeds gave two traces"
         );
         // A short run cannot reach every rare case that is counted, but it must contain each kind of fault.
-        let never: Vec<_> = Kind::ALL
+        let never: Vec<_> = FaultKind::ALL
             .iter()
             .map(|(kind, ..)| kind.name())
             .filter(|name| !summary.counters.contains_key(name))

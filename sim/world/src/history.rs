@@ -18,7 +18,7 @@ pub trait Sequential {
     /// What the model remembers between calls.
     type State: Clone + Ord;
     /// What a call asks.
-    type Ask: PartialEq;
+    type Op: PartialEq;
     /// The answer to a call.
     type Answer;
 
@@ -27,26 +27,22 @@ pub trait Sequential {
 
     /// Returns the state after a call with this question and this answer, or `None` if the model would have answered
     /// differently. For a call without an answer, returns the state after the call took effect.
-    fn step(
-        &self,
-        state: &Self::State,
-        ask: &Self::Ask,
-        answer: Option<&Self::Answer>,
-    ) -> Option<Self::State>;
+    fn step(&self, state: &Self::State, ask: &Self::Op, answer: Option<&Self::Answer>)
+    -> Option<Self::State>;
 }
 
 /// One call of a client. `from` and `end` are logical times: values of one counter that all calls share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call<Ask, Answer> {
+pub struct Call<Op, Answer> {
     /// When the call began.
     pub from: u64,
     /// When the call was answered, and the answer; none when no answer arrived.
     pub end: Option<(u64, Answer)>,
     /// What the call asked.
-    pub ask: Ask,
+    pub op: Op,
 }
 
-impl<Ask, Answer> Call<Ask, Answer> {
+impl<Op, Answer> Call<Op, Answer> {
     fn until(&self) -> u64 {
         self.end.as_ref().map_or(u64::MAX, |(until, _)| *until)
     }
@@ -67,8 +63,8 @@ pub enum Verdict {
 }
 
 /// Searches for an order that explains all calls.
-pub fn check<M: Sequential>(model: &M, calls: &[Call<M::Ask, M::Answer>]) -> Verdict {
-    let mut order: Vec<&Call<M::Ask, M::Answer>> = calls.iter().collect();
+pub fn check<M: Sequential>(model: &M, calls: &[Call<M::Op, M::Answer>]) -> Verdict {
+    let mut order: Vec<&Call<M::Op, M::Answer>> = calls.iter().collect();
     order.sort_by_key(|call| call.from);
     let next = next_of_same(&order);
     let mut left: BTreeSet<usize> = (0..order.len()).collect();
@@ -90,12 +86,12 @@ pub fn check<M: Sequential>(model: &M, calls: &[Call<M::Ask, M::Answer>]) -> Ver
 
 /// For each call without an answer, the next unanswered call with the same question. Calls are sorted by their
 /// beginnings.
-fn next_of_same<Ask: PartialEq, Answer>(calls: &[&Call<Ask, Answer>]) -> Vec<Option<usize>> {
+fn next_of_same<Op: PartialEq, Answer>(calls: &[&Call<Op, Answer>]) -> Vec<Option<usize>> {
     let mut next = vec![None; calls.len()];
     // For each question, the last call so far that got no answer.
     let mut last: Vec<usize> = Vec::new();
     for (at, call) in calls.iter().enumerate().filter(|(_, call)| call.end.is_none()) {
-        match last.iter_mut().find(|one| calls[**one].ask == call.ask) {
+        match last.iter_mut().find(|one| calls[**one].op == call.op) {
             Some(before) => next[std::mem::replace(before, at)] = Some(at),
             None => last.push(at),
         }
@@ -106,7 +102,7 @@ fn next_of_same<Ask: PartialEq, Answer>(calls: &[&Call<Ask, Answer>]) -> Vec<Opt
 struct Search<'a, M: Sequential> {
     model: &'a M,
     /// All calls, sorted by their beginnings.
-    calls: Vec<&'a Call<M::Ask, M::Answer>>,
+    calls: Vec<&'a Call<M::Op, M::Answer>>,
     /// For each call without an answer, the next unanswered call with the same question: see [`next_of_same`].
     next: Vec<Option<usize>>,
     /// Calls that the search may still add to the sequential order that it is building. If several unanswered calls
@@ -122,7 +118,7 @@ struct Search<'a, M: Sequential> {
 
 /// One level of the backtracking search: the model's state so far, the calls that may come next, and which of them to
 /// try next.
-struct Place<S> {
+struct Frame<S> {
     state: S,
     candidates: Vec<usize>,
     next: usize,
@@ -132,7 +128,7 @@ impl<M: Sequential> Search<'_, M> {
     fn run(&mut self) -> Verdict {
         let begin = self.model.begin();
         let candidates = self.candidates();
-        let mut places = vec![Place {
+        let mut places = vec![Frame {
             state: begin,
             candidates,
             next: 0,
@@ -161,7 +157,7 @@ impl<M: Sequential> Search<'_, M> {
             place.next += 1;
             let call = self.calls[at];
             let answer = call.end.as_ref().map(|(_, answer)| answer);
-            let Some(state) = self.model.step(&place.state, &call.ask, answer) else {
+            let Some(state) = self.model.step(&place.state, &call.op, answer) else {
                 continue;
             };
             if answer.is_none() && state == place.state {
@@ -174,7 +170,7 @@ impl<M: Sequential> Search<'_, M> {
             }
             path.push(at);
             let candidates = self.candidates();
-            places.push(Place {
+            places.push(Frame {
                 state,
                 candidates,
                 next: 0,
@@ -223,47 +219,47 @@ mod tests {
     struct Register;
 
     #[derive(PartialEq)]
-    enum Ask {
+    enum Op {
         Write(u32),
         Read,
     }
 
     impl Sequential for Register {
         type State = u32;
-        type Ask = Ask;
+        type Op = Op;
         type Answer = u32;
 
         fn begin(&self) -> u32 {
             0
         }
 
-        fn step(&self, state: &u32, ask: &Ask, answer: Option<&u32>) -> Option<u32> {
-            match ask {
-                Ask::Write(value) => Some(*value),
-                Ask::Read => answer.is_none_or(|seen| seen == state).then_some(*state),
+        fn step(&self, state: &u32, op: &Op, answer: Option<&u32>) -> Option<u32> {
+            match op {
+                Op::Write(value) => Some(*value),
+                Op::Read => answer.is_none_or(|seen| seen == state).then_some(*state),
             }
         }
     }
 
-    fn write(from: u64, until: Option<u64>, value: u32) -> Call<Ask, u32> {
+    fn write(from: u64, until: Option<u64>, value: u32) -> Call<Op, u32> {
         let end = until.map(|until| (until, 0));
         Call {
             from,
             end,
-            ask: Ask::Write(value),
+            op: Op::Write(value),
         }
     }
 
-    fn read(from: u64, until: u64, value: u32) -> Call<Ask, u32> {
+    fn read(from: u64, until: u64, value: u32) -> Call<Op, u32> {
         let end = Some((until, value));
         Call {
             from,
             end,
-            ask: Ask::Read,
+            op: Op::Read,
         }
     }
 
-    fn verdict(calls: &[Call<Ask, u32>]) -> bool {
+    fn verdict(calls: &[Call<Op, u32>]) -> bool {
         check(&Register, calls) == Verdict::Linearizable
     }
 

@@ -47,7 +47,7 @@ impl Clocks {
 }
 
 /// Why a server cannot start.
-pub enum Unfit {
+pub enum StartError {
     /// A record that the server reads at its start is damaged.
     Damage(Damage),
     /// The server's build is too old for its cluster's version.
@@ -62,7 +62,7 @@ pub struct Server {
     pub replica: Option<Replica>,
     /// Rises whenever the server starts, stops or crashes. Events that were scheduled with an earlier value are
     /// ignored.
-    pub life: u64,
+    pub epoch: u64,
     /// Inputs for the replica, which gather until they are handled together.
     pub inbox: Vec<Input>,
     /// The server's disk.
@@ -118,7 +118,7 @@ impl Server {
             disk: Disk::default(),
             config,
             replica: None,
-            life: 0,
+            epoch: 0,
             inbox: Vec::new(),
             disk_free_at: 0,
             broken_until: 0,
@@ -153,16 +153,16 @@ impl Server {
 
     /// Starts the server from its disk, unless a record that it reads is damaged or its build is too old for the
     /// cluster's version.
-    pub fn start(&mut self, at: u64) -> Result<(), Unfit> {
+    pub fn start(&mut self, at: u64) -> Result<(), StartError> {
         assert!(self.replica.is_none());
-        let recovered = self.disk.recover().map_err(Unfit::Damage)?;
+        let recovered = self.disk.recover().map_err(StartError::Damage)?;
         let replica = Replica::recover(self.config.clone(), recovered, self.clocks.now(at));
         self.replica = match replica {
             Ok(replica) => Some(replica),
-            Err(RecoverError::OtherVersion(_)) => return Err(Unfit::Outgrown),
+            Err(RecoverError::OtherVersion(_)) => return Err(StartError::Outgrown),
             Err(error) => panic!("a disk of its own is good: {error}"),
         };
-        self.life += 1;
+        self.epoch += 1;
         self.disk_free_at = at;
         self.received.clear();
         self.sending = 0;
@@ -174,15 +174,15 @@ impl Server {
     /// Hands inputs to the replica and returns its output. Returns `None` while the server is down.
     pub fn handle(&mut self, at: u64, inputs: Vec<Input>) -> Option<Output> {
         let now = self.clocks.now(at);
-        self.waited = self.waits();
+        self.waited = self.backlog();
         Some(self.replica.as_mut()?.handle(now, &mut inputs.into_iter()))
     }
 
     /// Number of unfinished photos plus number of unapplied log entries; 0 while the server is down.
-    pub fn waits(&self) -> u64 {
+    pub fn backlog(&self) -> u64 {
         self.replica.as_ref().map_or(0, |replica| {
             let (status, environments) = (replica.status(), &replica.state().environments);
-            environments.waiting() + environments.given() + (status.last - status.applied)
+            environments.waiting() + environments.assigned() + (status.last - status.applied)
         })
     }
 

@@ -7,15 +7,15 @@
 pub mod agents;
 pub mod check;
 pub mod clients;
+pub mod coverage;
+pub mod crash_points;
 pub mod disk;
 pub mod faults;
 pub mod fuzz;
 pub mod history;
 pub mod hosts;
 pub mod net;
-pub mod points;
 pub mod queue;
 pub mod shrink;
-pub mod tally;
 pub mod trace;
 pub mod world;

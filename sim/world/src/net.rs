@@ -14,12 +14,12 @@ pub const FIRST_AGENT: Node = 100;
 /// The number that all clients share in the network.
 pub const CLIENTS: Node = 99;
 
-/// Longest delay of messages in a network that counts as healthy, in µs; see [`Net::is_well`].
+/// Longest delay of messages in a network that counts as healthy, in µs; see [`Net::is_healthy`].
 const MILD: u64 = 20 * MILLISECOND;
 
 /// How bad the network is: what happens to messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Weather {
+pub struct Conditions {
     /// Share of messages that are lost, in ppm. It does not apply to streams between agents and servers.
     pub loss_ppm: u64,
     /// Share of messages between servers that are delivered twice, in ppm.
@@ -32,9 +32,9 @@ pub struct Weather {
     pub delay_max: u64,
 }
 
-impl Weather {
+impl Conditions {
     /// The weather of a calm local network.
-    pub const CALM: Weather = Weather {
+    pub const CALM: Conditions = Conditions {
         loss_ppm: 0,
         copy_ppm: 0,
         copy_late: 0,
@@ -44,7 +44,7 @@ impl Weather {
 }
 
 /// The delays of the copies of one message, in µs.
-pub struct Ways {
+pub struct Delays {
     /// Delay of the original message; `None` if it is lost.
     pub first: Option<u64>,
     /// Delay of the message's duplicate; `None` if the network does not duplicate it.
@@ -54,7 +54,7 @@ pub struct Ways {
 /// The simulated network.
 pub struct Net {
     /// How bad the network is now.
-    pub weather: Weather,
+    pub conditions: Conditions,
     rng: Rng,
     /// The directed links `(from, to)` that are cut. Several cuts may cover one link, so the value counts the cuts that
     /// cover it now.
@@ -68,9 +68,9 @@ pub struct Net {
 
 impl Net {
     /// A network without cuts or clogged paths.
-    pub fn new(weather: Weather, rng: Rng) -> Net {
+    pub fn new(conditions: Conditions, rng: Rng) -> Net {
         Net {
-            weather,
+            conditions,
             rng,
             cut: BTreeMap::new(),
             reasons: BTreeMap::new(),
@@ -80,28 +80,29 @@ impl Net {
     }
 
     /// Draws the delays of a message and of its second copy, if there is one.
-    pub fn ways(&mut self) -> Ways {
-        let Weather {
+    pub fn delays(&mut self) -> Delays {
+        let Conditions {
             loss_ppm,
             copy_ppm,
             copy_late,
             ..
-        } = self.weather;
-        let first = (!self.rng.chance(loss_ppm)).then(|| self.way());
-        let copy = (copy_ppm > 0 && self.rng.chance(copy_ppm)).then(|| self.way() + self.late(copy_late));
-        Ways { first, copy }
+        } = self.conditions;
+        let first = (!self.rng.chance(loss_ppm)).then(|| self.delay());
+        let copy = (copy_ppm > 0 && self.rng.chance(copy_ppm)).then(|| self.delay() + self.late(copy_late));
+        Delays { first, copy }
     }
 
-    fn late(&mut self, most: u64) -> u64 {
-        match most {
+    fn late(&mut self, max: u64) -> u64 {
+        match max {
             0 => 0,
-            _ => self.rng.scaled(1, most),
+            _ => self.rng.scaled(1, max),
         }
     }
 
     /// Draws the delay of a message that is neither lost nor copied, in µs.
-    pub fn way(&mut self) -> u64 {
-        self.rng.within(self.weather.delay_min, self.weather.delay_max)
+    pub fn delay(&mut self) -> u64 {
+        self.rng
+            .within(self.conditions.delay_min, self.conditions.delay_max)
     }
 
     /// The real arrival time of a message that is due at the time `at`, in µs. On a clogged path, the message arrives
@@ -127,12 +128,12 @@ impl Net {
 
     /// True while the network is healthy: it has no cuts or clogged paths, loses nothing, and delays messages only
     /// briefly.
-    pub fn is_well(&self, now: u64) -> bool {
-        let mild = self.weather.loss_ppm == 0 && self.weather.delay_max <= MILD;
+    pub fn is_healthy(&self, now: u64) -> bool {
+        let mild = self.conditions.loss_ppm == 0 && self.conditions.delay_max <= MILD;
         mild && self.cut.is_empty() && self.clogged.values().all(|until| *until <= now)
     }
 
-    /// Cuts directed links. Returns an id; pass it to [`Self::mend`] to undo this cut.
+    /// Cuts directed links. Returns an id; pass it to [`Self::restore`] to undo this cut.
     pub fn cut(&mut self, links: Vec<(Node, Node)>) -> u64 {
         for link in &links {
             *self.cut.entry(*link).or_default() += 1;
@@ -143,7 +144,7 @@ impl Net {
     }
 
     /// Undoes the cut with this id. Its links work again, except those that another cut still covers.
-    pub fn mend(&mut self, reason: u64) {
+    pub fn restore(&mut self, reason: u64) {
         for link in self.reasons.remove(&reason).unwrap_or_default() {
             if let Some(count) = self.cut.get_mut(&link) {
                 *count -= 1;
@@ -168,13 +169,13 @@ mod tests {
 
     #[test]
     fn a_link_is_whole_when_the_last_reason_is_gone() {
-        let mut net = Net::new(Weather::CALM, Rng::new(1));
+        let mut net = Net::new(Conditions::CALM, Rng::new(1));
         let one = net.cut(vec![(1, 2), (2, 1)]);
         let two = net.cut(vec![(1, 2)]);
         assert!(!net.open(1, 2) && !net.open(2, 1));
-        net.mend(one);
+        net.restore(one);
         assert!(!net.open(1, 2) && net.open(2, 1));
-        net.mend(two);
+        net.restore(two);
         assert!(net.linked(1, 2));
     }
 }

@@ -30,7 +30,7 @@ struct Waiting {
 }
 
 /// A message that a reader has just taken.
-pub struct Taken {
+pub struct Delivery {
     /// The message as the reader receives it.
     pub message: Message,
     /// The reader that held the message exclusively until now, if any. If that reader still runs, the message became
@@ -66,7 +66,7 @@ impl Queue {
 
     /// Gives a reader up to ten visible messages in random order. If `again` is true, adds one hidden message, since
     /// SQS may deliver a message twice.
-    pub fn receive(&mut self, now: u64, reader: u64, again: bool, rng: &mut Rng) -> Vec<Taken> {
+    pub fn receive(&mut self, now: u64, reader: u64, again: bool, rng: &mut Rng) -> Vec<Delivery> {
         let shown = self.messages.iter().filter(|(_, one)| one.shown_at <= now);
         let mut numbers: Vec<u64> = shown.map(|(number, _)| *number).collect();
         let hidden = self.messages.iter().filter(|(_, one)| one.shown_at > now);
@@ -78,7 +78,7 @@ impl Queue {
         }
         if let Some(number) = rng.pick(&hidden).filter(|_| again) {
             let was_with = None;
-            taken.push(Taken {
+            taken.push(Delivery {
                 was_with,
                 ..self.give(*number, now, reader)
             });
@@ -86,12 +86,12 @@ impl Queue {
         taken
     }
 
-    fn give(&mut self, number: u64, now: u64, reader: u64) -> Taken {
+    fn give(&mut self, number: u64, now: u64, reader: u64) -> Delivery {
         let one = self.messages.get_mut(&number).expect("it is listed");
         one.taken += 1;
         one.shown_at = now + HIDDEN;
         one.failed = 0;
-        Taken {
+        Delivery {
             message: Message {
                 receipt: format!("{number} {}", one.taken),
                 body: one.body.clone(),
@@ -130,14 +130,14 @@ impl Queue {
     }
 
     /// Allows the reader to lose this message: it no longer needs it, so it is no fault if another reader gets it.
-    pub fn may_lose(&mut self, receipt: &str) {
+    pub fn allow_loss(&mut self, receipt: &str) {
         if let Some((_, one)) = self.of(receipt) {
             one.reader = None;
         }
     }
 
     /// Notes that a reader was paused. From now on, other readers are allowed to get the messages that it holds.
-    pub fn may_lose_all(&mut self, reader: u64) {
+    pub fn allow_loss_of_all(&mut self, reader: u64) {
         let own = |one: &&mut Waiting| one.reader == Some(reader);
         self.messages
             .values_mut()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::faults::{Choice, Kind};
+use crate::faults::{FaultFilter, FaultKind};
 use crate::fuzz::run_seed;
 use crate::world::Outcome;
 
@@ -11,7 +11,7 @@ use crate::world::Outcome;
 /// one of them is switched off.
 pub struct Shrunk {
     /// The kinds of faults that the failure needs.
-    pub kinds: BTreeSet<Kind>,
+    pub kinds: BTreeSet<FaultKind>,
     /// The outcome of the seed with only these kinds of faults.
     pub outcome: Outcome,
     /// Number of runs that the search took.
@@ -25,8 +25,8 @@ pub fn id(violation: &str) -> &str {
 
 /// Finds the kinds of faults that a seed needs to fail. Returns `None` if the seed does not fail. After each try, calls
 /// `tell` with the kind that was switched off, and whether the failure remained.
-pub fn shrink(seed: u64, choice: &Choice, mut tell: impl FnMut(Kind, bool)) -> Option<Shrunk> {
-    let first = run_seed(seed, choice);
+pub fn shrink(seed: u64, filter: &FaultFilter, mut tell: impl FnMut(FaultKind, bool)) -> Option<Shrunk> {
+    let first = run_seed(seed, filter);
     let broken = id(first.violations.first()?).to_owned();
     let mut shrunk = Shrunk {
         kinds: first.kinds.clone(),
@@ -38,11 +38,11 @@ pub fn shrink(seed: u64, choice: &Choice, mut tell: impl FnMut(Kind, bool)) -> O
         for kind in shrunk.kinds.clone() {
             let mut kinds = shrunk.kinds.clone();
             kinds.remove(&kind);
-            let choice = Choice {
+            let filter = FaultFilter {
                 only: Some(kinds.clone()),
-                ..Choice::default()
+                ..FaultFilter::default()
             };
-            let outcome = run_seed(seed, &choice);
+            let outcome = run_seed(seed, &filter);
             shrunk.tried += 1;
             let stays = outcome
                 .violations

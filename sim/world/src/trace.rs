@@ -3,32 +3,32 @@
 //! `who` is `s2` for a server, `a0` for an agent, `c7` for a client, `op` for the operator, and `-` for the world.
 //! `what` is the kind of event, or `*` if the line only says that a counter has risen.
 
-use rebound_core::replica::message_words;
+use rebound_core::replica::describe_message;
 
-use crate::world::Happening;
+use crate::world::SimEvent;
 
 /// Receives the lines of a trace.
-pub type Tell = Box<dyn FnMut(&str)>;
+pub type Sink = Box<dyn FnMut(&str)>;
 
 /// Where the lines of a trace go, if anywhere.
 #[derive(Default)]
 pub struct Trace {
-    tell: Option<Tell>,
+    sink: Option<Sink>,
 }
 
 impl Trace {
-    /// A trace that writes to `tell`.
-    pub(crate) fn to(tell: Tell) -> Trace {
-        Trace { tell: Some(tell) }
+    /// A trace that writes to `sink`.
+    pub(crate) fn to(sink: Sink) -> Trace {
+        Trace { sink: Some(sink) }
     }
 
     /// True when somebody receives the trace's lines.
     pub(crate) fn is_on(&self) -> bool {
-        self.tell.is_some()
+        self.sink.is_some()
     }
 
     pub(crate) fn line(&mut self, now: u64, who: &str, what: &str, more: &str) {
-        if let Some(tell) = &mut self.tell {
+        if let Some(tell) = &mut self.sink {
             let (s, us) = (now / 1_000_000, now % 1_000_000);
             tell(format!("{s:>4}.{us:06} {who:<5} {what:<14} {more}").trim_end());
         }
@@ -46,23 +46,27 @@ impl Trace {
         }
     }
 
-    pub(crate) fn happening(&mut self, now: u64, happening: &Happening) {
+    pub(crate) fn event(&mut self, now: u64, event: &SimEvent) {
         if self.is_on() {
-            let (who, what, more) = words(happening);
+            let (who, what, more) = columns(event);
             self.line(now, &who, what, &more);
         }
     }
 }
 
 /// An event's columns in the trace: who, what, and details.
-fn words(happening: &Happening) -> (String, &'static str, String) {
-    use Happening::*;
+fn columns(event: &SimEvent) -> (String, &'static str, String) {
+    use SimEvent::*;
     let s = |id: &u64| format!("s{id}");
     let a = |id: &usize| format!("a{id}");
     let c = |id: &usize| format!("c{id}");
     let none = String::new;
-    match happening {
-        Peer { from, to, bytes } => (s(to), "message", format!("of s{from}: {}", message_words(bytes))),
+    match event {
+        Peer { from, to, bytes } => (
+            s(to),
+            "message",
+            format!("of s{from}: {}", describe_message(bytes)),
+        ),
         Wake { server, .. } => (s(server), "tick", none()),
         Gathered { server, .. } => (s(server), "inputs", none()),
         Probe => ("-".into(), "probe", none()),
@@ -111,11 +115,11 @@ fn words(happening: &Happening) -> (String, &'static str, String) {
             format!("stream {} to s{}", stream.number, stream.server),
         ),
         Worked { agent, input, .. } => (a(agent), "worked", cut(input)),
-        Ask { client, tries } => (c(client), "asks", format!("try {tries}")),
-        Asked { server, question, .. } => (s(server), "asked", format!("by {}", question.by.actor)),
+        ClientSends { client, tries } => (c(client), "asks", format!("try {tries}")),
+        RequestArrives { server, request, .. } => (s(server), "asked", format!("by {}", request.by.actor)),
         Answered { client, answer, .. } => (c(client), "answered", cut(answer)),
         Read => ("-".into(), "read", none()),
-        Meddle => ("-".into(), "meddle", none()),
+        ForeignCancel => ("-".into(), "meddle", none()),
         CallAnswered { client, call, answer } => {
             (c(client), "call-answered", format!("{call}: {}", cut(answer)))
         }
@@ -123,15 +127,15 @@ fn words(happening: &Happening) -> (String, &'static str, String) {
         Churn { .. } => ("-".into(), "churn", none()),
         Start { server } => (s(server), "start", none()),
         StartAgent { agent } => (a(agent), "start", none()),
-        Greet => ("-".into(), "greet", none()),
+        Handshake => ("-".into(), "greet", none()),
         Operate => ("-".into(), "operate", none()),
         Dismissed { server, .. } => (s(server), "dismissed", none()),
-        Handover(step) => ("-".into(), "handover", cut(step)),
-        Buying(step) => ("-".into(), "machines", step.words()),
-        Intake(step) => ("-".into(), "queue", cut(&step.words())),
-        Mend { reason } => ("-".into(), "mend", format!("cut {reason}")),
+        Transfer(step) => ("-".into(), "handover", cut(step)),
+        Buying(step) => ("-".into(), "machines", step.describe()),
+        Intake(step) => ("-".into(), "queue", cut(&step.describe())),
+        RestoreLinks { reason } => ("-".into(), "mend", format!("cut {reason}")),
         Calm => ("-".into(), "calm", none()),
-        Look => ("-".into(), "look", none()),
+        CheckConverged => ("-".into(), "look", none()),
     }
 }
 

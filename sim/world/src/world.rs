@@ -1,18 +1,13 @@
 //! The world: hosts, network, disks and people on one virtual clock, in µs. One thread takes events from one heap;
 //! events at the same time keep the order in which they were scheduled. Start with [`World::run`].
 //!
-//! A server or agent begins a new `life` whenever it starts, stops or crashes. Events carry the life that they are
+//! A server or agent begins a new `epoch` whenever it starts, stops or crashes. Events carry the life that they are
 //! meant for; later lives ignore them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use bytes::Bytes;
-use rebound_agent::machine::Input as AgentInput;
-use rebound_core::plan::Plan;
-use rebound_core::replica::{Answer, Input, Question};
 use rebound_core::replica::{Config, Election};
-use rebound_core::reply::Refused;
 use rebound_core::state::Founder;
 use rebound_core::types::*;
 use rebound_proto::v1;
@@ -23,218 +18,52 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::agents::{Agent, Stream};
 use crate::check::Checks;
 use crate::clients::Client;
-use crate::disk::Image;
-use crate::faults::{Choice, Faults, Kind};
+use crate::crash_points::CrashPoint;
+use crate::faults::{FaultFilter, FaultKind, Faults};
 use crate::history::Call;
 use crate::history::job;
 use crate::hosts::{Clocks, Server};
 use crate::net::{FIRST_AGENT, Net};
-use crate::points::Point;
-use crate::trace::{Tell, Trace};
+use crate::trace::{Sink, Trace};
 
 mod access;
+mod agents;
 mod backup;
-mod books;
+mod billing;
 mod break_hosts;
 mod break_links;
 pub(crate) mod buying;
+mod clients;
+mod coverage;
+mod event;
+mod extra_reads;
 mod finish;
-mod greet;
-mod handover;
+mod handshake;
 pub(crate) mod intake;
 mod lies;
-mod lookers;
 mod members;
-mod notes;
-mod people;
 mod persist;
 mod readers;
 mod reports;
 mod serve;
 mod snapshots;
-mod staff;
 mod storm;
 mod streams;
 mod tenants;
+mod transfer;
 mod versions;
 mod visits;
 
+pub(crate) use event::SimEvent;
 pub use finish::Outcome;
-use serve::Asker;
-use storm::Armed;
-
-/// An event in the simulated world.
-pub(crate) enum Happening {
-    /// A raft message arrives at a server.
-    Peer {
-        from: u64,
-        to: u64,
-        bytes: Bytes,
-    },
-    /// The timer of a server's replica fires.
-    Wake {
-        server: u64,
-        life: u64,
-    },
-    /// A server handles the inputs that have gathered in its inbox.
-    Gathered {
-        server: u64,
-        life: u64,
-    },
-    /// Somebody asks a server to commit an entry, to see whether the cluster takes writes.
-    Probe,
-    /// The data that a replica asked to persist has become durable on its server's disk.
-    Synced {
-        server: u64,
-        life: u64,
-        order: u64,
-        id: PersistId,
-        installs: bool,
-        sends: Vec<(ReplicaId, Bytes)>,
-    },
-    /// A server's policy has computed a plan.
-    Planned {
-        server: u64,
-        life: u64,
-        plan: Plan,
-    },
-    /// A server sends a visit's report again, unless the log says by now that the report was sent.
-    Resend(reports::Resend),
-    /// A server has sent half of a snapshot. It may crash at this point.
-    SnapshotHalf {
-        server: u64,
-        life: u64,
-    },
-    /// A snapshot arrives at a server, whole or cut short.
-    Snapshot {
-        whole: bool,
-        from: u64,
-        from_life: u64,
-        to: u64,
-        message: Bytes,
-        image: Box<Image>,
-    },
-    /// A server learns whether the snapshot that it sent has arrived.
-    SnapshotDone {
-        server: u64,
-        life: u64,
-        to: ReplicaId,
-        ok: bool,
-    },
-    /// An agent's timer fires.
-    AgentWake {
-        agent: usize,
-        life: u64,
-    },
-    /// An agent connects to the next server.
-    Connect {
-        agent: usize,
-        life: u64,
-    },
-    /// A message from a server arrives at an agent.
-    ToAgent {
-        agent: usize,
-        stream: Stream,
-        message: Box<v1::ServerMessage>,
-    },
-    /// A message from an agent arrives at its server.
-    ToServer {
-        agent: usize,
-        stream: Stream,
-        message: Box<v1::AgentMessage>,
-    },
-    /// The leader sends a keep-alive message on an agent's stream.
-    KeepAlive {
-        agent: usize,
-        stream: Stream,
-        worker: WorkerId,
-    },
-    /// An agent whose stream is relayed by another server tries to reach the leader directly.
-    TryDirect {
-        agent: usize,
-        stream: Stream,
-    },
-    /// An agent learns that its stream is gone.
-    Broken {
-        agent: usize,
-        stream: Stream,
-    },
-    /// An agent's fetch of a photo, or its recognition, has ended.
-    Worked {
-        agent: usize,
-        life: u64,
-        input: Box<AgentInput>,
-    },
-    /// A client sends a request, for the first time or as a retry.
-    Ask {
-        client: usize,
-        tries: u64,
-    },
-    /// A paused server resumes and reads a request that arrived during the pause.
-    Asked {
-        server: u64,
-        life: u64,
-        question: Box<Question>,
-    },
-    /// A client receives an answer.
-    Answered {
-        client: usize,
-        tries: u64,
-        answer: Box<Result<Answer, Refused>>,
-    },
-    /// Somebody reads a job (`Read`) or cancels one (`Meddle`).
-    Read,
-    Meddle,
-    /// A caller other than the job's client receives an answer.
-    CallAnswered {
-        client: usize,
-        call: usize,
-        answer: Box<Result<Answer, Refused>>,
-    },
-    /// A fault of this kind strikes.
-    Fault(Kind),
-    /// The leader is cut off from the other servers, again and again until this time.
-    Churn {
-        until: u64,
-    },
-    /// A server starts again.
-    Start {
-        server: u64,
-    },
-    /// An agent starts again.
-    StartAgent {
-        agent: usize,
-    },
-    /// Servers greet each other again, as if their connections had been broken and renewed.
-    Greet,
-    /// The operator acts: it looks at the cluster's members, quotas and policy, and asks for changes.
-    Operate,
-    /// A removed or refused server stops for good.
-    Dismissed {
-        server: u64,
-        life: u64,
-    },
-    /// A server stops or crashes after a leadership transfer has begun.
-    Handover(handover::Step),
-    /// Something happens in the cloud or to a bought machine.
-    Buying(buying::Step),
-    /// Something happens in the queue that announces photos, or to its readers.
-    Intake(intake::Step),
-    /// Undoes the network cut whose id is `reason`.
-    Mend {
-        reason: u64,
-    },
-    /// The storm ends: no more faults begin.
-    Calm,
-    /// Checks whether everything has converged, once the period of faults (the storm) has ended.
-    Look,
-}
+use serve::Requester;
+use storm::PlannedCrash;
 
 /// How many times each counted event happened, by name.
 pub type Counters = BTreeMap<&'static str, u64>;
 
 /// All calls about one client's job, by this client and by others. After the run they are checked for linearizability.
-pub(crate) type Calls = Vec<Call<job::Ask, job::Answer>>;
+pub(crate) type Calls = Vec<Call<job::Op, job::Answer>>;
 
 /// One simulated cluster with its agents, clients, network and faults.
 pub struct World {
@@ -249,7 +78,7 @@ pub struct World {
     trace: Trace,
     now: u64,
     heap: BinaryHeap<Reverse<(u64, u64)>>,
-    happenings: BTreeMap<u64, Happening>,
+    events: BTreeMap<u64, SimEvent>,
     next_number: u64,
     pub(crate) servers: Vec<Server>,
     pub(crate) agents: Vec<Agent>,
@@ -259,43 +88,43 @@ pub struct World {
     /// A counter that orders the beginnings and ends of calls.
     moment: u64,
     net: Net,
-    asks: BTreeMap<(u64, AskId), Asker>,
+    requests: BTreeMap<(u64, RequestId), Requester>,
     /// Unanswered reads, each with the highest log index that any server knew to be committed when the read was sent.
     /// The answer must reflect the log at least up to that index.
-    reads: BTreeMap<(u64, AskId), Index>,
-    next_ask: u64,
+    reads: BTreeMap<(u64, RequestId), Index>,
+    next_request: u64,
     next_stream: u64,
     /// Streams of the workers that a server has welcomed, by server and worker.
     streams: BTreeMap<(u64, WorkerId), (usize, Stream)>,
     /// The streams that lost a message, each by its number.
     torn: BTreeSet<u64>,
     /// Job specs that servers have already sent on each stream.
-    said: BTreeMap<u64, rebound_core::codec::agent::Said>,
-    /// Suspect photos that recognisers are working on, by job and task. Each value holds the agent, the agent's `life`
+    sent: BTreeMap<u64, rebound_core::codec::agent::SentCache>,
+    /// Suspect photos that recognisers are working on, by job and task. Each value holds the agent, the agent's `epoch`
     /// counter, and when the work began, in µs.
     suspects: BTreeMap<(u64, u64), (usize, u64, u64)>,
     /// When the last message of each stream arrives, for each direction, so that messages keep their order.
     busy: BTreeMap<(u64, bool), u64>,
     /// Results that agents reported recently. Lying agents (a kind of fault) make forged results from them.
     reported: Vec<v1::ResultRun>,
-    given_in: BTreeMap<Given, Term>,
+    assigned_in: BTreeMap<Fence, Term>,
     /// The new fences of runs that were taken from one worker and assigned to another.
-    regiven: BTreeSet<Given>,
+    reassigned: BTreeSet<Fence>,
     last_term: Term,
-    /// The handshakes (greetings) between servers so far. The key names both servers, each with its `life`. The value
+    /// The handshakes (greetings) between servers so far. The key names both servers, each with its `epoch`. The value
     /// is the incarnation (the number of the disk) that the greeting server had then.
-    met: BTreeMap<greet::Met, u64>,
+    met: BTreeMap<handshake::Met, u64>,
     operator: members::Operator,
-    lookers: lookers::Known,
-    armed: Vec<Armed>,
+    extra_reads: extra_reads::ExtraReads,
+    armed: Vec<PlannedCrash>,
     next_point: usize,
     calm: bool,
     ended: bool,
     hash: u64,
     sync_rng: Rng,
     /// A random generator for each kind of fault, so that switching one kind off does not change how the others strike.
-    dice: BTreeMap<Kind, Rng>,
-    people_rng: Rng,
+    fault_rng: BTreeMap<FaultKind, Rng>,
+    client_rng: Rng,
     /// How many calls of replicas have reported events since the last full check of the replicated state.
     unchecked: u64,
     buying: Option<buying::Buying>,
@@ -306,9 +135,9 @@ pub struct World {
 
 impl World {
     /// Creates the world of a seed, at time 0.
-    pub fn new(seed: u64, choice: &Choice) -> World {
+    pub fn new(seed: u64, filter: &FaultFilter) -> World {
         let root = Rng::new(seed);
-        let faults = Faults::of_seed(&root, choice);
+        let faults = Faults::of_seed(&root, filter);
         let load = faults.load.clone();
         let members: Vec<ReplicaId> = (1..=load.servers).map(ReplicaId).collect();
         let founders: Vec<Founder> = members.iter().copied().map(Founder::named).collect();
@@ -325,17 +154,17 @@ impl World {
             config.limits.digest_every = 1;
             if let Some(extremes) = &faults.extremes {
                 config.limits = extremes.limits.clone();
-                config.policy = extremes.policy;
+                config.placement = extremes.policy;
             }
-            if faults.of(Kind::Versions).is_some() {
+            if faults.of(FaultKind::Versions).is_some() {
                 config.build = versions::first_build(&mut builds, all_old);
             }
-            let drift = faults.ppm(Kind::Clock);
+            let drift = faults.ppm(FaultKind::Clock);
             let drift_ppm = clocks.within(0, 2 * drift) as i64 - drift as i64;
             Server::new(config, Clocks { drift_ppm, ahead: 0 })
         });
         let servers = servers.collect();
-        let slow = |rng: &mut Rng| rng.chance(faults.ppm(Kind::SlowAgent));
+        let slow = |rng: &mut Rng| rng.chance(faults.ppm(FaultKind::SlowAgent));
         let mut nature = root.branch("agents");
         let mut agent = |n: u64| {
             let slower = if slow(&mut nature) { 10 } else { 1 };
@@ -354,10 +183,10 @@ impl World {
             .collect();
         let mut checks = Checks::new(faults.settings());
         for tenant in &load.tenants {
-            checks.may_have(tenant.name, PLAIN);
+            checks.allow_quota(tenant.name, PLAIN);
         }
-        let weather = faults.weather();
-        let dice = |(kind, ..): (Kind, _, _, _, _, _)| (kind, root.branch("storm").branch(kind.name()));
+        let weather = faults.network_conditions();
+        let dice = |(kind, ..): (FaultKind, _, _, _, _, _)| (kind, root.branch("storm").branch(kind.name()));
         World {
             seed,
             counters: Counters::new(),
@@ -365,7 +194,7 @@ impl World {
             trace: Trace::default(),
             now: 0,
             heap: BinaryHeap::new(),
-            happenings: BTreeMap::new(),
+            events: BTreeMap::new(),
             next_number: 0,
             servers,
             agents,
@@ -373,30 +202,30 @@ impl World {
             clients,
             moment: 0,
             net: Net::new(weather, root.branch("net")),
-            asks: BTreeMap::new(),
+            requests: BTreeMap::new(),
             reads: BTreeMap::new(),
-            next_ask: 1,
+            next_request: 1,
             next_stream: 1,
             streams: BTreeMap::new(),
             torn: BTreeSet::new(),
-            said: BTreeMap::new(),
+            sent: BTreeMap::new(),
             suspects: BTreeMap::new(),
             busy: BTreeMap::new(),
             reported: Vec::new(),
-            given_in: BTreeMap::new(),
-            regiven: BTreeSet::new(),
+            assigned_in: BTreeMap::new(),
+            reassigned: BTreeSet::new(),
             last_term: 0,
             met: BTreeMap::new(),
             operator: members::Operator::default(),
-            lookers: lookers::Known::default(),
+            extra_reads: extra_reads::ExtraReads::default(),
             armed: Vec::new(),
-            next_point: root.branch("points").within(0, Point::ALL.len() as u64 - 1) as usize,
+            next_point: root.branch("points").within(0, CrashPoint::ALL.len() as u64 - 1) as usize,
             calm: false,
             ended: false,
             hash: seed,
             sync_rng: root.branch("sync"),
-            dice: Kind::ALL.map(dice).into_iter().collect(),
-            people_rng: root.branch("people"),
+            fault_rng: FaultKind::ALL.map(dice).into_iter().collect(),
+            client_rng: root.branch("people"),
             unchecked: 0,
             buying: faults
                 .cloud
@@ -411,9 +240,9 @@ impl World {
         }
     }
 
-    /// Gives `tell` one line for each event, as it happens; see [`crate::trace`].
-    pub fn traced(mut self, tell: Tell) -> World {
-        self.trace = Trace::to(tell);
+    /// Gives `sink` one line for each event, as it happens; see [`crate::trace`].
+    pub fn traced(mut self, sink: Sink) -> World {
+        self.trace = Trace::to(sink);
         self
     }
 
@@ -426,14 +255,14 @@ impl World {
         }
         for client in 0..self.clients.len() {
             let (at, tries) = (self.clients[client].begins, self.clients[client].tries);
-            self.at(at, Happening::Ask { client, tries });
+            self.schedule_at(at, SimEvent::ClientSends { client, tries });
         }
-        self.at(0, Happening::Greet);
-        self.at(SECOND, Happening::Operate);
-        self.at(SECOND, Happening::Probe);
-        self.at(SECOND, Happening::Read);
-        self.at(SECOND, Happening::Meddle);
-        self.at(self.faults.load.storm, Happening::Calm);
+        self.schedule_at(0, SimEvent::Handshake);
+        self.schedule_at(SECOND, SimEvent::Operate);
+        self.schedule_at(SECOND, SimEvent::Probe);
+        self.schedule_at(SECOND, SimEvent::Read);
+        self.schedule_at(SECOND, SimEvent::ForeignCancel);
+        self.schedule_at(self.faults.load.storm, SimEvent::Calm);
         self.begin_storm();
         self.begin_buying();
         self.begin_intake();
@@ -447,132 +276,28 @@ impl World {
                 break;
             };
             self.now = at;
-            let happening = self.happenings.remove(&number).expect("each number once");
-            if let Some(until) = self.held_until(&happening) {
+            let event = self.events.remove(&number).expect("each number once");
+            if let Some(until) = self.held_until(&event) {
                 // Keep the event's number, so that delayed events keep their order.
                 self.heap.push(Reverse((until, number)));
-                self.happenings.insert(number, happening);
+                self.events.insert(number, event);
                 continue;
             }
             self.mix(&[at, number]);
-            self.happen(happening);
+            self.dispatch(event);
         }
         self.finish()
     }
 
-    /// Until when an event must wait because its host is paused; `None` if it need not wait.
-    fn held_until(&self, happening: &Happening) -> Option<u64> {
-        let until = match happening {
-            Happening::Peer { to, .. } | Happening::Snapshot { to, .. } => self.host(*to).paused_until,
-            Happening::Wake { server, .. }
-            | Happening::Synced { server, .. }
-            | Happening::Gathered { server, .. }
-            | Happening::Asked { server, .. }
-            | Happening::Planned { server, .. }
-            | Happening::Resend(reports::Resend { server, .. })
-            | Happening::SnapshotDone { server, .. }
-            | Happening::Intake(intake::Step::Told { server, .. })
-            | Happening::Buying(buying::Step::Answered { server, .. }) => self.host(*server).paused_until,
-            Happening::ToServer { stream, .. } | Happening::KeepAlive { stream, .. } => {
-                self.host(stream.server).paused_until
-            }
-            Happening::ToAgent { agent, .. }
-            | Happening::AgentWake { agent, .. }
-            | Happening::Connect { agent, .. }
-            | Happening::Broken { agent, .. }
-            | Happening::TryDirect { agent, .. }
-            | Happening::Worked { agent, .. } => self.agents[*agent].paused_until,
-            _ => return None,
-        };
-        (until > self.now).then_some(until)
-    }
-
-    fn happen(&mut self, happening: Happening) {
-        self.trace.happening(self.now, &happening);
-        match happening {
-            Happening::Peer { from, to, bytes } => self.peer(from, to, bytes),
-            Happening::Wake { server, life } => self.wake(server, life),
-            Happening::Gathered { server, life } => self.gathered(server, life),
-            Happening::Probe => self.probe(),
-            Happening::Synced {
-                server,
-                life,
-                order,
-                id,
-                installs,
-                sends,
-            } => self.synced(server, life, order, id, installs, sends),
-            Happening::Planned { server, life, plan } => self.input(server, life, Input::Planned(plan)),
-            Happening::Resend(report) => self.resends(report),
-            Happening::SnapshotHalf { server, life } => self.snapshot_half_sent(server, life),
-            Happening::Snapshot {
-                whole,
-                from,
-                from_life,
-                to,
-                message,
-                image,
-            } => self.snapshot_comes(whole, (from, from_life), to, message, *image),
-            Happening::SnapshotDone { server, life, to, ok } => self.snapshot_done(server, life, to, ok),
-            Happening::AgentWake { agent, life } => self.agent_wake(agent, life),
-            Happening::Connect { agent, life } => self.connect(agent, life),
-            Happening::ToAgent {
-                agent,
-                stream,
-                message,
-            } => self.arrives_at_agent(agent, stream, *message),
-            Happening::ToServer {
-                agent,
-                stream,
-                message,
-            } => self.arrives_at_server(agent, stream, *message),
-            Happening::KeepAlive {
-                agent,
-                stream,
-                worker,
-            } => self.keep_alive(agent, stream, worker),
-            Happening::TryDirect { agent, stream } => self.try_direct(agent, stream),
-            Happening::Broken { agent, stream } => self.broken(agent, stream),
-            Happening::Worked { agent, life, input } => self.worked(agent, life, *input),
-            Happening::Ask { client, tries } => self.client_asks(client, tries),
-            Happening::Asked {
-                server,
-                life,
-                question,
-            } => self.input(server, life, Input::Client(question)),
-            Happening::Answered {
-                client,
-                tries,
-                answer,
-            } => self.client_hears(client, tries, *answer),
-            Happening::Read => self.read(),
-            Happening::Meddle => self.meddle(),
-            Happening::CallAnswered { client, call, answer } => self.call_answered(client, call, *answer),
-            Happening::Fault(kind) => self.fault(kind),
-            Happening::Churn { until } => self.churn(until),
-            Happening::Start { server } => self.start_server(server),
-            Happening::StartAgent { agent } => self.start_agent(agent),
-            Happening::Greet => self.greet_all(),
-            Happening::Operate => self.operate(),
-            Happening::Dismissed { server, life } => self.dismissed(server, life),
-            Happening::Handover(step) => self.handover(step),
-            Happening::Buying(step) => self.buying_step(step),
-            Happening::Intake(step) => self.intake_step(step),
-            Happening::Mend { reason } => self.net.mend(reason),
-            Happening::Calm => self.calm_down(),
-            Happening::Look => self.look(),
-        }
-    }
-
     /// Schedules an event for a time, or for now if that time has passed.
-    pub(crate) fn at(&mut self, at: u64, happening: Happening) {
+    pub(crate) fn schedule_at(&mut self, at: u64, event: SimEvent) {
         self.heap.push(Reverse((at.max(self.now), self.next_number)));
-        self.happenings.insert(self.next_number, happening);
+        self.events.insert(self.next_number, event);
         self.next_number += 1;
     }
 
-    fn after(&mut self, us: u64, happening: Happening) {
-        self.at(self.now + us, happening);
+    fn schedule_after(&mut self, us: u64, event: SimEvent) {
+        self.schedule_at(self.now + us, event);
     }
 
     fn count(&mut self, what: &'static str) {

@@ -1,8 +1,8 @@
 //! Servers that restart with another build: what they may accept, what they must refuse, and that they say why.
 
-use rebound_core::replica::{Answer, Input, Output, Question, Request};
+use rebound_core::replica::{Answer, ClientRequest, Input, Output, Request};
 use rebound_core::replica::{Config, RecoverError, Recovered, Replica};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::Founder;
 use rebound_core::types::*;
 use rebound_core::version::{BUILDS, Build, FIRST, Versions};
@@ -66,7 +66,7 @@ impl Alone {
     }
 
     /// Runs the server until its work is done. Returns its answers, and why it halted, if it did.
-    fn run(&mut self, first: Vec<Input>) -> (Vec<Result<Answer, Refused>>, Option<String>) {
+    fn run(&mut self, first: Vec<Input>) -> (Vec<Result<Answer, RequestError>>, Option<String>) {
         let (mut inputs, mut answers) = (first, Vec::new());
         for _ in 0..CALLS {
             let out = self.call(std::mem::take(&mut inputs));
@@ -86,11 +86,11 @@ impl Alone {
         (answers, None)
     }
 
-    fn ask(&mut self, request: Request) -> Result<Answer, Refused> {
+    fn ask(&mut self, request: Request) -> Result<Answer, RequestError> {
         self.asked += 1;
-        let question = Question {
+        let client_request = ClientRequest {
             is_tenant: false,
-            ask: AskId(self.asked),
+            id: RequestId(self.asked),
             by: Caller {
                 environment: "default".into(),
                 actor: "operator".into(),
@@ -100,7 +100,7 @@ impl Alone {
             timeout: None,
             request,
         };
-        let (mut answers, halted) = self.run(vec![Input::Client(Box::new(question))]);
+        let (mut answers, halted) = self.run(vec![Input::Client(Box::new(client_request))]);
         assert_eq!(halted, None);
         assert_eq!(answers.len(), 1, "{answers:?}");
         answers.remove(0)
@@ -111,7 +111,7 @@ impl Alone {
     }
 }
 
-fn why(answer: Result<Answer, Refused>) -> String {
+fn why(answer: Result<Answer, RequestError>) -> String {
     answer.expect_err("it must be refused").to_string()
 }
 
@@ -128,14 +128,16 @@ fn builds_are_swapped_both_ways_until_the_upgrade_is_finalized() {
         let state = server.replica.as_ref().unwrap().state();
         assert_eq!(state.build_of(ReplicaId(1)), None, "and writes nothing new");
     }
-    server.ask(Request::Upgrade(None)).unwrap();
+    server.ask(Request::FinalizeUpgrade(None)).unwrap();
     assert_eq!(server.version(), BUILDS);
     server.run(Vec::new());
     let state = server.replica.as_ref().unwrap().state();
     assert_eq!(state.build_of(ReplicaId(1)), Some(&build(BUILDS)));
     state.check();
-    server.ask(Request::Upgrade(None)).expect("asked again, it is so");
-    let back = why(server.ask(Request::Upgrade(Some(FIRST))));
+    server
+        .ask(Request::FinalizeUpgrade(None))
+        .expect("asked again, it is so");
+    let back = why(server.ask(Request::FinalizeUpgrade(Some(FIRST))));
     assert!(back.contains("no way back"), "{back}");
     let refused = server.start(FIRST).unwrap_err().to_string();
     assert!(
@@ -150,12 +152,12 @@ fn no_version_is_taken_that_a_server_does_not_know() {
     let mut server = Alone::new();
     server.start(FIRST).unwrap();
     server.run(Vec::new());
-    let refused = why(server.ask(Request::Upgrade(Some(BUILDS))));
+    let refused = why(server.ask(Request::FinalizeUpgrade(Some(BUILDS))));
     assert_eq!(
         refused,
         "server: server 1 runs 0.1.0, which knows version 1 and not 2: upgrade it first, or remove it"
     );
-    let far = why(server.ask(Request::Upgrade(Some(u16::MAX))));
+    let far = why(server.ask(Request::FinalizeUpgrade(Some(u16::MAX))));
     assert!(far.contains("and not 65535"), "{far}");
     assert_eq!(server.version(), FIRST);
 }

@@ -72,7 +72,7 @@ impl Piece {
 
 /// Everything that a server's disk holds, for comparison.
 #[derive(PartialEq, Eq)]
-pub struct Found {
+pub struct DiskContents {
     hard_state: Option<Bytes>,
     compacted: (Index, Term),
     entries: Vec<Bytes>,
@@ -82,8 +82,8 @@ pub struct Found {
     kept: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-impl Found {
-    pub fn new(disk: &Recovered, kept: BTreeMap<Vec<u8>, Vec<u8>>) -> Found {
+impl DiskContents {
+    pub fn new(disk: &Recovered, kept: BTreeMap<Vec<u8>, Vec<u8>>) -> DiskContents {
         let applied = disk.state.applied();
         let last = disk.compacted.0 + disk.entries.len() as u64;
         assert!(
@@ -91,7 +91,7 @@ impl Found {
             "applied {applied}, the log is from {} to {last}",
             disk.compacted.0
         );
-        Found {
+        DiskContents {
             hard_state: disk.hard_state.clone(),
             compacted: disk.compacted,
             entries: disk.entries.clone(),
@@ -102,13 +102,13 @@ impl Found {
     }
 
     /// Everything that a simulated disk holds.
-    pub fn of(disk: &Disk) -> Found {
+    pub fn of(disk: &Disk) -> DiskContents {
         let recovered = disk.recover().expect("nothing is damaged");
-        Found::new(&recovered, disk.image().kept.clone())
+        DiskContents::new(&recovered, disk.image().kept.clone())
     }
 }
 
-impl std::fmt::Debug for Found {
+impl std::fmt::Debug for DiskContents {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -175,8 +175,8 @@ impl Model {
     }
 
     /// Everything that the disk holds after the first `pieces` batches.
-    pub fn found(&self, pieces: usize) -> Found {
-        Found::of(&self.replay(pieces))
+    pub fn found(&self, pieces: usize) -> DiskContents {
+        DiskContents::of(&self.replay(pieces))
     }
 
     /// Forgets all but the first `pieces` batches, and treats those as synced.
@@ -248,7 +248,7 @@ impl Model {
             let (term, data, _) = self.log[&index].clone();
             self.apply_one(index, term, &data, &mut piece);
         }
-        piece.state = self.state.settle();
+        piece.state = self.state.take_changes();
         piece.digests.push((to, self.state.digest()));
         (commit, piece)
     }
@@ -295,7 +295,7 @@ impl Model {
             self.apply_kept(*index, term, &data, &mut kept);
         }
         let mut whole = Piece::default();
-        self.state.settle();
+        self.state.take_changes();
         self.state.dump(|key, value| whole.state.push((key, Some(value))));
         whole.kept = kept.into_iter().collect();
         let mut other = Disk::default();
@@ -335,7 +335,7 @@ impl Model {
 
 fn new_state() -> State {
     let mut state = State::new();
-    state.settle();
+    state.take_changes();
     state
 }
 

@@ -7,10 +7,10 @@ use rebound_core::query::{FetchPhotos, FetchResults, TaskView};
 use rebound_core::records::Photos;
 use rebound_core::records::table::decode;
 use rebound_core::records::{AttemptRecord, ResultRecord, result_of};
-use rebound_core::records::{Kept, kept_prefix, kept_task, photos_key, result_key};
+use rebound_core::records::{KeptTable, kept_prefix, kept_task, photos_key, result_key};
 use rebound_core::replica::DesiredRun;
 use rebound_core::state::State;
-use rebound_core::types::{EnvId, Given, JobId, SpecId, TraceId};
+use rebound_core::types::{EnvId, Fence, JobId, SpecId, TraceId};
 use rebound_scheduler::drivers::store::Disk;
 use rebound_scheduler::drivers::store::photos::Reader;
 use rebound_service::backend::{KeptRecords as _, PhotoList, TaskRecords};
@@ -54,7 +54,7 @@ fn compare_runs(reader: &Reader, image: &Image, env: EnvId, job: JobId, runs: [R
             job,
             first: *tasks.start(),
             last: *tasks.end(),
-            given: Given(1),
+            fence: Fence(1),
             spec: SpecId(1),
             trace: TraceId::default(),
             alone: false,
@@ -124,7 +124,7 @@ fn compare_task(reader: &Reader, image: &Image, env: EnvId, job: JobId, task: u6
         job,
         task,
         state: rebound_core::query::TaskState::Waiting,
-        held: None,
+        assignment: None,
         attempts: 0,
         losses: 0,
         deaths: 0,
@@ -136,7 +136,7 @@ fn compare_task(reader: &Reader, image: &Image, env: EnvId, job: JobId, task: u6
         attempts,
         ..
     } = reader.task(view).expect("readable");
-    let mut prefix = kept_prefix(Kept::Attempts, env, job);
+    let mut prefix = kept_prefix(KeptTable::Attempts, env, job);
     prefix.extend_from_slice(&task.to_be_bytes());
     let lost = image
         .kept

@@ -1,7 +1,7 @@
 //! Scripted tests: a full spool, a lost leader, leaving, and new streams.
 
 use super::*;
-use crate::machine::Kept;
+use crate::machine::SavedSession;
 
 #[test]
 fn a_full_spool_takes_no_new_work_until_there_is_room() {
@@ -187,9 +187,10 @@ fn one_whose_drain_is_taken_back_stays_unless_it_was_told_to_end() {
         agent.finished(key(1, 0, 9));
         agent.does(
             answer(v1::Verdict::Recorded, &[key(1, 0, 9)]),
-            match told_to_end {
-                true => &["unspool 1/0@9", "leaving empty", "exit"],
-                false => &["unspool 1/0@9"],
+            if told_to_end {
+                &["unspool 1/0@9", "leaving empty", "exit"]
+            } else {
+                &["unspool 1/0@9"]
             },
         );
         let next = desired(5, 13, vec![run(2, 0, 1, 10, 1)], vec![]);
@@ -203,14 +204,14 @@ fn one_whose_machine_will_be_taken_back_finishes_what_fits_and_hands_back_the_re
     let mut agent = Agent::joined(2);
     agent.input(desired(5, 10, vec![run(1, 0, 3, 9, 1)], vec![spec(1, "noop", 0)]));
     agent.does(
-        Input::Noticed {
+        Input::InterruptionNotice {
             within_us: 120_000_000,
         },
         &["noticed 120 s", "leaving", "spool 1/2@9 released", "report 1/2@9"],
     );
     // A second interruption notice with the same deadline changes nothing.
     agent.does(
-        Input::Noticed {
+        Input::InterruptionNotice {
             within_us: 120_000_000,
         },
         &[],
@@ -242,7 +243,7 @@ fn one_whose_machine_will_be_taken_back_and_is_told_to_end_gets_time_for_what_ru
     let noticed = || {
         let mut agent = Agent::joined(1);
         agent.input(desired(5, 10, vec![run(1, 0, 1, 9, 1)], vec![spec(1, "noop", 0)]));
-        agent.input(Input::Noticed {
+        agent.input(Input::InterruptionNotice {
             within_us: 120_000_000,
         });
         agent.does(told(), &[]);
@@ -266,7 +267,7 @@ fn a_suspect_is_handed_back_when_its_recogniser_has_ended() {
     };
     agent.input(desired(5, 10, vec![suspect], vec![spec(1, "noop", 0)]));
     agent.does(
-        Input::Noticed {
+        Input::InterruptionNotice {
             within_us: NOTICE_MARGIN_US + SECOND,
         },
         &["noticed 16 s", "leaving"],
@@ -303,8 +304,8 @@ fn a_process_after_a_crash_goes_on_with_the_session_while_results_wait() {
     agent.finished(key(1, 0, 9));
     let spooled: Vec<Spooled> = agent.machine.spooled_results().cloned().collect();
     assert_eq!(spooled.len(), 1);
-    let kept = agent.machine.kept().unwrap();
-    let start = |kept: &Kept, spooled: &[Spooled]| {
+    let kept = agent.machine.saved_session().unwrap();
+    let start = |kept: &SavedSession, spooled: &[Spooled]| {
         let config = Config {
             boot_nonce: 8,
             ..config(1)
@@ -322,13 +323,13 @@ fn a_process_after_a_crash_goes_on_with_the_session_while_results_wait() {
         desired(5, 10, vec![run(1, 0, 2, 9, 1)], vec![spec(1, "noop", 0)]),
         &["start 1/1@9 in 0"],
     );
-    let again = after.machine.kept().unwrap();
+    let again = after.machine.saved_session().unwrap();
     assert_eq!((again.boot_nonce, again.ends), (7, true));
     // A session is resumed only once. Otherwise a photo that crashes the agent would be retried forever.
     start(&again, &spooled).does(Input::Connected, &["hello /0"]);
     // If the spool has no results to deliver, the worker starts a new session instead of resuming the saved one.
     start(&kept, &[]).does(Input::Connected, &["hello /0"]);
-    let other = Kept {
+    let other = SavedSession {
         offer: "another version".to_owned(),
         ..kept
     };
@@ -337,7 +338,7 @@ fn a_process_after_a_crash_goes_on_with_the_session_while_results_wait() {
     agent.input(Input::Leave {
         why: "SIGTERM".into(),
     });
-    let told = agent.machine.kept().unwrap();
+    let told = agent.machine.saved_session().unwrap();
     start(&told, &spooled).does(Input::Connected, &["hello /0"]);
 }
 

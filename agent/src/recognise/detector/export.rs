@@ -70,7 +70,7 @@ impl Export {
             Self::Yolov5 | Self::Yolov8 | Self::Yolov10 | Self::Yolox => {
                 let (old_width, old_height) = (f64::from(picture.width()), f64::from(picture.height()));
                 let scale = (f64::from(width) / old_width).min(f64::from(height) / old_height);
-                let side = |old: f64, most: u32| ((old * scale).round() as u32).clamp(1, most);
+                let side = |old: f64, max: u32| ((old * scale).round() as u32).clamp(1, max);
                 (side(old_width, width), side(old_height, height))
             }
         };

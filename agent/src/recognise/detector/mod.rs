@@ -24,7 +24,7 @@ use super::quality::Quality;
 use super::session;
 use super::shelf_text::ShelfText;
 use export::Export;
-use suppress::{Sighting, suppress};
+use suppress::{Detection, suppress};
 use tiles::Tile;
 
 /// The second input of RT-DETR: the size of the picture that its boxes refer to.
@@ -92,7 +92,7 @@ impl Detector {
     }
 
     /// What the model finds on one tile, in pixels of the photo.
-    fn find(&mut self, photo: &RgbImage, tile: &Tile) -> Result<Vec<Sighting>, Failure> {
+    fn find(&mut self, photo: &RgbImage, tile: &Tile) -> Result<Vec<Detection>, Failure> {
         let failed = |error: ort::Error| Failure::recogniser(format!("the model failed: {error}"));
         let settings = &self.settings;
         let (input, filled) = settings
@@ -126,11 +126,11 @@ impl Detector {
             found.extend(self.find(photo, &tile)?);
         }
         let classes = &self.settings.classes;
-        found.retain(|sighting| !classes[sighting.class].is_empty());
-        let object = |sighting: Sighting| Object {
-            class: classes[sighting.class].clone(),
-            confidence: rounded(sighting.confidence),
-            area: sighting.area.map(|side| side.round() as i32),
+        found.retain(|detection| !classes[detection.class].is_empty());
+        let object = |detection: Detection| Object {
+            class: classes[detection.class].clone(),
+            confidence: rounded(detection.confidence),
+            area: detection.area.map(|side| side.round() as i32),
             ..Object::default()
         };
         Ok(suppress(found, classes, self.settings.max_overlap)

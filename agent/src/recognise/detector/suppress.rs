@@ -7,7 +7,7 @@ const MAX_SIGHTINGS: usize = 10_000;
 
 /// Something that the model saw on one tile.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Sighting {
+pub struct Detection {
     /// Index of the model's class.
     pub class: usize,
     /// The model's confidence, 0 to 1.
@@ -26,13 +26,13 @@ pub struct Sighting {
 ///
 /// Two products in one place are duplicates (one facing), even if the model gives them different classes. A price tag
 /// on a product is not a duplicate of the product.
-pub fn suppress(mut found: Vec<Sighting>, classes: &[String], max_overlap: f32) -> Vec<Sighting> {
+pub fn suppress(mut found: Vec<Detection>, classes: &[String], max_overlap: f32) -> Vec<Detection> {
     found.sort_by(|a, b| b.confidence.total_cmp(&a.confidence));
     found.truncate(MAX_SIGHTINGS);
     found.sort_by_key(|sighting| sighting.is_cut);
-    let mut kept: Vec<Sighting> = Vec::new();
+    let mut kept: Vec<Detection> = Vec::new();
     for next in found {
-        let again = |other: &Sighting| {
+        let again = |other: &Detection| {
             sort_of(&classes[other.class]) == sort_of(&classes[next.class])
                 && overlap(other, &next) > max_overlap
         };
@@ -55,13 +55,14 @@ fn sort_of(class: &str) -> &str {
 /// How much two boxes overlap, 0 to 1. For boxes from the same tile, this is intersection over union. For boxes from
 /// different tiles, it is the intersection divided by the area of the smaller box, because one tile may show only a
 /// part of the object.
-fn overlap(a: &Sighting, b: &Sighting) -> f32 {
+fn overlap(a: &Detection, b: &Detection) -> f32 {
     let size = |[left, top, right, bottom]: [f32; 4]| (right - left).max(0.0) * (bottom - top).max(0.0);
     let [p, q] = [a.area, b.area];
     let common = size([p[0].max(q[0]), p[1].max(q[1]), p[2].min(q[2]), p[3].min(q[3])]);
-    let whole = match a.tile == b.tile {
-        true => size(p) + size(q) - common,
-        false => size(p).min(size(q)),
+    let whole = if a.tile == b.tile {
+        size(p) + size(q) - common
+    } else {
+        size(p).min(size(q))
     };
     if whole > 0.0 { common / whole } else { 0.0 }
 }
@@ -74,7 +75,7 @@ mod tests {
     const JUICE: usize = 1;
     const PRICE: usize = 2;
 
-    fn kept(found: &[Sighting]) -> Vec<(usize, f32)> {
+    fn kept(found: &[Detection]) -> Vec<(usize, f32)> {
         let classes = ["4711", "4712", Object::TAG].map(String::from);
         let kept = suppress(found.to_vec(), &classes, 0.5);
         kept.iter()
@@ -82,8 +83,8 @@ mod tests {
             .collect()
     }
 
-    fn seen(class: usize, confidence: f32, left: f32, right: f32) -> Sighting {
-        Sighting {
+    fn seen(class: usize, confidence: f32, left: f32, right: f32) -> Detection {
+        Detection {
             class,
             confidence,
             area: [left, 0.0, right, 100.0],
@@ -112,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_whole_box_replaces_the_part_on_the_next_tile() {
-        let part = Sighting {
+        let part = Detection {
             tile: 1,
             is_cut: true,
             ..seen(MILK, 0.9, 35.0, 50.0)

@@ -6,7 +6,7 @@
 use image::{RgbImage, imageops};
 
 use super::export::Candidate;
-use super::suppress::Sighting;
+use super::suppress::Detection;
 use crate::recognise::manifest::ObjectsSettings;
 
 /// Most tiles along one side of a photo.
@@ -32,9 +32,10 @@ pub fn tiles(photo: (u32, u32), settings: &ObjectsSettings) -> Vec<Tile> {
     let shape = f64::from(width) / f64::from(height) * f64::from(settings.height) / f64::from(settings.width);
     let longer =
         |ratio: f64| ((f64::from(settings.tiles) * ratio).round() as u32).clamp(settings.tiles, MAX_TILES);
-    let (columns, rows) = match shape >= 1.0 {
-        true => (longer(shape), settings.tiles),
-        false => (settings.tiles, longer(1.0 / shape)),
+    let (columns, rows) = if shape >= 1.0 {
+        (longer(shape), settings.tiles)
+    } else {
+        (settings.tiles, longer(1.0 / shape))
     };
     let columns = spans(width, columns, settings.tile_overlap);
     let rows = spans(height, rows, settings.tile_overlap);
@@ -75,7 +76,7 @@ impl Tile {
 
     /// Converts a box from pixels of the model's input to pixels of the photo. `filled` says how many columns and rows
     /// of the input the tile covers. `None` if the box lies wholly outside the tile.
-    pub fn place(&self, found: Candidate, filled: (u32, u32)) -> Option<Sighting> {
+    pub fn place(&self, found: Candidate, filled: (u32, u32)) -> Option<Detection> {
         /// A box counts as touching the tile's border if it is closer to it than this fraction of the tile's side.
         const NEAR: f32 = 0.005;
         let Candidate {
@@ -96,7 +97,7 @@ impl Tile {
         // False for an empty box, and also if a coordinate is NaN.
         let is_there = left < right && top < bottom;
         let area = [x(left), y(top), x(right), y(bottom)];
-        is_there.then_some(Sighting {
+        is_there.then_some(Detection {
             class,
             confidence,
             area,

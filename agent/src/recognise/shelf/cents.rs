@@ -33,8 +33,8 @@ pub fn part(word: &mut Word, picture: &RgbImage) {
             .chunks_exact(SIZE.0 as usize)
             .map(variance)
             .collect();
-        let most = rows.iter().copied().fold(0.0, f32::max);
-        rows.split(|row| 4.0 * row <= most)
+        let max = rows.iter().copied().fold(0.0, f32::max);
+        rows.split(|row| 4.0 * row <= max)
             .map(<[f32]>::len)
             .max()
             .unwrap_or(0) as f32

@@ -30,10 +30,10 @@ impl Descriptor {
     /// From the model's outputs; `None` if they have other sizes.
     pub fn new(aspect: f32, summary: &[f32], patches: &[f32], weights: &[f32]) -> Option<Self> {
         let byte = |value: &f32| ((value * SCALE).round() as i8).cast_unsigned();
-        let most = weights.iter().copied().fold(f32::EPSILON, f32::max);
+        let max = weights.iter().copied().fold(f32::EPSILON, f32::max);
         let mut bytes = aspect.to_le_bytes().to_vec();
         bytes.extend(summary.iter().map(byte));
-        bytes.extend(weights.iter().map(|weight| (weight / most * 255.0).round() as u8));
+        bytes.extend(weights.iter().map(|weight| (weight / max * 255.0).round() as u8));
         bytes.extend(patches.iter().map(byte));
         Self::from_bytes(&bytes)
     }

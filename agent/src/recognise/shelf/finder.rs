@@ -48,14 +48,14 @@ const CLASSES: [Class; 3] = [Class::Pack, Class::Tag, Class::Gap];
 
 /// One thing on a photo.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Found {
+pub struct Detection {
     pub class: Class,
     /// 0 to 1.
     pub confidence: f32,
     pub area: Area,
 }
 
-impl Found {
+impl Detection {
     /// The thing as a result lists it.
     pub fn object(&self) -> Object {
         let class = match self.class {
@@ -89,18 +89,18 @@ impl Finder {
     }
 
     /// What is on the photo: class by class, the surest first.
-    pub fn find(&mut self, photo: &RgbImage) -> Result<Vec<Found>, Failure> {
+    pub fn find(&mut self, photo: &RgbImage) -> Result<Vec<Detection>, Failure> {
         let scale = self.side / Area::whole(photo).size().sqrt();
-        let found = self.look(photo, scale)?;
+        let found = self.detect(photo, scale)?;
         match usual_pack_side(&found).map(|side| side * scale) {
             Some(side) if !KNOWN_PACK_SIDES.contains(&side) => {
-                self.look(photo, scale * (BEST_PACK_SIDE / side).min(MAX_ZOOM))
+                self.detect(photo, scale * (BEST_PACK_SIDE / side).min(MAX_ZOOM))
             }
             _ => Ok(found),
         }
     }
 
-    fn look(&mut self, photo: &RgbImage, scale: f32) -> Result<Vec<Found>, Failure> {
+    fn detect(&mut self, photo: &RgbImage, scale: f32) -> Result<Vec<Detection>, Failure> {
         let fitted = |side: u32| {
             let steps = (side as f32 * scale / STEP).round().max(1.0);
             ((steps * STEP) as u32).min(MAX_INPUT_SIDE)
@@ -135,7 +135,7 @@ impl Finder {
         let mut found = Vec::new();
         for (class, scores) in CLASSES.into_iter().zip(scores.chunks_exact(count)) {
             let cells = (0..count).filter(|cell| scores[*cell] >= VOTING_SCORE);
-            let votes = cells.map(|cell| Found {
+            let votes = cells.map(|cell| Detection {
                 class,
                 confidence: scores[cell],
                 area: area(cell),
@@ -147,12 +147,12 @@ impl Finder {
 }
 
 /// One box for each thing that the cells saw, the surest first.
-fn merged(mut votes: Vec<Found>, min_confidence: f32) -> Vec<Found> {
+fn merged(mut votes: Vec<Detection>, min_confidence: f32) -> Vec<Detection> {
     votes.retain(|vote| vote.area.width() >= 1.0 && vote.area.height() >= 1.0);
     votes.sort_by(|a, b| b.confidence.total_cmp(&a.confidence));
-    let mut kept: Vec<Found> = Vec::new();
+    let mut kept: Vec<Detection> = Vec::new();
     for best in votes.iter().take_while(|vote| vote.confidence >= min_confidence) {
-        let is_taken = |other: &Found| {
+        let is_taken = |other: &Detection| {
             let smaller = other.area.size().min(best.area.size());
             other.area.overlap(best.area) > MAX_OVERLAP
                 || other.area.within(best.area).size() > MAX_INSIDE * smaller
@@ -169,7 +169,7 @@ fn merged(mut votes: Vec<Found>, min_confidence: f32) -> Vec<Found> {
             sums = std::array::from_fn(|side| sums[side] + weight * vote.area.0[side]);
             total += weight;
         }
-        kept.push(Found {
+        kept.push(Detection {
             area: Area(sums.map(|sum| sum / total)),
             ..*best
         });
@@ -178,7 +178,7 @@ fn merged(mut votes: Vec<Found>, min_confidence: f32) -> Vec<Found> {
 }
 
 /// The median of the packs' mean sides, in pixels of the photo.
-fn usual_pack_side(found: &[Found]) -> Option<f32> {
+fn usual_pack_side(found: &[Detection]) -> Option<f32> {
     let packs = found.iter().filter(|each| each.class == Class::Pack);
     let mut sides: Vec<f32> = packs.map(|pack| pack.area.size().sqrt()).collect();
     sides.sort_by(f32::total_cmp);
@@ -189,15 +189,15 @@ fn usual_pack_side(found: &[Found]) -> Option<f32> {
 mod tests {
     use super::*;
 
-    fn vote(confidence: f32, left: f32, right: f32) -> Found {
-        Found {
+    fn vote(confidence: f32, left: f32, right: f32) -> Detection {
+        Detection {
             class: Class::Pack,
             confidence,
             area: Area([left, 0.0, right, 100.0]),
         }
     }
 
-    fn boxes(votes: &[Found]) -> Vec<[i32; 4]> {
+    fn boxes(votes: &[Detection]) -> Vec<[i32; 4]> {
         let kept = merged(votes.to_vec(), 0.4);
         kept.iter().map(|found| found.object().area).collect()
     }

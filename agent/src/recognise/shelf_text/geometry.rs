@@ -129,10 +129,10 @@ impl Rectangle {
     pub fn mean(&self, map: &[f32], width: usize) -> f32 {
         let height = map.len() / width.max(1);
         let corners = self.corners();
-        let span = |values: [f32; 4], most: usize| {
+        let span = |values: [f32; 4], max: usize| {
             let least = values.iter().copied().fold(f32::MAX, f32::min).floor().max(0.0) as usize;
             let end = values.iter().copied().fold(f32::MIN, f32::max).ceil().max(0.0) as usize;
-            least..(end + 1).min(most)
+            least..(end + 1).min(max)
         };
         let (mut sum, mut count) = (0.0_f64, 0_u32);
         for y in span(corners.map(|corner| corner.1), height) {

@@ -34,7 +34,7 @@ use super::quality::Quality;
 use super::session;
 use detect::Detector;
 use geometry::Rectangle;
-use print::Print;
+use print::Fingerprint;
 use read::Reader;
 
 /// Images of lines of text are scaled down by an integer factor before they are compared with each other. That factor
@@ -146,8 +146,10 @@ impl ShelfText {
         for found in lines {
             let line = found.cut_out(photo);
             done(Stage::Cut);
-            let print = Print::of(&line, step);
-            let known = readings.iter().position(|reading| reading.counts_for(&print));
+            let fingerprint = Fingerprint::of(&line, step);
+            let known = readings
+                .iter()
+                .position(|reading| reading.counts_for(&fingerprint));
             done(Stage::Compare);
             let at = match known {
                 Some(at) => at,
@@ -159,7 +161,7 @@ impl ShelfText {
                     let (text, confidence) = self.reader.read(&line)?;
                     done(Stage::Read);
                     readings.push(Reading {
-                        print,
+                        print: fingerprint,
                         text: text.trim().into(),
                         confidence,
                     });
@@ -182,17 +184,17 @@ impl ShelfText {
 
 /// A line that was read.
 struct Reading {
-    print: Print,
+    print: Fingerprint,
     text: String,
     confidence: f32,
 }
 
 impl Reading {
-    /// Whether this reading's text can be reused for another line, whose image is `print`. Text with digits is never
-    /// reused: a 6 and an 8 look much alike, and prices seldom repeat.
-    fn counts_for(&self, print: &Print) -> bool {
+    /// Whether this reading's text can be reused for another line, whose image is `fingerprint`. Text with digits is
+    /// never reused: a 6 and an 8 look much alike, and prices seldom repeat.
+    fn counts_for(&self, fingerprint: &Fingerprint) -> bool {
         let is_word = !self.text.contains(|letter: char| letter.is_numeric());
-        self.confidence >= SURE && is_word && self.print.is_same_as(print)
+        self.confidence >= SURE && is_word && self.print.is_same_as(fingerprint)
     }
 }
 

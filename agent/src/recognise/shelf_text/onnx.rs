@@ -236,9 +236,10 @@ impl Tensor {
             .shape
             .iter()
             .try_fold(1_i64, |count, side| count.checked_mul(*side));
-        match count == i64::try_from(values.len()).ok() {
-            true => values,
-            false => Vec::new(),
+        if count == i64::try_from(values.len()).ok() {
+            values
+        } else {
+            Vec::new()
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Tells whether two lines of text look the same, so that a word that is on many facings is read only once. A *print*
-//! is the greyscale image of a line. See [`Print::is_same_as`].
+//! is the greyscale image of a line. See [`Fingerprint::is_same_as`].
 //!
 //! The two lines are aligned by the mean brightness of their columns and rows. Then each part of a line, about as wide
 //! as a letter, must look the same in both, because one letter can be the whole difference between two words.
@@ -36,7 +36,7 @@ const LEAST_OF_WHOLE: f32 = 0.6;
 const BLANK: f32 = 36.0;
 
 /// A line of text in shades of grey.
-pub struct Print {
+pub struct Fingerprint {
     line: GrayImage,
     /// Mean brightness of each column, as a picture of one row.
     columns: GrayImage,
@@ -53,7 +53,7 @@ struct Part {
     height: u32,
 }
 
-impl Print {
+impl Fingerprint {
     /// Makes a downscaled greyscale copy (a print) of a line of text that was cut out of a photo. Each of its pixels
     /// covers `step` × `step` pixels of the photo. A `step` of 0 counts as 1.
     pub fn of(line: &RgbImage, step: u32) -> Self {
@@ -96,14 +96,14 @@ impl Print {
             width: 1,
             ..text
         };
-        let (_, (x, _)) = best_place(
+        let (_, (x, _)) = best_match(
             &self.columns,
             column,
             &other.columns,
             0..=other_width - text.width,
             0..=0,
         );
-        let (_, (_, y)) = best_place(
+        let (_, (_, y)) = best_match(
             &self.rows,
             row,
             &other.rows,
@@ -128,7 +128,7 @@ impl Print {
             };
             let columns = (x + start).saturating_sub(2)..=(x + start + 2).min(other.line.width() - width);
             let rows = y.saturating_sub(1)..=(y + 1).min(other.line.height() - text.height);
-            best_place(&self.line, part, &other.line, columns, rows).0 >= LEAST_CORRELATION
+            best_match(&self.line, part, &other.line, columns, rows).0 >= LEAST_CORRELATION
         })
     }
 }
@@ -164,7 +164,7 @@ fn means(line: &GrayImage) -> (GrayImage, GrayImage) {
 
 /// Searches picture `b` for the best match of a part of picture `a`. Returns the match's correlation and its top left
 /// corner in `b`. Tries only top left corners within the given columns and rows.
-fn best_place(
+fn best_match(
     a: &GrayImage,
     part: Part,
     b: &GrayImage,
@@ -238,18 +238,18 @@ mod tests {
             0b111_100_111_001_111,
             0b101_101_111_101_101,
         ];
-        let one = Print::of(&line(&word, 8, 200, 36), 1);
-        let other = Print::of(&line(&word, 10, 150, 38), 1);
+        let one = Fingerprint::of(&line(&word, 8, 200, 36), 1);
+        let other = Fingerprint::of(&line(&word, 10, 150, 38), 1);
         assert!(one.is_same_as(&other) && other.is_same_as(&one));
         let mut misspelt = word;
         // Three blocks of one letter.
         misspelt[2] ^= 0b001_000_000_101_000;
-        assert!(!one.is_same_as(&Print::of(&line(&misspelt, 8, 200, 36), 1)));
+        assert!(!one.is_same_as(&Fingerprint::of(&line(&misspelt, 8, 200, 36), 1)));
         assert!(
-            !one.is_same_as(&Print::of(&line(&word[..3], 8, 200, 36), 1)),
+            !one.is_same_as(&Fingerprint::of(&line(&word[..3], 8, 200, 36), 1)),
             "shorter"
         );
-        let small = Print::of(&line(&word, 8, 200, 36), 2);
+        let small = Fingerprint::of(&line(&word, 8, 200, 36), 2);
         assert!(!small.is_same_as(&small), "too small to be sure");
     }
 
@@ -257,9 +257,9 @@ mod tests {
     fn lines_of_any_shape_can_be_compared() {
         for (width, height) in [(1, 1), (20, 20), (1, 500), (500, 21)] {
             for step in 0..4 {
-                let print = Print::of(&RgbImage::new(width, height), step);
+                let fingerprint = Fingerprint::of(&RgbImage::new(width, height), step);
                 assert_eq!(
-                    print.is_same_as(&print),
+                    fingerprint.is_same_as(&fingerprint),
                     width.min(height) >= LEAST_SIDE * step.max(1)
                 );
             }

@@ -123,7 +123,7 @@ fn decode(steps: &[f32], alphabet: &[String]) -> (String, f32) {
     let (mut text, mut sum, mut count) = (String::new(), 0.0_f32, 0_u16);
     let mut before = NONE;
     for step in steps.chunks_exact(alphabet.len().max(1)) {
-        let (class, p) = surest(step);
+        let (class, p) = most_probable(step);
         if class != NONE && class != before {
             text.push_str(&alphabet[class]);
             sum += p;
@@ -135,7 +135,7 @@ fn decode(steps: &[f32], alphabet: &[String]) -> (String, f32) {
 }
 
 /// The most probable class (character) at one position along a line of text, and its probability.
-fn surest(step: &[f32]) -> (usize, f32) {
+fn most_probable(step: &[f32]) -> (usize, f32) {
     // Fast path: the probabilities sum to 1, so one above 0.5 must be the largest. There nearly always is one.
     if let Some(class) = step.iter().position(|p| *p > 0.5) {
         return (class, step[class]);

@@ -31,20 +31,21 @@ pub fn simplified(file: &[u8]) -> Cow<'_, [u8]> {
         return file.into();
     };
     if let Some(graph) = model.graph.take() {
-        let mut work = Work::new(graph);
-        work.join_gates();
-        work.join_doublings();
-        work.name_hard_swishes();
-        let scales = work.name_scales();
-        work.merge_scales(scales);
-        work.read_small_pictures();
-        model.graph = Some(work.finish());
+        let mut rewriter = GraphRewriter::new(graph);
+        rewriter.join_gates();
+        rewriter.join_doublings();
+        rewriter.name_hard_swishes();
+        let scales = rewriter.name_scales();
+        rewriter.merge_scales(scales);
+        rewriter.read_small_pictures();
+        model.graph = Some(rewriter.finish());
     }
     model.encode_to_vec().into()
 }
 
-/// A graph that is being rewritten. An operation that is no longer needed has no outputs; [`Work::finish`] removes it.
-struct Work {
+/// A graph that is being rewritten. An operation that is no longer needed has no outputs; [`GraphRewriter::finish`]
+/// removes it.
+struct GraphRewriter {
     nodes: Vec<Node>,
     /// New operations. The key is the index of the existing operation before which they run.
     inserted: BTreeMap<usize, Vec<Node>>,
@@ -61,7 +62,7 @@ struct Scale {
     offset: f32,
 }
 
-impl Work {
+impl GraphRewriter {
     fn new(mut graph: Graph) -> Self {
         let named = |weight: Tensor| (weight.name().to_string(), weight);
         let mut weights: BTreeMap<String, Tensor> = std::mem::take(&mut graph.weights)

@@ -135,7 +135,7 @@ pub fn counted(n: u64, thing: &str) -> String {
 /// The output format that a command line asks for. Without `--output`, the format comes from `env`, the value of
 /// `REBOUND_OUTPUT`. Finds `--output` even if the rest of the command line is invalid, because that error is reported
 /// in this format.
-pub fn asked(args: &[String], env: &str) -> Format {
+pub fn requested_format(args: &[String], env: &str) -> Format {
     let mut asked = Format::from_str(env, false).unwrap_or(Format::Table);
     for (i, arg) in args.iter().enumerate() {
         let value = match arg.as_str() {
@@ -167,7 +167,7 @@ mod tests {
         ];
         for (args, env, format) in table {
             let args: Vec<String> = args.iter().map(|a| a.to_string()).collect();
-            assert_eq!(asked(&args, env), format, "{args:?}");
+            assert_eq!(requested_format(&args, env), format, "{args:?}");
         }
     }
 }

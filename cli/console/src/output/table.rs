@@ -26,7 +26,7 @@ pub struct Table {
 }
 
 /// The space between two columns of a table.
-const GAP: &str = "  ";
+const COLUMN_GAP: &str = "  ";
 /// Minimum width to which the last column is wrapped, in terminal character cells.
 const WRAPPED_MIN: usize = 24;
 
@@ -80,7 +80,7 @@ impl Table {
             };
             text.extend([&head, "\n"]);
         }
-        let room = width.and_then(|width| self.room(width));
+        let room = width.and_then(|width| self.wrap_width(width));
         for row in &rows {
             let last = row.last().map_or("", String::as_str);
             let mut lines = room
@@ -98,9 +98,9 @@ impl Table {
 
     /// The width to which the last column must be wrapped, in character cells. `None` if the table fits into `width`,
     /// or if the last column is not text.
-    fn room(&self, width: usize) -> Option<usize> {
+    fn wrap_width(&self, width: usize) -> Option<usize> {
         let (last, others) = self.widths.split_last()?;
-        let room = width.saturating_sub(others.iter().map(|width| width + GAP.len()).sum());
+        let room = width.saturating_sub(others.iter().map(|width| width + COLUMN_GAP.len()).sum());
         let is_text = self
             .columns
             .last()
@@ -112,7 +112,7 @@ impl Table {
         let mut line = String::new();
         for (i, ((cell, width), (_, align))) in cells.zip(&self.widths).zip(&self.columns).enumerate() {
             if i > 0 {
-                line.push_str(GAP);
+                line.push_str(COLUMN_GAP);
             }
             let pad = " ".repeat(width.saturating_sub(cell.width()));
             match align {

@@ -2,7 +2,7 @@
 
 use toml::{Table, Value};
 
-use super::{Loaded, parse};
+use super::{LoadedPolicy, parse};
 use crate::exit::Failure;
 
 /// Parses the policy `text` with `changes` applied. Each change is `FIELD=VALUE`, with the fields' names from policy
@@ -11,7 +11,7 @@ use crate::exit::Failure;
 /// # Errors
 ///
 /// What is wrong with one of the changes.
-pub fn changed(text: &str, name: &str, changes: &[&str]) -> Result<Loaded, Failure> {
+pub fn changed(text: &str, name: &str, changes: &[&str]) -> Result<LoadedPolicy, Failure> {
     let wrong = |why: String| Failure::usage(format!("{name}: {why}")).at("policy");
     let mut file: Table = toml::from_str(text).map_err(|error| wrong(error.message().to_owned()))?;
     for change in changes {

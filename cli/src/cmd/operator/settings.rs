@@ -49,7 +49,7 @@ fn settings_table(settings: &[Setting]) -> Table {
     ];
     let mut table = Table::new(&columns);
     for one in settings {
-        let say = |value| say(one.unit(), value);
+        let say = |value| format_value(one.unit(), value);
         table.row([
             &one.name,
             &say(one.value),
@@ -62,7 +62,7 @@ fn settings_table(settings: &[Setting]) -> Table {
 }
 
 /// Formats a setting's value so that `rebound operator settings set` accepts it again: `7d`, `90s`, `1500us`, `3`.
-fn say(unit: Unit, value: u64) -> String {
+fn format_value(unit: Unit, value: u64) -> String {
     match unit {
         Unit::Duration => exact_duration(value),
         _ => value.to_string(),
@@ -91,7 +91,7 @@ fn change(text: &str, there: &[Setting]) -> Result<SettingChange, Failure> {
     };
     let value = read.map_err(|why| bad(name, why))?;
     if !(setting.min..=setting.max).contains(&value) {
-        let say = |value| say(setting.unit(), value);
+        let say = |value| format_value(setting.unit(), value);
         let why = format!(
             "{} is not within {} to {}",
             say(value),
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn what_is_said_can_be_given_back() {
         for us in [0, 1_500, 2_000, 90_000_000, 3_600_000_000, 7 * 86_400_000_000] {
-            let said = say(Unit::Duration, us);
+            let said = format_value(Unit::Duration, us);
             assert_eq!(duration(&said), Ok(us), "{said}");
         }
         assert!(duration("99999999999999d").is_err());

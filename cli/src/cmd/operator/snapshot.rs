@@ -113,7 +113,7 @@ async fn save(ctx: &mut Context, args: &SaveArgs) -> Result<Exit, Failure> {
     let part = beside(file);
     let saved = save_into(ctx, args, &part).await;
     let placed = saved.and_then(|(about, bytes)| {
-        place(&part, file).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
+        persist(&part, file).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
         Ok(Saved {
             file: file.clone(),
             cluster: about.cluster.0,
@@ -144,7 +144,7 @@ async fn save_into(
     ctx: &Context,
     args: &SaveArgs,
     part: &Path,
-) -> Result<(rebound_core::replica::snapshot::About, u64), Failure> {
+) -> Result<(rebound_core::replica::snapshot::SnapshotMeta, u64), Failure> {
     let client = ctx.client();
     let mut frames = match &args.from {
         Some(address) => client.backup_of(address).await?,
@@ -174,7 +174,7 @@ fn beside(file: &Path) -> PathBuf {
 }
 
 /// Renames the finished backup from `part` to `file`, and makes that survive a loss of power.
-fn place(part: &Path, file: &Path) -> std::io::Result<()> {
+fn persist(part: &Path, file: &Path) -> std::io::Result<()> {
     fs::rename(part, file)?;
     let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
     fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
@@ -240,7 +240,7 @@ impl Inspected {
             jobs,
             tasks,
             tasks_waiting: sum(|environment| environment.counts.waiting),
-            tasks_given: sum(|environment| environment.counts.given),
+            tasks_given: sum(|environment| environment.counts.assigned),
             workers: state.workers.live_count() as u64,
         }
     }

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use rebound_aws::Access;
 use rebound_aws::s3::{self, Buckets};
 use rebound_client::Client;
-use rebound_pictures::{Web, decode, jpeg, shrink};
+use rebound_pictures::{Downloader, decode, jpeg, shrink};
 use rebound_shelf::page::Images;
 use rebound_shelf::report::Report;
 use rebound_shelf::shelf::Shelf;
@@ -35,7 +35,7 @@ const S3_HOME: &str = "us-east-1";
 
 /// Reads photos by their URIs, with the rights of the person who runs the command.
 pub struct Photos {
-    web: Result<Web, String>,
+    web: Result<Downloader, String>,
     buckets: Buckets,
 }
 
@@ -46,7 +46,7 @@ impl Photos {
             .into_iter()
             .find_map(|name| std::env::var(name).ok());
         Photos {
-            web: Web::new().map_err(|why| why.to_string()),
+            web: Downloader::new().map_err(|why| why.to_string()),
             buckets: Buckets::new(&home, Access { endpoint, keys: None }),
         }
     }

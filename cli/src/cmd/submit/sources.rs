@@ -8,7 +8,7 @@ use rebound_core::limits::{NAME_BYTES_MAX, TASKS_PER_JOB_MAX};
 
 use super::JobArgs;
 use crate::limits::SUBMIT_PHOTOS_MAX;
-use crate::spec::{self, Gather, JobFile, Photos, SpecError};
+use crate::spec::{self, JobFile, PhotoCollector, Photos, SpecError};
 
 /// The source that stands for stdin on the command line.
 const STDIN: &str = "-";
@@ -41,16 +41,16 @@ pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
     } else {
         photos_per_job()
     };
-    let mut gather = Gather::new(here.clone());
+    let mut collector = PhotoCollector::new(here.clone());
     for source in &args.sources {
-        match look(source, &here, args)? {
+        match classify(source, &here, args)? {
             Source::Spec(text) if args.sources.len() == 1 => return Ok(read_spec(source, text, photos_max)?),
             Source::Spec(_) => {
                 return Err(Failure::usage(format!(
                     "{source} is a job specification, which has to be the only argument"
                 )));
             }
-            Source::List(Text { name, text, base }) => gather.add_list(&name, &text, base)?,
+            Source::List(Text { name, text, base }) => collector.add_list(&name, &text, base)?,
             Source::Photos(source) => {
                 let named = |error: SpecError| {
                     if error.file.is_empty() {
@@ -62,11 +62,11 @@ pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
                         error
                     }
                 };
-                gather.add(&Photos::Any(source.clone())).map_err(named)?;
+                collector.add(&Photos::Any(source.clone())).map_err(named)?;
             }
         }
     }
-    let (photos, notes) = gather.finish();
+    let (photos, notes) = collector.finish();
     match photos.len() {
         0 => Err(Failure::usage(format!(
             "{} names no photo",
@@ -91,16 +91,17 @@ fn photos_per_job() -> usize {
 
 /// Decides what a source is: a specification, a list or photos. Reads files that are not photos, because a name does
 /// not always tell what the file contains.
-fn look(source: &str, here: &Path, args: &JobArgs) -> Result<Source, Failure> {
+fn classify(source: &str, here: &Path, args: &JobArgs) -> Result<Source, Failure> {
     if source == STDIN {
         let text = Text {
             name: spec::STDIN.to_owned(),
             text: spec::read_stdin()?,
             base: here.to_owned(),
         };
-        return Ok(match args.recogniser.is_none() || spec::is_spec(&text.text) {
-            true => Source::Spec(text),
-            false => Source::List(text),
+        return Ok(if args.recogniser.is_none() || spec::is_spec(&text.text) {
+            Source::Spec(text)
+        } else {
+            Source::List(text)
         });
     }
     let path = Path::new(source);
@@ -121,9 +122,10 @@ fn look(source: &str, here: &Path, args: &JobArgs) -> Result<Source, Failure> {
         base: here.join(path).parent().unwrap_or(here).to_owned(),
     };
     let is_json_list = || text.text.trim_start().starts_with(['[', '{']) && !spec::is_spec(&text.text);
-    let is_spec = match is_named_spec {
-        true => !is_json_list(),
-        false => spec::is_spec(&text.text),
+    let is_spec = if is_named_spec {
+        !is_json_list()
+    } else {
+        spec::is_spec(&text.text)
     };
     Ok(if is_spec {
         Source::Spec(text)

@@ -15,7 +15,7 @@ use rebound_proto::v1::{self, Label};
 use rebound_shelf::report::Report;
 use rebound_shelf::visit::short_name;
 
-use crate::spec::{self, Mistake};
+use crate::spec::{self, ValueError};
 
 /// The options of `rebound submit` about the visit.
 #[derive(Debug, Args)]
@@ -57,7 +57,7 @@ impl VisitArgs {
 /// The label that an option of the same name sets.
 pub fn label(key: &str, value: &str) -> Result<Label, Failure> {
     let label = spec::label(&format!("{key}={value}"));
-    label.map_err(|Mistake(why)| Failure::usage(format!("--{key}: {why}")).at(format!("--{key}")))
+    label.map_err(|ValueError(why)| Failure::usage(format!("--{key}: {why}")).at(format!("--{key}")))
 }
 
 /// The label of a job whose photos replace this earlier photo.

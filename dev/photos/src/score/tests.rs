@@ -53,7 +53,7 @@ fn exact_near_and_wrong_are_told_apart() {
     );
     assert_eq!(
         found.brands,
-        Found {
+        WordCounts {
             printed: 4,
             exact: 1,
             near: 2
@@ -61,7 +61,7 @@ fn exact_near_and_wrong_are_told_apart() {
     );
     assert_eq!(
         found.prices,
-        Found {
+        WordCounts {
             printed: 2,
             exact: 1,
             near: 2
@@ -87,7 +87,7 @@ fn a_right_word_in_a_wrong_place_and_a_second_reading_count_for_nothing() {
     let found = score(&truth, &words);
     assert_eq!(
         found.brands,
-        Found {
+        WordCounts {
             printed: 2,
             exact: 1,
             near: 1
@@ -106,7 +106,7 @@ fn the_best_overlap_wins_whatever_was_read_there() {
     );
     assert_eq!(
         found.brands,
-        Found {
+        WordCounts {
             printed: 1,
             exact: 0,
             near: 0
@@ -123,7 +123,7 @@ fn a_line_of_several_words_is_cut() {
     let found = score(&truth, &[read(" KORVIN  KORVIN ", square(0.0, 0.0, 220.0, 30.0))]);
     assert_eq!(
         found.brands,
-        Found {
+        WordCounts {
             printed: 2,
             exact: 2,
             near: 2
@@ -158,7 +158,7 @@ fn overlap_of_tilted_boxes() {
 
 #[test]
 fn scores_of_photos_add_up() {
-    let one = Found {
+    let one = WordCounts {
         printed: 2,
         exact: 1,
         near: 2,
@@ -176,7 +176,7 @@ fn scores_of_photos_add_up() {
     });
     assert_eq!(
         sum.brands,
-        Found {
+        WordCounts {
             printed: 4,
             exact: 2,
             near: 4

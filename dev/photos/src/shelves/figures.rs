@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::lists::List;
 use super::pairs::{Pairs, size};
 use crate::boxes::{Label, Labels};
-use crate::visit::score::Found;
+use crate::visit::score::MatchCounts;
 
 /// The least confidence of each band, in percent.
 const BANDS: [u8; 6] = [0, 50, 70, 80, 90, 97];
@@ -27,9 +27,9 @@ pub struct ShelfScore {
     /// Photos of the truth that the recorded results lack. They do not count.
     pub without_result: u64,
     /// `None`, as for tags and gaps: the truth has none on any photo.
-    pub packs: Option<Found>,
-    pub tags: Option<Found>,
-    pub gaps: Option<Found>,
+    pub packs: Option<MatchCounts>,
+    pub tags: Option<MatchCounts>,
+    pub gaps: Option<MatchCounts>,
     /// The names of packs whose product has a picture.
     pub names: Readings,
     /// The names of packs whose product has no picture. Words alone may name such a pack right.
@@ -136,7 +136,7 @@ impl Mistake {
 impl ShelfScore {
     /// An empty score for a truth that has these classes.
     pub(super) fn new(classes: &BTreeSet<&str>) -> ShelfScore {
-        let found = |class| classes.contains(class).then(Found::default);
+        let found = |class| classes.contains(class).then(MatchCounts::default);
         ShelfScore {
             packs: found(Object::PRODUCT),
             tags: found(Object::TAG),
@@ -166,12 +166,12 @@ impl ShelfScore {
         let empty = Shelf::default();
         let shelf = report.shelves.first().and_then(|photo| photo.shelf.as_ref());
         let shelf = shelf.unwrap_or(&empty);
-        let mut pair = |found: &mut Option<Found>, class: &str, areas: Vec<Area>| {
+        let mut pair = |counts: &mut Option<MatchCounts>, class: &str, areas: Vec<Area>| {
             let pairs = Pairs::of(labels, class, &areas);
-            if let Some(found) = found {
+            if let Some(counts) = counts {
                 let missed = pairs.truth.iter().filter(|(_, find)| find.is_none());
                 let (all, right) = (pairs.truth.len(), pairs.truth.len() - missed.clone().count());
-                found.add([all, right + pairs.strangers.len(), right].map(|count| count as u64));
+                counts.add([all, right + pairs.strangers.len(), right].map(|count| count as u64));
                 let missed =
                     missed.map(|(label, _)| Mistake::new(Kind::NotFound, photo, Some(label.area), "", class));
                 let stranger =

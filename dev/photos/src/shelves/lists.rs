@@ -6,7 +6,7 @@ use rebound_shelf::catalogue::{Catalogue, MustStock, Period, Product, Scope, Sto
 use rebound_shelf::seen::Object;
 
 use crate::boxes::{Boxes, Labels};
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// How many products on each list are not on the photo.
 const ABSENT: usize = 3;
@@ -25,13 +25,13 @@ pub fn draw(boxes: &Boxes, catalogue: &Catalogue, seed: u64) -> BTreeMap<String,
         let number = photo
             .bytes()
             .fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte));
-        let list = of(labels, catalogue, &mut Dice::of_photo(seed, number))?;
+        let list = of(labels, catalogue, &mut Rng::of_photo(seed, number))?;
         Some((photo.clone(), list))
     };
     boxes.iter().filter_map(list).collect()
 }
 
-fn of(labels: &Labels, catalogue: &Catalogue, dice: &mut Dice) -> Option<List> {
+fn of(labels: &Labels, catalogue: &Catalogue, rng: &mut Rng) -> Option<List> {
     let packs = || {
         labels
             .objects
@@ -54,7 +54,7 @@ fn of(labels: &Labels, catalogue: &Catalogue, dice: &mut Dice) -> Option<List> {
     let (present, mut absent): (Vec<&Product>, Vec<_>) =
         pictured.partition(|product| shown.contains(&product.sku));
     absent.retain(|product| !maybe.contains(&product.sku));
-    dice.shuffle(&mut absent);
+    rng.shuffle(&mut absent);
     // Take products of the photo's categories first. Of any other, a report rightly says that it was not photographed.
     let categories: BTreeSet<&String> = present.iter().map(|product| &product.category).collect();
     absent.sort_by_key(|product| !categories.contains(&product.category));

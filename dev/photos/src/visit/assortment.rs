@@ -6,9 +6,9 @@ use rebound_shelf::price::Price;
 
 use crate::catalogue::{BRANDS, Brand, Shape, Variant, variants};
 use crate::design::Design;
-use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::plan::{HEADROOM_UNITS, Pack, new_price};
+use crate::rng::Rng;
 
 /// The chains that stores belong to.
 pub static CHAINS: [Chain; 3] = [
@@ -77,22 +77,23 @@ pub struct Product {
 impl Assortment {
     pub fn new(seed: u64, fonts: &Fonts) -> Assortment {
         // Use the random stream of photo number 0. No photo or visit uses it, because their numbers start at 1.
-        let mut dice = Dice::of_photo(seed, 0);
-        let mut designer = dice.clone().split();
+        let mut rng = Rng::of_photo(seed, 0);
+        let mut designer = rng.clone().split();
         let mut products = Vec::new();
         for (number, brand) in BRANDS.iter().enumerate() {
-            let room = match is_low(brand.shape) {
-                true => LOW_UNITS,
-                false => HIGH_UNITS,
+            let room = if is_low(brand.shape) {
+                LOW_UNITS
+            } else {
+                HIGH_UNITS
             };
-            let pack = Pack::new(&mut dice, fonts, brand, room - HEADROOM_UNITS, 1.0);
+            let pack = Pack::new(&mut rng, fonts, brand, room - HEADROOM_UNITS, 1.0);
             let designs = Design::of_brand(&mut designer);
-            let usual = price(&mut dice);
+            let usual = price(&mut rng);
             let varieties = variants(brand.shape).iter().map(Some);
             for (variety, variant) in std::iter::once(None).chain(varieties).enumerate() {
                 // A separate price for this variety. It is used in one case of four; otherwise the brand's usual price
                 // applies.
-                let own = price(&mut dice);
+                let own = price(&mut rng);
                 products.push(Product {
                     sku: format!("{}", 10_000 + 10 * number + variety),
                     brand,
@@ -101,7 +102,7 @@ impl Assortment {
                     design: designs[variety],
                     is_own: number % MANUFACTURERS < OWN_MANUFACTURERS,
                     manufacturer: &BRANDS[number % MANUFACTURERS],
-                    price: if dice.chance(75) { usual } else { own },
+                    price: if rng.chance(75) { usual } else { own },
                 });
             }
         }
@@ -160,8 +161,8 @@ impl Assortment {
 }
 
 /// A random price, in coins.
-fn price(dice: &mut Dice) -> u32 {
-    let (whole, cents) = new_price(dice);
+fn price(rng: &mut Rng) -> u32 {
+    let (whole, cents) = new_price(rng);
     whole * 100 + cents
 }
 

@@ -8,8 +8,8 @@ use rebound_shelf::price::Price;
 
 use super::assortment::{Assortment, Chain, HIGH_UNITS, LOW_UNITS, Product, is_low};
 use crate::catalogue::Shape;
-use crate::dice::Dice;
 use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, POST_UNITS};
+use crate::rng::Rng;
 
 /// Usual width of a bay, which is 1 m.
 const BAY_UNITS: f32 = 1250.0;
@@ -98,20 +98,20 @@ pub struct Stock<'a> {
 }
 
 impl<'a> Stock<'a> {
-    pub fn new(dice: &mut Dice, assortment: &'a Assortment) -> Stock<'a> {
+    pub fn new(rng: &mut Rng, assortment: &'a Assortment) -> Stock<'a> {
         let mut blocks: Vec<Vec<&Product>> = Vec::new();
         for brand in assortment
             .products
             .chunk_by(|one, next| one.brand.name == next.brand.name)
         {
             let mut varieties: Vec<&Product> = brand.iter().collect();
-            dice.shuffle(&mut varieties);
+            rng.shuffle(&mut varieties);
             while !varieties.is_empty() {
-                let rest = varieties.len() - varieties.len().min(dice.between(1, BLOCK_MAX) as usize);
+                let rest = varieties.len() - varieties.len().min(rng.between(1, BLOCK_MAX) as usize);
                 blocks.push(varieties.split_off(rest));
             }
         }
-        dice.shuffle(&mut blocks);
+        rng.shuffle(&mut blocks);
         Stock {
             products: blocks.concat(),
         }
@@ -130,7 +130,7 @@ impl<'a> Fixture<'a> {
     /// Creates a fixture of this width and fills it. `departments` has the pack shapes for its left part and for its
     /// right part.
     pub fn new(
-        dice: &mut Dice,
+        rng: &mut Rng,
         stock: &mut Stock<'a>,
         planogram: String,
         width: f32,
@@ -140,7 +140,7 @@ impl<'a> Fixture<'a> {
         let bays = (width / BAY_UNITS).round().max(1.0);
         let bay_width = (width - (bays - 1.0) * POST_UNITS) / bays;
         let bays = bays as u32;
-        let low_row = dice.below(SHELVES);
+        let low_row = rng.below(SHELVES);
         let mut shelves = Vec::new();
         for bay in 0..bays {
             let [high, low] = departments[usize::from(bay * 2 >= bays)];
@@ -151,7 +151,7 @@ impl<'a> Fixture<'a> {
                     row,
                     stands: Vec::new(),
                 };
-                shelf.fill(dice, stock, shape, bay_width, chain);
+                shelf.fill(rng, stock, shape, bay_width, chain);
                 shelves.push(shelf);
             }
         }
@@ -211,12 +211,12 @@ impl<'a> Fixture<'a> {
 
 impl<'a> Shelf<'a> {
     /// Fills an empty shelf of this width with products of this shape.
-    fn fill(&mut self, dice: &mut Dice, stock: &mut Stock<'a>, shape: Shape, width: f32, chain: &Chain) {
+    fn fill(&mut self, rng: &mut Rng, stock: &mut Stock<'a>, shape: Shape, width: f32, chain: &Chain) {
         let mut room = width - BETWEEN_UNITS;
         while let Some(product) = stock.take(shape, room) {
             let step = product.pack.width + BETWEEN_UNITS;
             let fits = (room / step) as u32;
-            let wanted = if dice.chance(12) { 1 } else { dice.between(2, 5) };
+            let wanted = if rng.chance(12) { 1 } else { rng.between(2, 5) };
             let facings = wanted.min(fits);
             room -= step * facings as f32;
             let planned = Place {

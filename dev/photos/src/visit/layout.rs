@@ -5,10 +5,10 @@ use super::assortment::Chain;
 use super::fixture::{Fixture, SHELVES, SHELVES_UNITS, Stand};
 use super::walk::Walk;
 use crate::canvas::Rect;
-use crate::dice::Dice;
 use crate::fonts::Face;
-use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, Group, POST_UNITS, Place, Plan, Row, spread};
-use crate::tag::{Aside, Style, Tag, TagLook};
+use crate::plan::{BETWEEN_UNITS, EDGE_UNITS, Group, POST_UNITS, Plan, Row, Slot, spread};
+use crate::rng::Rng;
+use crate::tag::{Aside, Style, Tag, TagColour};
 
 /// Height of the panel between the lowest board and the floor.
 const PANEL_UNITS: f32 = 38.0;
@@ -26,12 +26,12 @@ pub struct Print {
 }
 
 impl Print {
-    pub fn new(dice: &mut Dice, chain: &Chain) -> Print {
+    pub fn new(rng: &mut Rng, chain: &Chain) -> Print {
         let faces = [Face::Sans, Face::Condensed, Face::Wide];
-        let mut habits = dice.clone().split();
+        let mut habits = rng.clone().split();
         Print {
-            decimal: if dice.chance(50) { ',' } else { '.' },
-            face: dice.pick(&faces).copied().unwrap_or(Face::Sans),
+            decimal: if rng.chance(50) { ',' } else { '.' },
+            face: rng.pick(&faces).copied().unwrap_or(Face::Sans),
             style: Style {
                 raises_cents: habits.chance(50),
                 is_electronic: habits.chance(40),
@@ -52,9 +52,9 @@ impl Print {
         }
     }
 
-    fn tag(&self, stand: &Stand, look: TagLook) -> Tag {
+    fn tag(&self, stand: &Stand, look: TagColour) -> Tag {
         let price = stand.price.0;
-        let aside = if self.has_old_prices && look != TagLook::White {
+        let aside = if self.has_old_prices && look != TagColour::White {
             Some(Aside::OldPrice(self.amount(price + price / 4)))
         } else {
             let (unit, thousandths) = stand.product.content();
@@ -72,7 +72,7 @@ impl Print {
 }
 
 /// Places a fixture in the middle of the scene that the rep photographs.
-pub fn plan(dice: &mut Dice, fixture: &Fixture, walk: &Walk, print: &Print) -> Plan {
+pub fn plan(rng: &mut Rng, fixture: &Fixture, walk: &Walk, print: &Print) -> Plan {
     let (unit, (left, right)) = (walk.unit, walk.sides);
     let mut top = (walk.scene.1 as f32 - SHELVES_UNITS * unit) / 2.0;
     let inside = Rect::new(left, top, right, top + SHELVES_UNITS * unit);
@@ -87,7 +87,7 @@ pub fn plan(dice: &mut Dice, fixture: &Fixture, walk: &Walk, print: &Print) -> P
             let first = groups.len();
             at += BETWEEN_UNITS * unit;
             for stand in &shelf.stands {
-                groups.push(group(dice, stand, at, unit, print));
+                groups.push(group(rng, stand, at, unit, print));
                 at += stand.width() * unit;
             }
             spread(&mut groups[first..], end - at);
@@ -113,11 +113,11 @@ pub fn plan(dice: &mut Dice, fixture: &Fixture, walk: &Walk, print: &Print) -> P
 }
 
 /// Lays out the packs of one product side by side, starting at the x coordinate `left`.
-fn group(dice: &mut Dice, stand: &Stand, left: f32, unit: f32, print: &Print) -> Group {
+fn group(rng: &mut Rng, stand: &Stand, left: f32, unit: f32, print: &Print) -> Group {
     let step = stand.step() * unit;
-    let place = |(index, filled): (usize, &bool)| Place {
+    let place = |(index, filled): (usize, &bool)| Slot {
         left: left + step * index as f32,
-        back: dice.real(0.0, 5.0) * unit,
+        back: rng.real(0.0, 5.0) * unit,
         filled: *filled,
     };
     let places = stand.places.iter().enumerate().map(place).collect();
@@ -130,6 +130,6 @@ fn group(dice: &mut Dice, stand: &Stand, left: f32, unit: f32, print: &Print) ->
         width: pack.width * unit,
         height: pack.height * unit,
         places,
-        tag: print.tag(stand, TagLook::new(dice)),
+        tag: print.tag(stand, TagColour::new(rng)),
     }
 }

@@ -6,7 +6,7 @@ use rebound_shelf::report::Task;
 
 use super::fixture::{Fixture, Stand};
 use super::truth::Action;
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// Least and greatest number of problems to add to a fixture (shelving unit). A problem is skipped if no suitable place
 /// is found for it.
@@ -50,31 +50,31 @@ type Spot = (usize, usize);
 
 /// Adds random problems to a fixture that still matches its planogram. Returns what a correct report tells the rep to
 /// do.
-pub fn plant(dice: &mut Dice, fixture: &mut Fixture) -> Vec<Action> {
+pub fn plant(rng: &mut Rng, fixture: &mut Fixture) -> Vec<Action> {
     let mut actions = Vec::new();
-    for _ in 0..dice.between(PROBLEMS.0, PROBLEMS.1) {
-        let problem = dice.pick(&ALL).copied().unwrap_or(Problem::SoldOut);
+    for _ in 0..rng.between(PROBLEMS.0, PROBLEMS.1) {
+        let problem = rng.pick(&ALL).copied().unwrap_or(Problem::SoldOut);
         for _ in 0..TRIES {
             // Work on a copy of the fixture: an attempt to add the problem may fail after it has made changes.
             let mut changed = fixture.clone();
-            if let Some(planted) = problem.plant(dice, &mut changed) {
+            if let Some(planted) = problem.plant(rng, &mut changed) {
                 *fixture = changed;
                 actions.extend(planted);
                 break;
             }
         }
     }
-    sell(dice, fixture);
+    sell(rng, fixture);
     actions
 }
 
 /// Removes random packs of competitors' products, as if shoppers had bought them.
-fn sell(dice: &mut Dice, fixture: &mut Fixture) {
+fn sell(rng: &mut Rng, fixture: &mut Fixture) {
     let stands = fixture.shelves.iter_mut().flat_map(|shelf| &mut shelf.stands);
     for stand in stands.filter(|stand| !stand.product.is_own && !stand.is_planted) {
-        let is_sold_out = dice.chance(EMPTY_PERCENT.0);
+        let is_sold_out = rng.chance(EMPTY_PERCENT.0);
         for place in &mut stand.places {
-            *place = !is_sold_out && !dice.chance(EMPTY_PERCENT.1);
+            *place = !is_sold_out && !rng.chance(EMPTY_PERCENT.1);
         }
     }
 }
@@ -82,8 +82,8 @@ fn sell(dice: &mut Dice, fixture: &mut Fixture) {
 impl Problem {
     /// Tries to apply this problem to a random product. Returns the actions that the report should contain. Returns
     /// `None` if the product is a competitor's or has a problem already, or if this problem is not possible there.
-    fn plant(self, dice: &mut Dice, fixture: &mut Fixture) -> Option<Vec<Action>> {
-        let (at, index) = random_spot(dice, fixture)?;
+    fn plant(self, rng: &mut Rng, fixture: &mut Fixture) -> Option<Vec<Action>> {
+        let (at, index) = random_spot(rng, fixture)?;
         let (width, coin) = (fixture.bay_width, fixture.chain.coin as i32);
         let is_missing = matches!(self, Problem::SoldOut | Problem::Delisted);
         if is_missing && !fixture.miss(fixture.shelves[at].stands[index].planned.clone()) {
@@ -97,8 +97,8 @@ impl Problem {
         stand.is_planted = true;
         let product = stand.product;
         let task = match self {
-            Problem::Swapped => return swap(dice, fixture, (at, index)),
-            Problem::WrongShelf => return misplace(dice, fixture, (at, index)),
+            Problem::Swapped => return swap(rng, fixture, (at, index)),
+            Problem::WrongShelf => return misplace(rng, fixture, (at, index)),
             Problem::SoldOut => {
                 stand.places.fill(false);
                 Task::Refill
@@ -109,17 +109,18 @@ impl Problem {
             }
             Problem::FewFacings => {
                 let want = stand.planned.facings;
-                let have = dice.between(1, want - 1);
-                match dice.chance(50) {
-                    true => stand.places[have as usize..].fill(false),
-                    false => stand.places.truncate(have as usize),
+                let have = rng.between(1, want - 1);
+                if rng.chance(50) {
+                    stand.places[have as usize..].fill(false);
+                } else {
+                    stand.places.truncate(have as usize);
                 }
                 // A product with a single facing cannot have fewer.
                 (have < want).then_some(Task::MoreFacings { have, want })?
             }
             Problem::WrongPrice => {
                 let agreed = stand.price;
-                let seen = agreed.0.checked_add_signed(dice.pick(&WRONG_BY)? * coin)?;
+                let seen = agreed.0.checked_add_signed(rng.pick(&WRONG_BY)? * coin)?;
                 stand.price = Price(seen);
                 // A price is above 0.
                 (seen > 0).then_some(Task::CorrectPrice {
@@ -134,24 +135,24 @@ impl Problem {
     }
 }
 
-fn random_spot(dice: &mut Dice, fixture: &Fixture) -> Option<Spot> {
-    let at = dice.below(fixture.shelves.len() as u32) as usize;
+fn random_spot(rng: &mut Rng, fixture: &Fixture) -> Option<Spot> {
+    let at = rng.below(fixture.shelves.len() as u32) as usize;
     let stands = fixture.shelves.get(at)?.stands.len() as u32;
-    (stands > 0).then(|| (at, dice.below(stands) as usize))
+    (stands > 0).then(|| (at, rng.below(stands) as usize))
 }
 
 /// Picks a random spot to which the product at `from` can move. `None` if the picked spot is on the product's own row,
 /// or on a row for products of another height.
-fn elsewhere(dice: &mut Dice, fixture: &Fixture, from: Spot) -> Option<Spot> {
+fn elsewhere(rng: &mut Rng, fixture: &Fixture, from: Spot) -> Option<Spot> {
     let product = fixture.shelves[from.0].stands[from.1].product;
-    let to = random_spot(dice, fixture)?;
+    let to = random_spot(rng, fixture)?;
     let row = fixture.shelves[to.0].row;
     (row != fixture.shelves[from.0].row && fixture.has_room(row, product)).then_some(to)
 }
 
 /// Moves a product with its price tag to another shelf.
-fn misplace(dice: &mut Dice, fixture: &mut Fixture, from: Spot) -> Option<Vec<Action>> {
-    let to = elsewhere(dice, fixture, from)?;
+fn misplace(rng: &mut Rng, fixture: &mut Fixture, from: Spot) -> Option<Vec<Action>> {
+    let to = elsewhere(rng, fixture, from)?;
     let mut stand = fixture.shelves[from.0].stands.remove(from.1);
     stand.is_misplaced = true;
     let action = move_back(fixture, &stand);
@@ -160,15 +161,15 @@ fn misplace(dice: &mut Dice, fixture: &mut Fixture, from: Spot) -> Option<Vec<Ac
 }
 
 /// Lets two products swap places.
-fn swap(dice: &mut Dice, fixture: &mut Fixture, one: Spot) -> Option<Vec<Action>> {
-    let other = elsewhere(dice, fixture, one)?;
+fn swap(rng: &mut Rng, fixture: &mut Fixture, one: Spot) -> Option<Vec<Action>> {
+    let other = elsewhere(rng, fixture, one)?;
     let mut stands = [one, other].map(|(at, index)| fixture.shelves[at].stands[index].clone());
     if stands[1].is_planted {
         return None;
     }
     let actions = stands.each_ref().map(|stand| move_back(fixture, stand));
     // In half of the cases the two products swap places without their price tags, so each gets the other's price.
-    if dice.chance(50) {
+    if rng.chance(50) {
         let [one, other] = &mut stands;
         std::mem::swap(&mut one.price, &mut other.price);
     }

@@ -8,10 +8,10 @@ use super::layout::{self, Print};
 use super::truth::{Facing, View};
 use super::walk::Walk;
 use crate::boxes::Labels;
-use crate::dice::Dice;
 use crate::fonts::Fonts;
 use crate::photo;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::shelf::{Drawn, DrawnFacing, draw};
 use crate::truth::Truth;
 
@@ -21,20 +21,20 @@ pub struct Scene {
     plan: Plan,
     drawn: Drawn,
     /// The random numbers for the shop's colours and the photos' noise.
-    dice: Dice,
+    rng: Rng,
 }
 
 impl Scene {
-    pub fn new(dice: &mut Dice, fonts: &Fonts, fixture: &Fixture, walk: Walk, print: &Print) -> Scene {
-        let plan = layout::plan(dice, fixture, &walk, print);
-        let dice = dice.split();
+    pub fn new(rng: &mut Rng, fonts: &Fonts, fixture: &Fixture, walk: Walk, print: &Print) -> Scene {
+        let plan = layout::plan(rng, fixture, &walk, print);
+        let rng = rng.split();
         // Only the list of drawn objects is needed here. So draw on a canvas without pixels, which is fast.
-        let (_, drawn) = draw(&mut dice.clone(), fonts, &plan, 0, 0);
+        let (_, drawn) = draw(&mut rng.clone(), fonts, &plan, 0, 0);
         Scene {
             walk,
             plan,
             drawn,
-            dice,
+            rng,
         }
     }
 
@@ -45,12 +45,12 @@ impl Scene {
 
     /// Draws the fixture and photographs it. Returns JPEGs of this quality, 1 to 100, from left to right.
     pub fn photograph(&self, fonts: &Fonts, quality: u8) -> ImageResult<Vec<Vec<u8>>> {
-        let mut dice = self.dice.clone();
+        let mut rng = self.rng.clone();
         let (width, height) = self.walk.scene;
-        let (canvas, _) = draw(&mut dice, fonts, &self.plan, width, height);
+        let (canvas, _) = draw(&mut rng, fonts, &self.plan, width, height);
         let cameras = self.walk.cameras.iter();
         cameras
-            .map(|camera| photo::take(&mut dice, camera, &canvas, quality))
+            .map(|camera| photo::take(&mut rng, camera, &canvas, quality))
             .collect()
     }
 

@@ -30,8 +30,8 @@ const POINTS_CLOSE: f64 = 2.0;
 pub struct VisitScore {
     pub visits: u64,
     /// The score for each kind of action, such as `refill`.
-    pub actions: BTreeMap<&'static str, Found>,
-    pub all_actions: Found,
+    pub actions: BTreeMap<&'static str, MatchCounts>,
+    pub all_actions: MatchCounts,
     pub questions: Questions,
     pub shares: ShareError,
     pub positions: Positions,
@@ -41,7 +41,7 @@ pub struct VisitScore {
 
 /// Counts of expected, reported and correct actions or boxes, with precision and recall.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub struct Found {
+pub struct MatchCounts {
     /// How many the truth has.
     pub expected: u64,
     /// How many the reports have.
@@ -176,9 +176,10 @@ fn reports(json: impl Read, path: &Path) -> Result<BTreeMap<String, Report>, Sco
             reports.insert(report.store.store.clone(), report);
         }
     }
-    match reports.is_empty() {
-        true => Err(ScoreError::Empty(path.to_owned())),
-        false => Ok(reports),
+    if reports.is_empty() {
+        Err(ScoreError::Empty(path.to_owned()))
+    } else {
+        Ok(reports)
     }
 }
 
@@ -240,7 +241,7 @@ impl VisitScore {
         let mut counts: Vec<(&'static str, [u64; 3])> = Vec::new();
         for action in &report.actions {
             let is_same = |other: &&super::truth::Action| {
-                other.sku == action.sku && asks_the_same(&other.task, &action.task)
+                other.sku == action.sku && is_same_action(&other.task, &action.task)
             };
             let found = expected.iter().position(is_same);
             match found {
@@ -286,7 +287,7 @@ pub fn kind(task: &Task) -> &'static str {
 
 /// True if both tasks ask the rep to do the same. Ignores what the tasks say was found on the shelf, such as the wrong
 /// price.
-fn asks_the_same(one: &Task, other: &Task) -> bool {
+fn is_same_action(one: &Task, other: &Task) -> bool {
     match (one, other) {
         (Task::MoreFacings { want: one, .. }, Task::MoreFacings { want: other, .. }) => one == other,
         (Task::CorrectPrice { agreed: one, .. }, Task::CorrectPrice { agreed: other, .. }) => one == other,
@@ -294,7 +295,7 @@ fn asks_the_same(one: &Task, other: &Task) -> bool {
     }
 }
 
-impl Found {
+impl MatchCounts {
     pub(crate) fn add(&mut self, [expected, reported, right]: [u64; 3]) {
         self.expected += expected;
         self.reported += reported;

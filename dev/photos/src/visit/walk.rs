@@ -3,8 +3,8 @@
 
 use crate::camera::Camera;
 use crate::canvas::Rect;
-use crate::dice::Dice;
 use crate::plan::POST_UNITS;
+use crate::rng::Rng;
 
 /// The photo height for which the lengths named `…_UNITS` are given, in pixels. A photo of any height shows all
 /// shelves.
@@ -39,24 +39,24 @@ pub struct Walk {
 impl Walk {
     /// Plans a walk with this number of photos, each of this size in pixels. The fixture is made as wide as the photos
     /// can show together.
-    pub fn new(dice: &mut Dice, photos: u32, (width, height): (u32, u32)) -> Walk {
+    pub fn new(rng: &mut Rng, photos: u32, (width, height): (u32, u32)) -> Walk {
         let unit = height as f32 / UNIT_HEIGHT;
         let (tilt, margin) = (TILT_UNITS * unit, (TILT_UNITS + WALL_UNITS + POST_UNITS) * unit);
         let mut cameras = Vec::new();
         let mut right = tilt;
         for photo in 0..photos {
-            let distance = dice.real(DISTANCE.0, DISTANCE.1);
+            let distance = rng.real(DISTANCE.0, DISTANCE.1);
             let (wide, high) = (width as f32 * distance, height as f32 * distance);
             let overlap = if photo == 0 {
                 0.0
             } else {
-                dice.real(OVERLAP.0, OVERLAP.1)
+                rng.real(OVERLAP.0, OVERLAP.1)
             };
             let left = right - overlap * wide;
-            let top = (SCENE_UNITS * unit - high) / 2.0 + dice.real(-LIFT_UNITS, LIFT_UNITS) * unit;
+            let top = (SCENE_UNITS * unit - high) / 2.0 + rng.real(-LIFT_UNITS, LIFT_UNITS) * unit;
             right = left + wide;
             let frame = Rect::new(left, top, right, top + high);
-            cameras.push(Camera::of_frame(dice, (width, height), frame, tilt));
+            cameras.push(Camera::of_frame(rng, (width, height), frame, tilt));
         }
         let scene = [right + tilt, SCENE_UNITS * unit].map(|side| side.ceil() as usize);
         Walk {

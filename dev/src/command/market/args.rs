@@ -14,7 +14,7 @@ use rebound_pricer::money::parse_usd;
 use rebound_pricer::on_demand::{Listed, OnDemand};
 use rebound_pricer::pool::{ZoneNames, regions};
 use rebound_scheduler::config::CLOCK_RATE_MAX;
-use rebound_sim::play::{POOL_ROOM, load, played};
+use rebound_sim::play::{POOL_ROOM, load, market};
 use serde::Deserialize;
 
 /// Longest run, in hours by the market's clock.
@@ -34,11 +34,11 @@ pub enum Era {
     Modern,
 }
 
-impl From<Era> for played::Era {
-    fn from(era: Era) -> played::Era {
+impl From<Era> for market::Era {
+    fn from(era: Era) -> market::Era {
         match era {
-            Era::Auction => played::Era::Auction,
-            Era::Modern => played::Era::Modern,
+            Era::Auction => market::Era::Auction,
+            Era::Modern => market::Era::Modern,
         }
     }
 }
@@ -137,7 +137,7 @@ pub struct LiveArgs {
 }
 
 /// The options that describe a market, after parsing.
-pub struct Asked {
+pub struct MarketOptions {
     /// Time from a job's submission to its deadline, in µs.
     pub deadline: u64,
     /// Median time for a photo on one vCPU or GPU, in µs by the market's clock.
@@ -189,12 +189,13 @@ fn listed(path: &Path) -> Result<OnDemand, Failure> {
 ///
 /// When `seconds` is not positive, or too large.
 pub fn photo(seconds: f64) -> Result<u64, Failure> {
-    match seconds > 0.0 && seconds <= PHOTO_SECONDS_MAX {
-        true => Ok((seconds * SECOND as f64) as u64),
-        false => wrong(
+    if seconds > 0.0 && seconds <= PHOTO_SECONDS_MAX {
+        Ok((seconds * SECOND as f64) as u64)
+    } else {
+        wrong(
             "--photo-seconds",
             format!("is {seconds}: it must be more than 0 and at most {PHOTO_SECONDS_MAX}"),
-        ),
+        )
     }
 }
 
@@ -213,7 +214,7 @@ impl MarketArgs {
     /// # Errors
     ///
     /// Which option is invalid, and what to write instead.
-    pub fn check(&self, hours: f64) -> Result<Asked, Failure> {
+    pub fn check(&self, hours: f64) -> Result<MarketOptions, Failure> {
         if !(hours > 0.0 && hours <= HOURS_MAX) {
             return wrong("--hours", format!("must be more than 0 and at most {HOURS_MAX}"));
         }
@@ -232,7 +233,7 @@ impl MarketArgs {
                     Failure::usage(format!("--from: {why}: write 2016-03-01T12:00:00Z")).at("--from")
                 })
         });
-        Ok(Asked {
+        Ok(MarketOptions {
             deadline: u64::try_from(deadline.as_micros()).unwrap_or(u64::MAX),
             photo: photo(self.photo_seconds)?,
             length: (hours * 3_600.0 * SECOND as f64) as u64,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rebound_api::policy::WouldView;
+use rebound_api::policy::DryRunTotalsView;
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
 use rebound_console::output::time;
@@ -13,8 +13,8 @@ use rebound_core::types::{Pool, SECOND, Time};
 use rebound_pricer::pool::text;
 use serde::Serialize;
 
-use super::story::Decision;
-use crate::cloud::{Cost, Era, Event, Moment, Played, What};
+use super::history::Decision;
+use crate::cloud::{Cost, Era, Event, EventKind, LaunchStage, SimMarket};
 use crate::local::Quantiles;
 
 /// A wave is a group of photos that arrive close together. A launch call counts towards a wave until this long after
@@ -67,7 +67,7 @@ pub struct NotActed {
     /// The mode of the policy: `observe` or `off`.
     pub mode: &'static str,
     /// What the policy would have done; none in mode `off`, in which it decides nothing.
-    pub would: Option<WouldView>,
+    pub would: Option<DryRunTotalsView>,
 }
 
 impl NotActed {
@@ -108,7 +108,7 @@ pub struct Figures {
     pub launch_calls: u64,
     /// How many leaders were killed at each of two stages of a launch: after its commit but before the call to the
     /// cloud, and after that call but before the commit of the outcome.
-    pub leaders_killed: BTreeMap<Moment, u64>,
+    pub leaders_killed: BTreeMap<LaunchStage, u64>,
     /// How many launches started more machines than they asked for.
     pub launched_twice: u64,
     /// Highest number of machines that ran or were starting at the same time.
@@ -155,17 +155,17 @@ pub struct Prices {
 
 impl Prices {
     /// Extracts the market's prices between `from` and `until`, the period in which machines may have run.
-    pub fn of(played: &Played, (from, until): (Time, Time)) -> Prices {
-        let spot = played.spot.iter().map(|(pool, steps)| {
+    pub fn of(market: &SimMarket, (from, until): (Time, Time)) -> Prices {
+        let spot = market.spot.iter().map(|(pool, steps)| {
             let first = steps.partition_point(|step| step.at <= from).saturating_sub(1);
             let within = steps[first..].iter().take_while(|step| step.at <= until);
             (text(pool), within.map(|step| (step.at.0, step.price.0)).collect())
         });
-        let on_demand = played.on_demand.iter();
+        let on_demand = market.on_demand.iter();
         Prices {
             spot: spot.collect(),
             on_demand: on_demand.map(|(pool, price)| (text(pool), price.0)).collect(),
-            terms: played.terms,
+            terms: market.terms,
         }
     }
 }
@@ -212,7 +212,7 @@ pub fn crossings(all: &[(Time, Pool, bool)], flips: &[(Time, Pool, bool)]) -> Ve
 /// seconds of real time; only waves that began while no machine existed count. The second is the highest number of
 /// launch calls for one wave.
 pub fn calls(begins: &[Time], asked_at: &[Time], timeline: &[Event], speedup: u64) -> (Quantiles, u64) {
-    let (mut took, mut most) = (Vec::new(), 0);
+    let (mut took, mut max) = (Vec::new(), 0);
     for (number, begin) in begins.iter().enumerate() {
         let next = begins.get(number + 1).map_or(u64::MAX, |next| next.0);
         let Some(first) = asked_at.iter().filter(|at| **at >= *begin && at.0 < next).min() else {
@@ -223,25 +223,25 @@ pub fn calls(begins: &[Time], asked_at: &[Time], timeline: &[Event], speedup: u6
             .filter(|at| at.0 < next)
             .max()
             .map_or(first.0, |at| at.0);
-        let launches = timeline.iter().filter(|one| one.what == What::Launch);
+        let launches = timeline.iter().filter(|one| one.what == EventKind::Launch);
         let of_wave: Vec<u64> = launches
             .map(|one| one.at_us)
             .filter(|at| (first.0..came + CALLS_AFTER).contains(at))
             .collect();
-        let before = |what: fn(&What) -> bool| {
+        let before = |what: fn(&EventKind) -> bool| {
             let all = timeline
                 .iter()
                 .filter(|one| what(&one.what) && one.at_us < first.0);
             all.count()
         };
-        let came_up = before(|what| *what == What::Pending);
-        let empty = came_up == before(|what| matches!(what, What::Ended | What::Taken));
+        let came_up = before(|what| *what == EventKind::Pending);
+        let empty = came_up == before(|what| matches!(what, EventKind::Ended | EventKind::Taken));
         if let Some(call) = of_wave.first().filter(|_| empty) {
             took.push((call - first.0) as f64 / speedup as f64 / SECOND as f64);
         }
-        most = most.max(of_wave.len() as u64);
+        max = max.max(of_wave.len() as u64);
     }
-    (Quantiles::of(took, 3), most)
+    (Quantiles::of(took, 3), max)
 }
 
 /// Prints the figures of a run.
@@ -349,8 +349,8 @@ fn facts(figures: &Figures) -> Table {
             "leaders killed",
             format!(
                 "{} before the launch was called, {} before it was settled; launches made twice: {}",
-                killed(Moment::Uncalled),
-                killed(Moment::Unsettled),
+                killed(LaunchStage::Uncalled),
+                killed(LaunchStage::Unsettled),
                 figures.launched_twice
             ),
         );

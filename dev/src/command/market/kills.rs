@@ -7,8 +7,8 @@ use std::time::Duration;
 use rebound_console::exit::Failure;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::cloud::{Held, Moment};
-use crate::local::House;
+use crate::cloud::{BlockedCall, LaunchStage};
+use crate::local::LocalCluster;
 
 /// Longest wait for a new leader, and for the restarted server to catch up.
 const ELECTED: Duration = Duration::from_secs(20);
@@ -16,17 +16,17 @@ const ELECTED: Duration = Duration::from_secs(20);
 /// Kills the leader each time the local cloud holds back a launch call or its answer (see `cloud::trap`), and restarts
 /// that server once there is a new leader.
 pub async fn kill(
-    house: &mut House,
-    held: &mut UnboundedReceiver<Held>,
-    done: &mut BTreeMap<Moment, u64>,
+    cluster: &mut LocalCluster,
+    held: &mut UnboundedReceiver<BlockedCall>,
+    done: &mut BTreeMap<LaunchStage, u64>,
 ) -> Result<(), Failure> {
-    while let Some(Held { moment, release }) = held.recv().await {
-        let (victim, _) = house.leader(ELECTED).await?;
-        house.kill_server(victim);
+    while let Some(BlockedCall { moment, release }) = held.recv().await {
+        let (victim, _) = cluster.leader(ELECTED).await?;
+        cluster.kill_server(victim);
         drop(release);
-        house.leader(ELECTED).await?;
-        house.start_server(victim, false)?;
-        house.caught_up(victim, ELECTED).await?;
+        cluster.leader(ELECTED).await?;
+        cluster.start_server(victim, false)?;
+        cluster.await_caught_up(victim, ELECTED).await?;
         *done.entry(moment).or_default() += 1;
     }
     // The channel is closed, so the cloud holds back no more calls. Wait until the caller drops this future.

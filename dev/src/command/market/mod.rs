@@ -4,9 +4,9 @@
 
 mod args;
 mod figures;
+mod history;
 mod kills;
 mod source;
-mod story;
 mod submit;
 
 use std::collections::BTreeMap;
@@ -19,19 +19,19 @@ use rebound_scheduler::config::{CloudConfig, Driver, LogConfig, MarketConfig};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-pub use args::{Asked, LiveArgs, MarketArgs, photo};
-pub use source::{Opened, Source};
-use submit::Sent;
+pub use args::{LiveArgs, MarketArgs, MarketOptions, photo};
+pub use source::{OpenedMarket, Source};
+use submit::SubmittedJob;
 
 use super::audit::{self, Audit};
 use super::burst::Acknowledged;
 use super::{DevArgs, QUIET_WITHIN, tls};
 use rebound_pricer::catalogue::Catalogue;
-use rebound_sim::play::{load, photo_takes, slots};
+use rebound_sim::play::{load, photo_resources, slots};
 
-use crate::cloud::{LocalCloud, Machines, MarketClock, Played, RunningCloud, Trap, crossings};
-use crate::local::{DataDir, House, Layout, Quantiles, agent_program, asked, round};
-use rebound_api::policy::WouldView;
+use crate::cloud::{LocalCloud, Machines, MarketClock, RunningCloud, SimMarket, Trap, crossings};
+use crate::local::{DataDir, Layout, LocalCluster, Quantiles, agent_program, call_failed, round};
+use rebound_api::policy::DryRunTotalsView;
 use rebound_api::policy::mode_name;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
@@ -59,7 +59,7 @@ const EMPTY_WITHIN: u64 = 45 * 60 * SECOND;
 /// price then stays on the same side for this long, in µs.
 const LASTING: u64 = 30 * 60 * SECOND;
 /// Interval for polling the cluster's status.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of machines whose agents can join during one run.
 const MACHINES_MAX: u32 = 1_000_000;
 
@@ -75,7 +75,7 @@ pub async fn run(ctx: &mut Context, args: &DevArgs, path: &Path) -> Result<Exit,
         policy.brakes.photo_cost = 0;
     }
     let source = Source::of(path, own.era.map(Into::into))?;
-    let Opened { played, from, notes } = source.open(own, &asked, live.seed)?;
+    let OpenedMarket { played, from, notes } = source.open(own, &asked, live.seed)?;
     notes.iter().for_each(|note| ctx.out.note(note));
     let until = Time(from.0 + asked.length);
     let kept = DataDir::open(args.data_dir.as_ref(), "rebound-market-")?;
@@ -97,24 +97,25 @@ pub async fn run(ctx: &mut Context, args: &DevArgs, path: &Path) -> Result<Exit,
 
 /// The time in the market at which the run begins: the time that the user named, else where spot prices cross on-demand
 /// prices most often.
-pub fn window(played: &Played, asked: &Asked) -> Result<Time, Failure> {
-    let (first, last) = played.span;
-    let latest = last.0.saturating_sub(asked.length);
-    if let Some(from) = asked.from {
-        return match (first..=Time(latest.max(first.0))).contains(&from) {
-            true => Ok(from),
-            false => Err(Failure::usage(format!(
+pub fn window(market: &SimMarket, options: &MarketOptions) -> Result<Time, Failure> {
+    let (first, last) = market.span;
+    let latest = last.0.saturating_sub(options.length);
+    if let Some(from) = options.from {
+        return if (first..=Time(latest.max(first.0))).contains(&from) {
+            Ok(from)
+        } else {
+            Err(Failure::usage(format!(
                 "--from {} is not within {} to {}, so that --hours fits",
                 time(from.0),
                 time(first.0),
                 time(latest)
             ))
-            .at("--from")),
+            .at("--from"))
         };
     }
     // Find where spot prices cross on-demand prices. Keep only crossings that are not reversed before a policy has time
     // to react.
-    let every = crossings(played, first, last);
+    let every = crossings(market, first, last);
     let lasts = |(place, (at, pool, _)): &(usize, &(Time, Pool, bool))| {
         let next = every[place + 1..].iter().find(|next| next.1 == *pool);
         next.is_none_or(|next| next.0.0 - at.0 >= LASTING)
@@ -132,7 +133,7 @@ pub fn window(played: &Played, asked: &Asked) -> Result<Time, Failure> {
     });
     let within = |from: u64| {
         all.iter()
-            .filter(|(at, ..)| from < at.0 && at.0 <= from + asked.length)
+            .filter(|(at, ..)| from < at.0 && at.0 <= from + options.length)
             .count()
     };
     let best = begins.max_by_key(|from| (within(*from), std::cmp::Reverse(*from)));
@@ -142,8 +143,8 @@ pub fn window(played: &Played, asked: &Asked) -> Result<Time, Failure> {
 async fn play(
     ctx: &mut Context,
     args: &DevArgs,
-    (asked, policy): (&Asked, &BuyingPolicy),
-    played: Played,
+    (asked, policy): (&MarketOptions, &BuyingPolicy),
+    played: SimMarket,
     (from, until): (Time, Time),
     dir: &Path,
 ) -> Result<Exit, Failure> {
@@ -155,7 +156,7 @@ async fn play(
     let address = listener.local_addr().map_err(no_port)?;
     let known = crossings(&played, from, until);
     let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
-    let takes = photo_takes(&catalogue, &played);
+    let takes = photo_resources(&catalogue, &played);
     let layout = Layout {
         cluster: "market".into(),
         servers: args.servers,
@@ -166,12 +167,13 @@ async fn play(
         cloud: CloudConfig {
             address: address.to_string(),
             prices_every_ms: (60_000 / live.speedup).max(50),
-            ..match live.as_ec2 {
-                true => crate::cloud::ec2::config(&played)?,
-                false => CloudConfig {
+            ..if live.as_ec2 {
+                crate::cloud::ec2::config(&played)?
+            } else {
+                CloudConfig {
                     driver: Driver::Local,
                     ..CloudConfig::default()
-                },
+                }
             }
         },
         market: files(&played, asked.photo, own, dir)?,
@@ -179,14 +181,14 @@ async fn play(
         tls: tls(args),
         ..Layout::default()
     };
-    let mut house = House::start(&layout, dir).await?;
+    let mut cluster = LocalCluster::start(&layout, dir).await?;
     // Make the cloud bill by the terms that the policy assumes.
     let terms = policy.billing;
-    let played = Played { terms, ..played };
+    let played = SimMarket { terms, ..played };
     let machines = Machines {
-        invitation: house.invitation(),
+        invitation: cluster.invitation(),
         program: agent_program()?,
-        servers: house.addresses().join(","),
+        servers: cluster.addresses().join(","),
         dir: dir.to_owned(),
         photo_us: asked.photo,
         boot: BOOT,
@@ -198,16 +200,16 @@ async fn play(
     let mut killed = BTreeMap::new();
     let running = RunningCloud::start(listener, played, machines, clock, live.seed, trap)?;
     let outcome = async {
-        house.leader(QUIET_WITHIN).await?;
-        house.invite(MACHINES_MAX).await?;
-        foresee(ctx, &house, live, asked).await?;
-        super::policy::apply(&house.client(), policy).await?;
+        cluster.leader(QUIET_WITHIN).await?;
+        cluster.invite(MACHINES_MAX).await?;
+        predict_timing_error(ctx, &cluster, live, asked).await?;
+        super::policy::apply(&cluster.client(), policy).await?;
         let waves = load::waves(own.load.into(), live.seed, from, until);
         let photos: u64 = waves.iter().map(|wave| wave.photos).sum();
         ctx.out
             .note(&format!("{photos} photos in {} waves are to come", waves.len()));
         let begins: Vec<Time> = waves.iter().map(|wave| wave.at).collect();
-        let client = house.client();
+        let client = cluster.client();
         let sent = async {
             let sent = submit::submit_all(client, clock, waves, asked.deadline, takes).await?;
             clock.reach(until).await;
@@ -215,28 +217,28 @@ async fn play(
         };
         let sent = tokio::select! {
             sent = sent => sent?,
-            failed = kills::kill(&mut house, &mut held, &mut killed) => return Err(failed.err().unwrap_or_else(never)),
+            failed = kills::kill(&mut cluster, &mut held, &mut killed) => return Err(failed.err().unwrap_or_else(never)),
         };
         // Release the held launch calls and hold no more, then restart the server that was killed last.
         held.close();
         while held.try_recv().is_ok() {}
-        house.all_up()?;
+        cluster.restart_killed()?;
         let would = match policy.mode {
             Mode::Act => None,
             // No machines were bought, so no job will end: do not wait for the jobs.
-            Mode::Observe | Mode::Off => Some(unacted(&house).await?),
+            Mode::Observe | Mode::Off => Some(dry_run_summary(&cluster).await?),
         };
         if would.is_none() {
-            ended(&mut house, clock, until).await?;
+            ended(&mut cluster, clock, until).await?;
         }
-        let acked = results(&house, &sent).await?;
+        let acked = results(&cluster, &sent).await?;
         if args.keep {
             // With `--keep`, run until Ctrl-C. Then end at once: waiting for the cluster to release all machines could
             // take long.
-            super::stay(ctx, &house).await;
+            super::keep_running(ctx, &cluster).await;
         } else {
-            super::policy::keep_nothing(&house.client(), policy).await?;
-            empty(&mut house, &running.cloud).await?;
+            super::policy::release_spares(&cluster.client(), policy).await?;
+            await_no_machines(&mut cluster, &running.cloud).await?;
         }
         Ok::<_, Failure>((sent, acked, begins, would))
     }
@@ -245,20 +247,20 @@ async fn play(
     let cloud = running.stop().await;
     let seen = match outcome {
         Ok((sent, acked, begins, would)) => {
-            let jobs = late(&house, &sent).await;
-            level(&mut house)
+            let jobs = late(&cluster, &sent).await;
+            await_same_index(&mut cluster)
                 .await
                 .map(|()| (sent, acked, begins, would, jobs))
         }
         Err(failure) => Err(failure),
     };
-    house.stop().await;
+    cluster.stop().await;
     let (sent, acked, begins, not_acted, late) = seen?;
-    let photo_took = photo_took(&acked);
-    let dirs = house.data_dirs();
+    let photo_took = median_photo_time(&acked);
+    let dirs = cluster.data_dirs();
     let (audit, story) = tokio::task::spawn_blocking(move || {
         let audit = audit::audit(&dirs, &acked)?;
-        Ok::<_, Failure>((audit, story::read(&dirs[0])?))
+        Ok::<_, Failure>((audit, history::read(&dirs[0])?))
     })
     .await
     .map_err(|error| Failure::failed(format!("the audit ended early: {error}")))??;
@@ -294,8 +296,8 @@ async fn play(
         launch_calls: cloud.launch_calls(),
         leaders_killed: killed,
         launched_twice: cloud.launched_twice(),
-        machines_most: cloud.most().0,
-        vcpus_most: cloud.most().1,
+        machines_most: cloud.peak().0,
+        vcpus_most: cloud.peak().1,
         unknown_longest_s: unknown_longest(&cloud, &story),
         interruptions: cloud.interruptions(),
         handed_back: handed_back(&story.notices),
@@ -320,9 +322,9 @@ async fn play(
 
 /// The longest life of a machine that the cluster never learnt of, in seconds by the market's clock; 0 if there is
 /// none.
-fn unknown_longest(cloud: &LocalCloud, story: &story::Story) -> f64 {
-    let lives = cloud.lives().into_iter();
-    let unknown = lives.filter(|(id, _)| !story.machines.contains_key(id));
+fn unknown_longest(cloud: &LocalCloud, history: &history::MachineHistory) -> f64 {
+    let lives = cloud.lifetimes().into_iter();
+    let unknown = lives.filter(|(id, _)| !history.machines.contains_key(id));
     let longest = unknown.map(|(_, us)| us).max().unwrap_or(0);
     round(longest as f64 / SECOND as f64, 1)
 }
@@ -337,12 +339,12 @@ fn findings(audit: &Audit) -> Vec<String> {
 
 /// Writes the files that the servers read about the market: on-demand prices, and how fast each instance type processes
 /// the run's photos.
-fn files(played: &Played, photo: u64, own: &MarketArgs, dir: &Path) -> Result<MarketConfig, Failure> {
+fn files(market: &SimMarket, photo: u64, own: &MarketArgs, dir: &Path) -> Result<MarketConfig, Failure> {
     let (on_demand, throughput) = (dir.join("on-demand.csv"), dir.join("throughput.csv"));
     let mut prices = "instance_type,region,usd_per_hour\n".to_owned();
     let mut speeds = "instance_type,recogniser,photos_per_hour\n".to_owned();
     let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
-    for (pool, price) in &played.on_demand {
+    for (pool, price) in &market.on_demand {
         let kind = &pool.instance_type;
         let line = format!(
             "{kind},{},{}.{:06}\n",
@@ -382,17 +384,17 @@ fn files(played: &Played, photo: u64, own: &MarketArgs, dir: &Path) -> Result<Ma
 
 /// Predicts the timing error that `--speedup` causes, and refuses the run if the error is too large. The prediction
 /// uses two measurements: the commit latency of the idle cluster, and the start-up time of the agent's program.
-async fn foresee(
+async fn predict_timing_error(
     ctx: &mut Context,
-    house: &House,
+    cluster: &LocalCluster,
     live: &LiveArgs,
-    asked_for: &Asked,
+    asked_for: &MarketOptions,
 ) -> Result<(), Failure> {
-    let client = house.client();
+    let client = cluster.client();
     let mut took = Vec::new();
     for _ in 0..TRIALS {
         let begun = Instant::now();
-        client.ping().await.map_err(asked("ping"))?;
+        client.ping().await.map_err(call_failed("ping"))?;
         took.push(begun.elapsed().as_secs_f64());
     }
     let commit = Quantiles::of(took, 6).p99;
@@ -413,102 +415,103 @@ async fn foresee(
         "A speed-up of {} makes this run's times wrong by about {market:.1} s of the market, {percent:.1} % of the deadline",
         live.speedup
     ));
-    match percent > ERROR_MAX && !live.loose {
-        true => Err(Failure::usage(format!(
+    if percent > ERROR_MAX && !live.loose {
+        Err(Failure::usage(format!(
             "{} causes an error of {percent:.1} % of the deadline, and at most {ERROR_MAX} % is allowed: use a lower speed-up, or --loose",
             live.speedup
         ))
-        .at("--speedup")),
-        false => Ok(()),
+        .at("--speedup"))
+    } else {
+        Ok(())
     }
 }
 
 /// What the policy in force would have done if it were allowed to act.
-async fn unacted(house: &House) -> Result<figures::NotActed, Failure> {
-    let status = house.client().scale_status().await;
-    let status = status.map_err(asked("what would have been bought"))?;
+async fn dry_run_summary(cluster: &LocalCluster) -> Result<figures::NotActed, Failure> {
+    let status = cluster.client().scale_status().await;
+    let status = status.map_err(call_failed("what would have been bought"))?;
     Ok(figures::NotActed {
         mode: mode_name(&status),
-        would: status.would.as_ref().map(WouldView::of),
+        would: status.would.as_ref().map(DryRunTotalsView::of),
     })
 }
 
 /// Waits until the replayed period is over and all jobs have ended.
-async fn ended(house: &mut House, clock: MarketClock, until: Time) -> Result<(), Failure> {
+async fn ended(cluster: &mut LocalCluster, clock: MarketClock, until: Time) -> Result<(), Failure> {
     clock.reach(until).await;
     let (latest, really) = (Time(until.0 + DONE_WITHIN), Instant::now() + DONE_WITHIN_REALLY);
     loop {
-        let open = leader(house)
+        let open = leader(cluster)
             .await?
             .map(|leader| leader.jobs_open + leader.tasks_waiting + leader.tasks_given);
         if open == Some(0) {
             return Ok(());
         }
-        house.check_alive()?;
+        cluster.check_alive()?;
         if clock.now() > latest || Instant::now() > really {
             return Err(Failure::timeout(format!(
                 "{} photos and jobs had not ended long after the last photo",
                 open.unwrap_or_default()
             )));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Waits until the cluster has released all machines.
-async fn empty(house: &mut House, cloud: &LocalCloud) -> Result<(), Failure> {
+async fn await_no_machines(cluster: &mut LocalCluster, cloud: &LocalCloud) -> Result<(), Failure> {
     let clock = cloud.clock();
     let (latest, really) = (
         Time(clock.now().0 + EMPTY_WITHIN),
         Instant::now() + DONE_WITHIN_REALLY,
     );
-    while !cloud.live().is_empty() || !books_are_closed(house).await {
-        house.check_alive()?;
+    while !cloud.live().is_empty() || !ledger_is_settled(cluster).await {
+        cluster.check_alive()?;
         if clock.now() > latest && Instant::now() > really {
             let live = cloud.live().len();
             return Err(Failure::timeout(format!(
                 "{live} machines were left long after the last photo, or the cluster has not heard of their end"
             )));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Whether the cluster knows that all its machines have ended. Until it does, the total cost that it reports is
 /// incomplete.
-async fn books_are_closed(house: &House) -> bool {
-    let status = house.client().scale_status().await;
+async fn ledger_is_settled(cluster: &LocalCluster) -> bool {
+    let status = cluster.client().scale_status().await;
     status.is_ok_and(|status| status.machines.is_empty())
 }
 
 /// Waits until all servers have applied the same log entries and none are pending.
-async fn level(house: &mut House) -> Result<(), Failure> {
+async fn await_same_index(cluster: &mut LocalCluster) -> Result<(), Failure> {
     let until = Instant::now() + QUIET_WITHIN;
     loop {
-        let statuses = house.statuses().await;
+        let statuses = cluster.statuses().await;
         let leader = statuses
             .iter()
             .find(|(_, status)| status.ready)
             .map(|(_, status)| status);
         let same = |applied| statuses.iter().all(|(_, status)| status.applied == applied);
         if leader.is_some_and(|leader| leader.proposed == 0 && same(leader.applied))
-            && statuses.len() == house.data_dirs().len()
+            && statuses.len() == cluster.data_dirs().len()
         {
             return Ok(());
         }
-        house.check_alive()?;
+        cluster.check_alive()?;
         if Instant::now() > until {
             return Err(Failure::timeout(
                 "the servers did not all apply the same last entry in time",
             ));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn leader(house: &House) -> Result<Option<rebound_proto::v1::StatusReply>, Failure> {
-    let statuses = house.statuses().await;
+async fn leader(cluster: &LocalCluster) -> Result<Option<rebound_proto::v1::StatusReply>, Failure> {
+    let statuses = cluster.statuses().await;
     Ok(statuses
         .into_iter()
         .map(|(_, status)| status)
@@ -516,8 +519,8 @@ async fn leader(house: &House) -> Result<Option<rebound_proto::v1::StatusReply>,
 }
 
 /// The results of all jobs, as a client reads them.
-async fn results(house: &House, sent: &[Sent]) -> Result<Vec<Acknowledged>, Failure> {
-    let client = house.client();
+async fn results(cluster: &LocalCluster, sent: &[SubmittedJob]) -> Result<Vec<Acknowledged>, Failure> {
+    let client = cluster.client();
     let mut all = Vec::new();
     for job in sent {
         all.push(Acknowledged::read(&client, job.id, &job.photos).await?);
@@ -526,11 +529,11 @@ async fn results(house: &House, sent: &[Sent]) -> Result<Vec<Acknowledged>, Fail
 }
 
 /// How many photos missed their deadline, and how many jobs have such photos.
-async fn late(house: &House, sent: &[Sent]) -> Result<(u64, u64), Failure> {
-    let client = house.client();
+async fn late(cluster: &LocalCluster, sent: &[SubmittedJob]) -> Result<(u64, u64), Failure> {
+    let client = cluster.client();
     let (mut photos, mut jobs) = (0, 0);
     for job in sent {
-        let job = client.get(job.id).await.map_err(asked("a job"))?;
+        let job = client.get(job.id).await.map_err(call_failed("a job"))?;
         photos += job.late;
         jobs += u64::from(job.late > 0);
     }
@@ -539,15 +542,15 @@ async fn late(house: &House, sent: &[Sent]) -> Result<(u64, u64), Failure> {
 
 /// Time from when the cluster recorded each interruption notice until the machine's agent had left, in seconds by the
 /// market's clock.
-fn handed_back(notices: &[story::Notice]) -> Quantiles {
-    let took = |one: &story::Notice| Some((one.left?.0.saturating_sub(one.at.0)) as f64 / SECOND as f64);
+fn handed_back(notices: &[history::Notice]) -> Quantiles {
+    let took = |one: &history::Notice| Some((one.left?.0.saturating_sub(one.at.0)) as f64 / SECOND as f64);
     Quantiles::of(notices.iter().filter_map(took).collect(), 1)
 }
 
 fn own_error(
     rate: u64,
-    asked: &Asked,
-    sent: &[Sent],
+    options: &MarketOptions,
+    sent: &[SubmittedJob],
     settled_in: &[u64],
     cloud: &LocalCloud,
     photo_took: Option<f64>,
@@ -562,17 +565,17 @@ fn own_error(
         launch,
         boot,
         total_s,
-        of_deadline_percent: round(total_s * 100.0 / seconds(asked.deadline), 2),
+        of_deadline_percent: round(total_s * 100.0 / seconds(options.deadline), 2),
         photo_percent: photo_took.map_or(0.0, |took| {
             // Agents measure real time, so convert it to the market's time.
-            let times = took * rate as f64 / asked.photo as f64;
+            let times = took * rate as f64 / options.photo as f64;
             round((times - 1.0) * 100.0, 1)
         }),
     }
 }
 
 /// Median time that photos spent in an agent's slots, in µs of real time; none if no photo was done.
-fn photo_took(acked: &[Acknowledged]) -> Option<f64> {
+fn median_photo_time(acked: &[Acknowledged]) -> Option<f64> {
     let results = acked.iter().flat_map(|job| &job.results);
     let took = results.map(|one| one.ended_us.saturating_sub(one.started_us) as f64);
     let took: Vec<f64> = took.collect();

@@ -7,12 +7,12 @@ use rebound_console::output::time;
 use rebound_core::types::{MicroUsd, Time};
 use rebound_pricer::file;
 use rebound_pricer::on_demand::Listed;
-use rebound_sim::play::PlayedError;
+use rebound_sim::play::MarketError;
 use rebound_sim::play::capacity::{Placed, Recording, SPOT_PERMILLE, is_one, market, place};
 use rebound_sim::play::generated::{begins, generated};
 
-use super::{Asked, MarketArgs, window};
-use crate::cloud::{Era, Played};
+use super::{MarketArgs, MarketOptions, window};
+use crate::cloud::{Era, SimMarket};
 
 /// The prefix that names of generated markets have.
 const GENERATED: &str = "generated:";
@@ -23,9 +23,9 @@ const FILES_MAX: usize = 1_000;
 const PLACED_SHOWN: usize = 32;
 
 /// A market that is ready to be replayed.
-pub struct Opened {
+pub struct OpenedMarket {
     /// The market to replay.
-    pub played: Played,
+    pub played: SimMarket,
     /// The time in the market at which the run begins.
     pub from: Time,
     /// Notes for people on the recordings: irregular prices, and which pool uses which recording of capacity.
@@ -77,18 +77,23 @@ impl Source {
     /// # Errors
     ///
     /// What is wrong with the files, or with the pools, prices or times that were asked for.
-    pub fn open(&self, own: &MarketArgs, asked: &Asked, seed: u64) -> Result<Opened, Failure> {
+    pub fn open(
+        &self,
+        own: &MarketArgs,
+        options: &MarketOptions,
+        seed: u64,
+    ) -> Result<OpenedMarket, Failure> {
         match self {
-            Source::Recorded(path) => open_recorded(path, own, asked),
+            Source::Recorded(path) => open_recorded(path, own, options),
             Source::Generated(_) if !own.capacity.is_empty() => Err(Failure::usage(
                 "--capacity is for recorded prices: a generated market draws its own; leave --capacity out",
             )
             .at("--capacity")),
             Source::Generated(era) => {
-                let from = asked.from.unwrap_or(begins(*era));
-                let played = draw(*era, own, asked, from, seed)?;
+                let from = options.from.unwrap_or(begins(*era));
+                let played = draw(*era, own, options, from, seed)?;
                 let notes = Vec::new();
-                Ok(Opened { played, from, notes })
+                Ok(OpenedMarket { played, from, notes })
             }
         }
     }
@@ -101,30 +106,31 @@ impl Source {
     pub fn of_seed(
         &self,
         own: &MarketArgs,
-        asked: &Asked,
+        options: &MarketOptions,
         from: Time,
         seed: u64,
-    ) -> Result<Option<Played>, Failure> {
+    ) -> Result<Option<SimMarket>, Failure> {
         match self {
             Source::Recorded(_) => Ok(None),
-            Source::Generated(era) => draw(*era, own, asked, from, seed).map(Some),
+            Source::Generated(era) => draw(*era, own, options, from, seed).map(Some),
         }
     }
 }
 
 /// Opens a recorded market. It consists of recorded prices, plus any recordings of capacity from `--capacity`, or of
 /// recordings of capacity alone.
-fn open_recorded(path: &Path, own: &MarketArgs, asked: &Asked) -> Result<Opened, Failure> {
+fn open_recorded(path: &Path, own: &MarketArgs, options: &MarketOptions) -> Result<OpenedMarket, Failure> {
     // If an error mentions `--pools` or `--on-demand`, blame that option instead of `--market`.
-    let wrong = |error: PlayedError| {
+    let wrong = |error: MarketError| {
         let blamed = ["--pools", "--on-demand"]
             .into_iter()
             .find(|name| error.0.contains(name));
         Failure::usage(error.to_string()).at(blamed.unwrap_or("--market"))
     };
-    let traces = match path.is_dir() {
-        true => true,
-        false => is_one(&path.display().to_string(), bytes(path, "--market")?).map_err(wrong)?,
+    let traces = if path.is_dir() {
+        true
+    } else {
+        is_one(&path.display().to_string(), bytes(path, "--market")?).map_err(wrong)?
     };
     let mut notes = Vec::new();
     let (mut played, recordings) = if traces {
@@ -133,7 +139,7 @@ fn open_recorded(path: &Path, own: &MarketArgs, asked: &Asked) -> Result<Opened,
             return Err(Failure::usage(why).at("--capacity"));
         }
         let recordings = read(path, "--market")?;
-        let (kind, price) = the_type(own, asked)?;
+        let (kind, price) = the_type(own, options)?;
         notes.push(format!(
             "The market is the capacity of {kind}, as if of {}; where a recording has no prices, spot costs {} % of on-demand",
             time(begins(Era::Modern).0),
@@ -146,21 +152,21 @@ fn open_recorded(path: &Path, own: &MarketArgs, asked: &Asked) -> Result<Opened,
         let recordings = all.collect::<Result<Vec<_>, _>>()?.concat();
         let modern = (!recordings.is_empty()).then_some(Era::Modern);
         let era = own.era.map(Into::into).or(modern);
-        let (played, remarks) = Played::load(path, &own.pools, &asked.on_demand, era).map_err(wrong)?;
+        let (played, remarks) = SimMarket::load(path, &own.pools, &options.on_demand, era).map_err(wrong)?;
         notes.extend(remarks);
         (played, recordings)
     };
-    let from = window(&played, asked)?;
+    let from = window(&played, options)?;
     if !recordings.is_empty() {
-        let hours = (from, Time(from.0.saturating_add(asked.length)));
+        let hours = (from, Time(from.0.saturating_add(options.length)));
         let placed = place(&mut played, &recordings, own.pool_machines, hours);
-        notes.extend(said(&placed, played.span.0, own.pool_machines));
+        notes.extend(recording_notes(&placed, played.span.0, own.pool_machines));
     }
-    Ok(Opened { played, from, notes })
+    Ok(OpenedMarket { played, from, notes })
 }
 
 /// Notes for people: which pool uses which recording of capacity, and from what time on.
-fn said(placed: &[Placed], first: Time, machines: u32) -> Vec<String> {
+fn recording_notes(placed: &[Placed], first: Time, machines: u32) -> Vec<String> {
     let mut all: Vec<String> = placed.iter().take(PLACED_SHOWN).map(Placed::to_string).collect();
     if placed.len() > PLACED_SHOWN {
         all.push(format!("… and {} pools more", placed.len() - PLACED_SHOWN));
@@ -174,7 +180,7 @@ fn said(placed: &[Placed], first: Time, machines: u32) -> Vec<String> {
 }
 
 /// The single instance type that `--on-demand` names, with its price. Recordings of capacity do not contain the type.
-fn the_type<'a>(own: &'a MarketArgs, asked: &Asked) -> Result<(&'a str, MicroUsd), Failure> {
+fn the_type<'a>(own: &'a MarketArgs, options: &MarketOptions) -> Result<(&'a str, MicroUsd), Failure> {
     let named = match own.on_demand.as_slice() {
         [named] => named.split_once('='),
         _ => None,
@@ -183,7 +189,7 @@ fn the_type<'a>(own: &'a MarketArgs, asked: &Asked) -> Result<(&'a str, MicroUsd
         let why = "a recording of capacity has no type: give one --on-demand TYPE=USD, as p3.2xlarge=3.06";
         return Err(Failure::usage(why).at("--on-demand"));
     };
-    match asked.on_demand.get("us-east-1", kind) {
+    match options.on_demand.get("us-east-1", kind) {
         Some(Listed::Price(price)) => Ok((kind, *price)),
         _ => Err(Failure::usage(format!("{kind} has no price")).at("--on-demand")),
     }
@@ -218,10 +224,16 @@ fn read(path: &Path, option: &'static str) -> Result<Vec<Recording>, Failure> {
     files.iter().map(one).collect()
 }
 
-fn draw(era: Era, own: &MarketArgs, asked: &Asked, from: Time, seed: u64) -> Result<Played, Failure> {
-    let until = Time(from.0.saturating_add(asked.length));
+fn draw(
+    era: Era,
+    own: &MarketArgs,
+    options: &MarketOptions,
+    from: Time,
+    seed: u64,
+) -> Result<SimMarket, Failure> {
+    let until = Time(from.0.saturating_add(options.length));
     // The generator's errors are about the chosen pools, so name `--pools` as the wrong option.
-    generated(era, seed, (from, until), &own.pools, &asked.on_demand)
+    generated(era, seed, (from, until), &own.pools, &options.on_demand)
         .map_err(|error| Failure::usage(error.to_string()).at("--pools"))
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rebound_client::Client;
-use rebound_client::{Order, random_key, random_trace_id, submit};
+use rebound_client::{Submission, random_key, random_trace_id, submit};
 use rebound_console::exit::Failure;
 use rebound_core::codec::resources_out;
 use rebound_core::types::{Resources, Time};
@@ -17,14 +17,14 @@ use tokio::task::JoinSet;
 
 use crate::cloud::MarketClock;
 use crate::command::PHOTOS_PER_JOB;
-use crate::local::asked;
+use crate::local::call_failed;
 
 /// How many jobs are submitted at the same time.
 const SUBMITS_AT_ONCE: usize = 32;
 
 /// An acknowledged job.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub struct SubmittedJob {
     /// The job's id.
     pub id: u64,
     /// The URIs of the job's photos.
@@ -44,7 +44,7 @@ pub async fn submit_all(
     waves: Vec<Wave>,
     deadline: u64,
     takes: Resources,
-) -> Result<Vec<Sent>, Failure> {
+) -> Result<Vec<SubmittedJob>, Failure> {
     let room = Arc::new(Semaphore::new(SUBMITS_AT_ONCE));
     let (mut tasks, mut sent, mut number) = (JoinSet::new(), Vec::new(), 0u64);
     for wave in waves {
@@ -57,14 +57,14 @@ pub async fn submit_all(
             let photos = (0..count)
                 .map(|at| format!("file:///visits/{number}/{at}.jpg"))
                 .collect();
-            let order = order(number, photos, deadline, takes);
+            let order = submission(number, photos, deadline, takes);
             let permit = room.clone().acquire_owned().await.expect("never closed");
             let client = client.clone();
             tasks.spawn(async move {
                 let asked_at = clock.now();
-                let done = submit(&client, &order).await.map_err(asked("submit"))?;
+                let done = submit(&client, &order).await.map_err(call_failed("submit"))?;
                 drop(permit);
-                Ok::<_, Failure>(Sent {
+                Ok::<_, Failure>(SubmittedJob {
                     id: done.job,
                     photos: order.photos,
                     asked_at,
@@ -83,12 +83,14 @@ pub async fn submit_all(
     Ok(sent)
 }
 
-fn joined(done: Result<Result<Sent, Failure>, tokio::task::JoinError>) -> Result<Sent, Failure> {
+fn joined(
+    done: Result<Result<SubmittedJob, Failure>, tokio::task::JoinError>,
+) -> Result<SubmittedJob, Failure> {
     done.map_err(|error| Failure::failed(format!("a client ended early: {error}")))?
 }
 
-fn order(number: u64, photos: Vec<String>, deadline: u64, takes: Resources) -> Order {
-    Order {
+fn submission(number: u64, photos: Vec<String>, deadline: u64, takes: Resources) -> Submission {
+    Submission {
         spec: JobSpec {
             name: format!("visit {number}"),
             recogniser: "noop".to_owned(),

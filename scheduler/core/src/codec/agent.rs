@@ -6,41 +6,42 @@ use std::time::Duration;
 use rebound_proto::v1;
 
 use super::{cause_in, pool_in, resources_in, resources_out};
-use crate::command::{Join, Report};
+use crate::command::{Join, TaskResults};
 use crate::event::Verdict;
 use crate::leader::Cursors;
 use crate::leader::pace::Pace;
 use crate::limits::{PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT};
 use crate::records::photos::Joined;
-use crate::records::rows::{Packing, Row};
+use crate::records::rows::{Row, RowsBuilder};
 use crate::replica::effects::{Desired, DesiredRun};
-use crate::replica::io::WorkerReport;
-use crate::reply::{Judged, Rejected};
-use crate::types::{ClusterId, Given, JobId, Recogniser, SpecId, Term, Time, WorkerId, micros};
+use crate::replica::io::WorkerMessage;
+use crate::reply::{CommandError, RunVerdict};
+use crate::types::{ClusterId, Fence, JobId, Recogniser, SpecId, Term, Time, WorkerId, micros};
 
 /// The version of the agents' protocol that this build speaks.
 pub const AGENT_PROTOCOL: u32 = 1;
 
-/// Size limit, in bytes, for the results that are grouped into one `Report`. Once they exceed it, the next result
+/// Size limit, in bytes, for the results that are grouped into one `TaskResults`. Once they exceed it, the next result
 /// begins a new report.
 const REPORT_ROWS_BYTES: usize = 64 * 1024;
 
 /// Converts an agent's first message: who it is, and its current session, if it has one. Refuses an agent that does not
 /// speak this server's version of the protocol.
-pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), Rejected> {
+pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), CommandError> {
     let oldest = if wire.protocol_min == 0 {
         wire.protocol
     } else {
         wire.protocol_min
     };
     if !(oldest..=wire.protocol).contains(&AGENT_PROTOCOL) {
-        let speaks = match oldest == wire.protocol {
-            true => oldest.to_string(),
-            false => format!("{oldest} to {}", wire.protocol),
+        let speaks = if oldest == wire.protocol {
+            oldest.to_string()
+        } else {
+            format!("{oldest} to {}", wire.protocol)
         };
         let why =
             format!("the agent speaks {speaks}, this server {AGENT_PROTOCOL}; install one that matches");
-        return Err(Rejected::Invalid {
+        return Err(CommandError::Invalid {
             field: "protocol",
             why,
         });
@@ -68,12 +69,12 @@ pub fn hello(wire: &v1::Hello) -> Result<(Join, Option<(ClusterId, WorkerId)>), 
 }
 
 /// Converts any message from an agent except its hello; `None` if the message is empty.
-pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> {
+pub fn worker_message(wire: v1::AgentMessage) -> Result<Option<WorkerMessage>, CommandError> {
     use v1::agent_message::Body;
     Ok(match wire.body {
         None => None,
         Some(Body::Hello(_)) => {
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "hello",
                 why: "a stream has one, at its beginning".into(),
             });
@@ -89,7 +90,7 @@ pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> 
             at_risk,
             generation: _,
             delayed: _,
-        })) => Some(WorkerReport::Heartbeat {
+        })) => Some(WorkerMessage::Heartbeat {
             running,
             spooled,
             spool_full,
@@ -103,17 +104,17 @@ pub fn report(wire: v1::AgentMessage) -> Result<Option<WorkerReport>, Rejected> 
                 running,
                 spooled,
             } = results;
-            Some(WorkerReport::Results {
-                reports: reports(runs)?,
+            Some(WorkerMessage::Results {
+                results: task_results(runs)?,
                 running,
                 spooled,
             })
         }
-        Some(Body::Leaving(leaving)) => Some(WorkerReport::Leaving {
+        Some(Body::Leaving(leaving)) => Some(WorkerMessage::Leaving {
             empty: leaving.empty,
             drained: leaving.drained,
         }),
-        Some(Body::Noticed(noticed)) => Some(WorkerReport::Noticed {
+        Some(Body::Noticed(noticed)) => Some(WorkerMessage::InterruptionNotice {
             within: Duration::from_micros(noticed.within_us),
         }),
     })
@@ -138,18 +139,18 @@ fn pace(answer: u64, fetch: u64, paces: &[v1::Pace]) -> Pace {
 fn cursors(started: &[v1::Started]) -> Cursors {
     let mut cursors = Cursors::default();
     for one in started.iter().take(STARTED_MAX) {
-        cursors.note(JobId(one.job), Given(one.given), one.next);
+        cursors.record(JobId(one.job), Fence(one.given), one.next);
     }
     cursors
 }
 
 /// Reads the results of photos. A message stores them by column: for each run, one list of outputs, one of start times,
 /// and so on.
-fn reports(runs: Vec<v1::ResultRun>) -> Result<Vec<Report>, Rejected> {
+fn task_results(runs: Vec<v1::ResultRun>) -> Result<Vec<TaskResults>, CommandError> {
     let count: u64 = runs.iter().map(|run| u64::from(run.count)).sum();
     if count > RESULTS_PER_REPORT_MAX as u64 {
         let limit = RESULTS_PER_REPORT_MAX as u64;
-        return Err(Rejected::TooMany {
+        return Err(CommandError::TooMany {
             field: "results",
             limit,
             what: "results in one message",
@@ -158,13 +159,13 @@ fn reports(runs: Vec<v1::ResultRun>) -> Result<Vec<Report>, Rejected> {
     let mut reports = Vec::with_capacity(runs.len());
     for run in &runs {
         check_columns(run)?;
-        add_reports(run, &mut reports);
+        add_task_results(run, &mut reports);
     }
     Ok(reports)
 }
 
-fn check_columns(run: &v1::ResultRun) -> Result<(), Rejected> {
-    let invalid = |why: &str| Rejected::Invalid {
+fn check_columns(run: &v1::ResultRun) -> Result<(), CommandError> {
+    let invalid = |why: &str| CommandError::Invalid {
         field: "results",
         why: format!("a run of job {} from {} on {why}", run.job, run.first),
     };
@@ -191,26 +192,26 @@ fn check_columns(run: &v1::ResultRun) -> Result<(), Rejected> {
 
 /// Adds the results of one run to `reports`. Consecutive tasks that succeeded, or that failed for the same cause, share
 /// one report. A new report begins once the current one exceeds [`REPORT_ROWS_BYTES`].
-fn add_reports(run: &v1::ResultRun, reports: &mut Vec<Report>) {
-    let mut packing = Packing::default();
+fn add_task_results(run: &v1::ResultRun, reports: &mut Vec<TaskResults>) {
+    let mut builder = RowsBuilder::default();
     let (mut outputs, mut started, count) = (&run.outputs[..], 0u64, run.count as usize);
     let cause_at = |at: usize| run.causes.get(at).copied().unwrap_or_default();
     for at in 0..count {
         let (output, rest) = outputs.split_at(run.output_bytes[at] as usize);
         outputs = rest;
         started = started.wrapping_add(run.started_us[at] as u64);
-        packing.push(Row {
+        builder.push(Row {
             started: Time(started),
             ended: Time(started.saturating_add(run.took_us[at])),
             output,
         });
         let goes_on = at + 1 < count && cause_at(at + 1) == cause_at(at);
-        if !goes_on || packing.bytes() > REPORT_ROWS_BYTES {
-            let rows = std::mem::take(&mut packing).done();
-            reports.push(Report {
+        if !goes_on || builder.bytes() > REPORT_ROWS_BYTES {
+            let rows = std::mem::take(&mut builder).finish();
+            reports.push(TaskResults {
                 job: JobId(run.job),
                 first: run.first + at as u64 - (rows.len() - 1),
-                given: Given(run.given),
+                fence: Fence(run.given),
                 cause: cause_in(cause_at(at)),
                 rows,
             });
@@ -242,11 +243,11 @@ pub fn welcome(
 
 /// What was already sent on a worker's stream, and so is not sent again.
 #[derive(Default)]
-pub struct Said {
+pub struct SentCache {
     specs: BTreeSet<SpecId>,
     /// The runs of the last desired set that was sent. Their photos' URIs need not be sent again: a run with the same
     /// fence can lose tasks, but never gains any.
-    runs: BTreeSet<(JobId, Given)>,
+    runs: BTreeSet<(JobId, Fence)>,
 }
 
 /// Converts a worker's desired set. Leaves out the specs and the photos' URIs that were already sent on this stream.
@@ -254,20 +255,20 @@ pub fn desired(
     cluster: &ClusterId,
     own: &Desired,
     mut uris: impl FnMut(&DesiredRun) -> Joined,
-    said: &mut Said,
+    cache: &mut SentCache,
 ) -> v1::Desired {
     let runs = own.runs.iter().map(|run| v1::Run {
         job: run.job.0,
         first: run.first,
         count: u32::try_from(run.last - run.first + 1).unwrap_or(u32::MAX),
-        given: run.given.0,
+        given: run.fence.0,
         spec: run.spec.0,
         alone: run.alone,
-        photos: (!said.runs.contains(&(run.job, run.given))).then(|| photos(run, uris(run))),
+        photos: (!cache.runs.contains(&(run.job, run.fence))).then(|| photos(run, uris(run))),
     });
     let runs = runs.collect();
-    said.runs = own.runs.iter().map(|run| (run.job, run.given)).collect();
-    let new_specs = own.specs.iter().filter(|(id, _)| said.specs.insert(**id));
+    cache.runs = own.runs.iter().map(|run| (run.job, run.fence)).collect();
+    let new_specs = own.specs.iter().filter(|(id, _)| cache.specs.insert(**id));
     let specs = new_specs.map(|(id, spec)| v1::Spec {
         id: id.0,
         recogniser: spec.recogniser.clone(),
@@ -295,7 +296,7 @@ fn photos(run: &DesiredRun, uris: Joined) -> v1::Photos {
 }
 
 /// The message with the verdicts on a worker's reported results.
-pub fn answers(judged: &[Judged]) -> v1::Answers {
+pub fn verdicts(judged: &[RunVerdict]) -> v1::Answers {
     let runs = judged.iter().map(|judged| {
         let verdict = match judged.verdict {
             Verdict::Recorded => v1::Verdict::Recorded,
@@ -306,7 +307,7 @@ pub fn answers(judged: &[Judged]) -> v1::Answers {
             job: judged.job.0,
             first: judged.first,
             count: u32::try_from(judged.count).unwrap_or(u32::MAX),
-            given: judged.given.0,
+            given: judged.fence.0,
             verdict: verdict.into(),
         }
     });
@@ -319,18 +320,18 @@ mod tests {
     use crate::records::photos::Photos;
     use crate::types::TraceId;
 
-    fn run(job: u64, first: u64, last: u64, given: u64) -> DesiredRun {
+    fn run(job: u64, first: u64, last: u64, fence: u64) -> DesiredRun {
         DesiredRun {
             job: JobId(job),
             first,
             last,
-            given: Given(given),
+            fence: Fence(fence),
             ..DesiredRun {
                 env: Default::default(),
                 job: JobId(0),
                 first: 0,
                 last: 0,
-                given: Given(0),
+                fence: Fence(0),
                 spec: SpecId(0),
                 trace: TraceId::default(),
                 alone: false,
@@ -340,7 +341,7 @@ mod tests {
 
     #[test]
     fn photos_are_said_once_for_each_fence() {
-        let mut said = Said::default();
+        let mut cache = SentCache::default();
         let mut tell = |runs: &[DesiredRun]| {
             let own = Desired {
                 term: 1,
@@ -355,7 +356,7 @@ mod tests {
                 joined.add(uris.slice(0, u64::MAX));
                 joined
             };
-            let wire = desired(&ClusterId("c".into()), &own, uris, &mut said);
+            let wire = desired(&ClusterId("c".into()), &own, uris, &mut cache);
             let photos = wire
                 .runs
                 .into_iter()
@@ -383,7 +384,7 @@ mod tests {
             started_us: vec![10, -1],
             took_us: vec![5, 6],
         };
-        let read = |run: v1::ResultRun| reports(vec![run]);
+        let read = |run: v1::ResultRun| task_results(vec![run]);
         let two = read(good.clone()).unwrap();
         let row = |at: usize| two[at].rows.iter().next().unwrap();
         assert_eq!((two[0].first, two[1].first), (3, 4));

@@ -2,7 +2,7 @@
 
 use rebound_proto::v1;
 
-use crate::state::audit::{AuditRecord, Link, Span};
+use crate::state::audit::{AuditRecord, ChainHash, Span};
 use crate::types::Time;
 
 /// The message with a page of the audit log.
@@ -49,6 +49,6 @@ pub fn read(wire: v1::AuditRecord) -> AuditRecord {
 }
 
 /// Reads a hash from a message. A hash of the wrong length becomes zeros, which match no record.
-pub fn link(bytes: &[u8]) -> Link {
+pub fn link(bytes: &[u8]) -> ChainHash {
     bytes.try_into().unwrap_or_default()
 }

@@ -8,18 +8,18 @@ use crate::command::{Deadline, Open, Spec};
 use crate::event::Cause;
 use crate::leader::Outlook;
 use crate::limits::{ATTEMPTS_MAX, PRIORITY_MAX};
-use crate::query::{Heard, JobFilter, JobView, MemberView, TaskView};
+use crate::query::{JobFilter, JobView, MemberView, TaskView, WorkerStatus};
 use crate::records::kept::{AttemptRecord, ResultRecord};
 use crate::records::photos::Photos;
-use crate::reply::{Refused, Rejected};
+use crate::reply::{CommandError, RequestError};
 use crate::state::cluster::members::Role;
 use crate::state::work::jobs::Phase;
-use crate::state::work::workers::{Standing, Worker};
+use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{MicroUsd, Time, TraceId, WorkerId, micros};
 use crate::write::Opened;
 
 /// Refuses a client whose protocol version this build does not speak.
-pub fn protocol(said: &str) -> Result<(), Rejected> {
+pub fn protocol(said: &str) -> Result<(), CommandError> {
     match said.parse() {
         Ok(CLIENT_PROTOCOL) => Ok(()),
         _ => {
@@ -27,18 +27,18 @@ pub fn protocol(said: &str) -> Result<(), Rejected> {
             let why = format!(
                 "the client speaks {said:?}, this server {CLIENT_PROTOCOL}; use a client of the servers' version"
             );
-            Err(Rejected::Invalid { field, why })
+            Err(CommandError::Invalid { field, why })
         }
     }
 }
 
 /// Converts a request to open a job, with its trace id if the caller sent one.
-pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), Rejected> {
+pub fn open(wire: v1::OpenRequest) -> Result<(Open, Option<TraceId>), CommandError> {
     let trace = trace_in(&wire.trace_id)?;
     let Some(spec) = wire.spec else {
         return Err(invalid("spec", "is missing"));
     };
-    let too_many = |field, limit, what| Rejected::TooMany {
+    let too_many = |field, limit, what| CommandError::TooMany {
         field,
         limit: u64::from(limit),
         what,
@@ -86,7 +86,7 @@ pub fn photos(wire: &[v1::Photo]) -> Photos {
 }
 
 /// Checks a trace id: it has 16 bytes, or none if the caller sent no id.
-pub fn trace_in(wire: &[u8]) -> Result<Option<TraceId>, Rejected> {
+pub fn trace_in(wire: &[u8]) -> Result<Option<TraceId>, CommandError> {
     match (wire.is_empty(), <[u8; 16]>::try_from(wire)) {
         (true, _) => Ok(None),
         (false, Ok(bytes)) => Ok(Some(TraceId(bytes))),
@@ -153,7 +153,7 @@ pub fn job(view: &JobView) -> v1::Job {
         state: phase_out(job.phase).into(),
         tasks: job.tasks,
         waiting: job.waiting(),
-        given: job.given,
+        given: job.assigned,
         succeeded: job.succeeded,
         failed: job.failed,
         cancelled: job.cancelled(),
@@ -209,7 +209,7 @@ pub fn result(task: u64, uri: String, record: ResultRecord) -> v1::TaskResult {
         outcome: outcome.into(),
         cause: cause_out(record.cause).into(),
         output: record.output,
-        given: record.given.0,
+        given: record.fence.0,
         worker: record.worker.0,
         started_us: record.started.0,
         ended_us: record.ended.0,
@@ -225,7 +225,7 @@ pub fn task(
     attempts: Vec<AttemptRecord>,
 ) -> v1::TaskReply {
     let attempts = attempts.into_iter().map(|attempt| v1::Attempt {
-        given: attempt.given.0,
+        given: attempt.fence.0,
         worker: attempt.worker.0,
         cause: cause_out(Some(attempt.cause)).into(),
         message: String::from_utf8_lossy(&attempt.message).into_owned(),
@@ -233,18 +233,15 @@ pub fn task(
     });
     // The counts of attempts in `view` leave out the attempt that ended the task. If it did not succeed, count it here.
     let last = record.as_ref().and_then(|record| record.cause);
-    let (lost, failed) = last.map_or((0, 0), |cause| match cause.is_loss() {
-        true => (1, 0),
-        false => (0, 1),
-    });
+    let (lost, failed) = last.map_or((0, 0), |cause| if cause.is_loss() { (1, 0) } else { (0, 1) });
     let died = u32::from(last.is_some_and(|cause| cause.is_death() || cause == Cause::Quarantined));
     v1::TaskReply {
         job: view.job.0,
         task: view.task,
         uri: uri.clone(),
         state: view.state.to_string(),
-        given: view.held.map_or(0, |(given, _)| given.0),
-        worker: view.held.map_or(0, |(_, worker)| worker.0),
+        given: view.assignment.map_or(0, |(fence, _)| fence.0),
+        worker: view.assignment.map_or(0, |(_, worker)| worker.0),
         attempts: view.attempts + failed,
         losses: view.losses + lost,
         not_before_us: time_out(view.not_before),
@@ -254,20 +251,20 @@ pub fn task(
     }
 }
 
-/// Converts a worker to its protobuf message. `heard`: what the worker last reported to this leader. `given`: the
+/// Converts a worker to its protobuf message. `status`: what the worker last reported to this leader. `given`: the
 /// number of tasks that it holds. `unhealthy`: which photos keep failing on it; empty: none.
 pub fn worker(
     id: WorkerId,
     worker: &Worker,
-    heard: Option<&Heard>,
+    status: Option<&WorkerStatus>,
     given: u64,
     unhealthy: String,
 ) -> v1::Worker {
-    let state = match worker.standing {
-        Standing::Active => "active",
-        Standing::Draining => "draining",
-        Standing::Left => "left",
-        Standing::Lost => "lost",
+    let state = match worker.state {
+        SessionState::Active => "active",
+        SessionState::Draining => "draining",
+        SessionState::Left => "left",
+        SessionState::Lost => "lost",
     };
     let recognisers = worker
         .join
@@ -291,11 +288,11 @@ pub fn worker(
         given,
         succeeded: worker.succeeded,
         failed: worker.failed,
-        running: heard.map_or(0, |heard| heard.running),
-        spooled: heard.map_or(0, |heard| heard.spooled),
-        heard_us_ago: heard.map_or(0, |heard| micros(heard.ago)),
+        running: status.map_or(0, |status| status.running),
+        spooled: status.map_or(0, |status| status.spooled),
+        heard_us_ago: status.map_or(0, |status| micros(status.ago)),
         version: worker.join.version.clone(),
-        at_risk: heard.is_some_and(|heard| heard.at_risk),
+        at_risk: status.is_some_and(|status| status.at_risk),
         unhealthy,
     }
 }
@@ -331,7 +328,7 @@ pub fn member(view: &MemberView) -> v1::MemberState {
 }
 
 /// The reason why a call was refused, in a form for programs. `leader` is the leader's address; empty if unknown.
-pub fn refusal(refused: &Refused, leader: String) -> v1::Refusal {
+pub fn refusal(refused: &RequestError, leader: String) -> v1::Refusal {
     use v1::refusal::Kind;
     let mut wire = v1::Refusal {
         leader,
@@ -339,14 +336,14 @@ pub fn refusal(refused: &Refused, leader: String) -> v1::Refusal {
     };
     let mut field = "";
     let kind = match refused {
-        Refused::NotLeader { .. } => Kind::NotLeader,
-        Refused::Overloaded { retry_after, .. } => {
+        RequestError::NotLeader { .. } => Kind::NotLeader,
+        RequestError::Overloaded { retry_after, .. } => {
             wire.retry_after_us = micros(*retry_after);
             Kind::Overloaded
         }
-        Refused::Unknown => Kind::Unknown,
-        Refused::Timeout => Kind::Timeout,
-        Refused::Rejected(rejected) => {
+        RequestError::Unknown => Kind::Unknown,
+        RequestError::Timeout => Kind::Timeout,
+        RequestError::Rejected(rejected) => {
             field = rejected.field();
             rejection(rejected, &mut wire)
         }
@@ -365,16 +362,20 @@ pub fn refusal(refused: &Refused, leader: String) -> v1::Refusal {
     }
 }
 
-fn rejection(rejected: &Rejected, wire: &mut v1::Refusal) -> v1::refusal::Kind {
+fn rejection(rejected: &CommandError, wire: &mut v1::Refusal) -> v1::refusal::Kind {
     use v1::refusal::Kind;
     match rejected {
-        Rejected::NotFound { .. } | Rejected::NoSuchUser { .. } | Rejected::Missing { .. } => Kind::NotFound,
-        Rejected::Conflict { .. } | Rejected::Changed { .. } | Rejected::NameTaken => Kind::Conflict,
-        Rejected::Gap { expected } => {
+        CommandError::NotFound { .. } | CommandError::NoSuchUser { .. } | CommandError::Missing { .. } => {
+            Kind::NotFound
+        }
+        CommandError::Conflict { .. } | CommandError::Changed { .. } | CommandError::NameTaken => {
+            Kind::Conflict
+        }
+        CommandError::Gap { expected } => {
             wire.expected_offset = *expected;
             Kind::Rejected
         }
-        Rejected::Quota {
+        CommandError::Quota {
             have,
             limit,
             retry_at,
@@ -385,7 +386,7 @@ fn rejection(rejected: &Rejected, wire: &mut v1::Refusal) -> v1::refusal::Kind {
             (wire.retry_at_us, wire.retry_after_us) = (time_out(*retry_at), micros(*retry_after));
             Kind::Quota
         }
-        Rejected::Full {
+        CommandError::Full {
             have,
             limit,
             retry_after,
@@ -402,8 +403,8 @@ fn time_out(time: Option<Time>) -> u64 {
     time.map_or(0, |time| time.0)
 }
 
-fn invalid(field: &'static str, why: &str) -> Rejected {
-    Rejected::Invalid {
+fn invalid(field: &'static str, why: &str) -> CommandError {
+    CommandError::Invalid {
         field,
         why: why.to_owned(),
     }
@@ -450,7 +451,7 @@ mod tests {
             job: JobId(2),
             task: 3,
             state: crate::query::TaskState::Failed,
-            held: None,
+            assignment: None,
             attempts: 2,
             losses: 5,
             deaths: 1,
@@ -459,7 +460,7 @@ mod tests {
         let counts = |cause| {
             let record = ResultRecord {
                 worker: crate::types::WorkerId(8),
-                given: crate::types::Given(9),
+                fence: crate::types::Fence(9),
                 cause,
                 started: Time(1),
                 ended: Time(2),
@@ -493,20 +494,23 @@ mod tests {
 
     #[test]
     fn refusals_say_the_field_once() {
-        let gap = refusal(&Refused::Rejected(Rejected::Gap { expected: 7 }), String::new());
+        let gap = refusal(
+            &RequestError::Rejected(CommandError::Gap { expected: 7 }),
+            String::new(),
+        );
         assert_eq!((gap.field.as_str(), gap.expected_offset), ("offset", 7));
         assert!(gap.message.starts_with("photos up to 7"), "{}", gap.message);
         let unknown = refusal(
-            &Refused::Rejected(Rejected::NotFound { what: "job", id: 3 }),
+            &RequestError::Rejected(CommandError::NotFound { what: "job", id: 3 }),
             String::new(),
         );
         assert_eq!(unknown.kind(), v1::refusal::Kind::NotFound);
-        let busy = Refused::Overloaded {
+        let busy = RequestError::Overloaded {
             what: "too much",
             retry_after: Duration::from_micros(5),
         };
         assert_eq!(refusal(&busy, String::new()).retry_after_us, 5);
-        let full = Rejected::Full {
+        let full = CommandError::Full {
             field: "photos",
             what: "photos waiting",
             have: 7,

@@ -2,30 +2,32 @@
 
 use rebound_proto::v1;
 
-use super::fleet::{because, brake_words, cap_words, lacking_words, let_go_words, need_words};
+use super::fleet::{
+    cap_name, describe_brake, describe_need, describe_release, describe_shortage, launch_reason,
+};
 use super::policy::policy_out;
 use super::pool_out;
 use crate::command::{Buy, Sizing};
-use crate::leader::trial::{Difference, Tally, TrialBook};
-use crate::leader::would::{Wish, WouldBook};
+use crate::leader::dry_run::{DryRunAction, DryRunLog};
+use crate::leader::trial::{Difference, Tally, TrialLog};
 use crate::policy::bill::HOUR;
 use crate::query::{CostView, DecisionsView, PoliciesView};
-use crate::state::fleet::decisions::{Decision, What};
-use crate::state::fleet::launches::{Lack, Outcome};
-use crate::state::fleet::machines::Gone;
+use crate::state::fleet::decisions::{Decision, DecisionKind};
+use crate::state::fleet::launches::{ClosureReason, Outcome};
+use crate::state::fleet::machines::Termination;
 use crate::types::{Index, Market, MicroUsd, Pool, SECOND, Time};
 
 /// The protobuf message of what machines cost.
 pub fn costs(view: &CostView) -> v1::CostsReply {
-    let books = &view.books;
-    let hours = books.hours.iter().map(|(hour, one)| v1::CostHour {
+    let ledger = &view.ledger;
+    let hours = ledger.hours.iter().map(|(hour, one)| v1::CostHour {
         at_us: hour.saturating_mul(HOUR),
         micro_usd: one.money,
         at_most_micro_usd: one.at_most,
         photos: one.photos,
         billed_micro_usd: one.billed,
     });
-    let pools = books.pools.iter().map(|(pool, record)| v1::CostPool {
+    let pools = ledger.pools.iter().map(|(pool, record)| v1::CostPool {
         pool: Some(pool_out(pool)),
         ran_us: record.ran,
         micro_usd: record.paid,
@@ -34,10 +36,13 @@ pub fn costs(view: &CostView) -> v1::CostsReply {
         taken: record.reclaimed,
         lacked: record.lacked,
     });
-    let environments = books.environments.iter().map(|(name, cost)| v1::CostEnvironment {
-        name: name.clone(),
-        micro_usd: *cost,
-    });
+    let environments = ledger
+        .environments
+        .iter()
+        .map(|(name, cost)| v1::CostEnvironment {
+            name: name.clone(),
+            micro_usd: *cost,
+        });
     let jobs = view.jobs.iter().map(|one| v1::CostJob {
         id: one.job.0,
         name: one.name.clone(),
@@ -49,7 +54,7 @@ pub fn costs(view: &CostView) -> v1::CostsReply {
         hours: hours.collect(),
         pools: pools.collect(),
         environments: environments.collect(),
-        shared_micro_usd: books.shared,
+        shared_micro_usd: ledger.shared,
         now_us: view.now.0,
         jobs: jobs.collect(),
     }
@@ -70,22 +75,23 @@ pub fn policies(view: &PoliciesView) -> v1::PoliciesReply {
         index: *index,
         at_us: record.at.0,
         by: record.by.clone(),
-        policy: Some(policy_out(&record.scaling)),
+        policy: Some(policy_out(&record.policy)),
     });
     let trial = view.trial.as_ref().map(|trial| {
         // The statistics of a policy on trial are not replicated: only the leader has them. After a change of leader,
         // show zeros until the new leader has begun to count.
-        let book = match view.book.of == trial.since {
-            true => view.book.clone(),
-            false => TrialBook::default(),
+        let book = if view.log.of == trial.since {
+            view.log.clone()
+        } else {
+            TrialLog::default()
         };
         v1::PolicyTrial {
             index: trial.since,
             at_us: trial.at.0,
             by: trial.by.clone(),
-            policy: Some(policy_out(&trial.scaling)),
+            policy: Some(policy_out(&trial.policy)),
             counted_from_us: book.begun.0,
-            looks: book.looks,
+            looks: book.rounds,
             differed: book.differed,
             live: Some(tally(&book.live)),
             trial: Some(tally(&book.trial)),
@@ -102,29 +108,29 @@ fn tally(own: &Tally) -> v1::TrialTally {
     v1::TrialTally {
         machines: own.machines,
         on_demand: own.on_demand,
-        an_hour_micro_usd: own.an_hour,
-        let_go: own.let_go,
+        an_hour_micro_usd: own.per_hour,
+        let_go: own.released,
     }
 }
 
 /// The protobuf message of what a policy in `observe` mode would have done. Such a policy decides, but nothing is
 /// bought.
-pub(super) fn would(own: &WouldBook) -> v1::WouldHave {
-    let wish = |one: &Wish| v1::Wish {
+pub(super) fn dry_run(own: &DryRunLog) -> v1::WouldHave {
+    let wish = |one: &DryRunAction| v1::Wish {
         decision: Some(decision(
             0,
             &Decision {
                 at: one.at,
                 by: String::new(),
-                what: one.what.clone(),
+                kind: one.what.clone(),
             },
         )),
         until_us: one.until.0,
-        an_hour_micro_usd: one.an_hour,
+        an_hour_micro_usd: one.per_hour,
     };
     v1::WouldHave {
         counted_from_us: own.begun.0,
-        looks: own.looks,
+        looks: own.rounds,
         asked: Some(tally(&own.asked)),
         last: own.last.iter().rev().map(wish).collect(),
     }
@@ -135,7 +141,7 @@ pub(super) fn would(own: &WouldBook) -> v1::WouldHave {
 pub fn difference(own: &Difference) -> v1::TrialDifference {
     let words = |buys: &[Buy]| match buys {
         [] => "nothing".to_owned(),
-        _ => buys.iter().map(buy_words).collect::<Vec<_>>().join(", "),
+        _ => buys.iter().map(describe_buy).collect::<Vec<_>>().join(", "),
     };
     v1::TrialDifference {
         at_us: own.at.0,
@@ -144,24 +150,24 @@ pub fn difference(own: &Difference) -> v1::TrialDifference {
     }
 }
 
-fn buy_words(buy: &Buy) -> String {
+fn describe_buy(buy: &Buy) -> String {
     let wanted = &buy.wanted;
-    let pools = wanted.choices.iter().map(|one| pool_words(&wanted.pool(one)));
+    let pools = wanted.choices.iter().map(|one| describe_pool(&wanted.pool(one)));
     format!("{} × {}", wanted.count, pools.collect::<Vec<_>>().join(" or "))
 }
 
 /// Why a pool is closed for a while, in words.
-pub(super) fn lack_words(lack: Lack) -> &'static str {
-    match lack {
-        Lack::Capacity => "no machine there",
-        Lack::Quota => "a quota of the account is used up",
-        Lack::Addresses => "the zone's network has no address left",
-        Lack::TakenBack => "too many of its machines were taken back",
-        Lack::Refused => "the cloud refused the launch",
+pub(super) fn describe_closure(reason: ClosureReason) -> &'static str {
+    match reason {
+        ClosureReason::Capacity => "no machine there",
+        ClosureReason::Quota => "a quota of the account is used up",
+        ClosureReason::Addresses => "the zone's network has no address left",
+        ClosureReason::TakenBack => "too many of its machines were taken back",
+        ClosureReason::Refused => "the cloud refused the launch",
     }
 }
 
-pub(super) fn pool_words(pool: &Pool) -> String {
+pub(super) fn describe_pool(pool: &Pool) -> String {
     let market = match pool.market {
         Market::Spot => "spot",
         Market::OnDemand => "on-demand",
@@ -171,7 +177,7 @@ pub(super) fn pool_words(pool: &Pool) -> String {
 }
 
 fn decision(index: Index, own: &Decision) -> v1::Decision {
-    let (what, words) = words(&own.what, own.at);
+    let (what, words) = describe(&own.kind, own.at);
     let mut wire = v1::Decision {
         index,
         at_us: own.at.0,
@@ -180,8 +186,8 @@ fn decision(index: Index, own: &Decision) -> v1::Decision {
         words,
         ..v1::Decision::default()
     };
-    match &own.what {
-        What::Launched {
+    match &own.kind {
+        DecisionKind::Launched {
             launch,
             pools,
             because: reason,
@@ -189,40 +195,44 @@ fn decision(index: Index, own: &Decision) -> v1::Decision {
         } => {
             wire.launch = launch.0;
             wire.pools = pools.iter().map(pool_out).collect();
-            wire.because = Some(because(reason));
+            wire.because = Some(launch_reason(reason));
         }
-        What::Settled { launch, .. } => wire.launch = launch.0,
-        What::Starting {
+        DecisionKind::Settled { launch, .. } => wire.launch = launch.0,
+        DecisionKind::Starting {
             machine,
             because: reason,
         } => {
             wire.machine.clone_from(&machine.0);
-            wire.because = Some(because(reason));
+            wire.because = Some(launch_reason(reason));
         }
-        What::LetGo { machine, .. }
-        | What::Stopping { machine, .. }
-        | What::Noticed { machine, .. }
-        | What::Ended { machine, .. } => {
+        DecisionKind::Released { machine, .. }
+        | DecisionKind::Stopping { machine, .. }
+        | DecisionKind::Noticed { machine, .. }
+        | DecisionKind::Ended { machine, .. } => {
             wire.machine.clone_from(&machine.0);
         }
-        What::Dear(flip) => wire.pools = vec![pool_out(&flip.pool)],
-        What::Closed { pool, .. } | What::Banned { pool, .. } => wire.pools = vec![pool_out(pool)],
+        DecisionKind::Overpriced(flip) => wire.pools = vec![pool_out(&flip.pool)],
+        DecisionKind::Closed { pool, .. } | DecisionKind::Banned { pool, .. } => {
+            wire.pools = vec![pool_out(pool)]
+        }
         _ => {}
     }
     wire
 }
 
 /// The name of a decision about machines, and its description for people.
-fn words(what: &What, at: Time) -> (&'static str, String) {
-    match what {
-        What::Launched {
+fn describe(kind: &DecisionKind, at: Time) -> (&'static str, String) {
+    match kind {
+        DecisionKind::Launched {
             count,
             pools,
             because,
             ..
         } => ("launch", launched(*count, pools, because)),
-        What::Dropped { count, why } => ("dropped", format!("{count} machines are not asked for: {why}")),
-        What::Settled {
+        DecisionKind::Dropped { count, why } => {
+            ("dropped", format!("{count} machines are not asked for: {why}"))
+        }
+        DecisionKind::Settled {
             launch,
             got,
             of,
@@ -235,36 +245,44 @@ fn words(what: &What, at: Time) -> (&'static str, String) {
             };
             ("settled", format!("launch {launch} gave {got} of {of}{how}"))
         }
-        What::Starting { machine, because } => {
-            ("start", format!("{machine} stood still: {}", need_words(because)))
-        }
-        What::Stopping { machine, idle } => {
+        DecisionKind::Starting { machine, because } => (
+            "start",
+            format!("{machine} stood still: {}", describe_need(because)),
+        ),
+        DecisionKind::Stopping { machine, idle } => {
             let idle = idle / SECOND;
             ("stop", format!("{machine}: idle for {idle} s, kept for a burst"))
         }
-        What::LetGo {
+        DecisionKind::Released {
             machine,
             why,
             grounds,
-        } => ("let-go", format!("{machine}: {}", let_go_words(*why, *grounds))),
-        What::Noticed { machine, ends } => {
+        } => (
+            "let-go",
+            format!("{machine}: {}", describe_release(*why, *grounds)),
+        ),
+        DecisionKind::Noticed { machine, ends } => {
             let left = ends.0.saturating_sub(at.0) / SECOND;
             ("notice", format!("the cloud takes {machine} back in {left} s"))
         }
-        What::Ended { machine, how, paid } => {
+        DecisionKind::Ended { machine, how, paid } => {
             let how = match how {
-                Gone::Ended => "ended by the cluster",
-                Gone::Reclaimed => "taken back by the cloud",
-                Gone::ByItself => "ended by itself, or by somebody else",
+                Termination::Ended => "ended by the cluster",
+                Termination::Reclaimed => "taken back by the cloud",
+                Termination::ByItself => "ended by itself, or by somebody else",
             };
             (
                 "ended",
                 format!("{machine} {how}; it cost {} USD", MicroUsd(*paid).text()),
             )
         }
-        What::Dear(flip) => {
-            let (pool, price, on_demand) = (pool_words(&flip.pool), flip.price.text(), flip.on_demand.text());
-            match (flip.dear, flip.price.0) {
+        DecisionKind::Overpriced(flip) => {
+            let (pool, price, on_demand) = (
+                describe_pool(&flip.pool),
+                flip.price.text(),
+                flip.on_demand.text(),
+            );
+            match (flip.overpriced, flip.price.0) {
                 (true, _) => (
                     "dear",
                     format!("{pool} costs {price} USD an hour, on demand {on_demand}"),
@@ -276,39 +294,44 @@ fn words(what: &What, at: Time) -> (&'static str, String) {
                 ),
             }
         }
-        What::Closed {
+        DecisionKind::Closed {
             pool, lack, refusals, ..
         } => {
-            let (pool, lack) = (pool_words(pool), lack_words(*lack));
+            let (pool, lack) = (describe_pool(pool), describe_closure(*lack));
             (
                 "closed",
                 format!("{pool}: {lack}, {refusals} times in a row; left alone for a while"),
             )
         }
-        What::Banned { pool, banned } => match banned {
-            true => ("ban", pool_words(pool)),
-            false => ("unban", pool_words(pool)),
-        },
-        What::Policy { since } => ("policy", format!("the policy of entry {since} is in force")),
-        What::Shadow { on: true } => ("shadow", "a policy is tried beside the one in force".to_owned()),
-        What::Shadow { on: false } => ("shadow", "no policy is tried any longer".to_owned()),
-        What::Frozen { why: Some(why) } => ("freeze", why.clone()),
-        What::Frozen { why: None } => ("unfreeze", "launches and scale-in go on".to_owned()),
-        What::Braked { brake } => ("brake", brake_words(brake)),
-        What::Thawed => ("thaw", "a person released the brake".to_owned()),
-        What::Short { short: Some(short) } => {
-            let why = lacking_words(short.why);
+        DecisionKind::Banned { pool, banned } => {
+            if *banned {
+                ("ban", describe_pool(pool))
+            } else {
+                ("unban", describe_pool(pool))
+            }
+        }
+        DecisionKind::Policy { since } => ("policy", format!("the policy of entry {since} is in force")),
+        DecisionKind::Shadow { on: true } => {
+            ("shadow", "a policy is tried beside the one in force".to_owned())
+        }
+        DecisionKind::Shadow { on: false } => ("shadow", "no policy is tried any longer".to_owned()),
+        DecisionKind::Frozen { why: Some(why) } => ("freeze", why.clone()),
+        DecisionKind::Frozen { why: None } => ("unfreeze", "launches and scale-in go on".to_owned()),
+        DecisionKind::Braked { brake } => ("brake", describe_brake(brake)),
+        DecisionKind::Thawed => ("thaw", "a person released the brake".to_owned()),
+        DecisionKind::Shortage { short: Some(short) } => {
+            let why = describe_shortage(short.why);
             ("short", format!("{} photos will be late: {why}", short.missing))
         }
-        What::Short { short: None } => ("not-short", "photos will be in time again".to_owned()),
+        DecisionKind::Shortage { short: None } => ("not-short", "photos will be in time again".to_owned()),
     }
 }
 
 fn launched(count: u32, pools: &[Pool], because: &Sizing) -> String {
-    let pools: Vec<String> = pools.iter().map(pool_words).collect();
-    let why = need_words(because);
+    let pools: Vec<String> = pools.iter().map(describe_pool).collect();
+    let why = describe_need(because);
     let capped = because.capped.map_or(String::new(), |cap| {
-        format!("; {} wanted, held back by {}", because.machines, cap_words(cap))
+        format!("; {} wanted, held back by {}", because.machines, cap_name(cap))
     });
     format!("{count} × {}: {why}{capped}", pools.join(" or "))
 }
@@ -316,8 +339,8 @@ fn launched(count: u32, pools: &[Pool], because: &Sizing) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Capped, Grounds};
-    use crate::state::fleet::machines::EndWhy;
+    use crate::command::{Capped, ReleaseGrounds};
+    use crate::state::fleet::machines::EndReason;
     use crate::types::{InstanceId, LaunchId, MicroUsd};
 
     #[test]
@@ -328,7 +351,7 @@ mod tests {
             instance_type: "c5.large".into(),
             market: Market::Spot,
         };
-        let launched = What::Launched {
+        let launched = DecisionKind::Launched {
             launch: LaunchId(64),
             pools: vec![pool.clone()],
             count: 4,
@@ -339,13 +362,13 @@ mod tests {
                 ..Sizing::default()
             },
         };
-        let by = |what| {
+        let by = |kind| {
             decision(
                 7,
                 &Decision {
                     at: Time(9),
                     by: "op".into(),
-                    what,
+                    kind,
                 },
             )
         };
@@ -359,7 +382,7 @@ mod tests {
             "4 × c5.large@euw1-az1/spot: 300 of 500 photos would be late"
         );
         assert_eq!(wire.because.unwrap().chosen_micro_usd, 90);
-        let started = by(What::Starting {
+        let started = by(DecisionKind::Starting {
             machine: InstanceId("i-1".into()),
             because: Sizing {
                 photos: 500,
@@ -367,9 +390,9 @@ mod tests {
             },
         });
         assert_eq!(started.words, "i-1 stood still: 500 photos are done sooner");
-        let ended = by(What::Ended {
+        let ended = by(DecisionKind::Ended {
             machine: InstanceId("i-1".into()),
-            how: Gone::Reclaimed,
+            how: Termination::Reclaimed,
             paid: 1_250_000,
         });
         assert_eq!(
@@ -378,33 +401,36 @@ mod tests {
         );
         let let_go = |why, grounds| {
             let machine = InstanceId("i-1".into());
-            by(What::LetGo {
+            by(DecisionKind::Released {
                 machine,
                 why,
                 grounds,
             })
             .words
         };
-        let idle = Grounds::Idle {
+        let idle = ReleaseGrounds::Idle {
             idle: 90 * SECOND,
             keep: 60 * SECOND,
         };
         assert_eq!(
-            let_go(EndWhy::Idle, idle),
+            let_go(EndReason::Idle, idle),
             "i-1: idle for longer than keeping it is worth; idle for 90 s, where keeping it is worth 60 s"
         );
         assert_eq!(
-            let_go(EndWhy::Cap, Grounds::Cap(Capped::Vcpus)),
+            let_go(EndReason::Cap, ReleaseGrounds::Cap(Capped::Vcpus)),
             "i-1: a cap: caps.vcpus"
         );
         assert_eq!(
-            let_go(EndWhy::TooDear, Grounds::Saves(140_000)),
+            let_go(EndReason::Overpriced, ReleaseGrounds::Saves(140_000)),
             "i-1: another one takes its place for less: it saves 0.14 USD an hour"
         );
         assert_eq!(
-            let_go(EndWhy::TooDear, Grounds::Threshold),
+            let_go(EndReason::Overpriced, ReleaseGrounds::Threshold),
             "i-1: spot is above the threshold there"
         );
-        assert_eq!(let_go(EndWhy::Drained, Grounds::Plain), "i-1: it was drained");
+        assert_eq!(
+            let_go(EndReason::Drained, ReleaseGrounds::Plain),
+            "i-1: it was drained"
+        );
     }
 }

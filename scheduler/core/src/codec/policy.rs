@@ -8,11 +8,11 @@ use crate::policy::schedule::Schedule;
 use crate::policy::{
     Breaker, BuyingPolicy, Caps, Commitment, Escape, Foresight, LaunchBrakes, Mode, Spares, Threshold,
 };
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::types::MicroUsd;
 
-fn missing(field: &'static str) -> Rejected {
-    Rejected::Invalid {
+fn missing(field: &'static str) -> CommandError {
+    CommandError::Invalid {
         field,
         why: "is not there; all of a policy is sent".to_owned(),
     }
@@ -23,7 +23,7 @@ fn missing(field: &'static str) -> Rejected {
 /// # Errors
 ///
 /// If a part of it is missing, or unknown to this build.
-pub fn policy_in(wire: Option<&v1::Policy>) -> Result<BuyingPolicy, Rejected> {
+pub fn policy_in(wire: Option<&v1::Policy>) -> Result<BuyingPolicy, CommandError> {
     let wire = wire.ok_or(missing("policy"))?;
     let caps = wire.caps.as_ref().ok_or(missing("policy.caps"))?;
     let brakes = wire.brakes.as_ref().ok_or(missing("policy.brakes"))?;
@@ -183,9 +183,9 @@ pub fn policy_out(own: &BuyingPolicy) -> v1::Policy {
     }
 }
 
-fn escape_in(wire: v1::Escape) -> Result<Escape, Rejected> {
+fn escape_in(wire: v1::Escape) -> Result<Escape, CommandError> {
     match wire {
-        v1::Escape::Unspecified => Err(Rejected::Invalid {
+        v1::Escape::Unspecified => Err(CommandError::Invalid {
             field: "escape",
             why: "names something that this server does not know".to_owned(),
         }),

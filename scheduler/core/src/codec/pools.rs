@@ -2,7 +2,7 @@
 
 use rebound_proto::v1;
 
-use super::fleet::not_chosen_words;
+use super::fleet::describe_not_chosen;
 use super::pool_out;
 use crate::command::NotChosen;
 use crate::plan::market::{Basis, Speed};
@@ -16,11 +16,11 @@ pub fn pools(view: &PoolsView) -> v1::PoolsReply {
         pools: view.pools.iter().map(standing).collect(),
         now_us: view.now.0,
         heard_us: view.heard.0,
-        ways: view.ways.iter().map(way).collect(),
+        ways: view.transfer_costs.iter().map(transfer_cost).collect(),
     }
 }
 
-fn way(((from, to), a_gb): (&(String, String), &MicroUsd)) -> v1::PhotosWay {
+fn transfer_cost(((from, to), a_gb): (&(String, String), &MicroUsd)) -> v1::PhotosWay {
     v1::PhotosWay {
         from: from.clone(),
         to: to.clone(),
@@ -41,7 +41,7 @@ fn standing(own: &PoolView) -> v1::PoolStanding {
         closed_until_us: record.closed_until.map_or(0, |at| at.0),
         banned_until_us: banned.map_or(0, |(at, _)| at.0),
         banned_why: banned.map(|(_, why)| why.clone()).unwrap_or_default(),
-        dear_us: record.dear.map_or(0, |at| at.0),
+        dear_us: record.overpriced.map_or(0, |at| at.0),
         started: record.started,
         reclaimed: record.reclaimed,
         ready_us: record.ready_p90().unwrap_or(0),
@@ -80,11 +80,11 @@ fn rank((recogniser, speed, why): &(String, Speed, Option<NotChosen>)) -> v1::Po
     v1::PoolRank {
         recogniser: recogniser.clone(),
         machine_micro_usd: speed.machine.0,
-        way_micro_usd: speed.way.0,
+        way_micro_usd: speed.transfer.0,
         risk_micro_usd: speed.risk.0,
         us_per_photo: speed.us_per_photo,
         not_chosen: why
-            .map(|why| not_chosen_words(why).to_owned())
+            .map(|why| describe_not_chosen(why).to_owned())
             .unwrap_or_default(),
     }
 }

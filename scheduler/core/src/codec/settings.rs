@@ -2,15 +2,15 @@
 
 use rebound_proto::v1;
 
-use crate::command::Allot;
-use crate::reply::Rejected;
-use crate::state::cluster::environments::{Allotment, Environment};
+use crate::command::SetQuota;
+use crate::reply::CommandError;
+use crate::state::cluster::environments::{Environment, Quota};
 use crate::state::cluster::settings::{Setting, Settings, Unit};
 
 /// Converts requested changes of settings, in their order. Each must name an existing setting.
-pub fn changes(wire: &[v1::SettingChange]) -> Result<Vec<(Setting, u64)>, Rejected> {
+pub fn changes(wire: &[v1::SettingChange]) -> Result<Vec<(Setting, u64)>, CommandError> {
     if wire.is_empty() || wire.len() > Setting::ALL.len() {
-        return Err(Rejected::Invalid {
+        return Err(CommandError::Invalid {
             field: "changes",
             why: format!("{} of them; must be 1 to {}", wire.len(), Setting::ALL.len()),
         });
@@ -19,7 +19,7 @@ pub fn changes(wire: &[v1::SettingChange]) -> Result<Vec<(Setting, u64)>, Reject
         Some(setting) => Ok((setting, change.value)),
         None => {
             let known: Vec<&str> = Setting::ALL.iter().map(|one| one.about().name).collect();
-            Err(Rejected::Invalid {
+            Err(CommandError::Invalid {
                 field: "changes.name",
                 why: format!("there is no such setting; there are: {}", known.join(", ")),
             })
@@ -50,28 +50,28 @@ pub fn settings(own: &Settings) -> Vec<v1::Setting> {
 }
 
 /// Converts a request to change an environment's allotment (its weight and limits).
-pub fn allot(wire: v1::SetEnvironmentRequest) -> Allot {
-    Allot {
+pub fn allot(wire: v1::SetEnvironmentRequest) -> SetQuota {
+    SetQuota {
         name: wire.name,
         weight: wire.weight,
         max_waiting: wire.max_waiting,
         max_jobs: wire.max_jobs,
-        max_given: wire.max_given,
+        max_assigned: wire.max_given,
     }
 }
 
 /// The protobuf message of an environment, with its weight and limits, and with the number of idempotency keys that are
 /// remembered for it.
-pub fn environment((own, may, keys): &(Environment, Allotment, u64)) -> v1::Environment {
+pub fn environment((own, may, keys): &(Environment, Quota, u64)) -> v1::Environment {
     let counts = own.counts;
     v1::Environment {
         name: own.name.clone(),
         weight: may.weight,
         max_waiting: may.waiting,
         max_jobs: may.jobs,
-        max_given: may.given,
+        max_given: may.assigned,
         waiting: counts.waiting,
-        given: counts.given,
+        given: counts.assigned,
         jobs: own.jobs,
         keys: *keys,
         submitted: counts.submitted,

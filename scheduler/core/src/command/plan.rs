@@ -1,10 +1,10 @@
-//! The content of [`Command::Adopt`](super::Command::Adopt): which worker gets which tasks, and why. These types are
-//! stored in the log, reasons included.
+//! The content of [`Command::ApplyPlan`](super::Command::ApplyPlan): which worker gets which tasks, and why. These
+//! types are stored in the log, reasons included.
 
 use serde::{Deserialize, Serialize};
 
 use super::Scale;
-use crate::types::{Given, Index, JobId, WorkerId};
+use crate::types::{Fence, Index, JobId, WorkerId};
 
 /// Everything that the leader decided in one call of [`plan`](crate::plan::plan), each piece with its reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct Plan {
     /// Tasks to assign to workers.
     pub assign: Vec<Assign>,
     /// The last tasks of some runs, to be moved from one worker to another.
-    pub regive: Vec<Regive>,
+    pub reassign: Vec<Reassign>,
     /// True if the next plan may find more to do, for example because this one stopped at a limit.
     pub more: bool,
     /// Which machines to buy, start, stop or release. This field is not part of the log entry that assigns the tasks.
@@ -28,7 +28,7 @@ pub struct Plan {
 impl Plan {
     /// True if the plan neither assigns nor moves a task.
     pub fn is_empty(&self) -> bool {
-        self.assign.is_empty() && self.regive.is_empty()
+        self.assign.is_empty() && self.reassign.is_empty()
     }
 }
 
@@ -44,12 +44,12 @@ pub struct Assign {
     /// Number of tasks.
     pub count: u64,
     /// Why this worker gets the tasks.
-    pub because: Because,
+    pub reason: AssignReason,
 }
 
 /// Consecutive tasks at the end of a run, to be moved to another worker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Regive {
+pub struct Reassign {
     /// The worker that holds the tasks.
     pub from: WorkerId,
     /// The worker that gets the tasks.
@@ -61,14 +61,14 @@ pub struct Regive {
     /// Number of tasks.
     pub count: u64,
     /// The tasks' present fence.
-    pub given: Given,
+    pub fence: Fence,
     /// Why the tasks move.
-    pub because: Because,
+    pub reason: AssignReason,
 }
 
 /// Why a worker got its tasks, with the numbers behind the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Because {
+pub enum AssignReason {
     /// The worker had a free slot. `rank` is its place among the `candidates`; 0 is the first choice, usually the most
     /// recently busy worker.
     FreeSlot { rank: u32, candidates: u32 },

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::policy::Escape;
-use crate::state::fleet::launches::Wanted;
-use crate::state::fleet::machines::EndWhy;
+use crate::state::fleet::launches::LaunchSpec;
+use crate::state::fleet::machines::EndReason;
 use crate::types::{EnvId, Index, InstanceId, MicroUsd, Pool, SpecId, Time};
 
 /// What should happen to the machines: which to buy, start, stop or end.
@@ -18,25 +18,26 @@ pub struct Scale {
     /// Stopped machines to start.
     pub start: Vec<Start>,
     /// Machines to stop and keep for a sudden burst of photos.
-    pub rest: Vec<Rest>,
+    pub stop: Vec<StopSpare>,
     /// Machines to release; one with work drains first.
-    pub let_go: Vec<LetGo>,
+    pub release: Vec<Release>,
     /// Spot pools that become too expensive, or stop being so.
-    pub dear: Vec<Flip>,
+    pub overpriced: Vec<PriceFlip>,
     /// News about a shortage of machines. `Some(Some(_))`: photos will be late and nothing can be bought for them.
     /// `Some(None)`: the shortage is over. `None`: no news.
-    pub short: Option<Option<Short>>,
+    pub shortage: Option<Option<Shortage>>,
 }
 
 impl Scale {
     /// True if the plan decides and reports nothing.
     pub fn is_empty(&self) -> bool {
-        let none = self.buy.is_empty() && self.start.is_empty() && self.rest.is_empty();
-        none && self.let_go.is_empty() && self.dear.is_empty() && self.short.is_none()
+        let none = self.buy.is_empty() && self.start.is_empty() && self.stop.is_empty();
+        none && self.release.is_empty() && self.overpriced.is_empty() && self.shortage.is_none()
     }
 
-    /// True if this plan comes from a look (one run of the buying policy on the fleet). In any other plan, `at` is 0.
-    pub fn is_of_a_look(&self) -> bool {
+    /// True if this plan comes from a scaling round (one run of the buying policy on the fleet). In any other plan,
+    /// `at` is 0.
+    pub fn has_round_changes(&self) -> bool {
         self.at > 0
     }
 }
@@ -45,9 +46,9 @@ impl Scale {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Buy {
     /// The machines to request.
-    pub wanted: Wanted,
+    pub wanted: LaunchSpec,
     /// Why this many machines are bought, and why in these pools.
-    pub because: Sizing,
+    pub reason: Sizing,
 }
 
 /// A stopped machine to start, with the reason.
@@ -56,12 +57,12 @@ pub struct Start {
     /// The stopped machine to start.
     pub machine: InstanceId,
     /// Why the machine is needed.
-    pub because: Sizing,
+    pub reason: Sizing,
 }
 
 /// A machine to stop, so that it can be started again quickly for a sudden burst of photos.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rest {
+pub struct StopSpare {
     /// The machine to stop.
     pub machine: InstanceId,
     /// How long the machine has been idle, in µs.
@@ -101,7 +102,7 @@ pub struct Sizing {
     /// A pool that was not chosen, for comparison: what a thousand photos cost there, and why it was not chosen.
     pub instead_of: Option<(Pool, MicroUsd, NotChosen)>,
     /// Why machines are bought that the present photos do not need; `None` if the present photos need them.
-    pub ahead: Option<Ahead>,
+    pub ahead: Option<AheadReason>,
     /// How the launch's first pool differs from the best pool (in zone or size, for example). Set only if nothing could
     /// be bought in the best pool.
     pub escape: Option<Escape>,
@@ -112,7 +113,7 @@ pub struct Sizing {
 
 /// Why machines are bought that the present photos do not need.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Ahead {
+pub enum AheadReason {
     /// An operator's schedule wants machines now, or will want them before a machine bought now is ready.
     Schedule { name: String },
     /// The forecast from past weeks: the 90th percentile of the rates at which photos had to be processed in this
@@ -171,7 +172,7 @@ impl Capped {
 pub enum NotChosen {
     /// Other pools cost less for a thousand photos, or the pool's spot price is above the on-demand price.
     Dearer,
-    /// The spot pool is dear: by the policy's threshold, its price is or was too high.
+    /// The spot pool is overpriced: by the policy's threshold, its price is or was too high.
     AboveThreshold,
     /// The pool is closed for a while, for example because a launch got too few machines there. Or one machine was
     /// requested there as a probe and has not joined yet.
@@ -202,9 +203,9 @@ pub enum NotChosen {
 
 /// Photos will miss their deadlines, and nothing can be bought for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Short {
+pub struct Shortage {
     /// What prevents a purchase.
-    pub why: Lacking,
+    pub why: ShortageCause,
     /// Number of photos for which machines are lacking.
     pub missing: u64,
     /// The earliest deadline of these photos, counted as in [`Sizing::due`].
@@ -216,7 +217,7 @@ pub struct Short {
 
 /// What prevents a launch that is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Lacking {
+pub enum ShortageCause {
     /// An operator has frozen all launches.
     Frozen,
     /// A brake stops all launches until a person releases it.
@@ -233,11 +234,11 @@ pub enum Lacking {
 
 /// A spot pool becomes too expensive, or stops being so.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Flip {
+pub struct PriceFlip {
     /// The spot pool that changes.
     pub pool: Pool,
     /// True if the pool becomes too expensive; false if it stops being so.
-    pub dear: bool,
+    pub overpriced: bool,
     /// The pool's spot price in millionths of USD an hour. This and `on_demand` are 0 if the pool changes only because
     /// the policy has no threshold any more.
     pub price: MicroUsd,
@@ -247,18 +248,18 @@ pub struct Flip {
 
 /// A machine to release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LetGo {
+pub struct Release {
     /// The machine to release.
     pub machine: InstanceId,
     /// Why the machine is released.
-    pub why: EndWhy,
+    pub why: EndReason,
     /// The numbers behind the release.
-    pub grounds: Grounds,
+    pub grounds: ReleaseGrounds,
 }
 
 /// The numbers behind releasing a machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Grounds {
+pub enum ReleaseGrounds {
     /// The reason for the release has no numbers attached.
     #[default]
     Plain,
@@ -268,7 +269,7 @@ pub enum Grounds {
     Idle { idle: u64, keep: u64 },
     /// The machines together exceed this cap.
     Cap(Capped),
-    /// The machine's spot pool is dear.
+    /// The machine's spot pool is overpriced.
     Threshold,
     /// Other machines do the machine's work, which saves this many millionths of USD an hour.
     Saves(u64),

@@ -16,11 +16,11 @@ use std::collections::BTreeMap;
 
 use super::outlook::{Basis, Estimate, Outlook, Outlooks};
 use super::pace::Pace;
-use super::refusals::{Shed, spread};
+use super::refusals::{Shed, jitter};
 use crate::command::Open;
 use crate::event::{Event, Fact};
 use crate::limits::{FULL_RETRY, OVERLOAD_RETRY, SHED_CAUTION, SHED_RETRY_MAX};
-use crate::reply::{Refused, Rejected, Reply};
+use crate::reply::{CommandError, Reply, RequestError};
 use crate::state::State;
 use crate::state::work::jobs::{bytes_of, bytes_of_job};
 use crate::types::*;
@@ -28,16 +28,16 @@ use crate::types::*;
 /// A submit's number of photos, and the number of bytes that the cluster must store for it. The cluster limits the
 /// total of each.
 #[derive(Clone, Copy, Debug, Default)]
-struct Asked {
+struct SubmitSize {
     photos: u64,
     bytes: u64,
 }
 
 /// An accepted submit that is not applied yet.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LetIn {
+pub(crate) struct Admitted {
     env: Option<EnvId>,
-    asked: Asked,
+    size: SubmitSize,
     /// `u8::MAX` minus the submit's priority. Work of a lower class goes first.
     class: u8,
     /// The total slot time that the submit's photos need, in µs; 0 if not measured.
@@ -50,15 +50,15 @@ pub(crate) struct LetIn {
 /// The work of refused submits, whose callers will retry. `takes`: how many µs the cluster would still need for this
 /// work, as of the time `at`.
 #[derive(Clone, Copy, Debug, Default)]
-struct TurnedAway {
+struct ShedLoad {
     takes: u64,
     at: Mono,
 }
 
-impl TurnedAway {
+impl ShedLoad {
     /// Reduces `takes` by the time that has passed, because the cluster could have done that much of the work
     /// meanwhile.
-    fn pass(&mut self, now: Mono) {
+    fn decay(&mut self, now: Mono) {
         self.takes = self.takes.saturating_sub(now.0.saturating_sub(self.at.0));
         self.at = now;
     }
@@ -69,16 +69,16 @@ impl TurnedAway {
 pub(crate) struct Admission {
     outlooks: Outlooks,
     /// Accepted submits whose log entries are not applied yet.
-    let_in: BTreeMap<AskId, LetIn>,
+    admitted: BTreeMap<RequestId, Admitted>,
     /// Photos and bytes of all submits in `let_in`.
-    let_in_sum: Asked,
+    admitted_sum: SubmitSize,
     /// By environment: the work of refused submits.
-    turned_away: BTreeMap<EnvId, TurnedAway>,
+    shed: BTreeMap<EnvId, ShedLoad>,
 }
 
 /// What the leader knows at the moment of a decision.
 #[derive(Clone, Copy)]
-pub(crate) struct Moment<'a> {
+pub(crate) struct AdmissionInputs<'a> {
     pub state: &'a State,
     pub paces: &'a BTreeMap<WorkerId, Pace>,
     pub mono: Mono,
@@ -112,20 +112,20 @@ impl Admission {
     }
 
     /// Counts the photos that ended, which shows how fast the cluster works.
-    pub fn note(&mut self, state: &State, events: &[Event]) {
+    pub fn record(&mut self, state: &State, events: &[Event]) {
         for event in events {
             let (Fact::Recorded { worker, count, .. }, Some(job)) = (&event.fact, event.job) else {
                 continue;
             };
             if let Some(job) = state.jobs.get_in(event.env, job) {
-                self.outlooks.speed.ended(*worker, job.spec, *count);
+                self.outlooks.speed.record_ended(*worker, job.spec, *count);
             }
         }
     }
 
     /// Refreshes the data that [`Self::outlook`] uses: the environment's queue, and the workers that can run the spec.
-    pub fn look(&mut self, now: &Moment, env: EnvId, spec: SpecId) {
-        self.outlooks.look(now.mono, now.state, now.paces, env, spec);
+    pub fn refresh(&mut self, now: &AdmissionInputs, env: EnvId, spec: SpecId) {
+        self.outlooks.refresh(now.mono, now.state, now.paces, env, spec);
     }
 
     /// The estimate of when a live job will be done.
@@ -136,14 +136,14 @@ impl Admission {
     /// Decides whether the leader accepts a submit that opens a new job. `apply` checks the cluster's limits again.
     pub fn admit(
         &mut self,
-        now: &Moment,
-        (ask, trace): (AskId, TraceId),
+        now: &AdmissionInputs,
+        (request_id, trace): (RequestId, TraceId),
         env: Option<EnvId>,
         open: &Open,
         basis: Basis,
-    ) -> Result<LetIn, (Shed, Refused)> {
+    ) -> Result<Admitted, (Shed, RequestError)> {
         let photos = open.photos.len();
-        let asked = Asked {
+        let size = SubmitSize {
             photos,
             bytes: bytes_of_job(open) + bytes_of(&open.photos),
         };
@@ -152,30 +152,30 @@ impl Admission {
         let class = u8::MAX - open.priority;
         let key = (class, false, due.unwrap_or(Time(u64::MAX)), JobId(u64::MAX));
         let estimate = env.zip(spec).and_then(|(env, spec)| {
-            self.look(now, env, spec);
+            self.refresh(now, env, spec);
             self.outlooks.estimate((env, spec), &key, photos, basis)
         });
         let takes = estimate.map_or(0, |one| one.own);
-        let sum = self.let_in_sum;
-        let (with, bytes) = (asked.photos + sum.photos, asked.bytes + sum.bytes);
+        let sum = self.admitted_sum;
+        let (with, bytes) = (size.photos + sum.photos, size.bytes + sum.bytes);
         let with = if photos == 0 { 0 } else { with };
-        if let Err(full) = now.state.room_in_cluster(with, bytes) {
-            let full = self.full(now.mono, full, env, takes, (ask, trace));
+        if let Err(full) = now.state.check_cluster_limits(with, bytes) {
+            let full = self.full(now.mono, full, env, takes, (request_id, trace));
             return Err((Shed::Full, full.into()));
         }
         if let (Some(due), Some(estimate)) = (due, estimate.filter(|_| photos > 0))
-            && let Some(excess) = cannot_make(now, &estimate, due)
+            && let Some(excess) = misses_deadline(now, &estimate, due)
         {
-            let wait = self.comes_back(now.mono, env, excess, takes);
-            let refused = Refused::Overloaded {
+            let wait = self.retry_after(now.mono, env, excess, takes);
+            let refused = RequestError::Overloaded {
                 what: "too much work is waiting for these photos to meet their deadline",
-                retry_after: spread(wait, ask, trace),
+                retry_after: jitter(wait, request_id, trace),
             };
             return Err((Shed::Deadline, refused));
         }
-        Ok(LetIn {
+        Ok(Admitted {
             env,
-            asked,
+            size,
             class,
             work: estimate.map_or(0, |one| one.work),
             takes,
@@ -184,31 +184,37 @@ impl Admission {
     }
 
     /// Remembers an accepted submit until it is applied.
-    pub fn let_in(&mut self, ask: AskId, one: LetIn) {
-        self.let_in_sum.photos += one.asked.photos;
-        self.let_in_sum.bytes += one.asked.bytes;
+    pub fn record_admitted(&mut self, request_id: RequestId, one: Admitted) {
+        self.admitted_sum.photos += one.size.photos;
+        self.admitted_sum.bytes += one.size.bytes;
         if let Some(env) = one.env {
-            self.outlooks.comes(env, one.class, one.work);
+            self.outlooks.add_pending(env, one.class, one.work);
         }
-        self.let_in.insert(ask, one);
+        self.admitted.insert(request_id, one);
     }
 
     /// Forgets an accepted submit once it is applied or never will be, and returns the caller's answer. If `apply`
     /// refused the submit because of the cluster's limits, adds to the answer when to retry.
-    pub fn ended(&mut self, now: Mono, ask: AskId, reply: Result<Reply, Refused>) -> Result<Reply, Refused> {
-        let one = self.let_in.remove(&ask);
+    pub fn ended(
+        &mut self,
+        now: Mono,
+        request_id: RequestId,
+        reply: Result<Reply, RequestError>,
+    ) -> Result<Reply, RequestError> {
+        let one = self.admitted.remove(&request_id);
         if let Some(one) = one {
-            self.let_in_sum.photos -= one.asked.photos;
-            self.let_in_sum.bytes -= one.asked.bytes;
+            self.admitted_sum.photos -= one.size.photos;
+            self.admitted_sum.bytes -= one.size.bytes;
             if let Some(env) = one.env {
-                self.outlooks.came(env, one.class, one.work, reply.is_ok());
+                self.outlooks
+                    .remove_pending(env, one.class, one.work, reply.is_ok());
             }
         }
         match reply {
-            Err(Refused::Rejected(full @ Rejected::Full { .. })) => {
+            Err(RequestError::Rejected(full @ CommandError::Full { .. })) => {
                 let (env, takes) = one.map_or((None, 0), |one| (one.env, one.takes));
                 let trace = one.map_or(TraceId::default(), |one| one.trace);
-                Err(self.full(now, full, env, takes, (ask, trace)).into())
+                Err(self.full(now, full, env, takes, (request_id, trace)).into())
             }
             reply => reply,
         }
@@ -217,12 +223,12 @@ impl Admission {
     /// How many µs the caller of a refused submit should wait on average before it retries, at most [`SHED_RETRY_MAX`].
     /// `excess`: µs of work that must end before the submit can be accepted. `takes`: µs for the submit's own photos.
     /// Callers that were refused earlier will retry too, so the time for their work is added.
-    fn comes_back(&mut self, now: Mono, env: Option<EnvId>, excess: u64, takes: u64) -> u64 {
+    fn retry_after(&mut self, now: Mono, env: Option<EnvId>, excess: u64, takes: u64) -> u64 {
         let Some(env) = env else {
             return FULL_RETRY;
         };
-        let away = self.turned_away.entry(env).or_default();
-        away.pass(now);
+        let away = self.shed.entry(env).or_default();
+        away.decay(now);
         let wait = excess.saturating_add(away.takes);
         away.takes = away.takes.saturating_add(takes).min(SHED_RETRY_MAX);
         wait.clamp(OVERLOAD_RETRY, SHED_RETRY_MAX)
@@ -232,17 +238,17 @@ impl Admission {
     fn full(
         &mut self,
         now: Mono,
-        mut full: Rejected,
+        mut full: CommandError,
         env: Option<EnvId>,
         takes: u64,
-        (ask, trace): (AskId, TraceId),
-    ) -> Rejected {
-        if let Rejected::Full { retry_after, .. } = &mut full {
+        (request_id, trace): (RequestId, TraceId),
+    ) -> CommandError {
+        if let CommandError::Full { retry_after, .. } = &mut full {
             let wait = match takes {
                 0 => FULL_RETRY,
-                takes => self.comes_back(now, env, takes, takes),
+                takes => self.retry_after(now, env, takes, takes),
             };
-            *retry_after = spread(wait, ask, trace);
+            *retry_after = jitter(wait, request_id, trace);
         }
         full
     }
@@ -251,8 +257,8 @@ impl Admission {
 /// Decides whether to refuse a submit because it would be late: returns how many µs of work must end before it can be
 /// accepted, or `None` to accept it now. Only an overloaded environment refuses submits. If the cluster buys machines,
 /// no submit is refused as late: the present machines do not show how fast the cluster will be.
-fn cannot_make(now: &Moment, estimate: &Estimate, due: Time) -> Option<u64> {
-    if now.state.control.buys() {
+fn misses_deadline(now: &AdmissionInputs, estimate: &Estimate, due: Time) -> Option<u64> {
+    if now.state.control.may_buy() {
         return None;
     }
     let waits = estimate.all_in > now.state.meta().settings.shed_after && !estimate.has_free_slot;
@@ -268,15 +274,15 @@ mod tests {
 
     #[test]
     fn who_was_turned_away_is_forgotten_as_fast_as_it_could_be_served() {
-        let mut away = TurnedAway {
+        let mut away = ShedLoad {
             takes: 3 * SECOND,
             at: Mono(SECOND),
         };
-        away.pass(Mono(2 * SECOND));
+        away.decay(Mono(2 * SECOND));
         assert_eq!(away.takes, 2 * SECOND);
-        away.pass(Mono(9 * SECOND));
+        away.decay(Mono(9 * SECOND));
         assert_eq!((away.takes, away.at), (0, Mono(9 * SECOND)));
-        away.pass(Mono(SECOND));
+        away.decay(Mono(SECOND));
         assert_eq!(away.takes, 0);
     }
 }

@@ -1,9 +1,9 @@
 //! What a leader remembers of its calls to the cloud: which are under way, and when each may be repeated.
-//! `replica/cloud.rs` makes the calls. Start with [`Calls`].
+//! `replica/cloud.rs` makes the calls. Start with [`CloudCalls`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cloud::{CloudCall, Met};
+use crate::cloud::{CallFailure, CloudCall};
 use crate::limits::*;
 use crate::state::State;
 use crate::state::fleet::machines::{Machine, Spare};
@@ -12,7 +12,7 @@ use crate::types::*;
 mod budget;
 mod quotas;
 
-use budget::Budget;
+use budget::RateLimiter;
 
 /// Bits for the number of a call within one term: room for 2^32 calls before the next term's numbers.
 const CALLS_PER_TERM_BITS: u32 = 32;
@@ -20,7 +20,7 @@ const CALLS_PER_TERM_BITS: u32 = 32;
 /// The kinds of calls that start machines. EC2 limits the rate of each kind separately. Calls that stop, terminate or
 /// list machines have no such limit here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Starts {
+pub(crate) enum StartKind {
     /// Calls that launch new machines.
     New,
     /// Calls that start stopped machines.
@@ -30,26 +30,26 @@ pub(crate) enum Starts {
 /// The retry state of the cloud calls for one launch, for one machine, or for listing one region's machines. Times are
 /// in µs as `Replica::elapsed_by_clock` counts them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Try {
-    pub under_way: bool,
+pub(crate) struct RetryState {
+    pub in_flight: bool,
     pub not_before: u64,
     pub failed: u32,
     /// True if a call got no answer, or if an earlier leader may have made one: machines may have started unseen.
     pub unknown: bool,
     /// What hindered the last failed call.
-    pub met: Option<Met>,
+    pub failure: Option<CallFailure>,
 }
 
-impl Try {
-    pub fn may(&self, elapsed: u64) -> bool {
-        !self.under_way && elapsed >= self.not_before
+impl RetryState {
+    pub fn is_due(&self, elapsed: u64) -> bool {
+        !self.in_flight && elapsed >= self.not_before
     }
 
-    pub fn again(&mut self, elapsed: u64, after: u64) {
+    pub fn schedule_retry(&mut self, elapsed: u64, after: u64) {
         let backoff = CALL_BACKOFF
             .saturating_mul(1 << self.failed.min(16))
             .min(CALL_BACKOFF_MAX);
-        self.under_way = false;
+        self.in_flight = false;
         self.failed += 1;
         self.not_before = elapsed.saturating_add(after.max(backoff));
     }
@@ -57,14 +57,14 @@ impl Try {
 
 /// A leader's calls to the cloud. This record is dropped when the leader steps down: the next leader begins anew.
 #[derive(Default)]
-pub(crate) struct Calls {
+pub(crate) struct CloudCalls {
     next: u64,
-    pub under_way: BTreeMap<CallId, Ordered>,
-    pub launches: BTreeMap<LaunchId, Try>,
-    pub endings: BTreeMap<InstanceId, Try>,
+    pub in_flight: BTreeMap<CallId, IssuedCall>,
+    pub launches: BTreeMap<LaunchId, RetryState>,
+    pub endings: BTreeMap<InstanceId, RetryState>,
     /// Calls that stop and start spare machines.
-    pub spares: BTreeMap<InstanceId, Try>,
-    pub lists: BTreeMap<String, Try>,
+    pub spares: BTreeMap<InstanceId, RetryState>,
+    pub lists: BTreeMap<String, RetryState>,
     /// Regions whose machines this leader has listed at least once.
     pub listed: BTreeSet<String>,
     /// The time of the last entry before this leader's term. Machines that are missing from this leader's first list of
@@ -78,9 +78,9 @@ pub(crate) struct Calls {
     /// made calls.
     pub since: Index,
     /// Limits on the rate of calls that start machines, by kind of call and region.
-    budgets: BTreeMap<(Starts, String), Budget>,
+    limiters: BTreeMap<(StartKind, String), RateLimiter>,
     /// Regions to list once, even if the cluster knows of no machine there.
-    pub look: BTreeSet<String>,
+    pub list_soon: BTreeSet<String>,
     /// Set while raft checks whether this server still leads: the number of the read-index request, and the applied
     /// index at the time of the request.
     pub confirming: Option<(u64, Index)>,
@@ -88,13 +88,13 @@ pub(crate) struct Calls {
     /// is the applied index at the time of the read-index request.
     pub confirmed: Option<Index>,
     /// Regions that have machines, and machines that need calls. Cached until any machine changes.
-    pub machines: Known,
+    pub machines: MachineCache,
 }
 
 /// A cache of the regions that have machines, and of the machines that the cloud must terminate, stop or start. It is
 /// valid while `changes` equals the state's [change counter](crate::state::fleet::machines::Machines::changes).
 #[derive(Default)]
-pub(crate) struct Known {
+pub(crate) struct MachineCache {
     changes: u64,
     /// Regions that have machines.
     pub regions: BTreeSet<String>,
@@ -102,15 +102,16 @@ pub(crate) struct Known {
     pub wanted: Vec<InstanceId>,
 }
 
-impl Known {
+impl MachineCache {
     pub fn update(&mut self, state: &State) {
         if self.changes == state.machines.changes() {
             return;
         }
         let live = || state.machines.live();
-        let wanted = live().filter(|(_, machine)| machine.ending.is_some() || wants(machine).is_some());
+        let wanted =
+            live().filter(|(_, machine)| machine.ending.is_some() || wanted_change(machine).is_some());
         let regions: BTreeSet<&String> = live().map(|(_, machine)| &machine.pool.region).collect();
-        *self = Known {
+        *self = MachineCache {
             changes: state.machines.changes(),
             wanted: wanted.map(|(id, _)| id.clone()).collect(),
             regions: regions.into_iter().cloned().collect(),
@@ -118,42 +119,42 @@ impl Known {
     }
 }
 
-pub(crate) struct Ordered {
+pub(crate) struct IssuedCall {
     pub call: CloudCall,
     /// When the call was made, by the cluster's clock.
     pub begun: Time,
 }
 
-impl Calls {
+impl CloudCalls {
     /// Adds a call to `out`, and notes that it is under way.
-    pub fn order(&mut self, call: CloudCall, begun: Time, out: &mut Vec<(CallId, CloudCall)>) {
+    pub fn issue(&mut self, call: CloudCall, begun: Time, out: &mut Vec<(CallId, CloudCall)>) {
         self.next += 1;
         let id = CallId(self.next);
         out.push((id, call.clone()));
-        self.under_way.insert(id, Ordered { call, begun });
+        self.in_flight.insert(id, IssuedCall { call, begun });
     }
 
     /// Creates an empty record of calls for the leader of `term`. Its calls get numbers that no earlier term has used,
     /// so that late answers to earlier calls are ignored.
-    pub fn of(term: Term) -> Calls {
-        Calls {
+    pub fn of(term: Term) -> CloudCalls {
+        CloudCalls {
             next: term << CALLS_PER_TERM_BITS,
-            ..Calls::default()
+            ..CloudCalls::default()
         }
     }
 
-    pub fn budget(&mut self, starts: Starts, region: &str, elapsed: u64) -> &mut Budget {
-        let budget = self.budgets.entry((starts, region.to_owned()));
-        let calls = match starts {
-            Starts::New => LAUNCH_CALLS,
-            Starts::Again => START_CALLS,
+    pub fn limiter(&mut self, kind: StartKind, region: &str, elapsed: u64) -> &mut RateLimiter {
+        let budget = self.limiters.entry((kind, region.to_owned()));
+        let calls = match kind {
+            StartKind::New => LAUNCH_CALLS,
+            StartKind::Again => START_CALLS,
         };
-        budget.or_insert_with(|| Budget::new(elapsed, calls))
+        budget.or_insert_with(|| RateLimiter::new(elapsed, calls))
     }
 
     /// Schedules an early listing of a region's machines, to see whether a call has worked before that call is retried.
     /// If the last listing failed, its longer backoff stays in force.
-    pub fn look_soon(&mut self, region: String, elapsed: u64) {
+    pub fn list_soon(&mut self, region: String, elapsed: u64) {
         let list = self.lists.entry(region).or_default();
         if list.failed == 0 {
             list.not_before = list.not_before.min(elapsed.saturating_add(LIST_SOON));
@@ -161,19 +162,19 @@ impl Calls {
     }
 
     /// Whether this launch's calls to the cloud may start machines that the cluster has not recorded yet.
-    pub fn brings(&self, launch: LaunchId) -> Brings {
+    pub fn launch_prospect(&self, launch: LaunchId) -> LaunchProspect {
         match self.launches.get(&launch) {
-            Some(one) if one.under_way => Brings::Machines,
-            Some(one) if !one.unknown => Brings::Nothing,
-            _ => Brings::Unknown,
+            Some(one) if one.in_flight => LaunchProspect::Machines,
+            Some(one) if !one.unknown => LaunchProspect::Nothing,
+            _ => LaunchProspect::Unknown,
         }
     }
 
     /// Launches whose calls to the cloud have failed so far, each with the number of failures and the cause of the
     /// last.
-    pub fn hindered(&self) -> impl Iterator<Item = (LaunchId, (u32, Met))> {
+    pub fn hindered(&self) -> impl Iterator<Item = (LaunchId, (u32, CallFailure))> {
         let tried = self.launches.iter();
-        tried.filter_map(|(id, one)| Some((*id, (one.failed, one.met?))))
+        tried.filter_map(|(id, one)| Some((*id, (one.failed, one.failure?))))
     }
 
     /// Records raft's answer to the read-index request with the number `context`: this replica was the leader at the
@@ -187,7 +188,7 @@ impl Calls {
 
 /// Whether calls for a launch may start machines that the state does not have yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Brings {
+pub enum LaunchProspect {
     /// Yes: a call is under way, or its result is not applied yet.
     Machines,
     /// No: no call had an effect.
@@ -197,7 +198,7 @@ pub enum Brings {
 }
 
 /// Whether a spare machine is to be stopped or started; `None` if neither.
-pub(crate) fn wants(machine: &Machine) -> Option<Spare> {
+pub(crate) fn wanted_change(machine: &Machine) -> Option<Spare> {
     let waits = |spare: &Spare| !matches!(spare, Spare::Stopped(..));
     machine.spare.filter(waits).filter(|_| machine.ending.is_none())
 }

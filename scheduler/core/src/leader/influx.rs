@@ -34,7 +34,7 @@ struct Burst {
 
 impl Influx {
     /// Counts photos that arrived at time `at`.
-    pub fn note(&mut self, spec: SpecId, at: Time, photos: u64) {
+    pub fn record(&mut self, spec: SpecId, at: Time, photos: u64) {
         self.0.retain(|_, burst| burst.paused(at) < BETWEEN);
         if !self.0.contains_key(&spec) {
             if self.0.len() >= PROFILED_MAX {
@@ -52,16 +52,16 @@ impl Influx {
             self.0.insert(spec, burst);
         }
         if let Some(burst) = self.0.get_mut(&spec) {
-            burst.note(at, photos);
+            burst.record(at, photos);
         }
     }
 
     /// How many photos of each spec are likely to come within [`SOON`]. A burst is expected to go on for as long as it
     /// has lasted.
-    pub fn soon(&self, now: Time) -> BTreeMap<SpecId, u64> {
+    pub fn expected(&self, now: Time) -> BTreeMap<SpecId, u64> {
         let lasts = self.0.iter().filter(|(_, burst)| burst.paused(now) < PAUSE);
         lasts
-            .filter_map(|(spec, burst)| Some((*spec, burst.soon()?)))
+            .filter_map(|(spec, burst)| Some((*spec, burst.expected()?)))
             .collect()
     }
 }
@@ -77,7 +77,7 @@ impl Burst {
         self.seconds.iter().map(|(_, photos)| u128::from(*photos)).sum()
     }
 
-    fn note(&mut self, at: Time, photos: u64) {
+    fn record(&mut self, at: Time, photos: u64) {
         self.last = self.last.max(at);
         let second = self.last.0 / SECOND;
         match self.seconds.back_mut().filter(|(last, _)| *last == second) {
@@ -96,12 +96,12 @@ impl Burst {
     /// The number of photos expected within [`SOON`]; `None` if the arrivals do not form an ongoing burst. The estimate
     /// ignores the second in which the most photos arrived, because a single large job says nothing about later
     /// arrivals.
-    fn soon(&self) -> Option<u64> {
+    fn expected(&self) -> Option<u64> {
         if self.seconds.len() < SECONDS_MIN {
             return None;
         }
-        let most = self.seconds.iter().map(|(_, photos)| *photos).max()?;
-        let photos = self.photos() - u128::from(most);
+        let max = self.seconds.iter().map(|(_, photos)| *photos).max()?;
+        let photos = self.photos() - u128::from(max);
         let seconds = self.seconds.back()?.0 - self.seconds.front()?.0;
         let goes_on = (self.last.0 - self.began.0).min(SOON);
         let expected = photos * u128::from(goes_on) / u128::from(seconds.max(1) * SECOND);
@@ -121,8 +121,8 @@ mod tests {
         let mut influx = Influx::default();
         let at = |second: f64| Time(1_000 * SECOND + (second * 1e6) as u64);
         came.iter()
-            .for_each(|(second, photos)| influx.note(SPEC, at(*second), *photos));
-        let soon = influx.soon(Time(at(came.last()?.0).0 + later));
+            .for_each(|(second, photos)| influx.record(SPEC, at(*second), *photos));
+        let soon = influx.expected(Time(at(came.last()?.0).0 + later));
         soon.get(&SPEC).copied()
     }
 
@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(expected(&steady(20), PAUSE), None);
         let mut influx = Influx::default();
         for second in [0, 1, 2, 60, 61] {
-            influx.note(SPEC, Time(second * SECOND), 9);
+            influx.record(SPEC, Time(second * SECOND), 9);
         }
         assert_eq!(influx.0[&SPEC].began, Time(60 * SECOND), "another burst");
     }
@@ -164,10 +164,10 @@ mod tests {
         let mut influx = Influx::default();
         let (large, small) = (SpecId(999), PROFILED_MAX as u64 + 3);
         for second in 1..=4 {
-            (0..small).for_each(|n| influx.note(SpecId(n), Time(second * SECOND), 1));
-            influx.note(large, Time(second * SECOND), 100);
+            (0..small).for_each(|n| influx.record(SpecId(n), Time(second * SECOND), 1));
+            influx.record(large, Time(second * SECOND), 100);
         }
         assert_eq!(influx.0.len(), PROFILED_MAX);
-        assert_eq!(influx.soon(Time(4 * SECOND)).get(&large), Some(&300));
+        assert_eq!(influx.expected(Time(4 * SECOND)).get(&large), Some(&300));
     }
 }

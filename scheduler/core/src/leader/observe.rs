@@ -3,51 +3,51 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::leader::brake::{FailedPhotos, Trouble};
+use crate::leader::failing_workers::{FailedPhotos, WorkerFailures};
 use crate::leader::pace::{Pace, credit};
 use crate::plan::PlacementLimits;
 use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::state::State;
 use crate::state::work::jobs::{Job, QueueKey};
 use crate::state::work::worker_load::in_use;
-use crate::state::work::workers::{Standing, Worker};
+use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{EnvId, JobId, SpecId, Time, WorkerId};
 
 pub mod fleet;
 pub mod tails;
 
-use tails::{Cursors, Loaded};
+use tails::{Cursors, LoadedWorker};
 
 /// What the leader knows of a worker that may take work.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Known<'a> {
+pub struct WorkerInfo<'a> {
     /// How fast the worker is, if it has reported that.
     pub pace: Option<&'a Pace>,
     /// How far the worker is in its runs, if it has reported that on its current stream.
     pub cursors: Option<&'a Cursors>,
     /// The specs whose photos fail on the worker, if any.
-    pub trouble: Option<&'a Trouble>,
+    pub failures: Option<&'a WorkerFailures>,
     /// True if the worker's machine has a raised risk of being taken back.
     pub at_risk: bool,
     /// µs since the leader's server started.
     pub elapsed: u64,
 }
 
-impl Known<'_> {
+impl WorkerInfo<'_> {
     /// True while the worker gets no photos of a spec because they fail there and succeed elsewhere.
-    fn is_braked(&self, spec: SpecId) -> bool {
-        self.trouble
-            .is_some_and(|trouble| trouble.is_braked(spec, self.elapsed))
+    fn is_paused(&self, spec: SpecId) -> bool {
+        self.failures
+            .is_some_and(|trouble| trouble.is_paused(spec, self.elapsed))
     }
 
     /// True if the worker was paused for a spec and has completed no photo of it since.
     fn is_on_probation(&self, spec: SpecId) -> bool {
-        self.trouble.is_some_and(|trouble| trouble.is_on_probation(spec))
+        self.failures.is_some_and(|trouble| trouble.is_on_probation(spec))
     }
 }
 
 /// Finds the workers that may get a photo that has failed.
-struct Elsewhere<'a> {
+struct RetryTargets<'a> {
     failed: &'a FailedPhotos,
     /// The workers that can run each spec now, whether or not they have room.
     able: BTreeMap<SpecId, Vec<WorkerId>>,
@@ -55,7 +55,7 @@ struct Elsewhere<'a> {
     failing: BTreeMap<SpecId, Vec<WorkerId>>,
 }
 
-impl Elsewhere<'_> {
+impl RetryTargets<'_> {
     /// The workers that must not get a photo: those on which it failed, and those on which several photos of its spec
     /// failed in a row. The latter may get it if there is no other worker. Empty if the photo has not failed, or if no
     /// other worker can run it.
@@ -69,21 +69,23 @@ impl Elsewhere<'_> {
         let failing = self.failing.get(&spec).map_or(&[][..], Vec::as_slice);
         let others = failing.iter().filter(|worker| !on.contains(worker));
         let all: Vec<WorkerId> = on.iter().chain(others).copied().collect();
-        match () {
-            () if is_left(&all) => all,
-            () if is_left(on) => on.to_vec(),
-            () => Vec::new(),
+        if is_left(&all) {
+            all
+        } else if is_left(on) {
+            on.to_vec()
+        } else {
+            Vec::new()
         }
     }
 }
 
 /// What an observation is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum ObserveFor {
     /// The observation shows which tasks can be assigned.
-    Ahead,
+    Assign,
     /// The observation also shows which tasks might be moved to another worker.
-    Back,
+    Reassign,
 }
 
 /// Builds an observation that covers the workers for which `known` returns `Some`. The number of tasks shown for each
@@ -95,23 +97,23 @@ pub fn observe<'a>(
     state: &State,
     now: Time,
     policy: &PlacementLimits,
-    look: Look,
+    purpose: ObserveFor,
     coming: &[Demand],
     failed: &FailedPhotos,
-    known: impl Fn(WorkerId) -> Option<Known<'a>>,
+    known: impl Fn(WorkerId) -> Option<WorkerInfo<'a>>,
 ) -> Observation {
     let mut seen = Observation {
         at: state.applied(),
         now,
         ..Observation::default()
     };
-    let active = |(_, worker): &(WorkerId, &Worker)| worker.standing == Standing::Active;
+    let active = |(_, worker): &(WorkerId, &Worker)| worker.state == SessionState::Active;
     let workers = state.workers.iter_live().filter(active);
     let workers: Vec<_> = workers
         .filter_map(|(id, worker)| Some((id, worker, known(id)?)))
         .collect();
-    if look == Look::Back {
-        look_back(state, policy, &workers, failed, &mut seen);
+    if purpose == ObserveFor::Reassign {
+        find_tails(state, policy, &workers, failed, &mut seen);
     }
     let tailed = seen.tails.iter().map(|tail| tail.spec);
     let specs = state
@@ -122,7 +124,7 @@ pub fn observe<'a>(
     let specs: BTreeSet<SpecId> = specs.collect();
     let waiting = next_specs(state);
     let mut room: BTreeMap<SpecId, u64> = BTreeMap::new();
-    let mut elsewhere = Elsewhere {
+    let mut targets = RetryTargets {
         failed,
         able: BTreeMap::new(),
         failing: BTreeMap::new(),
@@ -131,9 +133,9 @@ pub fn observe<'a>(
         let view = view(state, policy, (id, worker, known), &specs, &waiting);
         if !failed.is_empty() {
             for spec in view.can.keys() {
-                elsewhere.able.entry(*spec).or_default().push(id);
-                if known.trouble.is_some_and(|trouble| trouble.fails(*spec)) {
-                    elsewhere.failing.entry(*spec).or_default().push(id);
+                targets.able.entry(*spec).or_default().push(id);
+                if known.failures.is_some_and(|trouble| trouble.fails(*spec)) {
+                    targets.failing.entry(*spec).or_default().push(id);
                 }
             }
         }
@@ -141,7 +143,7 @@ pub fn observe<'a>(
         for (spec, credit) in &view.can {
             let free = match view.probation.get(spec) {
                 Some(may) => u32::from(*may),
-                None => view.most.min(*credit).saturating_sub(view.held),
+                None => view.max.min(*credit).saturating_sub(view.held),
             };
             takes_some |= free > 0;
             *room.entry(*spec).or_default() += u64::from(free);
@@ -150,7 +152,7 @@ pub fn observe<'a>(
             seen.workers.push(view);
         }
     }
-    demand(state, policy.demand_max, &room, &elsewhere, &mut seen);
+    demand(state, policy.demand_max, &room, &targets, &mut seen);
     demand_coming(coming, &room, state, &mut seen);
     seen
 }
@@ -168,7 +170,7 @@ fn next_specs(state: &State) -> BTreeSet<SpecId> {
     }
     let gets_more = |env: EnvId| {
         let share = share(state, env);
-        share.held < share.most
+        share.held < share.max
     };
     let next = next.into_iter().filter(|(env, _)| gets_more(*env));
     next.map(|(_, (_, spec))| spec).collect()
@@ -189,7 +191,7 @@ fn demand_coming(coming: &[Demand], room: &BTreeMap<SpecId, u64>, state: &State,
             .entry(one.env)
             .or_insert_with(|| share(state, one.env));
         let left = (*room)
-            .min(share.most.saturating_sub(share.held))
+            .min(share.max.saturating_sub(share.held))
             .saturating_sub(shown);
         let count = one.count.min(left);
         if count > 0 {
@@ -201,10 +203,10 @@ fn demand_coming(coming: &[Demand], room: &BTreeMap<SpecId, u64>, state: &State,
 
 /// Looks for tails (the tasks at the end of a run that its worker has not started) to move to another worker, but only
 /// if some worker has a free slot.
-fn look_back(
+fn find_tails(
     state: &State,
     policy: &PlacementLimits,
-    workers: &[(WorkerId, &Worker, Known)],
+    workers: &[(WorkerId, &Worker, WorkerInfo)],
     failed: &FailedPhotos,
     seen: &mut Observation,
 ) {
@@ -216,22 +218,22 @@ fn look_back(
         return;
     }
     let loaded = workers.iter().filter(|(id, worker, _)| over(*id, worker).is_gt());
-    let loaded: Vec<Loaded> = loaded
-        .map(|(id, worker, known)| Loaded {
+    let loaded: Vec<LoadedWorker> = loaded
+        .map(|(id, worker, known)| LoadedWorker {
             id: *id,
             slots: worker.join.slots,
-            known: *known,
+            info: *known,
         })
         .collect();
     tails::tails(state, policy.tails_max, &loaded, failed, seen);
 }
 
 /// Describes a worker for the policy. `specs`: all specs that the plan may assign. `waiting`: those that [`next_specs`]
-/// returns; they limit [`WorkerView::most`].
+/// returns; they limit [`WorkerView::max`].
 fn view(
     state: &State,
     policy: &PlacementLimits,
-    (id, worker, known): (WorkerId, &Worker, Known),
+    (id, worker, known): (WorkerId, &Worker, WorkerInfo),
     specs: &BTreeSet<SpecId>,
     waiting: &BTreeSet<SpecId>,
 ) -> WorkerView {
@@ -240,7 +242,7 @@ fn view(
     let can: BTreeMap<SpecId, u32> = specs
         .iter()
         .copied()
-        .filter(|spec| runs(spec) && !known.is_braked(*spec))
+        .filter(|spec| runs(spec) && !known.is_paused(*spec))
         .map(|spec| (spec, credit(spec)))
         .collect();
     let service = |spec: &SpecId| Some((*spec, known.pace?.at_least(*spec)?));
@@ -257,19 +259,19 @@ fn view(
         .iter()
         .copied()
         .filter(|spec| can.contains_key(spec) && !probation.contains_key(spec));
-    let most = state.runs.specs_of(id).chain(wanted).map(credit).min();
+    let max = state.runs.specs_of(id).chain(wanted).map(credit).min();
     WorkerView {
         id,
         slots: worker.join.slots,
         resources: worker.join.resources,
         held: u32::try_from(state.runs.held_by(id)).unwrap_or(u32::MAX),
         in_use: in_use(state, id),
-        failing: known.trouble.is_some(),
+        failing: known.failures.is_some(),
         at_risk: known.at_risk,
-        last_given: worker.last_given,
-        most: most.unwrap_or(u32::MAX),
+        last_assigned: worker.last_assigned,
+        max: max.unwrap_or(u32::MAX),
         probation,
-        turn: known.pace.map_or(0, Pace::turn),
+        turn: known.pace.map_or(0, Pace::turnaround),
         service: can.keys().filter_map(service).collect(),
         away: can.keys().copied().filter(is_away).collect(),
         can,
@@ -278,22 +280,22 @@ fn view(
 
 fn demand(
     state: &State,
-    most: usize,
+    max: usize,
     room: &BTreeMap<SpecId, u64>,
-    elsewhere: &Elsewhere,
+    targets: &RetryTargets,
     seen: &mut Observation,
 ) {
     let mut found: Vec<(QueueKey, Demand)> = Vec::new();
     // Split the limit on ranges of tasks (`most`) equally among the specs, so that a spec with many separate ranges
     // cannot crowd the other specs out of the observation.
-    let most_pieces = (most / room.len().max(1)).max(1);
+    let most_pieces = (max / room.len().max(1)).max(1);
     let mut cuts: BTreeMap<EnvId, QueueKey> = BTreeMap::new();
     for (spec, room) in room {
         let (Some(env), Some(record)) = (state.specs.home(*spec), state.specs.get(*spec)) else {
             continue;
         };
         let share = *seen.shares.entry(env).or_insert_with(|| share(state, env));
-        let mut left = (*room).min(share.most.saturating_sub(share.held));
+        let mut left = (*room).min(share.max.saturating_sub(share.held));
         let start = found.len();
         let end = start + most_pieces;
         for key in state.jobs.queued(*spec) {
@@ -312,7 +314,7 @@ fn demand(
                 found.extend(of_spec.into_iter().filter(|(of, _)| *of < key));
                 break;
             }
-            left -= pieces(state, (env, key.3), *spec, left, elsewhere, &mut found);
+            left -= pieces(state, (env, key.3), *spec, left, targets, &mut found);
         }
         seen.specs.insert(*spec, record.resources);
     }
@@ -322,11 +324,11 @@ fn demand(
 }
 
 fn share(state: &State, env: EnvId) -> Share {
-    let allotment = state.allotment(env);
+    let allotment = state.quota(env);
     Share {
         weight: allotment.weight,
-        held: state.environments.get(env).map_or(0, |one| one.counts.given),
-        most: allotment.given,
+        held: state.environments.get(env).map_or(0, |one| one.counts.assigned),
+        max: allotment.assigned,
     }
 }
 
@@ -338,7 +340,7 @@ fn pieces(
     (env, id): (EnvId, JobId),
     spec: SpecId,
     room: u64,
-    elsewhere: &Elsewhere,
+    targets: &RetryTargets,
     found: &mut Vec<(QueueKey, Demand)>,
 ) -> u64 {
     let Some(job) = state.jobs.get_in(env, id) else {
@@ -347,7 +349,7 @@ fn pieces(
     let (mut left, mut bound) = (room, room);
     let mut push = |first: u64, count: u64, not_on: Vec<WorkerId>| {
         let budget = if not_on.is_empty() { &mut left } else { &mut bound };
-        let (count, key) = (count.min(*budget), state.jobs.place(env, id, job, first));
+        let (count, key) = (count.min(*budget), state.jobs.queue_key_at(env, id, job, first));
         *budget -= count;
         match found.last_mut() {
             _ if count == 0 => {}
@@ -378,7 +380,7 @@ fn pieces(
         let behind = job.behind.iter().filter(|_| late).copied();
         let fresh = job.fresh.max(tasks.start)..job.tasks.min(tasks.end);
         for task in state.retries.due(id, tasks) {
-            match push(task, 1, elsewhere.not_on(id, task, spec)) {
+            match push(task, 1, targets.not_on(id, task, spec)) {
                 (false, _) => return room,
                 (true, false) => break,
                 (true, true) => {}
@@ -407,7 +409,7 @@ fn alike(
     let mut at = from;
     std::iter::from_fn(move || {
         let start = Some(at).filter(|at| *at < to)?;
-        let note = job.deadline_in.and_then(|_| state.jobs.note_of(env, id, start));
+        let note = job.deadline_in.and_then(|_| state.jobs.append_of(env, id, start));
         at = note.map_or(to, |(first, note)| to.min(first + note.count));
         Some((start, at))
     })

@@ -3,9 +3,9 @@
 //! the workers. The estimate decides nothing except admission under overload ([`super::admission`]). Start with
 //! [`Outlooks`].
 //!
-//! To estimate, the leader scans the environment's queue ([`Line`]) and reuses the result for a while. Scans of long
-//! queues take more time. So the more jobs a scan saw, and the more environments have work, the longer its result is
-//! reused. Jobs that the scan did not see yet are added to it once they are accepted.
+//! To estimate, the leader scans the environment's queue ([`QueueScan`]) and reuses the result for a while. Scans of
+//! long queues take more time. So the more jobs a scan saw, and the more environments have work, the longer its result
+//! is reused. Jobs that the scan did not see yet are added to it once they are accepted.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ const SLOT: u128 = 1_000_000_000;
 
 /// A position in the queue, with running totals up to and including it: of photos, and of work (µs in a slot).
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct QueuePosition {
     key: QueueKey,
     photos: u64,
     work: u128,
@@ -73,16 +73,16 @@ struct Place {
 
 /// An environment's queue, in order, as of the last scan. Work is the number of µs that photos take in a slot.
 #[derive(Debug, Default)]
-struct Line {
+struct QueueScan {
     seen: Mono,
     at: Index,
-    places: Vec<Place>,
+    positions: Vec<QueuePosition>,
     /// Number of waiting photos that the scan did not reach; 0 if it reached all.
     photos_behind: u64,
     /// Estimated time that the photos in `photos_behind` take in a slot, in µs.
     work_behind: u128,
     /// The environment's photos that workers hold, in the queue's order. Workers do them in that order too.
-    held: Vec<Place>,
+    held: Vec<QueuePosition>,
     /// This environment's fair-share weight, and the sum of the weights of all environments that have work, this one
     /// included.
     part: (u64, u64),
@@ -104,19 +104,20 @@ fn jobs_of(busy: usize) -> usize {
     (LINE_JOBS_MAX / busy.max(1)).max(LINE_JOBS_MIN)
 }
 
-impl Line {
+impl QueueScan {
     /// How long this scan of the queue stays cached even if further log entries are applied, in µs.
-    fn stays(&self) -> u64 {
-        let jobs = (self.places.len() + self.held.len()).saturating_sub(LINE_FRESH);
+    fn min_lifetime(&self) -> u64 {
+        let jobs = (self.positions.len() + self.held.len()).saturating_sub(LINE_FRESH);
         LINE_STAYS * (jobs * self.busy) as u64
     }
 
     /// The number of photos that wait ahead of position `key` in the queue, and their work (µs in a slot).
     fn before(&self, key: &QueueKey) -> (u64, u128) {
-        let (at, (photos, work)) = up_to(&self.places, key);
-        match at == self.places.len() {
-            true => (photos + self.photos_behind, work + self.work_behind),
-            false => (photos, work),
+        let (at, (photos, work)) = up_to(&self.positions, key);
+        if at == self.positions.len() {
+            (photos + self.photos_behind, work + self.work_behind)
+        } else {
+            (photos, work)
         }
     }
 
@@ -143,14 +144,14 @@ impl Line {
 
     /// The work (µs in a slot) that was accepted since the last queue scan and has the given priority or a higher one.
     /// `class` is `u8::MAX` minus the priority.
-    fn let_in(&self, class: u8) -> u128 {
+    fn admitted(&self, class: u8) -> u128 {
         let sum = |of: &BTreeMap<u8, u128>| of.range(..=class).map(|(_, work)| work).sum::<u128>();
         sum(&self.since) + sum(&self.coming)
     }
 }
 
-/// Returns how many entries of `places` come before the queue position `key`, and their total photos and work.
-fn up_to(places: &[Place], key: &QueueKey) -> (usize, (u64, u128)) {
+/// Returns how many entries of `positions` come before the queue position `key`, and their total photos and work.
+fn up_to(places: &[QueuePosition], key: &QueueKey) -> (usize, (u64, u128)) {
     let at = places.partition_point(|place| place.key < *key);
     let last = at
         .checked_sub(1)
@@ -159,7 +160,7 @@ fn up_to(places: &[Place], key: &QueueKey) -> (usize, (u64, u128)) {
 }
 
 /// Sorts places, and replaces the photos and work of each place by the sums up to and including that place.
-fn in_line(mut places: Vec<Place>) -> Vec<Place> {
+fn accumulate(mut places: Vec<QueuePosition>) -> Vec<QueuePosition> {
     places.sort_unstable_by_key(|place| place.key);
     let (mut photos, mut work) = (0, 0);
     for place in &mut places {
@@ -190,7 +191,7 @@ pub(super) struct Estimate {
 pub(crate) struct Outlooks {
     pub(super) speed: Speed,
     /// Each environment's queue, as last scanned.
-    lines: BTreeMap<EnvId, Line>,
+    scans: BTreeMap<EnvId, QueueScan>,
     /// How many µs the cluster's clock advances for each µs that passes. It is 1, except when a recorded market is
     /// replayed faster.
     clock_rate: u64,
@@ -207,7 +208,7 @@ impl Outlooks {
 
     /// Scans an environment's queue and measures the workers that can run the spec. Does nothing while the last results
     /// may still be reused.
-    pub fn look(
+    pub fn refresh(
         &mut self,
         now: Mono,
         state: &State,
@@ -215,13 +216,16 @@ impl Outlooks {
         env: EnvId,
         spec: SpecId,
     ) {
-        self.speed.look(now, state, paces, spec);
-        let line = self.lines.get(&env);
-        let stays = |line: &Line| match line.at == state.applied() {
-            true => now.0 < line.seen.0 + LINE_STAYS_SAME,
-            false => now.0 < line.seen.0 + line.stays(),
+        self.speed.refresh(now, state, paces, spec);
+        let scan = self.scans.get(&env);
+        let stays = |scan: &QueueScan| {
+            if scan.at == state.applied() {
+                now.0 < scan.seen.0 + LINE_STAYS_SAME
+            } else {
+                now.0 < scan.seen.0 + scan.min_lifetime()
+            }
         };
-        if line.is_some_and(stays) {
+        if scan.is_some_and(stays) {
             return;
         }
         let (part, busy) = part_of(state, env);
@@ -230,42 +234,42 @@ impl Outlooks {
             .filter(|spec| state.specs.home(*spec) == Some(env))
             .collect();
         for spec in &specs {
-            self.speed.look(now, state, paces, *spec);
+            self.speed.refresh(now, state, paces, *spec);
         }
         // Leave out photos that no live worker can run: they delay no other photos.
         let runs = specs.into_iter().filter(|spec| self.speed.of(*spec).is_some());
         let specs: Vec<SpecId> = runs.collect();
         let kept_busy = specs.iter().filter_map(|spec| self.speed.kept_busy(*spec));
         let kept_busy = kept_busy.reduce(u64::saturating_add);
-        let service = |spec: &SpecId| self.speed.each(*spec);
+        let service = |spec: &SpecId| self.speed.time_per_photo(*spec);
         // For specs that were never measured, assume the time of the slowest measured one.
         let unknown = specs.iter().chain([&spec]).filter_map(service).max().unwrap_or(0);
-        let mut places = Vec::new();
-        let most = jobs_of(busy) / specs.len().max(1) + 1;
+        let mut positions = Vec::new();
+        let max = jobs_of(busy) / specs.len().max(1) + 1;
         let mut is_cut = false;
         for spec in &specs {
             let each = service(spec).unwrap_or(unknown);
             let mut queued = state.jobs.queued(*spec);
-            for key in queued.by_ref().take(most) {
+            for key in queued.by_ref().take(max) {
                 let photos = state.jobs.get_in(env, key.3).map_or(0, Job::waiting);
                 let work = u128::from(photos) * u128::from(each);
-                places.push(Place { key, photos, work });
+                positions.push(QueuePosition { key, photos, work });
             }
             is_cut |= queued.next().is_some();
         }
         let held = |(key, run): (RunKey, Run)| {
             let job = state.jobs.get_in(env, key.job)?;
             let photos = key.last - run.first + 1;
-            Some(Place {
-                key: state.jobs.place(env, key.job, job, run.first),
+            Some(QueuePosition {
+                key: state.jobs.queue_key_at(env, key.job, job, run.first),
                 photos,
                 work: u128::from(photos) * u128::from(service(&run.spec).unwrap_or(unknown)),
             })
         };
         let held = state.runs.of_env(env).take(jobs_of(busy)).filter_map(held);
-        let held = in_line(held.collect());
-        let places = in_line(places);
-        let (photos, work) = places.last().map_or((0, 0), |last| (last.photos, last.work));
+        let held = accumulate(held.collect());
+        let positions = accumulate(positions);
+        let (photos, work) = positions.last().map_or((0, 0), |last| (last.photos, last.work));
         let counts = state
             .environments
             .get(env)
@@ -279,15 +283,15 @@ impl Outlooks {
         let each = work
             .checked_div(u128::from(photos))
             .unwrap_or(u128::from(unknown));
-        if self.lines.len() >= LINES_MAX && !self.lines.contains_key(&env) {
-            self.lines.clear();
+        if self.scans.len() >= LINES_MAX && !self.scans.contains_key(&env) {
+            self.scans.clear();
         }
-        let line = self.lines.entry(env).or_default();
-        let coming = std::mem::take(&mut line.coming);
-        *line = Line {
+        let scan = self.scans.entry(env).or_default();
+        let coming = std::mem::take(&mut scan.coming);
+        *scan = QueueScan {
             seen: now,
             at: state.applied(),
-            places,
+            positions,
             photos_behind: behind,
             work_behind: u128::from(behind) * each,
             held,
@@ -300,7 +304,7 @@ impl Outlooks {
     }
 
     /// Estimates how long `photos` photos of a spec take at a place in the queue; `None` if no worker has measured such
-    /// photos. Requires [`Self::look`] first.
+    /// photos. Requires [`Self::refresh`] first.
     pub(super) fn estimate(
         &self,
         (env, spec): (EnvId, SpecId),
@@ -308,9 +312,9 @@ impl Outlooks {
         photos: u64,
         basis: Basis,
     ) -> Option<Estimate> {
-        let line = self.lines.get(&env)?;
+        let line = self.scans.get(&env)?;
         let measured = self.speed.of(spec)?;
-        let each = u128::from(self.speed.each(spec)?);
+        let each = u128::from(self.speed.time_per_photo(spec)?);
         // The environment can use `part` ÷ `whole` slots.
         let (slots, part, whole) = match basis {
             Basis::Share => {
@@ -332,25 +336,25 @@ impl Outlooks {
         };
         let work = u128::from(photos) * each;
         let held = line.held_before(key, slots, 0).1;
-        let before = line.before(key).1 + line.let_in(key.0) + held;
+        let before = line.before(key).1 + line.admitted(key.0) + held;
         let own = measured.service?.saturating_mul(self.clock_rate);
         Some(Estimate {
             done_in: takes(before + work).saturating_add(own),
-            all_in: takes(line.all() + line.let_in(u8::MAX)),
+            all_in: takes(line.all() + line.admitted(u8::MAX)),
             own: takes(work),
             work,
             has_free_slot: measured.has_free_slot,
         })
     }
 
-    /// The estimate for a job that has not ended, at the time `now`. Requires [`Self::look`] first.
+    /// The estimate for a job that has not ended, at the time `now`. Requires [`Self::refresh`] first.
     pub fn of(&self, state: &State, now: Time, env: EnvId, id: JobId) -> Option<Outlook> {
         let job = state.jobs.get_in(env, id);
         let job = job.filter(|job| job.phase.is_live())?;
-        let line = self.lines.get(&env)?;
+        let line = self.scans.get(&env)?;
         let measured = self.speed.of(job.spec)?;
-        let next = || state.jobs.place(env, id, job, job.late_to.max(job.fresh));
-        let key = state.jobs.queue_place(id).unwrap_or_else(next);
+        let next = || state.jobs.queue_key_at(env, id, job, job.late_to.max(job.fresh));
+        let key = state.jobs.queue_key(id).unwrap_or_else(next);
         // `estimate` already counts the work of jobs that were applied after the scan (`line.since`). If this job is
         // one of them, do not count its photos again.
         let unseen = if line.at < id.0 { job.waiting() } else { 0 };
@@ -358,7 +362,7 @@ impl Outlooks {
             let estimate = self.estimate((env, job.spec), &key, job.waiting() - unseen, basis)?;
             Some(Time(now.0.saturating_add(estimate.done_in)))
         };
-        let ahead = |slots| line.before(&key).0 + line.held_before(&key, slots, job.given).0;
+        let ahead = |slots| line.before(&key).0 + line.held_before(&key, slots, job.assigned).0;
         let by_own = (ahead(measured.own_slots), done(Basis::Own));
         let is_served = measured.own_slots > 0 || by_own.1.is_some() || !line.held.is_empty();
         Some(Outlook {
@@ -370,16 +374,16 @@ impl Outlooks {
     }
 
     /// Adds the work of a submit that was accepted.
-    pub(super) fn comes(&mut self, env: EnvId, class: u8, work: u128) {
-        if let Some(line) = self.lines.get_mut(&env) {
+    pub(super) fn add_pending(&mut self, env: EnvId, class: u8, work: u128) {
+        if let Some(line) = self.scans.get_mut(&env) {
             *line.coming.entry(class).or_default() += work;
         }
     }
 
     /// Notes that an accepted submit is no longer pending. `is_there` is true if it was applied, and false if it never
     /// will be.
-    pub(super) fn came(&mut self, env: EnvId, class: u8, work: u128, is_there: bool) {
-        let Some(line) = self.lines.get_mut(&env) else {
+    pub(super) fn remove_pending(&mut self, env: EnvId, class: u8, work: u128, is_there: bool) {
+        let Some(line) = self.scans.get_mut(&env) else {
             return;
         };
         if let Some(coming) = line.coming.get_mut(&class) {
@@ -394,10 +398,10 @@ impl Outlooks {
 /// Returns the environment's weight, the sum of the weights of all environments that have work, and how many these are.
 /// `env` always counts as one of them.
 fn part_of(state: &State, env: EnvId) -> ((u64, u64), usize) {
-    let weight = |id| u64::from(state.allotment(id).weight.max(1));
+    let weight = |id| u64::from(state.quota(id).weight.max(1));
     let busy = state.environments.iter().filter(|(id, one)| {
         let counts = one.counts;
-        *id == env || counts.waiting + counts.given > 0
+        *id == env || counts.waiting + counts.assigned > 0
     });
     let (all, count) = busy.fold((0, 0), |(all, count), (id, _)| (all + weight(id), count + 1));
     ((weight(env), all), count)
@@ -411,17 +415,17 @@ mod tests {
         (class, false, Time(due), JobId(job))
     }
 
-    fn line() -> Line {
-        let place = |key, photos, work| Place { key, photos, work };
-        Line {
-            places: vec![
+    fn line() -> QueueScan {
+        let place = |key, photos, work| QueuePosition { key, photos, work };
+        QueueScan {
+            positions: vec![
                 place(key(200, 10, 1), 3, 30),
                 place(key(200, 20, 2), 5, 50),
                 place(key(255, 5, 3), 9, 90),
             ],
             photos_behind: 4,
             work_behind: 40,
-            ..Line::default()
+            ..QueueScan::default()
         }
     }
 
@@ -442,32 +446,36 @@ mod tests {
 
     #[test]
     fn looks_take_no_more_of_a_processor_where_many_environments_have_work() {
-        let of = |busy: usize| Line {
-            places: vec![line().places[0]; jobs_of(busy)],
+        let of = |busy: usize| QueueScan {
+            positions: vec![line().positions[0]; jobs_of(busy)],
             busy,
-            ..Line::default()
+            ..QueueScan::default()
         };
         // Scanning one job takes about 1 µs. Check that a scan's result is reused at least 17 times as long as it takes
         // to scan the queues of all environments.
         for busy in [1, 7, 50, 900] {
-            let (jobs, stays) = (jobs_of(busy), of(busy).stays());
+            let (jobs, stays) = (jobs_of(busy), of(busy).min_lifetime());
             assert!((busy * jobs) as u64 * 17 <= stays, "{busy} environments");
         }
         assert!(50 * jobs_of(50) <= LINE_JOBS_MAX && jobs_of(900) == LINE_JOBS_MIN);
-        assert_eq!(line().stays(), 0, "few are looked at whenever they are asked for");
+        assert_eq!(
+            line().min_lifetime(),
+            0,
+            "few are looked at whenever they are asked for"
+        );
     }
 
     #[test]
     fn what_is_let_in_counts_until_it_is_seen() {
         let env = EnvId(3);
         let mut all = Outlooks::new(1);
-        all.lines.insert(env, line());
-        let let_in = |all: &Outlooks| [100, 200, 255].map(|class| all.lines[&env].let_in(class));
-        all.comes(env, 200, 7);
-        all.comes(env, 255, 8);
+        all.scans.insert(env, line());
+        let let_in = |all: &Outlooks| [100, 200, 255].map(|class| all.scans[&env].admitted(class));
+        all.add_pending(env, 200, 7);
+        all.add_pending(env, 255, 8);
         assert_eq!(let_in(&all), [0, 7, 15]);
-        all.came(env, 200, 7, true);
-        all.came(env, 255, 8, false);
+        all.remove_pending(env, 200, 7, true);
+        all.remove_pending(env, 255, 8, false);
         assert_eq!(let_in(&all), [0, 7, 7], "one never will be there");
     }
 }

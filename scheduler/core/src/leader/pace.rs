@@ -36,21 +36,21 @@ impl Pace {
 
     /// µs from sending a result until the worker has fetched its next photo. Two log entries are written meanwhile: one
     /// records the result, and one assigns the next photo. Each takes about as long as the field `answer` says.
-    pub fn turn(&self) -> u64 {
+    pub fn turnaround(&self) -> u64 {
         let answer = self.answer.min(PACE_US_MAX);
         TURN_ANSWERS * answer + self.fetch.min(PACE_US_MAX)
     }
 }
 
 /// How many photos of a spec a worker may hold: one per slot, plus as many as it completes while it waits for new ones
-/// ([`Pace::turn`]). Until the worker has measured its speed, it may hold `credit_per_slot` photos per slot. It never
-/// holds more than `credit_max` per slot, nor more than [`CREDIT_TASKS_MAX`] in all.
+/// ([`Pace::turnaround`]). Until the worker has measured its speed, it may hold `credit_per_slot` photos per slot. It
+/// never holds more than `credit_max` per slot, nor more than [`CREDIT_TASKS_MAX`] in all.
 pub fn credit(policy: &PlacementLimits, slots: u32, pace: Option<&Pace>, spec: SpecId) -> u32 {
     let measured = pace.and_then(|pace| {
         let service = pace.service(spec)?;
-        (pace.answer > 0).then(|| u64::from(slots) * pace.turn() / service)
+        (pace.answer > 0).then(|| u64::from(slots) * pace.turnaround() / service)
     });
-    let most = slots
+    let max = slots
         .saturating_mul(policy.credit_max.max(1))
         .min(CREDIT_TASKS_MAX.max(slots));
     let held = match measured {
@@ -58,7 +58,7 @@ pub fn credit(policy: &PlacementLimits, slots: u32, pace: Option<&Pace>, spec: S
         Some(ahead) => slots.saturating_add(u32::try_from(ahead).unwrap_or(u32::MAX).saturating_add(1)),
         None => slots.saturating_mul(policy.credit_per_slot),
     };
-    held.clamp(slots.min(most), most)
+    held.clamp(slots.min(max), max)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::limits::SHED_SHOWN;
-use crate::types::{AskId, Mono, TraceId};
+use crate::types::{Mono, RequestId, TraceId};
 
 /// Why a request is refused under overload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Refusals {
 
 impl Refusals {
     /// Counts a refusal.
-    pub(crate) fn note(&mut self, now: Mono, why: Shed) {
+    pub(crate) fn record(&mut self, now: Mono, why: Shed) {
         let (count, words) = match why {
             Shed::Deadline => (&mut self.deadline, "submits that cannot make their deadline"),
             Shed::Full => (&mut self.full, "photos beyond the cluster's limits"),
@@ -41,16 +41,16 @@ impl Refusals {
     }
 
     /// What was refused last, in words; empty if that was more than [`SHED_SHOWN`] µs ago.
-    pub(crate) fn lately(&self, now: Mono) -> &'static str {
+    pub(crate) fn recent(&self, now: Mono) -> &'static str {
         let last = self.last;
         let lately = last.filter(|(at, _)| now.0.saturating_sub(at.0) <= SHED_SHOWN);
         lately.map_or("", |(_, words)| words)
     }
 }
 
-/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us` µs, by a hash of `ask` and `trace`.
-pub(crate) fn spread(us: u64, ask: AskId, trace: TraceId) -> Duration {
-    let seed = [&trace.0[..], &ask.0.to_be_bytes()].concat();
+/// Adds jitter to a delay: returns between 0.5 and 1.5 times `us` µs, by a hash of `request_id` and `trace`.
+pub(crate) fn jitter(us: u64, request_id: RequestId, trace: TraceId) -> Duration {
+    let seed = [&trace.0[..], &request_id.0.to_be_bytes()].concat();
     Duration::from_micros(us / 2 + xxhash_rust::xxh3::xxh3_64(&seed) % us.max(1))
 }
 
@@ -61,13 +61,13 @@ mod tests {
     #[test]
     fn a_refusal_is_shown_for_a_while_and_counted_for_good() {
         let mut refusals = Refusals::default();
-        assert_eq!(refusals.lately(Mono(5)), "");
-        refusals.note(Mono(5), Shed::Full);
+        assert_eq!(refusals.recent(Mono(5)), "");
+        refusals.record(Mono(5), Shed::Full);
         assert_eq!(
-            refusals.lately(Mono(5 + SHED_SHOWN)),
+            refusals.recent(Mono(5 + SHED_SHOWN)),
             "photos beyond the cluster's limits"
         );
-        assert_eq!(refusals.lately(Mono(6 + SHED_SHOWN)), "");
+        assert_eq!(refusals.recent(Mono(6 + SHED_SHOWN)), "");
         assert_eq!((refusals.deadline, refusals.full, refusals.proposals), (0, 1, 0));
     }
 }

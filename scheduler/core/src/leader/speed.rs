@@ -9,7 +9,7 @@ use crate::leader::pace::Pace;
 use crate::limits::{SPEED_GAP_MAX, SPEED_PHOTOS, SPEED_SPECS, SPEED_WINDOW, SPEED_WINDOW_MAX};
 use crate::state::State;
 use crate::state::work::worker_load::in_use;
-use crate::state::work::workers::{Standing, Worker};
+use crate::state::work::workers::{SessionState, Worker};
 use crate::types::{Mono, SpecId, WorkerId};
 
 /// Rates are photos per this many µs.
@@ -30,7 +30,7 @@ const SMOOTHING: u64 = 4;
 
 /// The slots and the speed of all workers that can run one spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Measured {
+pub struct SpecCapacity {
     /// Number of slots of all workers that can run the spec, except workers that are draining.
     pub slots: u64,
     /// Like `slots`, but without machines that were bought for another environment than the one that owns the spec.
@@ -46,13 +46,13 @@ pub struct Measured {
 /// How fast the cluster completes photos; see the module.
 #[derive(Default)]
 pub struct Speed {
-    specs: BTreeMap<SpecId, Measured>,
+    specs: BTreeMap<SpecId, SpecCapacity>,
     yields: BTreeMap<SpecId, Yield>,
     /// Workers that could get new photos when the leader last looked at all workers ([`Self::sample`]).
     takes: BTreeSet<WorkerId>,
     /// Workers that, at the last [`Self::sample`], held a photo for each slot or could run a queued photo.
     busy: BTreeSet<WorkerId>,
-    /// Specs that had queued photos at the last [`Self::sample`]. Only the first [`SPEED_SPECS_LOOKED`] of them are
+    /// Specs that had queued photos at the last [`Self::sample`]. Only the first [`SPEED_SPECS_SCANNED`] of them are
     /// included, plus all that have an entry in `yields`.
     queued: BTreeSet<SpecId>,
     /// How many slots of the workers in `busy` work on each spec, in thousandths of a slot.
@@ -87,19 +87,19 @@ struct Yield {
 /// True if the spec's environment has reached its quota of photos that workers may hold at once.
 fn is_limited(state: &State, spec: SpecId) -> bool {
     state.specs.home(spec).is_none_or(|env| {
-        let given = state.environments.get(env).map_or(0, |one| one.counts.given);
-        given >= state.allotment(env).given
+        let given = state.environments.get(env).map_or(0, |one| one.counts.assigned);
+        given >= state.quota(env).assigned
     })
 }
 
 impl Speed {
     /// The slots and the speed of the workers for a spec; `None` if no worker can run it.
-    pub fn of(&self, spec: SpecId) -> Option<Measured> {
+    pub fn of(&self, spec: SpecId) -> Option<SpecCapacity> {
         self.specs.get(&spec).copied().filter(|one| one.slots > 0)
     }
 
     /// µs of a slot's time for one photo of a spec, including the time in which the slot waits; `None` if not measured.
-    pub fn each(&self, spec: SpecId) -> Option<u64> {
+    pub fn time_per_photo(&self, spec: SpecId) -> Option<u64> {
         let service = self.of(spec)?.service?;
         let comes_out = self.yields.get(&spec).and_then(|one| one.comes_out);
         let us = u128::from(service) * u128::from(WHOLE) / u128::from(comes_out.unwrap_or(WHOLE));
@@ -116,7 +116,7 @@ impl Speed {
     }
 
     /// Measures the slots and the speed of the workers for a spec again, unless the last measurement is still valid.
-    pub fn look(&mut self, now: Mono, state: &State, paces: &BTreeMap<WorkerId, Pace>, spec: SpecId) {
+    pub fn refresh(&mut self, now: Mono, state: &State, paces: &BTreeMap<WorkerId, Pace>, spec: SpecId) {
         let before = self.specs.get(&spec).copied();
         let stays = EACH * state.workers.live_count().saturating_sub(FEW) as u64;
         if before.is_some_and(|one| now.0 < one.at.0 + stays) {
@@ -129,7 +129,7 @@ impl Speed {
         let (mut slots, mut known, mut rate, mut has_free_slot) = (0, 0, 0u64, false);
         let mut own_slots = 0;
         for (id, worker) in state.workers.iter_live() {
-            if worker.standing != Standing::Active || !state.may_run(&worker.join, spec) {
+            if worker.state != SessionState::Active || !state.may_run(&worker.join, spec) {
                 continue;
             }
             let of = u64::from(worker.join.slots);
@@ -142,7 +142,7 @@ impl Speed {
             has_free_slot |= !limited
                 && self.takes.contains(&id)
                 && state.runs.held_by(id) < of
-                && worker.join.resources.holds(&in_use(state, id).plus(&needs)) > 0;
+                && worker.join.resources.fit_count(&in_use(state, id).plus(&needs)) > 0;
             if let Some(us) = paces.get(&id).and_then(|pace| pace.service(spec)) {
                 known += of;
                 rate += of * RATE / us;
@@ -153,7 +153,7 @@ impl Speed {
             Some(one) if one.service.is_some() && now.0 < one.smoothed.0 + SPEED_WINDOW / 2 => {
                 (one.service, one.smoothed)
             }
-            Some(Measured {
+            Some(SpecCapacity {
                 service: Some(old), ..
             }) => {
                 let mixed = service.map(|new| (old * (SMOOTHING - 1) + new).div_ceil(SMOOTHING));
@@ -164,7 +164,7 @@ impl Speed {
         if self.specs.len() >= SPEED_SPECS {
             self.specs.clear();
         }
-        let measured = Measured {
+        let capacity = SpecCapacity {
             slots,
             own_slots,
             service,
@@ -172,11 +172,11 @@ impl Speed {
             at: now,
             smoothed,
         };
-        self.specs.insert(spec, measured);
+        self.specs.insert(spec, capacity);
     }
 
     /// Counts photos that ended on a worker.
-    pub fn ended(&mut self, worker: WorkerId, spec: SpecId, count: u64) {
+    pub fn record_ended(&mut self, worker: WorkerId, spec: SpecId, count: u64) {
         if !self.busy.contains(&worker) {
             return;
         }
@@ -212,13 +212,13 @@ impl Speed {
         if passed > SPEED_GAP_MAX || idle {
             self.yields.values_mut().for_each(Yield::begin);
         } else {
-            self.pass(passed);
+            self.advance(passed);
         }
         self.busy.clear();
         self.slots.clear();
         let measured = self.yields.keys().copied();
         let measured = measured.filter(|spec| state.jobs.queued(*spec).next().is_some());
-        let first = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED);
+        let first = state.jobs.queued_specs().take(SPEED_SPECS_SCANNED);
         let queued: BTreeSet<SpecId> = first.chain(measured).collect();
         for spec in queued.difference(&self.queued) {
             // This spec has queued photos again. Forget how many slots its earlier photos used: that says nothing about
@@ -242,15 +242,18 @@ impl Speed {
         takes: impl Fn(WorkerId) -> bool,
     ) {
         let now = self.sampled;
-        let wanted: Vec<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_LOOKED).collect();
-        wanted.iter().for_each(|spec| self.look(now, state, paces, *spec));
+        let wanted: Vec<SpecId> = state.jobs.queued_specs().take(SPEED_SPECS_SCANNED).collect();
+        wanted
+            .iter()
+            .for_each(|spec| self.refresh(now, state, paces, *spec));
         let wanted: Vec<_> = wanted.iter().filter(|spec| !is_limited(state, **spec)).collect();
         let could = |worker: &Worker| wanted.iter().find(|spec| state.may_run(&worker.join, ***spec));
         for (id, worker) in state.workers.iter_live() {
             let full = state.runs.held_by(id) >= u64::from(worker.join.slots);
-            let next = match !full && worker.standing == Standing::Active && takes(id) {
-                true => could(worker),
-                false => None,
+            let next = if !full && worker.state == SessionState::Active && takes(id) {
+                could(worker)
+            } else {
+                None
             };
             if full || next.is_some() {
                 self.busy.insert(id);
@@ -273,7 +276,7 @@ impl Speed {
     }
 
     /// Adds the `passed` µs since the last sample to the measurements of all specs that workers were busy with.
-    fn pass(&mut self, passed: u64) {
+    fn advance(&mut self, passed: u64) {
         for (spec, slots) in &self.slots {
             let service = self.specs.get(spec).and_then(|one| one.service);
             if let Some(measured) = self.yields.get_mut(spec) {
@@ -322,7 +325,7 @@ impl Yield {
 }
 
 /// Maximum number of queued specs that [`Speed::sample`] examines.
-const SPEED_SPECS_LOOKED: usize = 16;
+const SPEED_SPECS_SCANNED: usize = 16;
 
 #[cfg(test)]
 mod tests {
@@ -331,7 +334,7 @@ mod tests {
 
     /// One worker with four slots that works on photos of these specs, all of which take `service` µs.
     fn speed(specs: &[u64], service: Option<u64>) -> Speed {
-        let measured = Measured {
+        let capacity = SpecCapacity {
             slots: 4,
             own_slots: 4,
             service,
@@ -340,7 +343,7 @@ mod tests {
             smoothed: Mono(0),
         };
         Speed {
-            specs: specs.iter().map(|spec| (SpecId(*spec), measured)).collect(),
+            specs: specs.iter().map(|spec| (SpecId(*spec), capacity)).collect(),
             yields: specs
                 .iter()
                 .map(|spec| (SpecId(*spec), Yield::default()))
@@ -355,20 +358,24 @@ mod tests {
     fn run(speed: &mut Speed, spec: u64, windows: u64, photos: u64) {
         speed.slots = BTreeMap::from([(SpecId(spec), 4_000)]);
         for _ in 0..windows {
-            speed.ended(WorkerId(1), SpecId(spec), photos);
-            speed.pass(SECOND);
+            speed.record_ended(WorkerId(1), SpecId(spec), photos);
+            speed.advance(SECOND);
         }
     }
 
     #[test]
     fn slots_count_for_what_comes_out_of_them() {
         let mut speed = speed(&[7], Some(10_000));
-        assert_eq!(speed.each(SpecId(7)), Some(10_000));
+        assert_eq!(speed.time_per_photo(SpecId(7)), Some(10_000));
         // Four slots could do 400 photos a second.
         run(&mut speed, 7, 1, 200);
-        assert_eq!(speed.each(SpecId(7)), Some(20_000));
+        assert_eq!(speed.time_per_photo(SpecId(7)), Some(20_000));
         run(&mut speed, 7, 60, 400);
-        assert!(speed.each(SpecId(7)).is_some_and(|us| us.abs_diff(10_000) < 100));
+        assert!(
+            speed
+                .time_per_photo(SpecId(7))
+                .is_some_and(|us| us.abs_diff(10_000) < 100)
+        );
     }
 
     #[test]
@@ -379,7 +386,8 @@ mod tests {
         // time goes to photos that this test does not report.
         run(&mut speed, 7, 60, 200);
         let slots = speed.kept_busy(SpecId(7)).unwrap();
-        let photo = u128::from(speed.each(SpecId(7)).unwrap()) * u128::from(WHOLE) / u128::from(slots);
+        let photo =
+            u128::from(speed.time_per_photo(SpecId(7)).unwrap()) * u128::from(WHOLE) / u128::from(slots);
         assert!(photo.abs_diff(5_000) < 50, "one photo each {photo} µs");
         assert_eq!(speed.kept_busy(SpecId(8)), None);
         speed.sample(Mono(SECOND), &State::new(), &BTreeMap::new(), |_| true);
@@ -397,14 +405,14 @@ mod tests {
         let mut speed = speed(&[7, 8], Some(10_000));
         run(&mut speed, 7, 30, 4);
         run(&mut speed, 8, 30, 400);
-        assert_eq!(speed.each(SpecId(7)), Some(1_000_000));
-        assert_eq!(speed.each(SpecId(8)), Some(10_000));
+        assert_eq!(speed.time_per_photo(SpecId(7)), Some(1_000_000));
+        assert_eq!(speed.time_per_photo(SpecId(8)), Some(10_000));
     }
 
     #[test]
     fn who_may_stand_idle_or_was_not_measured_says_nothing() {
         let mut idle = speed(&[7], Some(10_000));
-        idle.ended(WorkerId(2), SpecId(7), 100);
+        idle.record_ended(WorkerId(2), SpecId(7), 100);
         assert_eq!(
             (idle.yields[&SpecId(7)].done, idle.yields[&SpecId(7)].photos),
             (0, 0)
@@ -432,7 +440,7 @@ mod tests {
         run(&mut slow, 7, 599, 0);
         run(&mut slow, 7, 1, 4);
         run(&mut slow, 7, 599, 0);
-        assert_eq!(slow.each(SpecId(7)), Some(600 * SECOND));
+        assert_eq!(slow.time_per_photo(SpecId(7)), Some(600 * SECOND));
     }
 
     #[test]

@@ -19,9 +19,9 @@ pub struct Tally {
     pub on_demand: u64,
     /// Total price of all requested machines, in millionths of USD an hour. Each machine counts with the price that it
     /// had when it was requested.
-    pub an_hour: u64,
+    pub per_hour: u64,
     /// Number of machines released.
-    pub let_go: u64,
+    pub released: u64,
 }
 
 /// A plan in which the policy in force and the policy on trial requested different machines.
@@ -37,51 +37,51 @@ pub struct Difference {
 
 /// What a policy wants in one plan. Only what it did not want in the previous plan is added to its [`Tally`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Wants {
+pub(crate) struct PlanTotals {
     machines: u64,
     on_demand: u64,
-    an_hour: u64,
-    let_go: BTreeSet<InstanceId>,
+    per_hour: u64,
+    released: BTreeSet<InstanceId>,
 }
 
-impl Wants {
-    pub fn of(scale: &Scale) -> Wants {
-        let mut wants = Wants {
-            let_go: scale.let_go.iter().map(|one| one.machine.clone()).collect(),
-            ..Wants::default()
+impl PlanTotals {
+    pub fn of(scale: &Scale) -> PlanTotals {
+        let mut totals = PlanTotals {
+            released: scale.release.iter().map(|one| one.machine.clone()).collect(),
+            ..PlanTotals::default()
         };
         for buy in &scale.buy {
             let count = u64::from(buy.wanted.count);
-            wants.machines += count;
+            totals.machines += count;
             if buy.wanted.market != Market::Spot {
-                wants.on_demand += count;
+                totals.on_demand += count;
             }
             let price = buy.wanted.choices.first().map_or(MicroUsd(0), |one| one.price);
-            wants.an_hour = wants.an_hour.saturating_add(price.0.saturating_mul(count));
+            totals.per_hour = totals.per_hour.saturating_add(price.0.saturating_mul(count));
         }
-        wants
+        totals
     }
 
     /// Adds to `tally` whatever this plan requests beyond the policy's previous plan, `before`. Then stores this plan
     /// in `before`.
-    pub fn count(self, before: &mut Wants, tally: &mut Tally) {
+    pub fn count(self, before: &mut PlanTotals, tally: &mut Tally) {
         tally.machines += self.machines.saturating_sub(before.machines);
         tally.on_demand += self.on_demand.saturating_sub(before.on_demand);
-        tally.an_hour += self.an_hour.saturating_sub(before.an_hour);
-        tally.let_go += self.let_go.difference(&before.let_go).count() as u64;
+        tally.per_hour += self.per_hour.saturating_sub(before.per_hour);
+        tally.released += self.released.difference(&before.released).count() as u64;
         *before = self;
     }
 }
 
 /// What a buying policy on trial would have done, beside what the policy in force did; see the module.
 #[derive(Clone, Debug, Default)]
-pub struct TrialBook {
+pub struct TrialLog {
     /// Index of the entry that set the policy on trial; 0 if there is none.
     pub of: Index,
     /// When this leader began to record what the policy on trial would have done.
     pub begun: Time,
     /// How many times both policies have planned from the same observation.
-    pub looks: u64,
+    pub rounds: u64,
     /// Number of plans in which the two policies requested different numbers of machines or different pools. A plan
     /// counts only if at least one policy requested more machines than in its previous plan.
     pub differed: u64,
@@ -93,43 +93,43 @@ pub struct TrialBook {
     pub last: VecDeque<Difference>,
     /// Pools that the policy on trial has ever marked as too expensive: whether each is marked now, and when its mark
     /// last changed.
-    dear: BTreeMap<Pool, (bool, Time)>,
-    before: (Wants, Wants),
+    overpriced: BTreeMap<Pool, (bool, Time)>,
+    before: (PlanTotals, PlanTotals),
 }
 
-impl TrialBook {
+impl TrialLog {
     /// The observation for the policy on trial: the same machines, but the settings of this policy, and the pools that
     /// this policy has marked as too expensive.
     pub fn fleet(&self, fleet: &Fleet) -> Option<Fleet> {
         let trial = fleet.control.shadow.as_ref()?;
         let mut other = fleet.clone();
-        other.control.scaling = trial.scaling.clone();
+        other.control.policy = trial.policy.clone();
         for record in other.pools.values_mut() {
-            (record.dear, record.flipped) = (None, None);
+            (record.overpriced, record.flipped) = (None, None);
         }
-        let of_this = self.dear.iter().filter(|_| self.of == trial.since);
+        let of_this = self.overpriced.iter().filter(|_| self.of == trial.since);
         for (pool, (dear, at)) in of_this {
             let record = other.pools.entry(pool.clone()).or_default();
-            (record.dear, record.flipped) = (dear.then_some(*at), Some(*at));
+            (record.overpriced, record.flipped) = (dear.then_some(*at), Some(*at));
         }
         Some(other)
     }
 
     /// Records what the policy in force (`live`) and the policy on trial planned from the same observation. `of` is the
     /// index of the log entry that set the policy on trial.
-    pub fn note(&mut self, of: Index, at: Time, live: &Scale, trial: &Scale) {
+    pub fn record(&mut self, of: Index, at: Time, live: &Scale, trial: &Scale) {
         if self.of != of {
-            *self = TrialBook {
+            *self = TrialLog {
                 of,
                 begun: at,
-                ..TrialBook::default()
+                ..TrialLog::default()
             };
         }
-        self.looks += 1;
-        for flip in &trial.dear {
-            self.dear.insert(flip.pool.clone(), (flip.dear, at));
+        self.rounds += 1;
+        for flip in &trial.overpriced {
+            self.overpriced.insert(flip.pool.clone(), (flip.overpriced, at));
         }
-        let wants = (Wants::of(live), Wants::of(trial));
+        let wants = (PlanTotals::of(live), PlanTotals::of(trial));
         let is_new = wants.0.machines > self.before.0.machines || wants.1.machines > self.before.1.machines;
         let pools = |scale: &Scale| -> BTreeSet<Pool> {
             let choices = |buy: &Buy| -> Vec<Pool> {
@@ -158,12 +158,12 @@ impl TrialBook {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::command::{Flip, Grounds, LetGo, Sizing};
-    use crate::state::fleet::launches::{Choice, Wanted};
-    use crate::state::fleet::machines::EndWhy;
+    use crate::command::{PriceFlip, Release, ReleaseGrounds, Sizing};
+    use crate::state::fleet::launches::{Choice, LaunchSpec};
+    use crate::state::fleet::machines::EndReason;
 
     /// A request for `count` machines of one pool.
-    pub(crate) fn wanted(count: u32, market: Market) -> Wanted {
+    pub(crate) fn wanted(count: u32, market: Market) -> LaunchSpec {
         let choice = Choice {
             zone_id: "euw1-az1".into(),
             instance_type: "c5.large".into(),
@@ -171,7 +171,7 @@ pub(crate) mod tests {
             price: MicroUsd(10),
             bound: MicroUsd(20),
         };
-        Wanted {
+        LaunchSpec {
             region: "eu-west-1".into(),
             market,
             choices: vec![choice],
@@ -182,10 +182,10 @@ pub(crate) mod tests {
 
     fn buys(count: u32, market: Market) -> Scale {
         let wanted = wanted(count, market);
-        let because = Sizing::default();
+        let reason = Sizing::default();
         Scale {
             buy: if count > 0 {
-                vec![Buy { wanted, because }]
+                vec![Buy { wanted, reason }]
             } else {
                 vec![]
             },
@@ -195,42 +195,42 @@ pub(crate) mod tests {
 
     #[test]
     fn what_is_wanted_again_and_again_counts_once() {
-        let mut book = TrialBook::default();
+        let mut book = TrialLog::default();
         let none = Scale::default();
-        book.note(7, Time(1), &buys(3, Market::Spot), &buys(3, Market::Spot));
-        assert_eq!((book.looks, book.differed), (1, 0));
+        book.record(7, Time(1), &buys(3, Market::Spot), &buys(3, Market::Spot));
+        assert_eq!((book.rounds, book.differed), (1, 0));
         // The policy in force has bought its machines. The policy on trial buys nothing, so it repeats its request.
         for at in 2..9 {
-            book.note(7, Time(at), &none, &buys(3, Market::Spot));
+            book.record(7, Time(at), &none, &buys(3, Market::Spot));
         }
         assert_eq!(
             (book.live.machines, book.trial.machines, book.differed),
             (3, 3, 0)
         );
-        book.note(7, Time(9), &none, &buys(5, Market::OnDemand));
+        book.record(7, Time(9), &none, &buys(5, Market::OnDemand));
         assert_eq!(
             (book.trial.machines, book.trial.on_demand, book.differed),
             (5, 5, 1)
         );
-        let gone = LetGo {
+        let gone = Release {
             machine: InstanceId("i-1".into()),
-            why: EndWhy::Idle,
-            grounds: Grounds::Plain,
+            why: EndReason::Idle,
+            grounds: ReleaseGrounds::Plain,
         };
         let let_go = Scale {
-            let_go: vec![gone],
+            release: vec![gone],
             ..Scale::default()
         };
-        book.note(7, Time(10), &none, &let_go);
-        book.note(7, Time(11), &none, &let_go);
-        assert_eq!((book.trial.let_go, book.live.let_go), (1, 0));
-        book.note(8, Time(12), &none, &none);
-        assert_eq!((book.looks, book.begun), (1, Time(12)), "another trial");
+        book.record(7, Time(10), &none, &let_go);
+        book.record(7, Time(11), &none, &let_go);
+        assert_eq!((book.trial.released, book.live.released), (1, 0));
+        book.record(8, Time(12), &none, &none);
+        assert_eq!((book.rounds, book.begun), (1, Time(12)), "another trial");
     }
 
     #[test]
     fn its_opinion_of_prices_is_its_own() {
-        let mut book = TrialBook::default();
+        let mut book = TrialLog::default();
         let pool = Pool {
             zone_id: "euw1-az1".into(),
             ..Pool::default()
@@ -241,21 +241,21 @@ pub(crate) mod tests {
             by: String::new(),
             at: Time(1),
             since: 7,
-            scaling: crate::policy::BuyingPolicy::default(),
+            policy: crate::policy::BuyingPolicy::default(),
         });
         let record = fleet.pools.entry(pool.clone()).or_default();
-        (record.dear, record.flipped) = (Some(Time(1)), Some(Time(1)));
-        assert_eq!(book.fleet(&fleet).unwrap().pools[&pool].dear, None);
-        let flip = Flip {
+        (record.overpriced, record.flipped) = (Some(Time(1)), Some(Time(1)));
+        assert_eq!(book.fleet(&fleet).unwrap().pools[&pool].overpriced, None);
+        let flip = PriceFlip {
             pool: pool.clone(),
-            dear: true,
-            ..Flip::default()
+            overpriced: true,
+            ..PriceFlip::default()
         };
         let flips = Scale {
-            dear: vec![flip],
+            overpriced: vec![flip],
             ..Scale::default()
         };
-        book.note(7, Time(5), &Scale::default(), &flips);
-        assert_eq!(book.fleet(&fleet).unwrap().pools[&pool].dear, Some(Time(5)));
+        book.record(7, Time(5), &Scale::default(), &flips);
+        assert_eq!(book.fleet(&fleet).unwrap().pools[&pool].overpriced, Some(Time(5)));
     }
 }

@@ -19,15 +19,16 @@ pub const MACHINES_GONE_KEPT: usize = 4_096;
 /// If a machine cannot run the photos that it was bought for, the cluster buys no more machines with the same image
 /// version for such photos. The ban lasts until this many µs after that machine has ended.
 pub const UNFIT_FOR: u64 = 3_600 * SECOND;
-/// Maximum number of spot pools that one plan marks as dear, or as no longer dear. The next plan marks the rest.
+/// Maximum number of spot pools that one plan marks as overpriced, or as no longer overpriced. The next plan marks the
+/// rest.
 pub const FLIPS_PER_PLAN_MAX: usize = 1_024;
 /// Maximum number of machines that one plan releases. The same limit holds for the machines that it starts, and for
 /// those that it stops.
 pub const DRAINS_PER_PLAN_MAX: usize = 256;
 /// Maximum number of observations of machines in one entry.
 pub const SIGHTINGS_PER_ENTRY_MAX: usize = 1_024;
-/// Maximum number of pools that the state remembers. Pools that are neither banned nor closed nor dear are forgotten
-/// first.
+/// Maximum number of pools that the state remembers. Pools that are neither banned nor closed nor overpriced are
+/// forgotten first.
 pub const POOLS_KEPT: usize = 4_096;
 /// For each pool, the state keeps the time that a machine took to become ready, for this many of the newest machines.
 pub const READY_KEPT: usize = 16;
@@ -80,7 +81,7 @@ pub const LIST_SOON: u64 = 5 * SECOND;
 /// How often the leader decides which machines to buy and release when nothing changes, in µs.
 pub const FLEET_TICK: u64 = SECOND;
 /// Shortest time between two decisions of the leader about machines to buy and release, in µs.
-pub const FLEET_LOOK: u64 = 100 * MILLISECOND;
+pub const SCALING_ROUND_EVERY: u64 = 100 * MILLISECOND;
 
 /// Maximum number of schedules of a buying policy.
 pub const SCHEDULES_MAX: usize = 32;
@@ -102,7 +103,7 @@ pub const PHOTO_KB_MAX: u32 = 1_000_000;
 /// each minute of the last hour.
 pub const PROFILED_MAX: usize = 16;
 /// For how many minutes a leader remembers how many photos arrived and how many ended.
-pub const LATELY_MINUTES: usize = 60;
+pub const RECENT_LOAD_MINUTES: usize = 60;
 /// Number of past minutes from which the steady load is computed: it is their median number of photos a minute.
 pub const STEADY_MINUTES: usize = 9;
 /// For how many weeks the load of each quarter hour of the week is remembered.
@@ -133,9 +134,9 @@ pub const POLICIES_KEPT: usize = 32;
 /// How many differences between a policy on trial and the one in force are shown: the newest ones.
 pub const TRIAL_DIFFERENCES_KEPT: usize = 20;
 /// Maximum number of jobs that one query for costs returns. It returns the most expensive ones.
-pub const DEAR_JOBS_MAX: u32 = 1_000;
+pub const COSTLIEST_JOBS_MAX: u32 = 1_000;
 /// How many actions that a policy in `observe` mode would have taken are shown: the newest ones.
-pub const WISHES_KEPT: usize = 64;
+pub const DRY_RUN_ACTIONS_KEPT: usize = 64;
 /// Maximum number of hours of the cloud's bill in one entry.
 pub const BILLED_PER_ENTRY_MAX: usize = 48;
 /// Hours over which the cloud's bill is compared with the cluster's own books.

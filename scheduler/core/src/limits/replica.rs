@@ -36,11 +36,11 @@ pub const LOG_CACHE_BYTES: usize = 2 * RAFT_UNCOMMITTED_BYTES as usize;
 /// If more bytes of commands than this wait to be proposed, callers are told to retry later.
 pub const PROPOSE_BYTES_WAITING: usize = 32 * 1024 * 1024;
 /// Maximum number of unanswered requests that a replica keeps.
-pub const ASKS_MAX: usize = 65_536;
+pub const REQUESTS_MAX: usize = 65_536;
 /// Time limit of a request that names none, in µs.
-pub const ASK_TIMEOUT: u64 = 10 * SECOND;
+pub const REQUEST_TIMEOUT: u64 = 10 * SECOND;
 /// Longest time limit of a request, in µs.
-pub const ASK_TIMEOUT_MAX: u64 = 120 * SECOND;
+pub const REQUEST_TIMEOUT_MAX: u64 = 120 * SECOND;
 /// raft: maximum number of bytes of entries in one append message.
 pub const RAFT_MESSAGE_BYTES: u64 = 1024 * 1024;
 /// raft: maximum number of append messages in flight to one follower.
@@ -90,7 +90,7 @@ pub const CLOCK_OFF_MAX: u64 = 600 * SECOND;
 /// When the log has had no new entry for this long, in µs of the cluster's clock, the leader writes one with the time.
 /// A restarted server knows the time only from the log. So if that server soon becomes leader, the cluster's clock
 /// falls behind by little more than this.
-pub const TIME_TOLD_EVERY: u64 = 300 * SECOND;
+pub const CLOCK_WRITE_EVERY: u64 = 300 * SECOND;
 /// After a stop of all servers, the cluster's clock may jump forward to the wall clock, but by at most this, in µs. So
 /// a wrong wall clock deletes results at most three days early.
 pub const CLOCK_LEAP_MAX: u64 = 3 * 24 * 3_600 * SECOND;
@@ -103,8 +103,8 @@ pub struct Limits {
     pub propose_bytes_per_handle: usize,
     /// How many bytes of commands may wait before callers are told to retry later; see [`PROPOSE_BYTES_WAITING`].
     pub propose_bytes_waiting: usize,
-    /// Maximum number of unanswered requests; see [`ASKS_MAX`].
-    pub asks: usize,
+    /// Maximum number of unanswered requests; see [`REQUESTS_MAX`].
+    pub requests: usize,
     /// Maximum number of unfinished writes at the store; see [`PERSISTS_IN_FLIGHT`].
     pub persists_in_flight: usize,
     /// Maximum number of unfinished writes at a stalled store; see [`PERSISTS_IN_FLIGHT_MAX`]. At least
@@ -127,7 +127,7 @@ pub struct Limits {
     pub snapshot_log_bytes: usize,
     /// Once the log has more bytes than this, its applied entries are deleted, on disk too; see [`LOG_CACHE_BYTES`].
     pub log_cache_bytes: usize,
-    /// Once a log entry has this many results, it takes no further `Report`; see [`RESULTS_PER_REPORT_MAX`].
+    /// Once a log entry has this many results, it takes no further `TaskResults`; see [`RESULTS_PER_REPORT_MAX`].
     pub entry_results: usize,
     /// Maximum number of jobs that a leader plans for while they are proposed but not yet applied; see [`COMING_MAX`].
     pub coming: usize,
@@ -142,7 +142,7 @@ impl Default for Limits {
         Limits {
             propose_bytes_per_handle: PROPOSE_BYTES_PER_HANDLE,
             propose_bytes_waiting: PROPOSE_BYTES_WAITING,
-            asks: ASKS_MAX,
+            requests: REQUESTS_MAX,
             persists_in_flight: PERSISTS_IN_FLIGHT,
             persists_in_flight_max: PERSISTS_IN_FLIGHT_MAX,
             digest_every: DIGEST_EVERY,

@@ -16,17 +16,17 @@ pub const CREDIT_TASKS_MAX: u32 = 4_096;
 pub const TURN_ANSWERS: u64 = 2;
 /// Maximum number of times that a task is moved to a worker that would finish it sooner. The count survives a change of
 /// leader.
-pub const REGIVES_MAX: u32 = 3;
+pub const REASSIGNMENTS_MAX: u32 = 3;
 /// Maximum number of pieces (parts of runs) that one plan takes back from workers to move them to other workers. A plan
 /// that stops at this limit sets `Plan::more`.
-pub const REGIVES_PER_PLAN_MAX: usize = 64;
+pub const REASSIGNMENTS_PER_PLAN_MAX: usize = 64;
 /// Tasks are taken back only if another worker would finish them sooner by more than this, in µs.
-pub const REGIVE_MARGIN: u64 = 500 * MILLISECOND;
+pub const REASSIGN_MARGIN: u64 = 500 * MILLISECOND;
 /// Assumed time from a plan until a moved photo has reached its new worker, in µs. It is used until the new worker has
 /// measured this time.
-pub const REGIVE_TURN: u64 = 100 * MILLISECOND;
+pub const REASSIGN_TURN: u64 = 100 * MILLISECOND;
 /// How often a leader searches for tasks that another worker would finish sooner, in µs.
-pub const REGIVE_EVERY: u64 = 500 * MILLISECOND;
+pub const REASSIGN_EVERY: u64 = 500 * MILLISECOND;
 /// Maximum number of tails that one observation shows the planner. Tails are the last tasks of runs, which could move
 /// to other workers.
 pub const TAILS_MAX: usize = 4_096;

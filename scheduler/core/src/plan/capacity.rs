@@ -6,7 +6,8 @@
 //! where to buy, `spread` computes how many machines, and `keep` releases machines.
 
 use crate::command::{
-    Ahead, Buy, Capped, Flip, Grounds, Lacking, LetGo, NotChosen, Rest, Scale, Short, Sizing, Start,
+    AheadReason, Buy, Capped, NotChosen, PriceFlip, Release, ReleaseGrounds, Scale, Shortage, ShortageCause,
+    Sizing, Start, StopSpare,
 };
 use crate::limits::{DRAINS_PER_PLAN_MAX, FLIPS_PER_PLAN_MAX};
 use crate::plan::fleet::Fleet;
@@ -15,62 +16,68 @@ use crate::policy::Mode;
 use crate::types::{Index, Pool, Time};
 
 mod floor;
-mod keep;
-mod lifted;
+mod min_size;
 mod offers;
+mod overpriced;
 mod pick;
-mod places;
-mod rebound;
+mod release;
 mod replace;
 mod resize;
-mod short;
-mod size;
+mod shortage;
+mod shortfall;
 mod spares;
 mod spread;
+mod uncapped;
 mod worth;
 
 pub use floor::{Types, types};
-pub use keep::over;
-pub use lifted::{Lifted, lifted};
 pub use pick::within_caps;
-pub use size::Gap;
+pub use release::finished;
+pub use shortfall::Shortfall;
 pub use spares::{Mix, mix};
+pub use uncapped::{Uncapped, uncapped};
 
 /// Why no machine may be bought in a pool now, whatever the photos and caps; `None` if one may be bought. `types`: the
 /// instance types that schedules want.
-pub fn standing(now: Time, fleet: &Fleet, types: &Types, pool: &Pool, speed: &Speed) -> Option<NotChosen> {
+pub fn pool_blocker(
+    now: Time,
+    fleet: &Fleet,
+    types: &Types,
+    pool: &Pool,
+    speed: &Speed,
+) -> Option<NotChosen> {
     offers::may_buy(now, fleet, types, pool, speed).err()
 }
 
 /// Decides which machines to buy, start, stop or end. A pure function, whose number of steps is bounded by the fleet's
 /// size.
 pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
-    let scaling = &fleet.control.scaling;
+    let policy = &fleet.control.policy;
     let mut scale = Scale {
         at,
         ..Scale::default()
     };
-    if scaling.mode == Mode::Off {
+    if policy.mode == Mode::Off {
         return scale;
     }
-    scale.dear = rebound::flips(now, fleet);
-    scale.dear.truncate(FLIPS_PER_PLAN_MAX);
-    scale.let_go = keep::over(fleet);
-    let gaps = size::gaps(now, fleet);
+    scale.overpriced = overpriced::flips(now, fleet);
+    scale.overpriced.truncate(FLIPS_PER_PLAN_MAX);
+    scale.release = release::finished(fleet);
+    let shortfalls = shortfall::shortfalls(now, fleet);
     if fleet.control.frozen.is_some() {
-        scale.short = short::change(now, fleet, &size::late(now, fleet), true);
+        scale.shortage = shortage::change(now, fleet, &shortfall::late(now, fleet), true);
         // During a freeze the policy buys nothing and releases no machine just to save money. The caps still apply, so
         // release machines that exceed them.
-        scale.let_go.extend(keep::over_caps(now, fleet));
-        scale.let_go.truncate(DRAINS_PER_PLAN_MAX);
+        scale.release.extend(release::over_caps(now, fleet));
+        scale.release.truncate(DRAINS_PER_PLAN_MAX);
         return scale;
     }
     let mix = spares::mix(now, fleet);
     let mut floors = floor::floors(now, fleet);
     floors.extend(spares::floors(fleet, mix.as_ref()));
     if fleet.control.brake.is_none() {
-        let bought_for = if size::is_time(now, fleet, &gaps) {
-            &gaps[..]
+        let bought_for = if shortfall::is_time(now, fleet, &shortfalls) {
+            &shortfalls[..]
         } else {
             &[]
         };
@@ -78,38 +85,38 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         scale.start = start;
         scale.buy = match started {
             // Stopped machines start first. Purchases cover only the work that is missing after that.
-            Some((after, gaps)) => pick::pick(now, &after, &gaps, &floors),
+            Some((after, shortfalls)) => pick::pick(now, &after, &shortfalls, &floors),
             None => pick::pick(now, fleet, bought_for, &floors),
         };
-        if gaps.is_empty() && scale.buy.is_empty() {
+        if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = replace::buys(now, fleet, &floors);
         }
-        if gaps.is_empty() && scale.buy.is_empty() {
+        if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = resize::buys(now, fleet, &floors);
         }
-        scale.rest = spares::rest(now, fleet, mix.as_ref(), &gaps, &floors);
+        scale.stop = spares::stops(now, fleet, mix.as_ref(), &shortfalls, &floors);
     }
-    scale.short = short::change(
+    scale.shortage = shortage::change(
         now,
         fleet,
-        &size::late(now, fleet),
+        &shortfall::late(now, fleet),
         scale.buy.is_empty() && scale.start.is_empty(),
     );
-    scale.let_go.extend(keep::over_caps(now, fleet));
-    scale.let_go.extend(spares::stuck(now, fleet));
-    scale.let_go.extend(spares::surplus(fleet, mix.as_ref()));
+    scale.release.extend(release::over_caps(now, fleet));
+    scale.release.extend(spares::stuck(now, fleet));
+    scale.release.extend(spares::surplus(fleet, mix.as_ref()));
     // Each step judges the fleet as it is now and does not know which machines the other steps stop or release. So the
     // steps below run only if those above stop and release none, and at most one of them releases machines.
-    if scale.rest.is_empty() && scale.let_go.is_empty() {
-        scale.let_go = keep::let_go(now, fleet, &gaps, &floors);
-        if scale.let_go.is_empty() && gaps.is_empty() {
-            scale.let_go = replace::replaced(now, fleet, &floors);
+    if scale.stop.is_empty() && scale.release.is_empty() {
+        scale.release = release::releases(now, fleet, &shortfalls, &floors);
+        if scale.release.is_empty() && shortfalls.is_empty() {
+            scale.release = replace::replaced(now, fleet, &floors);
         }
-        if scale.let_go.is_empty() && gaps.is_empty() {
-            scale.let_go = resize::outgrown(now, fleet, &floors);
+        if scale.release.is_empty() && shortfalls.is_empty() {
+            scale.release = resize::outgrown(now, fleet, &floors);
         }
     }
-    scale.let_go.truncate(DRAINS_PER_PLAN_MAX);
+    scale.release.truncate(DRAINS_PER_PLAN_MAX);
     scale
 }
 

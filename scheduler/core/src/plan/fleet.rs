@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::plan::market::MarketView;
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::Control;
-use crate::state::fleet::machines::EndWhy;
+use crate::state::fleet::machines::EndReason;
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SECOND, SpecId, Time, WorkerId};
 
@@ -17,7 +17,7 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Resources, SECOND, SpecId,
 pub const MINUTE: u64 = 60 * SECOND;
 
 /// Number of photos that ended (or arrived) in one minute, by the recogniser's name without its digest.
-pub type Done = BTreeMap<String, u64>;
+pub type MinuteCounts = BTreeMap<String, u64>;
 
 /// What the buying policy sees of machines, money and work at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct Fleet {
     /// Present and coming machines, also those that will leave soon ([`Unit::leaves`]).
     pub units: Vec<Unit>,
     /// Spare machines that are stopped or about to stop.
-    pub resting: Vec<Resting>,
+    pub stopped: Vec<StoppedSpare>,
     /// What the cluster has learnt of each pool, such as refused launches, interruptions and times to readiness.
     pub pools: BTreeMap<Pool, PoolRecord>,
     /// Machines and money that count against the caps.
@@ -45,22 +45,22 @@ pub struct Fleet {
     /// When photos were last submitted.
     pub last_work: Option<Time>,
     /// Photos that ended in each of the last whole minutes, newest first, as far as this leader has seen them.
-    pub done: Vec<Done>,
+    pub done: Vec<MinuteCounts>,
     /// The throughput that each recogniser will need now or soon, forecast from past weeks. If photos keep arriving,
-    /// further entries hold their present arrival rate. These are marked with [`Foreseen::NOW`].
-    pub foreseen: Vec<Foreseen>,
+    /// further entries hold their present arrival rate. These are marked with [`Forecast::NOW`].
+    pub forecasts: Vec<Forecast>,
     /// For environments with work and a daily limit on money: millionths of USD left for further machines today.
     pub left: BTreeMap<EnvId, u64>,
     /// Reasons to buy more or sooner than deadlines require. Serde skips this field, because a flight (a recording of
     /// the policy's decisions) stores it separately. That is a frozen format, not a way to add further fields.
     #[serde(skip)]
-    pub haste: Haste,
+    pub urgency: Urgency,
 }
 
 /// Reasons to buy more or sooner than deadlines require. A "value of time" is what it is worth to finish a thousand
 /// photos one minute sooner, in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Haste {
+pub struct Urgency {
     /// What finishing a thousand photos one minute sooner is worth, for each environment that has work and sets this
     /// value itself.
     pub minutes: BTreeMap<EnvId, MicroUsd>,
@@ -76,13 +76,13 @@ impl Fleet {
     /// True if the last reliable spot prices are older than the policy's `stale_after`. The policy then buys no spot
     /// machines and changes no pool's mark as too expensive.
     pub fn prices_are_old(&self, now: Time) -> bool {
-        now.0.saturating_sub(self.market.heard.0) > self.control.scaling.stale_after
+        now.0.saturating_sub(self.market.heard.0) > self.control.policy.stale_after
     }
 }
 
 /// Forecast for a quarter hour that has begun, or that begins before a machine bought now would be ready.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Foreseen {
+pub struct Forecast {
     /// The recogniser that the forecast is for.
     pub recogniser: String,
     /// The quarter hour of the week in the policy's time zone; 0: Monday, 00:00.
@@ -91,7 +91,7 @@ pub struct Foreseen {
     pub rate: u64,
 }
 
-impl Foreseen {
+impl Forecast {
     /// Special value of `quarter`: `rate` is then the arrival rate of the last minutes, not a forecast from past weeks.
     pub const NOW: u16 = u16::MAX;
 }
@@ -104,7 +104,7 @@ pub struct Need {
     /// The environment of the photos.
     pub env: EnvId,
     /// Where the photos are, and where they may be processed.
-    pub place: Place,
+    pub locality: Locality,
     /// The photos' recogniser, without its digest.
     pub recogniser: String,
     /// The resources that one photo needs.
@@ -123,14 +123,14 @@ impl Need {
 
 /// Where photos are, and where they may be processed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct Locality {
     /// The region of the photos' bucket; empty if unknown.
     pub home: String,
     /// The regions that the photos' environment allows; empty: all.
     pub regions: Vec<String>,
 }
 
-impl Place {
+impl Locality {
     /// True if the photos may be processed in this region.
     pub fn allows(&self, region: &str) -> bool {
         self.regions.is_empty() || self.regions.iter().any(|one| one == region)
@@ -139,7 +139,7 @@ impl Place {
 
 /// A machine that is stopped, or about to stop, and kept for a burst.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Resting {
+pub struct StoppedSpare {
     /// The machine's id.
     pub machine: InstanceId,
     /// The machine's capacity pool.
@@ -176,7 +176,7 @@ pub struct Unit {
     /// is gone.
     pub leaves: bool,
     /// Why the policy should terminate the machine at once; set only if the machine will do no more work.
-    pub over: Option<EndWhy>,
+    pub over: Option<EndReason>,
     /// End of the minimum time for which the machine is billed.
     pub paid_for_until: Time,
     /// When the machine's agent joined; `None` if no agent is there.
@@ -212,7 +212,7 @@ pub(crate) fn by_market(market: &MarketView, needs: &[Need], pool: &Pool) -> BTr
     let speed = |need: &Need| Some(market.speeds.get(&need.recogniser)?.get(pool)?.us_per_photo);
     needs
         .iter()
-        .filter(|need| need.place.allows(&pool.region))
+        .filter(|need| need.locality.allows(&pool.region))
         .filter_map(|need| Some((need.spec, speed(need)?)))
         .collect()
 }

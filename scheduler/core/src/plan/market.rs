@@ -1,5 +1,5 @@
 //! The market as the policy sees it: the price of each pool, and how fast and at what cost it processes photos.
-//! `pricer/src/teller.rs` computes this view, outside of the core. It is not replicated.
+//! `pricer/src/tracker.rs` computes this view, outside of the core. It is not replicated.
 
 use std::collections::BTreeMap;
 
@@ -24,15 +24,15 @@ pub struct MarketView {
     /// Price in millionths of USD to transfer one GB of photos, by (region of the photos, region of the machines), NAT
     /// gateways included. If a price between two regions is missing, nothing is bought across that border. Within one
     /// region a missing price means free.
-    pub ways: BTreeMap<(String, String), MicroUsd>,
+    pub transfer_costs: BTreeMap<(String, String), MicroUsd>,
 }
 
 impl MarketView {
     /// What it costs to transfer a thousand photos of `photo_kb` kB each; `None` if unknown. Photos whose region is
     /// unknown count as being in the machines' region.
-    pub fn way(&self, from: &str, to: &str, photo_kb: u32) -> Option<MicroUsd> {
+    pub fn transfer_cost(&self, from: &str, to: &str, photo_kb: u32) -> Option<MicroUsd> {
         let from = if from.is_empty() { to } else { from };
-        let a_gb = match self.ways.get(&(from.to_owned(), to.to_owned())) {
+        let a_gb = match self.transfer_costs.get(&(from.to_owned(), to.to_owned())) {
             None if from == to => return Some(MicroUsd(0)),
             a_gb => a_gb?,
         };
@@ -63,7 +63,7 @@ pub struct Quote {
     pub on_demand: MicroUsd,
     /// A spot pool's prices of the last [`PRICES_KNOWN`] µs, earliest first; empty for other pools. Each holds from its
     /// time until the next one.
-    pub lately: Vec<(Time, MicroUsd)>,
+    pub recent: Vec<(Time, MicroUsd)>,
     /// vCPUs of the machine, as quotas count them.
     pub vcpus: u32,
     /// Resources of the machine.
@@ -82,13 +82,13 @@ pub struct Speed {
     /// Cost of the machine itself for a thousand photos.
     pub machine: MicroUsd,
     /// Cost of the transfer of a thousand photos. Always 0 in a market view: it depends on the photos' region, so
-    /// [`MarketView::ways`] has it.
-    pub way: MicroUsd,
+    /// [`MarketView::transfer_costs`] has it.
+    pub transfer: MicroUsd,
     /// Expected cost of interruptions and failed launches, for a thousand photos.
     pub risk: MicroUsd,
     /// Maximum number of machines of the type at the same time while its speed is only assumed; `None` if it was
     /// measured.
-    pub most: Option<u32>,
+    pub max_machines: Option<u32>,
 }
 
 impl Speed {
@@ -98,7 +98,7 @@ impl Speed {
         MicroUsd(
             self.machine
                 .0
-                .saturating_add(self.way.0)
+                .saturating_add(self.transfer.0)
                 .saturating_add(self.risk.0),
         )
     }
@@ -112,9 +112,9 @@ impl Speed {
 impl Quote {
     /// The pool's lowest and highest price since `from`; `None` if the price is not known for all of that time.
     pub fn range_since(&self, from: Time) -> Option<(MicroUsd, MicroUsd)> {
-        let behind = self.lately.partition_point(|(at, _)| *at <= from);
+        let behind = self.recent.partition_point(|(at, _)| *at <= from);
         let first = behind.checked_sub(1)?;
-        let prices = self.lately[first..].iter().map(|(_, price)| *price);
+        let prices = self.recent[first..].iter().map(|(_, price)| *price);
         let (low, high) = prices.fold((MicroUsd(u64::MAX), MicroUsd(0)), |(low, high), price| {
             (low.min(price), high.max(price))
         });
@@ -129,7 +129,8 @@ mod tests {
     #[test]
     fn photos_have_a_way_where_its_price_is_known() {
         let mut market = MarketView::default();
-        let way = |market: &MarketView, from: &str, to: &str| market.way(from, to, 500).map(|usd| usd.0);
+        let way =
+            |market: &MarketView, from: &str, to: &str| market.transfer_cost(from, to, 500).map(|usd| usd.0);
         assert_eq!(way(&market, "a", "b"), None, "not known is not free");
         assert_eq!(
             (way(&market, "a", "a"), way(&market, "", "a")),
@@ -137,7 +138,7 @@ mod tests {
         );
         for (from, a_gb) in [("a", 60_000), ("b", 40_000)] {
             market
-                .ways
+                .transfer_costs
                 .insert((from.to_owned(), "b".to_owned()), MicroUsd(a_gb));
         }
         assert_eq!(way(&market, "a", "b"), Some(30_000));
@@ -151,7 +152,7 @@ mod tests {
     #[test]
     fn the_range_of_a_price_is_of_what_was_in_force() {
         let quote = Quote {
-            lately: vec![
+            recent: vec![
                 (Time(10), MicroUsd(5)),
                 (Time(20), MicroUsd(9)),
                 (Time(30), MicroUsd(7)),

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fleet::Fleet;
-use crate::types::{EnvId, Given, Index, JobId, Resources, SpecId, Time, WorkerId};
+use crate::types::{EnvId, Fence, Index, JobId, Resources, SpecId, Time, WorkerId};
 
 /// What the policy sees of the state at one applied index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub struct Share {
     /// Number of the environment's tasks that workers hold.
     pub held: u64,
     /// Maximum number of the environment's tasks that workers may hold.
-    pub most: u64,
+    pub max: u64,
 }
 
 /// A worker as the policy sees it.
@@ -84,7 +84,7 @@ pub struct WorkerView {
     /// True if the worker's machine has a raised risk of being taken back: other workers are preferred.
     pub at_risk: bool,
     /// Index of the last log entry that assigned work to the worker.
-    pub last_given: Index,
+    pub last_assigned: Index,
     /// For each spec, how many of its photos the worker may hold. Lists only specs that the plan may assign, that the
     /// worker can run, and for which the worker is not paused.
     pub can: BTreeMap<SpecId, u32>,
@@ -92,11 +92,11 @@ pub struct WorkerView {
     /// of the worker's photos, and those of each environment's next job that the worker can run. Slow photos have a
     /// lower credit than quick ones. With a separate limit for each spec, a worker that is refilled with quick photos
     /// would never have room for slow ones.
-    pub most: u32,
+    pub max: u32,
     /// Specs on probation: the worker was paused for them because their photos failed here and succeeded elsewhere. It
     /// gets a single photo of each as a test. `true`: it may get that photo now.
     pub probation: BTreeMap<SpecId, bool>,
-    /// µs from sending a result until the worker has fetched the photo that it gets next ([`Pace::turn`]); 0 if
+    /// µs from sending a result until the worker has fetched the photo that it gets next ([`Pace::turnaround`]); 0 if
     /// unknown.
     pub turn: u64,
     /// The least time in µs that one photo takes in its slot, for each spec in `can` with a known time
@@ -118,7 +118,7 @@ pub struct Tail {
     /// The worker that holds the tasks.
     pub worker: WorkerId,
     /// The fence of the tasks: the log index of the entry that assigned them.
-    pub given: Given,
+    pub fence: Fence,
     /// Index of the first task.
     pub first: u64,
     /// Index of the last task.

@@ -7,39 +7,39 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use super::{Assign, Because, PlacementLimits, Plan};
+use super::{Assign, AssignReason, PlacementLimits, Plan};
 use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::types::{EnvId, Index, Resources, SpecId, WorkerId};
 
 /// A worker's free capacity while the plan is made.
-pub(super) struct Room<'a> {
+pub(super) struct FreeCapacity<'a> {
     pub view: &'a WorkerView,
     held: u32,
     /// The resources that all photos of the worker need together.
     in_use: Resources,
-    /// Maximum number of photos that the worker may hold, see [`WorkerView::most`].
-    most: u32,
+    /// Maximum number of photos that the worker may hold, see [`WorkerView::max`].
+    max: u32,
     /// Specs on probation ([`WorkerView::probation`]) of which this plan already gives the worker the single test
     /// photo.
     tried: BTreeSet<SpecId>,
 }
 
-impl<'a> Room<'a> {
-    pub fn of(view: &'a WorkerView) -> Room<'a> {
-        Room {
+impl<'a> FreeCapacity<'a> {
+    pub fn of(view: &'a WorkerView) -> FreeCapacity<'a> {
+        FreeCapacity {
             view,
             held: view.held,
             in_use: view.in_use,
-            most: view.most,
+            max: view.max,
             tried: BTreeSet::new(),
         }
     }
 
     /// Sort order: the most recently busy worker first, so that the other workers become idle. Workers at risk of being
     /// taken back come later, and workers on which photos fail come last.
-    pub fn order(&self) -> (bool, bool, Reverse<Index>, WorkerId) {
+    pub fn sort_key(&self) -> (bool, bool, Reverse<Index>, WorkerId) {
         let view = self.view;
-        (view.failing, view.at_risk, Reverse(view.last_given), view.id)
+        (view.failing, view.at_risk, Reverse(view.last_assigned), view.id)
     }
 
     pub fn has_free_slot(&self) -> bool {
@@ -54,33 +54,33 @@ impl<'a> Room<'a> {
             self.tried.insert(spec);
         }
         let credit = self.view.can.get(&spec).copied().unwrap_or_default();
-        self.most = self.most.min(credit);
+        self.max = self.max.min(credit);
     }
 
     /// How many photos of `spec` the worker can take: into free slots or, with `ahead`, up to its credit. With `ahead`,
     /// the worker may hold more photos than it runs at once, so its resources are multiplied by the ratio of credit to
     /// slots.
-    pub fn takes(&self, spec: SpecId, each: &Resources, ahead: bool) -> u32 {
+    pub fn room_for(&self, spec: SpecId, each: &Resources, ahead: bool) -> u32 {
         let Some(credit) = self.view.can.get(&spec) else {
             return 0;
         };
         // A slot counts as free only if the machine has the resources to run another photo in it.
         let slots = self.view.slots;
-        let most = if ahead { self.most.min(*credit) } else { slots };
-        let times = most.div_ceil(slots.max(1)).max(1);
+        let max = if ahead { self.max.min(*credit) } else { slots };
+        let times = max.div_ceil(slots.max(1)).max(1);
         let resources = self.view.resources.times(times).less(&self.in_use, 1);
         let trial = match self.view.probation.get(&spec) {
             Some(may) => u32::from(*may && !self.tried.contains(&spec)),
             None => u32::MAX,
         };
-        most.saturating_sub(self.held)
-            .min(resources.holds(each))
+        max.saturating_sub(self.held)
+            .min(resources.fit_count(each))
             .min(trial)
     }
 }
 
 /// The part of some consecutive tasks (`demand`) that is not assigned yet.
-struct Left<'a> {
+struct Unassigned<'a> {
     demand: &'a Demand,
     first: u64,
     count: u64,
@@ -92,7 +92,7 @@ struct Left<'a> {
 struct Tenant<'a> {
     share: Share,
     held: u64,
-    queue: Vec<Left<'a>>,
+    queue: Vec<Unassigned<'a>>,
 }
 
 /// An environment's position in the order of turns: the one that holds the fewest tasks for its weight comes first.
@@ -128,13 +128,13 @@ impl Turn {
 }
 
 /// Adds assignments of tasks to the plan, at most as many as the policy's `runs_max`.
-pub fn place(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
-    let mut rooms: Vec<Room> = seen.workers.iter().map(Room::of).collect();
-    rooms.sort_by_key(Room::order);
-    plan.more |= seen.more;
+pub fn place(limits: &PlacementLimits, observation: &Observation, plan: &mut Plan) {
+    let mut rooms: Vec<FreeCapacity> = observation.workers.iter().map(FreeCapacity::of).collect();
+    rooms.sort_by_key(FreeCapacity::sort_key);
+    plan.more |= observation.more;
     let mut tenants: BTreeMap<EnvId, Tenant> = BTreeMap::new();
-    for demand in &seen.demand {
-        let Some(share) = seen.shares.get(&demand.env) else {
+    for demand in &observation.demand {
+        let Some(share) = observation.shares.get(&demand.env) else {
             continue;
         };
         let tenant = tenants.entry(demand.env).or_insert_with(|| Tenant {
@@ -142,7 +142,7 @@ pub fn place(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
             held: share.held,
             queue: Vec::new(),
         });
-        tenant.queue.push(Left {
+        tenant.queue.push(Unassigned {
             demand,
             first: demand.first,
             count: demand.count,
@@ -151,8 +151,8 @@ pub fn place(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
     }
     for ahead in [false, true] {
         let mut pass = Pass {
-            policy,
-            seen,
+            limits,
+            observation,
             ahead,
             rooms: &mut rooms,
             full_to: BTreeMap::new(),
@@ -165,16 +165,16 @@ pub fn place(policy: &PlacementLimits, seen: &Observation, plan: &mut Plan) {
     // If this plan assigns photos to prefetch, ask for another plan. A worker may run the new photos before those that
     // it already holds, and the next plan can move the delayed ones to a free slot elsewhere. This plan cannot, because
     // its observation omits workers that can run none of the waiting tasks.
-    let ahead = |a: &Assign| matches!(a.because, Because::Ahead { .. });
+    let ahead = |a: &Assign| matches!(a.reason, AssignReason::Ahead { .. });
     plan.more |= plan.assign.iter().any(ahead);
 }
 
 /// One pass over all environments with demand: first for free slots, then for prefetching.
 struct Pass<'a, 'b> {
-    policy: &'a PlacementLimits,
-    seen: &'a Observation,
+    limits: &'a PlacementLimits,
+    observation: &'a Observation,
     ahead: bool,
-    rooms: &'b mut Vec<Room<'a>>,
+    rooms: &'b mut Vec<FreeCapacity<'a>>,
     /// For each spec, and separately for workers in the photos' region (`false`) and elsewhere (`true`): the first
     /// worker that may still have room. Workers only fill up, so earlier ones need no second look.
     full_to: BTreeMap<(SpecId, bool), usize>,
@@ -199,9 +199,9 @@ impl Pass<'_, '_> {
         while let Some(Reverse(now)) = turns.pop() {
             let tenant = tenants.get_mut(&now.env).expect("each has a turn");
             let length = now.length(turns.peek().map(|Reverse(next)| next));
-            let length = length.min(tenant.share.most.saturating_sub(tenant.held));
+            let length = length.min(tenant.share.max.saturating_sub(tenant.held));
             let before = tenant.held;
-            if !self.give(tenant, length, plan) {
+            if !self.assign_from_queue(tenant, length, plan) {
                 return false;
             }
             // An environment that got nothing in its turn gets no further turn in this pass.
@@ -212,22 +212,22 @@ impl Pass<'_, '_> {
         true
     }
 
-    /// Assigns up to `most` tasks from the front of an environment's queue. Returns false if the plan is full.
-    fn give(&mut self, tenant: &mut Tenant, most: u64, plan: &mut Plan) -> bool {
-        let mut most = most;
+    /// Assigns up to `max` tasks from the front of an environment's queue. Returns false if the plan is full.
+    fn assign_from_queue(&mut self, tenant: &mut Tenant, max: u64, plan: &mut Plan) -> bool {
+        let mut max = max;
         let before = tenant.held;
         for left in &mut tenant.queue {
-            while left.count > 0 && most > 0 {
+            while left.count > 0 && max > 0 {
                 let Some(rank) = self.room_for(left.demand) else {
                     break;
                 };
-                let Some(taken) = self.assign(left, rank, most, plan) else {
+                let Some(taken) = self.assign(left, rank, max, plan) else {
                     return false;
                 };
                 tenant.held += taken;
-                most -= taken;
+                max -= taken;
             }
-            if most == 0 {
+            if max == 0 {
                 break;
             }
         }
@@ -240,50 +240,52 @@ impl Pass<'_, '_> {
     /// The first worker with room for a photo; one in the photos' region is preferred.
     fn room_for(&mut self, demand: &Demand) -> Option<usize> {
         let (spec, not_on) = (demand.spec, &demand.not_on);
-        let each = self.seen.specs.get(&spec)?;
+        let each = self.observation.specs.get(&spec)?;
         let ahead = self.ahead;
         let first = |away: bool| {
             let from = self.full_to.entry((spec, away)).or_default();
-            let takes =
-                |room: &Room| room.view.away.contains(&spec) == away && room.takes(spec, each, ahead) > 0;
+            let takes = |room: &FreeCapacity| {
+                room.view.away.contains(&spec) == away && room.room_for(spec, each, ahead) > 0
+            };
             *from += self.rooms[*from..]
                 .iter()
                 .position(takes)
                 .unwrap_or(self.rooms.len() - *from);
             let mut rooms = (*from..).zip(&self.rooms[*from..]);
-            let fits = |(_, room): &(usize, &Room)| !not_on.contains(&room.view.id) && takes(room);
+            let fits = |(_, room): &(usize, &FreeCapacity)| !not_on.contains(&room.view.id) && takes(room);
             rooms.find(fits).map(|(rank, _)| rank)
         };
         [false, true].into_iter().find_map(first)
     }
 
-    /// Assigns up to `most` tasks to a worker with room and returns their number; `None` if the plan is full.
-    fn assign(&mut self, left: &mut Left, rank: usize, most: u64, plan: &mut Plan) -> Option<u64> {
-        let spec = left.demand.spec;
-        let each = self.seen.specs.get(&spec).copied().unwrap_or_default();
+    /// Assigns up to `max` tasks to a worker with room and returns their number; `None` if the plan is full.
+    fn assign(&mut self, unassigned: &mut Unassigned, rank: usize, max: u64, plan: &mut Plan) -> Option<u64> {
+        let spec = unassigned.demand.spec;
+        let each = self.observation.specs.get(&spec).copied().unwrap_or_default();
         let candidates = self.rooms.len() as u32;
         let room = &mut self.rooms[rank];
-        let take = u64::from(room.takes(spec, &each, self.ahead))
-            .min(left.count)
-            .min(most);
-        let run_max = self.policy.run_tasks_max.max(1);
-        let at = left.last.filter(|at| {
+        let take = u64::from(room.room_for(spec, &each, self.ahead))
+            .min(unassigned.count)
+            .min(max);
+        let run_max = self.limits.run_tasks_max.max(1);
+        let at = unassigned.last.filter(|at| {
             let last = &plan.assign[*at];
             last.worker == room.view.id && last.count < run_max
         });
         let at = match at {
             Some(at) => at,
-            None if plan.assign.len() >= self.policy.runs_max => return None,
+            None if plan.assign.len() >= self.limits.runs_max => return None,
             None => {
                 let rank = rank as u32;
                 plan.assign.push(Assign {
                     worker: room.view.id,
-                    job: left.demand.job,
-                    first: left.first,
+                    job: unassigned.demand.job,
+                    first: unassigned.first,
                     count: 0,
-                    because: match self.ahead {
-                        true => Because::Ahead { rank, candidates },
-                        false => Because::FreeSlot { rank, candidates },
+                    reason: if self.ahead {
+                        AssignReason::Ahead { rank, candidates }
+                    } else {
+                        AssignReason::FreeSlot { rank, candidates }
                     },
                 });
                 plan.assign.len() - 1
@@ -291,10 +293,10 @@ impl Pass<'_, '_> {
         };
         let take = take.min(run_max - plan.assign[at].count);
         plan.assign[at].count += take;
-        left.last = Some(at);
+        unassigned.last = Some(at);
         room.add(spec, &each, take as u32);
-        left.first += take;
-        left.count -= take;
+        unassigned.first += take;
+        unassigned.count -= take;
         Some(take)
     }
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::command::{Allot, Command, Deadline, ENTRY_VERSION, Entry, Join, Open, Report, Spec};
+use crate::command::{Command, Deadline, ENTRY_VERSION, Entry, Join, Open, SetQuota, Spec, TaskResults};
 use crate::event::Cause;
-use crate::leader::brake::{FailedPhotos, FailingWorkers};
+use crate::leader::failing_workers::{FailedPhotos, FailingWorkers};
 use crate::leader::pace::Pace;
-use crate::leader::{Cursors, Known, Look, observe};
-use crate::limits::{REGIVE_MARGIN, REGIVES_MAX};
+use crate::leader::{Cursors, ObserveFor, WorkerInfo, observe};
+use crate::limits::{REASSIGN_MARGIN, REASSIGNMENTS_MAX};
 use crate::plan::observation::{Observation, WorkerView};
 use crate::records::rows::{Row, Rows};
 use crate::reply::Reply;
@@ -28,7 +28,7 @@ mod slow;
 
 /// A job to open in a random world.
 #[derive(Clone, Debug)]
-struct Wish {
+struct JobCase {
     env: usize,
     photos: u64,
     priority: u8,
@@ -49,7 +49,7 @@ struct Machine {
 /// A random world: its jobs and machines, and what happened before the plan under test.
 #[derive(Clone, Debug)]
 struct World {
-    wishes: Vec<Wish>,
+    wishes: Vec<JobCase>,
     machines: Vec<Machine>,
     credit: u32,
     /// For each machine: how long it waits for an answer to a result, and how long a photo takes with each recogniser.
@@ -76,7 +76,7 @@ fn world() -> impl Strategy<Value = World> {
         0usize..3,
         prop::sample::select(vec![0u32, 300, 1000]),
     )
-        .prop_map(|(env, photos, priority, deadline, recogniser, memory)| Wish {
+        .prop_map(|(env, photos, priority, deadline, recogniser, memory)| JobCase {
             env,
             photos,
             priority,
@@ -147,11 +147,11 @@ fn log() -> Log {
 }
 
 /// A worker's report that one photo has ended: with success, or with a failure for this cause.
-fn report(job: JobId, first: u64, given: Given, cause: Option<Cause>) -> Report {
-    Report {
+fn report(job: JobId, first: u64, fence: Fence, cause: Option<Cause>) -> TaskResults {
+    TaskResults {
         job,
         first,
-        given,
+        fence,
         cause,
         rows: Rows::one(Row {
             started: Time(0),
@@ -187,11 +187,11 @@ impl Log {
             command,
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
-        self.state.settle();
+        self.state.take_changes();
         for event in &applied.events {
             let spec_of = |job| self.state.jobs.get(job).map(|(_, job)| job.spec);
-            self.brakes.note(event, self.at.0, &self.failed, spec_of);
-            self.failed.note(event);
+            self.brakes.record(event, self.at.0, &self.failed, spec_of);
+            self.failed.record(event);
         }
         applied.reply.expect("a good command")
     }
@@ -207,17 +207,17 @@ impl Log {
         let known = |id| {
             let n = number(id);
             let (pace, cursors) = (Some(&paces[n]), Some(&cursors[n]));
-            world.machines[n].listens.then_some(Known {
+            world.machines[n].listens.then_some(WorkerInfo {
                 pace,
                 cursors,
-                ..Known::default()
+                ..WorkerInfo::default()
             })
         };
         observe(
             &self.state,
             self.state.now(),
             &policy(world),
-            Look::Back,
+            ObserveFor::Reassign,
             &[],
             &self.failed,
             known,
@@ -230,8 +230,8 @@ impl Log {
         for (id, worker) in self.state.workers.iter_live() {
             if worker.join.name == machine.to_string() {
                 for (key, run) in self.state.runs.of_worker(id) {
-                    let started = (key.job.0 + run.given.0) % (world.started + 1);
-                    cursors.note(key.job, run.given, run.first + started);
+                    let started = (key.job.0 + run.fence.0) % (world.started + 1);
+                    cursors.record(key.job, run.fence, run.first + started);
                 }
             }
         }
@@ -285,12 +285,12 @@ fn build(world: &World) -> Log {
             up: 0,
         })));
     }
-    for (env, (weight, most)) in world.shares.iter().enumerate() {
-        log.apply(Command::Environment(Box::new(Allot {
+    for (env, (weight, max)) in world.shares.iter().enumerate() {
+        log.apply(Command::Environment(Box::new(SetQuota {
             name: format!("env {env}"),
             weight: Some(*weight),
-            max_given: Some(*most),
-            ..Allot::default()
+            max_assigned: Some(*max),
+            ..SetQuota::default()
         })));
     }
     for wish in &world.wishes {
@@ -318,7 +318,7 @@ fn build(world: &World) -> Log {
     }
     for (every, fate) in &world.past {
         let plan = plan(&policy(world), &log.see(world));
-        log.apply(Command::Adopt(plan));
+        log.apply(Command::ApplyPlan(plan));
         end_some(&mut log, *every, *fate);
         log.at.0 += SECOND;
     }
@@ -327,7 +327,7 @@ fn build(world: &World) -> Log {
 
 /// Ends every n-th held task: with success, with a failure, or handed back.
 fn end_some(log: &mut Log, every: usize, fate: u8) {
-    let mut ended: BTreeMap<WorkerId, Vec<Report>> = BTreeMap::new();
+    let mut ended: BTreeMap<WorkerId, Vec<TaskResults>> = BTreeMap::new();
     let workers: Vec<WorkerId> = log.state.workers.iter_live().map(|(id, _)| id).collect();
     for worker in workers {
         for (key, run) in log.state.runs.of_worker(worker) {
@@ -340,12 +340,12 @@ fn end_some(log: &mut Log, every: usize, fate: u8) {
                 ended
                     .entry(worker)
                     .or_default()
-                    .push(report(key.job, task, run.given, cause));
+                    .push(report(key.job, task, run.fence, cause));
             }
         }
     }
-    for (worker, reports) in ended {
-        log.apply(Command::Ended { worker, reports });
+    for (worker, results) in ended {
+        log.apply(Command::RecordResults { worker, results });
     }
 }
 
@@ -409,15 +409,15 @@ proptest! {
         // Let more time pass than any wait before another attempt, so that no photo becomes ready to assign between the
         // plans.
         log.at.0 += 60 * SECOND;
-        log.apply(Command::Count);
+        log.apply(Command::Ping);
         for _ in 0..1_000 {
             let plan = super::plan(&policy(&world), &log.see(&world));
-            let (more, pieces) = (plan.more, plan.assign.len() + plan.regive.len());
+            let (more, pieces) = (plan.more, plan.assign.len() + plan.reassign.len());
             if pieces == 0 {
                 break;
             }
-            let reply = log.apply(Command::Adopt(plan));
-            prop_assert_eq!(reply, Reply::Adopted { runs: pieces, dropped: 0 });
+            let reply = log.apply(Command::ApplyPlan(plan));
+            prop_assert_eq!(reply, Reply::PlanApplied { runs: pieces, dropped: 0 });
             let next = super::plan(&policy(&world), &log.see(&world));
             prop_assert!(more || next.is_empty(), "{:?}", next);
         }

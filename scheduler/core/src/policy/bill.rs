@@ -58,7 +58,7 @@ pub const fn volume_price(gib: u32) -> MicroUsd {
 
 impl Terms {
     /// The cost of a machine that runs for `us` µs at one price.
-    pub fn runs(&self, price: MicroUsd, us: u64) -> Bill {
+    pub fn running_cost(&self, price: MicroUsd, us: u64) -> Bill {
         Bill {
             machine: cost(price, us),
             volume: cost(self.volume, us),
@@ -68,7 +68,7 @@ impl Terms {
     }
 
     /// The cost of a machine that is stopped for `us` µs.
-    pub fn stands(&self, us: u64) -> Bill {
+    pub fn stopped_cost(&self, us: u64) -> Bill {
         Bill {
             volume: cost(self.volume, us),
             ..Bill::default()
@@ -76,7 +76,7 @@ impl Terms {
     }
 
     /// What a running machine costs in addition to its own price, in millionths of USD an hour.
-    pub fn beside(&self) -> u64 {
+    pub fn extras(&self) -> u64 {
         self.volume.0.saturating_add(self.address.0)
     }
 
@@ -135,19 +135,18 @@ pub fn bill(terms: &Terms, prices: &[Step], from: Time, to: Time, reclaimed: boo
     let ran = to.0.saturating_sub(from.0);
     let until = Time(from.0.saturating_add(ran.max(BILLED_MIN)));
     let fixed: Vec<Step>;
-    let prices = match terms.hourly {
-        true => {
-            fixed = by_hour(prices, from, until);
-            &fixed[..]
-        }
-        false => prices,
+    let prices = if terms.hourly {
+        fixed = by_hour(prices, from, until);
+        &fixed[..]
+    } else {
+        prices
     };
     let (mut bill, mut at) = (Bill::default(), from);
     for step in prices.iter().filter(|step| from < step.at && step.at < until) {
-        bill += terms.runs(price_at(prices, at), step.at.0 - at.0);
+        bill += terms.running_cost(price_at(prices, at), step.at.0 - at.0);
         at = step.at;
     }
-    bill += terms.runs(price_at(prices, at), until.0 - at.0);
+    bill += terms.running_cost(price_at(prices, at), until.0 - at.0);
     if reclaimed && terms.is_free(ran) {
         bill.free = std::mem::take(&mut bill.machine);
     }
@@ -267,8 +266,11 @@ mod tests {
             address: MicroUsd(3_600),
             ..Terms::default()
         };
-        assert_eq!(terms.stands(10 * SECOND).total(), 20);
-        assert_eq!(terms.runs(MicroUsd(3_600), 10 * SECOND).total(), 10 + 20 + 10);
-        assert_eq!(terms.beside(), 10_800);
+        assert_eq!(terms.stopped_cost(10 * SECOND).total(), 20);
+        assert_eq!(
+            terms.running_cost(MicroUsd(3_600), 10 * SECOND).total(),
+            10 + 20 + 10
+        );
+        assert_eq!(terms.extras(), 10_800);
     }
 }

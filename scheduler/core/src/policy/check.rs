@@ -3,7 +3,7 @@
 use super::schedule::zone_is_known;
 use super::*;
 use crate::limits::{COMMITMENTS_MAX, PHOTO_KB_MAX, SCHEDULE_TEXT_MAX};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 
 /// Upper limit for `spare`, in thousandths of the machines needed: a thousand times as many machines.
 const SPARE_MAX: u32 = 1_000_000;
@@ -12,11 +12,11 @@ impl BuyingPolicy {
     /// Refuses a policy that contradicts itself or makes no sense, including its time zones and cron expressions. The
     /// server's API calls this before a policy is proposed. `apply` does not: builds may know different time zones and
     /// cron rules, and all replicas must agree.
-    pub fn check(&self) -> Result<(), Rejected> {
+    pub fn check(&self) -> Result<(), CommandError> {
         self.check_numbers()?;
         if !zone_is_known(&self.week_zone) {
             let why = format!("is {:?}: write one such as Europe/Berlin or UTC", self.week_zone);
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "week_zone",
                 why,
             });
@@ -26,8 +26,8 @@ impl BuyingPolicy {
 
     /// The part of [`check`](Self::check) that gives the same answer in every build, since it needs no time zones or
     /// cron.
-    pub fn check_numbers(&self) -> Result<(), Rejected> {
-        let no = |field: &'static str, why: String| Err(Rejected::Invalid { field, why });
+    pub fn check_numbers(&self) -> Result<(), CommandError> {
+        let no = |field: &'static str, why: String| Err(CommandError::Invalid { field, why });
         if let Some(threshold) = &self.threshold {
             if !(1..=WHOLE).contains(&threshold.high) {
                 let why = format!(
@@ -126,8 +126,8 @@ impl BuyingPolicy {
     }
 
     /// Checks the fields that decide where machines are bought.
-    fn check_choice(&self) -> Result<(), Rejected> {
-        let no = |field: &'static str, why: String| Err(Rejected::Invalid { field, why });
+    fn check_choice(&self) -> Result<(), CommandError> {
+        let no = |field: &'static str, why: String| Err(CommandError::Invalid { field, why });
         if !(1..=PHOTO_KB_MAX).contains(&self.photo_kb) {
             let why = format!("is {}: it must be 1 to {PHOTO_KB_MAX}", self.photo_kb);
             return no("photo_kb", why);
@@ -175,30 +175,35 @@ impl BuyingPolicy {
         Ok(())
     }
 
-    fn check_spares(&self) -> Result<(), Rejected> {
-        let no = |field: &'static str, why: String| Err(Rejected::Invalid { field, why });
+    fn check_spares(&self) -> Result<(), CommandError> {
+        let no = |field: &'static str, why: String| Err(CommandError::Invalid { field, why });
         let Some(spares) = &self.spares else { return Ok(()) };
         let day = |time: u64| (1..=DAY).contains(&time);
         let a_day = |time: u64| format!("is {} s: it must be more than 0 and at most a day", time / SECOND);
-        match () {
-            () if !(1..=SCHEDULE_TEXT_MAX).contains(&spares.recogniser.len()) => no(
+        if !(1..=SCHEDULE_TEXT_MAX).contains(&spares.recogniser.len()) {
+            no(
                 "spares.recogniser",
                 format!(
                     "has {} bytes: 1 to {SCHEDULE_TEXT_MAX} name one",
                     spares.recogniser.len()
                 ),
-            ),
-            () if spares.photos == 0 => no(
+            )
+        } else if spares.photos == 0 {
+            no(
                 "spares.photos",
                 "is 0: leave [spares] out where nothing is kept".to_owned(),
-            ),
-            () if !day(spares.within) => no("spares.within", a_day(spares.within)),
-            () if !day(spares.start) => no("spares.start", a_day(spares.start)),
-            () if !self.on_demand => no(
+            )
+        } else if !day(spares.within) {
+            no("spares.within", a_day(spares.within))
+        } else if !day(spares.start) {
+            no("spares.start", a_day(spares.start))
+        } else if !self.on_demand {
+            no(
                 "spares",
                 "need on-demand machines, but on_demand is false".to_owned(),
-            ),
-            () => Ok(()),
+            )
+        } else {
+            Ok(())
         }
     }
 }
@@ -208,12 +213,12 @@ mod tests {
     use super::*;
 
     fn field(change: impl Fn(&mut BuyingPolicy)) -> &'static str {
-        let mut scaling = BuyingPolicy {
+        let mut policy = BuyingPolicy {
             mode: Mode::Act,
             ..BuyingPolicy::default()
         };
-        change(&mut scaling);
-        scaling.check().map_or_else(|rejected| rejected.field(), |()| "")
+        change(&mut policy);
+        policy.check().map_or_else(|rejected| rejected.field(), |()| "")
     }
 
     #[test]

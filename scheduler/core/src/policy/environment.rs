@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{ENV_RULES_MAX, NAME_BYTES_MAX, REGION_TEXT_MAX, REGIONS_PER_RULE_MAX};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::types::MicroUsd;
 
 /// The buying policy's rule for one environment: where its photos may be processed, and what its machines may cost.
@@ -42,15 +42,16 @@ pub fn is_region(text: &str) -> bool {
 /// # Errors
 ///
 /// The first wrong field.
-pub fn check(rules: &[EnvRule]) -> Result<(), Rejected> {
-    let no = |field: &'static str, why: String| Err(Rejected::Invalid { field, why });
+pub fn check(rules: &[EnvRule]) -> Result<(), CommandError> {
+    let no = |field: &'static str, why: String| Err(CommandError::Invalid { field, why });
     if rules.len() > ENV_RULES_MAX {
         return no("environment", format!("is given more than {ENV_RULES_MAX} times"));
     }
     if let Some(pair) = rules.windows(2).find(|pair| pair[0].name >= pair[1].name) {
-        let why = match pair[0].name == pair[1].name {
-            true => format!("{:?} is given twice", pair[0].name),
-            false => "are not in the order of their names".to_owned(),
+        let why = if pair[0].name == pair[1].name {
+            format!("{:?} is given twice", pair[0].name)
+        } else {
+            "are not in the order of their names".to_owned()
         };
         return no("environment.name", why);
     }

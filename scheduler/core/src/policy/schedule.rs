@@ -11,7 +11,7 @@ use jiff::{Timestamp, Zoned};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{SCHEDULE_TEXT_MAX, SCHEDULE_TYPES_MAX, SCHEDULES_MAX};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::types::{SECOND, Time};
 
 /// Longest duration of a schedule, in µs: a week.
@@ -69,7 +69,7 @@ fn is_type(name: &str) -> bool {
 }
 
 /// Says which part of an invalid cron expression is wrong.
-fn mistake(cron: &str) -> String {
+fn describe_error(cron: &str) -> String {
     let parts: Vec<&str> = cron.split_whitespace().collect();
     if parts.len() != CRON_PARTS.len() {
         return format!(
@@ -93,7 +93,7 @@ fn mistake(cron: &str) -> String {
 
 impl Schedule {
     /// True if the schedule is in force at `now`, or begins within `ahead` µs.
-    pub fn holds(&self, now: Time, ahead: u64) -> bool {
+    pub fn is_active(&self, now: Time, ahead: u64) -> bool {
         let latest = Time(now.0.saturating_add(ahead));
         let begun = self.begun(latest);
         begun.is_some_and(|at| now.0 < at.0.saturating_add(self.lasts))
@@ -121,10 +121,10 @@ impl Schedule {
     }
 
     /// Checks the schedule's time zone and cron expression.
-    fn check_words(&self) -> Result<(), Rejected> {
+    fn check_words(&self) -> Result<(), CommandError> {
         let no = |field: &'static str, why: String| {
             let why = self.named(why);
-            Err(Rejected::Invalid { field, why })
+            Err(CommandError::Invalid { field, why })
         };
         let Ok(zone) = TimeZone::get(&self.time_zone) else {
             let why = format!("is {:?}: write one such as Europe/Berlin or UTC", self.time_zone);
@@ -134,21 +134,22 @@ impl Schedule {
             let why = format!(
                 "is {:?}: {}; write one such as 45 8 * * 1-5",
                 self.cron,
-                mistake(&self.cron)
+                describe_error(&self.cron)
             );
             return no("schedule.cron", why);
         };
         let sample = Timestamp::from_second(SAMPLE).ok().map(|at| at.to_zoned(zone));
-        match sample.is_none_or(|at| cron.find_next_occurrence(&at, false).is_err()) {
-            true => no("schedule.cron", format!("is {:?}: it never fires", self.cron)),
-            false => Ok(()),
+        if sample.is_none_or(|at| cron.find_next_occurrence(&at, false).is_err()) {
+            no("schedule.cron", format!("is {:?}: it never fires", self.cron))
+        } else {
+            Ok(())
         }
     }
 
-    fn check_types(&self) -> Result<(), Rejected> {
+    fn check_types(&self) -> Result<(), CommandError> {
         let no = |field: &'static str, why: String| {
             let why = self.named(why);
-            Err(Rejected::Invalid { field, why })
+            Err(CommandError::Invalid { field, why })
         };
         if self.types.len() > SCHEDULE_TYPES_MAX {
             let why = format!("are {}: {SCHEDULE_TYPES_MAX} at most", self.types.len());
@@ -171,10 +172,10 @@ impl Schedule {
         }
     }
 
-    fn check_numbers(&self) -> Result<(), Rejected> {
+    fn check_numbers(&self) -> Result<(), CommandError> {
         let no = |field: &'static str, why: String| {
             let why = self.named(why);
-            Err(Rejected::Invalid { field, why })
+            Err(CommandError::Invalid { field, why })
         };
         let texts = [&self.name, &self.cron, &self.time_zone, &self.recogniser];
         if texts.iter().any(|text| text.len() > SCHEDULE_TEXT_MAX) {
@@ -191,9 +192,9 @@ impl Schedule {
                 "schedule.at_least",
                 "and at_most are not set, nor are types: it would change nothing".to_owned(),
             ),
-            Some(most) if most < self.at_least => no(
+            Some(max) if max < self.at_least => no(
                 "schedule.at_most",
-                format!("is {most}, less than at_least {}", self.at_least),
+                format!("is {max}, less than at_least {}", self.at_least),
             ),
             _ if self.at_least > 0 && self.recogniser.is_empty() => no(
                 "schedule.recogniser",
@@ -205,16 +206,16 @@ impl Schedule {
 }
 
 /// Refuses schedules that contradict themselves or make no sense.
-pub fn check(all: &[Schedule]) -> Result<(), Rejected> {
+pub fn check(all: &[Schedule]) -> Result<(), CommandError> {
     check_numbers(all)?;
     all.iter().try_for_each(Schedule::check_words)
 }
 
 /// Makes only those checks of [`check`] that need neither time zones nor cron expressions. They have the same result in
 /// every build, so `apply` can make them.
-pub fn check_numbers(all: &[Schedule]) -> Result<(), Rejected> {
+pub fn check_numbers(all: &[Schedule]) -> Result<(), CommandError> {
     if all.len() > SCHEDULES_MAX {
-        return Err(Rejected::TooMany {
+        return Err(CommandError::TooMany {
             field: "schedule",
             limit: SCHEDULES_MAX as u64,
             what: "schedules",
@@ -274,14 +275,14 @@ mod tests {
         let one = weekdays();
         let ahead = 120 * SECOND;
         // A Friday in summer, when Berlin is two hours ahead of UTC.
-        assert!(!one.holds(at("2026-07-03T06:42:59Z"), ahead));
-        assert!(one.holds(at("2026-07-03T06:43:00Z"), ahead));
-        assert!(one.holds(at("2026-07-03T07:44:59Z"), ahead));
-        assert!(!one.holds(at("2026-07-03T07:45:00Z"), ahead));
-        assert!(!one.holds(at("2026-07-04T07:00:00Z"), ahead), "a Saturday");
+        assert!(!one.is_active(at("2026-07-03T06:42:59Z"), ahead));
+        assert!(one.is_active(at("2026-07-03T06:43:00Z"), ahead));
+        assert!(one.is_active(at("2026-07-03T07:44:59Z"), ahead));
+        assert!(!one.is_active(at("2026-07-03T07:45:00Z"), ahead));
+        assert!(!one.is_active(at("2026-07-04T07:00:00Z"), ahead), "a Saturday");
         // In winter Berlin is one hour ahead of UTC.
-        assert!(one.holds(at("2026-12-04T07:45:00Z"), 0));
-        assert!(!one.holds(at("2026-12-04T07:00:00Z"), 0));
+        assert!(one.is_active(at("2026-12-04T07:45:00Z"), 0));
+        assert!(!one.is_active(at("2026-12-04T07:00:00Z"), 0));
     }
 
     #[test]

@@ -126,17 +126,19 @@ pub mod shown {
 
     /// Writes the field if the format is one for people.
     pub fn serialize<S: Serializer>(value: &Option<MicroUsd>, to: S) -> Result<S::Ok, S::Error> {
-        match to.is_human_readable() {
-            true => value.serialize(to),
-            false => to.serialize_unit(),
+        if to.is_human_readable() {
+            value.serialize(to)
+        } else {
+            to.serialize_unit()
         }
     }
 
     /// Reads the field if the format is one for people.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<MicroUsd>, D::Error> {
-        match from.is_human_readable() {
-            true => Option::deserialize(from),
-            false => Ok(None),
+        if from.is_human_readable() {
+            Option::deserialize(from)
+        } else {
+            Ok(None)
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Context, Query, page_size};
 use crate::limits::AUDIT_PAGE_MAX;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::cluster::access::{Holder, Secret, Subject};
 use crate::state::cluster::audit::Span;
 
@@ -13,7 +13,7 @@ pub struct GetAccess;
 impl Query for GetAccess {
     type Output = AccessView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let access = cx.state.access();
         let holders = access
             .holders()
@@ -47,7 +47,7 @@ pub struct GetAudit {
 impl Query for GetAudit {
     type Output = FetchAudit;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let span = cx.state.audit().span();
         Ok(FetchAudit {
             first: self.first.max(span.first),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Context, Query};
-use crate::reply::Rejected;
-use crate::state::cluster::environments::{Allotment, Environment};
+use crate::reply::CommandError;
+use crate::state::cluster::environments::{Environment, Quota};
 use crate::state::cluster::members::Member;
 use crate::state::cluster::settings::Settings;
 use crate::types::{EnvId, Index, ReplicaId};
@@ -17,7 +17,7 @@ pub struct GetSettings;
 impl Query for GetSettings {
     type Output = Settings;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(cx.state.meta().settings.clone())
     }
 }
@@ -27,12 +27,11 @@ impl Query for GetSettings {
 pub struct ListEnvironments;
 
 impl Query for ListEnvironments {
-    type Output = Vec<(Environment, Allotment, u64)>;
+    type Output = Vec<(Environment, Quota, u64)>;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
-        let view =
-            |(id, one): (EnvId, &Environment)| (one.clone(), state.allotment(id), state.keys.count(id));
+        let view = |(id, one): (EnvId, &Environment)| (one.clone(), state.quota(id), state.keys.count(id));
         Ok(state.environments.iter().map(view).collect())
     }
 }
@@ -44,8 +43,8 @@ pub struct ListMembers;
 impl Query for ListMembers {
     type Output = MembersView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
-        let replication = cx.replication.ok_or_else(|| Rejected::Invalid {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        let replication = cx.replication.ok_or_else(|| CommandError::Invalid {
             field: "stale",
             why: "only the leader knows how the servers are; ask without it".to_owned(),
         })?;

@@ -1,25 +1,25 @@
 //! Reads of what machines and jobs cost.
 
 use super::{Context, Query};
-use crate::limits::DEAR_JOBS_MAX;
-use crate::reply::Rejected;
-use crate::state::fleet::ledger::Books;
+use crate::limits::COSTLIEST_JOBS_MAX;
+use crate::reply::CommandError;
+use crate::state::fleet::ledger::Ledger;
 use crate::state::work::jobs::Job;
 use crate::types::{ClusterId, JobId, Time};
 
 /// What machines cost, and the most expensive jobs of the caller's environment.
 #[derive(Clone, Debug)]
 pub struct GetCosts {
-    /// How many jobs to list, at most [`DEAR_JOBS_MAX`].
+    /// How many jobs to list, at most [`COSTLIEST_JOBS_MAX`].
     pub jobs: u32,
 }
 
 impl Query for GetCosts {
     type Output = CostView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, now) = (cx.state, cx.now);
-        let dearest = cx.env().into_iter().flat_map(|env| state.jobs.dearest(env));
+        let dearest = cx.env().into_iter().flat_map(|env| state.jobs.costliest(env));
         let cost = |(id, job): (JobId, &Job)| JobCost {
             job: id,
             name: job.name.clone(),
@@ -28,9 +28,9 @@ impl Query for GetCosts {
         };
         Ok(CostView {
             cluster: state.meta().cluster.clone(),
-            books: state.books(now),
+            ledger: state.ledger(now),
             jobs: dearest
-                .take(self.jobs.min(DEAR_JOBS_MAX) as usize)
+                .take(self.jobs.min(COSTLIEST_JOBS_MAX) as usize)
                 .map(cost)
                 .collect(),
             now,
@@ -44,7 +44,7 @@ pub struct CostView {
     /// The cluster's id, with which its machines are tagged.
     pub cluster: ClusterId,
     /// The cluster's accounts. Running machines are included.
-    pub books: Books,
+    pub ledger: Ledger,
     /// The most expensive jobs of the caller's environment, the dearest first.
     pub jobs: Vec<JobCost>,
     /// The time by the cluster's clock.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::{Context, Query, page_size};
 use crate::command::Sent;
 use crate::limits::LIST_MAX;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::work::documents::Document;
 use crate::types::EntryId;
 
@@ -23,7 +23,7 @@ pub struct GetDocument {
 impl Query for GetDocument {
     type Output = FetchDocument;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (documents, name) = (&cx.state.documents, self.name.as_str());
         let found = cx.env().and_then(|env| match self.revision {
             0 => documents.newest(env, name),
@@ -57,7 +57,7 @@ pub struct GetUpload {
 impl Query for GetUpload {
     type Output = FetchDocument;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let GetUpload { name, upload } = self;
         let document = cx
             .env()
@@ -99,7 +99,7 @@ pub struct ListDocuments {
 impl Query for ListDocuments {
     type Output = Vec<(String, u64, Document)>;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let Some(env) = cx.env() else {
             return Ok(Vec::new());
         };
@@ -129,7 +129,7 @@ pub struct ListRevisions {
 impl Query for ListRevisions {
     type Output = Vec<(String, u64, Document)>;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let all = cx
             .env()
             .into_iter()
@@ -140,8 +140,8 @@ impl Query for ListRevisions {
     }
 }
 
-fn missing(name: &str, revision: u64) -> Rejected {
-    Rejected::Missing {
+fn missing(name: &str, revision: u64) -> CommandError {
+    CommandError::Missing {
         what: match revision {
             0 => name.to_owned(),
             _ => format!("{name} with revision {revision}"),

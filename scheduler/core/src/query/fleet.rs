@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 
 use super::{Context, Query};
-use crate::cloud::Met;
-use crate::command::Lacking;
+use crate::cloud::CallFailure;
+use crate::command::ShortageCause;
+use crate::leader::dry_run::{DryRunLog, as_if_proven};
 use crate::leader::fleet;
-use crate::leader::trial::TrialBook;
-use crate::leader::would::{WouldBook, as_if_proven};
+use crate::leader::trial::TrialLog;
 use crate::limits::{DECISIONS_SHOWN, LAUNCHES_SHOWN};
-use crate::plan::capacity::{Lifted, Mix, lifted, mix};
+use crate::plan::capacity::{Mix, Uncapped, mix, uncapped};
 use crate::plan::fleet::Fleet;
 use crate::policy::Foresight;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::{Control, Trial};
-use crate::state::fleet::decisions::{Decision, What};
-use crate::state::fleet::launches::{Lack, Launch};
+use crate::state::fleet::decisions::{Decision, DecisionKind};
+use crate::state::fleet::launches::{ClosureReason, Launch};
 use crate::state::fleet::machines::Machine;
 use crate::state::fleet::policies::PolicyRecord;
 use crate::state::fleet::profile::QuarterRecord;
@@ -29,12 +29,12 @@ pub struct GetFleet;
 impl Query for GetFleet {
     type Output = FleetView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (state, now) = (cx.state, cx.now);
         let terms = state.terms();
         // Show the machine's whole cost so far, including the part that is not booked yet.
         let shown = |(id, one): (&InstanceId, &Machine)| {
-            let paid = one.paid.saturating_add(one.due(&terms, Time(0), now).money);
+            let paid = one.paid.saturating_add(one.charge(&terms, Time(0), now).money);
             (id.clone(), Machine { paid, ..one.clone() })
         };
         let launches = state.launches.iter().rev().take(LAUNCHES_SHOWN);
@@ -47,8 +47,8 @@ impl Query for GetFleet {
             hindrances: hindrances(cx),
             now,
             spares: spares(cx),
-            would: would(cx),
-            lifted: lifted_caps(cx),
+            dry_run: dry_run(cx),
+            uncapped: uncapped_estimate(cx),
         })
     }
 }
@@ -73,19 +73,19 @@ pub struct FleetView {
     /// Machines that the policy wants to keep for a burst; `None` if it wants none or if this server does not lead.
     pub spares: Option<Mix>,
     /// What the buying policy would have done; `None` unless it is in `observe` mode and this server leads.
-    pub would: Option<WouldBook>,
+    pub dry_run: Option<DryRunLog>,
     /// What the policy would buy without caps; `None` if no cap makes photos late, or if this server does not lead.
-    pub lifted: Option<Lifted>,
+    pub uncapped: Option<Uncapped>,
 }
 
 /// What hindered a launch.
 #[derive(Clone, Debug, Default)]
 pub struct Hindrance {
     /// Pools that were closed because of the cloud's answer to the launch, each with the reason.
-    pub lacked: Vec<(Pool, Lack)>,
+    pub lacked: Vec<(Pool, ClosureReason)>,
     /// Number of failed calls so far, and what hindered the last one. Only the leader knows this, and only until the
     /// result of the launch is recorded.
-    pub tried: Option<(u32, Met)>,
+    pub tried: Option<(u32, CallFailure)>,
 }
 
 /// The problems of each launch: the pools that were closed because they gave it no machines, and its failed calls
@@ -99,13 +99,15 @@ fn hindrances(cx: &Context<'_>) -> BTreeMap<LaunchId, Hindrance> {
         }
         // The cloud's answer for one launch is recorded as several decisions with the same index: first the pools
         // that lacked machines, then the result of the launch.
-        match &decision.what {
-            What::Closed {
-                lack: Lack::TakenBack,
+        match &decision.kind {
+            DecisionKind::Closed {
+                lack: ClosureReason::TakenBack,
                 ..
             } => {}
-            What::Closed { pool, lack, .. } => lacked.push((pool.clone(), *lack)),
-            What::Settled { launch, .. } if !lacked.is_empty() => {
+            DecisionKind::Closed {
+                pool, lack: reason, ..
+            } => lacked.push((pool.clone(), *reason)),
+            DecisionKind::Settled { launch, .. } if !lacked.is_empty() => {
                 all.entry(*launch).or_default().lacked = std::mem::take(&mut lacked);
             }
             _ => {}
@@ -121,21 +123,21 @@ fn hindrances(cx: &Context<'_>) -> BTreeMap<LaunchId, Hindrance> {
 /// The machines that the policy wants to keep ready for a burst of photos. `None` on a follower: only the leader
 /// has the market data.
 fn spares(cx: &Context<'_>) -> Option<Mix> {
-    cx.state.control.known()?.scaling.spares.as_ref()?;
+    cx.state.control.stored()?.policy.spares.as_ref()?;
     mix(cx.now, &observed_fleet(cx)?)
 }
 
 /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
 /// photos late, or if this server does not lead.
-pub(crate) fn lifted_caps(cx: &Context<'_>) -> Option<Lifted> {
+pub(crate) fn uncapped_estimate(cx: &Context<'_>) -> Option<Uncapped> {
     // Most of the time no cap limits buying. In that case, skip the scan of all machines and photos.
-    let (short, _) = cx.state.control.known()?.short.unzip();
-    let lacks = short.is_some_and(|short| matches!(short.why, Lacking::Capped(_)));
+    let (short, _) = cx.state.control.stored()?.shortage.unzip();
+    let lacks = short.is_some_and(|short| matches!(short.why, ShortageCause::Capped(_)));
     let newest = cx.state.launches.iter().next_back();
-    if !lacks && newest.is_none_or(|(_, launch)| launch.because.capped.is_none()) {
+    if !lacks && newest.is_none_or(|(_, launch)| launch.reason.capped.is_none()) {
         return None;
     }
-    lifted(cx.now, &as_if_proven(observed_fleet(cx)?))
+    uncapped(cx.now, &as_if_proven(observed_fleet(cx)?))
 }
 
 /// The buying policy's current input, without the data on recently finished photos. `None` on a follower: only the
@@ -147,8 +149,8 @@ pub(super) fn observed_fleet(cx: &Context<'_>) -> Option<Fleet> {
 }
 
 /// What a policy in `observe` mode, which buys nothing, would have done, as this leader saw it.
-fn would(cx: &Context<'_>) -> Option<WouldBook> {
-    cx.leader?.would.shown(cx.state.control.known()?)
+fn dry_run(cx: &Context<'_>) -> Option<DryRunLog> {
+    cx.leader?.dry_run.view(cx.state.control.stored()?)
 }
 
 /// The recorded load of past weeks, by quarter hour of the week, and the forecasts made from it.
@@ -158,14 +160,14 @@ pub struct GetForecast;
 impl Query for GetForecast {
     type Output = ForecastView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let control = cx.state.control.get();
         let quarters = cx.state.profile.iter();
         let quarters = quarters.map(|((quarter, name), record)| (*quarter, name.clone(), record.clone()));
         Ok(ForecastView {
             quarters: quarters.collect(),
-            foresight: control.scaling.foresight,
-            week_zone: control.scaling.week_zone,
+            foresight: control.policy.foresight,
+            week_zone: control.policy.week_zone,
         })
     }
 }
@@ -191,7 +193,7 @@ pub struct GetDecisions {
 impl Query for GetDecisions {
     type Output = DecisionsView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let all = cx.state.decisions.iter().rev();
         let asked = all.filter(|(_, one)| self.until.is_none_or(|until| one.at <= until));
         let decisions = asked.take(DECISIONS_SHOWN);
@@ -218,12 +220,12 @@ pub struct GetPolicies;
 impl Query for GetPolicies {
     type Output = PoliciesView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let policies = cx.state.policies.iter().rev();
         Ok(PoliciesView {
             policies: policies.map(|(index, record)| (index, record.clone())).collect(),
             trial: cx.state.control.get().shadow,
-            book: cx.leader.map(|leader| leader.trial.clone()).unwrap_or_default(),
+            log: cx.leader.map(|leader| leader.trial.clone()).unwrap_or_default(),
         })
     }
 }
@@ -236,5 +238,5 @@ pub struct PoliciesView {
     /// The policy on trial; `None` if there is none.
     pub trial: Option<Trial>,
     /// What the policy on trial would have done, as this leader counted.
-    pub book: TrialBook,
+    pub log: TrialLog,
 }

@@ -2,8 +2,8 @@
 
 use super::{Context, Query};
 use crate::leader::Outlook;
-use crate::limits::{LIST_LOOK_MAX, LIST_MAX};
-use crate::reply::Rejected;
+use crate::limits::{LIST_MAX, LIST_SOON_MAX};
+use crate::reply::CommandError;
 use crate::state::work::jobs::{Job, Phase};
 use crate::types::{EntryId, EnvId, JobId};
 
@@ -23,7 +23,7 @@ pub struct GetJob {
 impl Query for GetJob {
     type Output = JobView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = own_job(cx, self.job)?;
         let mut view = JobView::new(cx, env, self.job, job);
         // Leave out the estimate if the client watches the job: such a read is answered at every change, and an
@@ -49,7 +49,7 @@ pub struct ListJobs {
 impl Query for ListJobs {
     type Output = JobPage;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let jobs = |env| {
             cx.state
                 .jobs
@@ -69,7 +69,7 @@ impl ListJobs {
         }
     }
 
-    /// The first matches among `candidates`, of which it looks at [`LIST_LOOK_MAX`] at most.
+    /// The first matches among `candidates`, of which it looks at [`LIST_SOON_MAX`] at most.
     fn page<'a>(
         &self,
         cx: &Context<'_>,
@@ -82,10 +82,10 @@ impl ListJobs {
         } as usize;
         let (mut jobs, mut last) = (Vec::new(), None);
         for (looked, (env, id, job)) in candidates.enumerate() {
-            if jobs.len() == limit || looked == LIST_LOOK_MAX {
+            if jobs.len() == limit || looked == LIST_SOON_MAX {
                 return JobPage { jobs, next: last };
             }
-            if self.filter.takes(job) {
+            if self.filter.matches(job) {
                 jobs.push(JobView::new(cx, env, id, job));
             }
             last = Some(id);
@@ -101,7 +101,7 @@ pub struct ListAllJobs(pub ListJobs);
 impl Query for ListAllJobs {
     type Output = JobPage;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         Ok(self.0.page(cx, cx.state.jobs.all_before(self.0.end())))
     }
 }
@@ -128,7 +128,7 @@ pub struct JobFilter {
 
 impl JobFilter {
     /// True if a job matches the filter.
-    pub fn takes(&self, job: &Job) -> bool {
+    pub fn matches(&self, job: &Job) -> bool {
         (self.name.is_empty() || job.name == self.name)
             && self
                 .phases
@@ -193,15 +193,15 @@ impl JobView {
 }
 
 /// A job of the caller's environment.
-pub(super) fn own_job<'a>(cx: &Context<'a>, id: JobId) -> Result<(EnvId, &'a Job), Rejected> {
+pub(super) fn own_job<'a>(cx: &Context<'a>, id: JobId) -> Result<(EnvId, &'a Job), CommandError> {
     let found = cx
         .env()
         .and_then(|env| Some((env, cx.state.jobs.get_in(env, id)?)));
     found.ok_or(unknown(id))
 }
 
-pub(super) fn unknown(job: JobId) -> Rejected {
-    Rejected::NotFound {
+pub(super) fn unknown(job: JobId) -> CommandError {
+    CommandError::NotFound {
         what: "job",
         id: job.0,
     }

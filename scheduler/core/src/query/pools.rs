@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::fleet::observed_fleet;
 use super::{Context, Query};
 use crate::command::NotChosen;
-use crate::plan::capacity::{Types, standing, types};
+use crate::plan::capacity::{Types, pool_blocker, types};
 use crate::plan::fleet::Fleet;
 use crate::plan::market::{Quote, Speed};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::fleet::pools::PoolRecord;
 use crate::types::{MicroUsd, Pool, Time};
 
@@ -19,7 +19,7 @@ pub struct GetPools;
 impl Query for GetPools {
     type Output = PoolsView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let Context {
             state, leader, now, ..
         } = *cx;
@@ -38,7 +38,7 @@ impl Query for GetPools {
                 let speed = speeds.get(pool)?;
                 let why = seen
                     .as_ref()
-                    .and_then(|seen| standing(now, seen, wanted.get(name)?, pool, speed));
+                    .and_then(|seen| pool_blocker(now, seen, wanted.get(name)?, pool, speed));
                 Some((name.clone(), *speed, why))
             });
             let there = state.machines.live().filter(|(_, machine)| machine.pool == *pool);
@@ -54,7 +54,7 @@ impl Query for GetPools {
             pools: all.into_iter().map(view).collect(),
             now,
             heard: leader.map_or(Time(0), |_| market.heard),
-            ways: market.ways.clone(),
+            transfer_costs: market.transfer_costs.clone(),
         })
     }
 }
@@ -68,8 +68,9 @@ pub struct PoolsView {
     pub now: Time,
     /// The last time at which the spot prices could be relied on; `Time(0)` if this server does not lead.
     pub heard: Time,
-    /// What it costs to transfer photos; see [`MarketView::ways`](crate::plan::market::MarketView::ways).
-    pub ways: BTreeMap<(String, String), MicroUsd>,
+    /// What it costs to transfer photos; see
+    /// [`MarketView::transfer_costs`](crate::plan::market::MarketView::transfer_costs).
+    pub transfer_costs: BTreeMap<(String, String), MicroUsd>,
 }
 
 /// A capacity pool. Only a leader knows prices and speeds.

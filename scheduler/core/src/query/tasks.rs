@@ -5,9 +5,9 @@ use std::fmt;
 use super::jobs::own_job;
 use super::{Context, Query, page_size};
 use crate::limits::RESULTS_PAGE_MAX;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::work::jobs::{Job, Phase, TaskEnd};
-use crate::types::{EnvId, Given, JobId, Time, WorkerId};
+use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
 /// A page of a job's results.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct GetResults {
 impl Query for GetResults {
     type Output = FetchResults;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = own_job(cx, self.job)?;
         Ok(FetchResults {
             env,
@@ -62,7 +62,7 @@ pub struct GetPhotos {
 impl Query for GetPhotos {
     type Output = FetchPhotos;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let (env, job) = job_with_task(cx, self.job, self.task)?;
         Ok(FetchPhotos {
             env,
@@ -98,20 +98,20 @@ pub struct GetTask {
 impl Query for GetTask {
     type Output = TaskView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let GetTask { job, task } = *self;
         let (env, record) = job_with_task(cx, job, task)?;
-        let held = cx
+        let assignment = cx
             .state
             .runs
             .of_task(env, job, task)
-            .map(|(_, run)| (run.given, run.worker));
+            .map(|(_, run)| (run.fence, run.worker));
         let retry = cx.state.retries.get(env, job, task);
         let state = match cx.state.jobs.task_end(env, job, task) {
             TaskEnd::Succeeded => TaskState::Succeeded,
             TaskEnd::Failed => TaskState::Failed,
             TaskEnd::Unended if record.phase == Phase::Cancelled => TaskState::Cancelled,
-            TaskEnd::Unended if held.is_some() => TaskState::Given,
+            TaskEnd::Unended if assignment.is_some() => TaskState::Assigned,
             TaskEnd::Unended => TaskState::Waiting,
         };
         Ok(TaskView {
@@ -119,7 +119,7 @@ impl Query for GetTask {
             job,
             task,
             state,
-            held,
+            assignment,
             attempts: retry.map_or(0, |retry| retry.attempts),
             losses: retry.map_or(0, |retry| retry.losses),
             deaths: retry.map_or(0, |retry| retry.deaths),
@@ -140,7 +140,7 @@ pub struct TaskView {
     /// The task's state.
     pub state: TaskState,
     /// While the task is assigned: its fence and the worker that holds it.
-    pub held: Option<(Given, WorkerId)>,
+    pub assignment: Option<(Fence, WorkerId)>,
     /// Number of attempts that failed. The attempt that ended the task is not counted here, in `losses` or in `deaths`.
     pub attempts: u32,
     /// Number of attempts that a worker did not finish, because it was lost or handed the photo back.
@@ -157,7 +157,7 @@ pub enum TaskState {
     /// No worker has the task.
     Waiting,
     /// A worker has the task.
-    Given,
+    Assigned,
     /// The task has a result.
     Succeeded,
     /// The task has failed for good.
@@ -171,7 +171,7 @@ impl TaskState {
     pub fn as_str(self) -> &'static str {
         match self {
             TaskState::Waiting => "waiting",
-            TaskState::Given => "given",
+            TaskState::Assigned => "given",
             TaskState::Succeeded => "succeeded",
             TaskState::Failed => "failed",
             TaskState::Cancelled => "cancelled",
@@ -186,9 +186,9 @@ impl fmt::Display for TaskState {
 }
 
 /// A job of the caller's environment that has this task.
-fn job_with_task<'a>(cx: &Context<'a>, job: JobId, task: u64) -> Result<(EnvId, &'a Job), Rejected> {
+fn job_with_task<'a>(cx: &Context<'a>, job: JobId, task: u64) -> Result<(EnvId, &'a Job), CommandError> {
     let found = Some(own_job(cx, job)?).filter(|(_, job)| task < job.tasks);
-    found.ok_or(Rejected::NotFound {
+    found.ok_or(CommandError::NotFound {
         what: "task",
         id: task,
     })

@@ -5,7 +5,7 @@ use jiff::civil::Date;
 use super::jobs::JobView;
 use super::{Context, Query, page_size};
 use crate::limits::{LIST_MAX, VISITS_SCANNED_MAX};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::State;
 use crate::state::work::documents::Document;
 use crate::state::work::visits::{CATALOGUE, REPORT, Visit, VisitRef, VisitState};
@@ -87,7 +87,7 @@ impl VisitView {
 impl Query for GetVisit {
     type Output = VisitView;
 
-    fn run(&self, cx: &Context<'_>) -> Result<VisitView, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<VisitView, CommandError> {
         let state = cx.state;
         let env = cx.env().ok_or_else(|| self.visit.missing())?;
         let id = state.find_visit(env, &self.visit)?;
@@ -175,7 +175,7 @@ impl ListVisits {
 impl Query for ListVisits {
     type Output = VisitPage;
 
-    fn run(&self, cx: &Context<'_>) -> Result<VisitPage, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<VisitPage, CommandError> {
         Ok(cx.env().map(|env| self.page(cx.state, env)).unwrap_or_default())
     }
 }

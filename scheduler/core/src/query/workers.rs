@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::jobs::unknown;
 use super::{Context, Query};
-use crate::leader::Heard;
-use crate::leader::brake::Trouble;
-use crate::reply::Rejected;
+use crate::leader::WorkerStatus;
+use crate::leader::failing_workers::WorkerFailures;
+use crate::reply::CommandError;
 use crate::state::work::workers::Worker;
 use crate::types::{EnvId, Index, InstanceId, JobId, WorkerId};
 
@@ -21,7 +21,7 @@ pub struct ListWorkers {
 impl Query for ListWorkers {
     type Output = Vec<WorkerView>;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
         let own = cx.env();
         let is_shown = |env: EnvId| !self.own || own == Some(env);
@@ -50,32 +50,32 @@ pub struct WorkerView {
     pub worker: Worker,
     /// What the worker last said to this leader; `None` if it has said nothing, if its session has ended, or if this
     /// server does not lead.
-    pub heard: Option<Heard>,
+    pub status: Option<WorkerStatus>,
     /// How many photos the worker has. If the caller sees only its own environment, only photos of that environment
     /// count.
-    pub given: u64,
+    pub assigned: u64,
     /// A recogniser for which the worker was paused, because photos failed on it that succeed on others, and the number
     /// of failures in a row.
     pub failing: Option<(String, u32)>,
 }
 
 impl WorkerView {
-    fn new(cx: &Context<'_>, id: WorkerId, worker: &Worker, given: u64) -> WorkerView {
-        let heard = cx.leader.and_then(|leader| {
-            let heard = *leader.heard.get(&id)?;
-            Some(Heard {
-                ago: Duration::from_micros(cx.elapsed.saturating_sub(heard.at)),
-                failing: leader.brakes.of(id).and_then(Trouble::worst),
-                ..heard
+    fn new(cx: &Context<'_>, id: WorkerId, worker: &Worker, assigned: u64) -> WorkerView {
+        let status = cx.leader.and_then(|leader| {
+            let status = *leader.heard.get(&id)?;
+            Some(WorkerStatus {
+                ago: Duration::from_micros(cx.elapsed.saturating_sub(status.at)),
+                failing: leader.failing_workers.of(id).and_then(WorkerFailures::worst),
+                ..status
             })
         });
         let named = |(spec, count)| Some((cx.state.specs.get(spec)?.name().to_owned(), count));
-        let failing = heard.and_then(|heard| heard.failing).and_then(named);
+        let failing = status.and_then(|status| status.failing).and_then(named);
         WorkerView {
             id,
             worker: worker.clone(),
-            heard,
-            given,
+            status,
+            assigned,
             failing,
         }
     }
@@ -83,7 +83,7 @@ impl WorkerView {
     /// Clears the counts that could reveal other environments' work.
     fn for_tenant(mut self) -> WorkerView {
         (self.worker.succeeded, self.worker.failed, self.failing) = (0, 0, None);
-        if let Some(heard) = &mut self.heard {
+        if let Some(heard) = &mut self.status {
             (heard.running, heard.spooled, heard.failing) = (0, 0, None);
         }
         self
@@ -98,19 +98,19 @@ pub struct GetRunOwner {
     /// The run's job.
     pub job: JobId,
     /// The run's fence.
-    pub given: Index,
+    pub fence: Index,
 }
 
 impl Query for GetRunOwner {
     type Output = String;
 
-    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, Rejected> {
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
         let owner = state.workers.named(&self.worker).and_then(|worker| {
             let runs = state.runs.of_worker(worker);
             let (key, _) = runs
                 .iter()
-                .find(|(key, run)| key.job == self.job && run.given.0 == self.given)?;
+                .find(|(key, run)| key.job == self.job && run.fence.0 == self.fence)?;
             state.environments.get(key.env)
         });
         Ok(owner.ok_or(unknown(self.job))?.name.clone())

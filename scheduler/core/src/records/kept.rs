@@ -1,14 +1,14 @@
 //! Kept records: records that are only on disk. `apply` writes each of them once and never reads it. This file has
-//! results and attempts; [`Kept`] lists all kinds.
+//! results and attempts; [`KeptTable`] lists all kinds.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
-use crate::records::key::{Kept, kept_prefix, kept_task};
+use crate::records::key::{KeptTable, kept_prefix, kept_task};
 use crate::records::rows::Rows;
 use crate::records::table::decode;
-use crate::types::{EnvId, Given, JobId, Time, WorkerId};
+use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
 /// The outcomes of consecutive tasks that were recorded together. The record's key is the
 /// [`crate::records::key::result_key`] of the first task. No two records share a task.
@@ -16,7 +16,7 @@ use crate::types::{EnvId, Given, JobId, Time, WorkerId};
 pub struct ResultsRecord {
     /// The fence: the log index of the entry that assigned the tasks to the worker, or that dropped them from the
     /// queue.
-    pub given: Given,
+    pub fence: Fence,
     /// The worker that made the attempts; `WorkerId(0)` if the tasks were dropped while no worker held them.
     pub worker: WorkerId,
     /// Why the attempts failed; `None`: they succeeded.
@@ -31,10 +31,10 @@ impl ResultsRecord {
     /// The outcomes, one for each task, in order. Each shares the record's bytes instead of copying them.
     pub fn iter(&self) -> impl Iterator<Item = ResultRecord> {
         self.rows.iter().map(|row| ResultRecord {
-            given: self.given,
+            fence: self.fence,
             worker: self.worker,
             cause: self.cause,
-            output: self.rows.hold(row.output),
+            output: self.rows.to_owned_output(row.output),
             started: row.started,
             ended: row.ended,
             recorded: self.recorded,
@@ -46,7 +46,7 @@ impl ResultsRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultRecord {
     /// The fence: the log index of the entry that assigned the task to the worker, or that dropped it from the queue.
-    pub given: Given,
+    pub fence: Fence,
     /// The worker that made the attempt; `WorkerId(0)` if the task was dropped while no worker held it.
     pub worker: WorkerId,
     /// Why the attempt failed; `None`: it succeeded.
@@ -67,7 +67,7 @@ pub struct ResultRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttemptRecord {
     /// The fence of the attempt: the log index of the entry that assigned the task to the worker.
-    pub given: Given,
+    pub fence: Fence,
     /// The worker that made the attempt.
     pub worker: WorkerId,
     /// Why the attempt did not end its task.
@@ -87,7 +87,7 @@ pub fn result_of(
     job: JobId,
     task: u64,
 ) -> Result<Option<ResultRecord>, &'static str> {
-    let first = kept_task(key).filter(|_| key.starts_with(&kept_prefix(Kept::Results, env, job)));
+    let first = kept_task(key).filter(|_| key.starts_with(&kept_prefix(KeptTable::Results, env, job)));
     let Some(at) = first.and_then(|first| task.checked_sub(first)) else {
         return Ok(None);
     };

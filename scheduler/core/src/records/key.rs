@@ -137,7 +137,7 @@ impl<A: Key, B: Key, C: Key> Key for (A, B, C) {
 /// therefore has little to merge with older records. Also, all records of a job form one range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Kept {
+pub enum KeptTable {
     /// Photo lists, one record for each append. Key: (job, environment, 1, index of the first photo).
     Photos = 1,
     /// Final outcomes of consecutive tasks. Key: (job, environment, 2, first task).
@@ -154,29 +154,29 @@ pub enum Kept {
 
 /// Key of a part of a document's revision. `id` identifies the revision.
 pub fn document_key(id: EntryId, part: u32) -> Vec<u8> {
-    let mut key = kept_key(Kept::Documents, EnvId::default(), JobId::default(), id);
+    let mut key = kept_key(KeptTable::Documents, EnvId::default(), JobId::default(), id);
     part.put(&mut key);
     key
 }
 
 /// Key of the audit record with this number.
 pub fn audit_key(number: u64) -> Vec<u8> {
-    kept_key(Kept::Audit, EnvId::default(), JobId::default(), number)
+    kept_key(KeptTable::Audit, EnvId::default(), JobId::default(), number)
 }
 
 /// Key of the photo list of an append, whose first photo has the index `first`.
 pub fn photos_key(env: EnvId, job: JobId, first: u64) -> Vec<u8> {
-    kept_key(Kept::Photos, env, job, first)
+    kept_key(KeptTable::Photos, env, job, first)
 }
 
 /// Key of a record of final outcomes, whose first task is `task`.
 pub fn result_key(env: EnvId, job: JobId, task: u64) -> Vec<u8> {
-    kept_key(Kept::Results, env, job, task)
+    kept_key(KeptTable::Results, env, job, task)
 }
 
 /// Key of an attempt that did not end its task. `index` is the log index of the entry that ended the attempt.
 pub fn attempt_key(env: EnvId, job: JobId, task: u64, index: Index) -> Vec<u8> {
-    let mut key = kept_key(Kept::Attempts, env, job, task);
+    let mut key = kept_key(KeptTable::Attempts, env, job, task);
     index.put(&mut key);
     key
 }
@@ -185,7 +185,7 @@ pub fn attempt_key(env: EnvId, job: JobId, task: u64, index: Index) -> Vec<u8> {
 const KEPT_BYTES: usize = 32;
 
 /// The prefix that the keys of all kept records of one kind and one job share.
-pub fn kept_prefix(kept: Kept, env: EnvId, job: JobId) -> Vec<u8> {
+pub fn kept_prefix(kept: KeptTable, env: EnvId, job: JobId) -> Vec<u8> {
     let mut key = Vec::with_capacity(KEPT_BYTES);
     (job, env, kept as u8).put(&mut key);
     key
@@ -213,7 +213,7 @@ pub fn kept_task(key: &[u8]) -> Option<u64> {
 pub fn is_photo_list(key: &[u8]) -> bool {
     let mut rest = key;
     let found = <(JobId, EnvId, (u8, u64))>::parse(&mut rest);
-    found.is_some_and(|(_, _, (table, _))| table == Kept::Photos as u8)
+    found.is_some_and(|(_, _, (table, _))| table == KeptTable::Photos as u8)
 }
 
 /// The job that the key of a kept record names; `None` if the key is malformed.
@@ -222,7 +222,7 @@ pub fn kept_job(key: &[u8]) -> Option<JobId> {
     JobId::parse(&mut rest)
 }
 
-fn kept_key(kept: Kept, env: EnvId, job: JobId, task: u64) -> Vec<u8> {
+fn kept_key(kept: KeptTable, env: EnvId, job: JobId, task: u64) -> Vec<u8> {
     let mut key = kept_prefix(kept, env, job);
     task.put(&mut key);
     key

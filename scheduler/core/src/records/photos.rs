@@ -21,7 +21,7 @@ pub struct Photos {
 
 impl Photos {
     /// Packs URIs with one allocation. If a URI has 4 GiB or more, the result is malformed: see
-    /// [`is_sound`](Self::is_sound).
+    /// [`is_sound`](Self::is_valid).
     pub fn pack<'a>(uris: impl Iterator<Item = &'a str> + Clone) -> Photos {
         let (mut count, mut bytes) = (0, 0);
         for uri in uris.clone() {
@@ -87,7 +87,7 @@ impl Photos {
     }
 
     /// True if the packed bytes are well-formed: exactly as many URIs as the list counts, each of them UTF-8.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let all = self.slice(0, self.len());
         let whole = all.iter().count() == self.count as usize;
         whole && total(all.lengths) == self.bytes()
@@ -192,7 +192,7 @@ mod tests {
             count in prop_oneof![0u64..25, Just(u64::MAX)],
         ) {
             let photos: Photos = uris.iter().collect();
-            prop_assert!(photos.is_sound());
+            prop_assert!(photos.is_valid());
             prop_assert_eq!((photos.len(), photos.bytes()), (uris.len() as u64, uris.concat().len()));
             prop_assert!(photos.iter().eq(&uris));
             prop_assert!((0..25).map(|at| photos.get(at)).eq((0..25).map(|at| uris.get(at).map(String::as_str))));
@@ -221,7 +221,7 @@ mod tests {
             let read = photos.iter().count() as u64;
             prop_assert!(read <= photos.len());
             let again: Photos = photos.iter().collect();
-            prop_assert_eq!(photos.is_sound(), again == photos);
+            prop_assert_eq!(photos.is_valid(), again == photos);
             let mut joined = Joined::default();
             let slice = photos.slice(1, 3);
             prop_assert_eq!(joined.add(slice), slice.iter().count() as u64);

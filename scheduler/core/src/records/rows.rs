@@ -31,9 +31,9 @@ pub struct Rows {
 impl Rows {
     /// Packs a single row.
     pub fn one(row: Row) -> Rows {
-        let mut packing = Packing::default();
-        packing.push(row);
-        packing.done()
+        let mut builder = RowsBuilder::default();
+        builder.push(row);
+        builder.finish()
     }
 
     /// How many rows there are.
@@ -58,7 +58,7 @@ impl Rows {
     }
 
     /// Turns an output borrowed from these rows into an owned one that shares their bytes.
-    pub fn hold(&self, output: &[u8]) -> Bytes {
+    pub fn to_owned_output(&self, output: &[u8]) -> Bytes {
         self.packed.slice_ref(output)
     }
 
@@ -81,7 +81,7 @@ impl Rows {
     }
 
     /// True if the packed bytes are well-formed: exactly as many rows as this value counts.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         let mut rest = &self.packed[..];
         (0..self.count).all(|_| take_row(&mut rest).is_some()) && rest.is_empty()
     }
@@ -92,12 +92,12 @@ const HEAD_BYTES_MAX: usize = 30;
 
 /// Builds [`Rows`] from single rows.
 #[derive(Default)]
-pub struct Packing {
+pub struct RowsBuilder {
     count: u32,
     packed: Vec<u8>,
 }
 
-impl Packing {
+impl RowsBuilder {
     /// Packs one more row.
     pub fn push(&mut self, row: Row) {
         self.packed.reserve(HEAD_BYTES_MAX + row.output.len());
@@ -125,8 +125,8 @@ impl Packing {
     }
 
     /// Ends the packing and returns the packed rows.
-    pub fn done(self) -> Rows {
-        let Packing { count, packed } = self;
+    pub fn finish(self) -> Rows {
+        let RowsBuilder { count, packed } = self;
         let packed = packed.into();
         Rows { count, packed }
     }
@@ -177,27 +177,27 @@ mod tests {
     use super::*;
 
     fn pack(rows: &[(u64, u64, Vec<u8>)]) -> Rows {
-        let mut packing = Packing::default();
+        let mut builder = RowsBuilder::default();
         for (started, ended, output) in rows {
-            packing.push(Row {
+            builder.push(Row {
                 started: Time(*started),
                 ended: Time(*ended),
                 output,
             });
         }
-        packing.done()
+        builder.finish()
     }
 
     #[test]
     fn what_is_packed_counts_its_bytes() {
-        let mut packing = Packing::default();
-        assert_eq!(packing.bytes(), 0);
-        packing.push(Row {
+        let mut builder = RowsBuilder::default();
+        assert_eq!(builder.bytes(), 0);
+        builder.push(Row {
             started: Time(1),
             ended: Time(2),
             output: &[7; 100],
         });
-        assert_eq!(packing.bytes(), 103);
+        assert_eq!(builder.bytes(), 103);
     }
 
     /// Nine bytes hold 63 bits of an integer. If the tenth byte adds more than one bit, the integer is malformed.
@@ -218,13 +218,13 @@ mod tests {
             count in 0u64..25,
         ) {
             let packed = pack(&rows);
-            prop_assert!(packed.is_sound());
+            prop_assert!(packed.is_valid());
             prop_assert_eq!(packed.len(), rows.len() as u64);
             let back: Vec<_> = packed.iter().map(|row| (row.started.0, row.ended.0, row.output.to_vec())).collect();
             prop_assert_eq!(&back, &rows);
             let expected: Vec<_> = rows.iter().skip(from as usize).take(count as usize).cloned().collect();
             prop_assert_eq!(packed.slice(from, count), pack(&expected));
-            let held: Vec<_> = packed.iter().map(|row| packed.hold(row.output)).collect();
+            let held: Vec<_> = packed.iter().map(|row| packed.to_owned_output(row.output)).collect();
             prop_assert!(held.iter().zip(&rows).all(|(held, (.., output))| held == output));
         }
 
@@ -234,8 +234,8 @@ mod tests {
             let rows = Rows { count, packed: packed.into() };
             let read = rows.iter().count() as u64;
             prop_assert!(read <= rows.len());
-            prop_assert!(!rows.is_sound() || read == rows.len());
-            prop_assert!(rows.slice(1, 3).is_sound());
+            prop_assert!(!rows.is_valid() || read == rows.len());
+            prop_assert!(rows.slice(1, 3).is_valid());
         }
     }
 }

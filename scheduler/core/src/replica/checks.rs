@@ -3,7 +3,7 @@
 use super::Replica;
 use crate::command::{Command, Open};
 use crate::records::added;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::access::Subject;
 use crate::state::work::documents::check_part;
 use crate::types::WorkerId;
@@ -15,7 +15,7 @@ const NEW_FIELD: &str = "it knows all fields of this request";
 
 impl Replica {
     /// Checks a command that a client proposes as it is.
-    pub(super) fn check_command(&self, command: &Command) -> Result<(), Rejected> {
+    pub(super) fn check_command(&self, command: &Command) -> Result<(), CommandError> {
         let feature = match command.since() {
             ACCESS => "it knows users and secrets",
             AUDIT => "it has an audit log",
@@ -35,7 +35,7 @@ impl Replica {
     }
 
     /// Checks that the cluster's version knows all that a new job says.
-    pub(super) fn check_version_of(&self, open: &Open) -> Result<(), Rejected> {
+    pub(super) fn check_version_of(&self, open: &Open) -> Result<(), CommandError> {
         if open.spec.minute.is_some() {
             self.must_run_at(JOB_MINUTES, "a job can say what time is worth")?;
         }
@@ -44,7 +44,7 @@ impl Replica {
 
     /// Checks a command about users, secrets or the audit log. A secret that cannot be redeemed is refused here too, so
     /// that guesses are not written to the log.
-    fn check_access(&self, command: &Command) -> Result<(), Rejected> {
+    fn check_access(&self, command: &Command) -> Result<(), CommandError> {
         validate::access(command)?;
         match command {
             Command::Enrol {
@@ -52,23 +52,23 @@ impl Replica {
                 subject,
             } => self
                 .state
-                .redeems(self.state.now(), hash, subject.as_ref())
+                .redeemer(self.state.now(), hash, subject.as_ref())
                 .map(drop),
             Command::Enrol {
                 hash: None,
                 subject: Some(Subject::Worker { machine }),
-            } => self.state.vouches_for(machine),
+            } => self.state.check_machine_enrolment(machine),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn drain_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, Rejected> {
+    pub(super) fn drain_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, CommandError> {
         let found = if worker.0 == 0 {
             self.state.workers.named(name)
         } else {
             Some(worker)
         };
-        let unknown = Rejected::NotFound {
+        let unknown = CommandError::NotFound {
             what: "worker",
             id: worker.0,
         };
@@ -79,16 +79,17 @@ impl Replica {
 
     /// Finds the worker whose drain a request wants to cancel. Refuses the request if the worker's agent is shutting
     /// down for a reason other than the drain.
-    pub(super) fn resume_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, Rejected> {
+    pub(super) fn resume_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, CommandError> {
         self.must_run_at(RESUME, "a drain can be taken back")?;
         let worker = self.drain_target(worker, name)?;
         let heard = self.leader.as_ref().and_then(|leader| leader.heard.get(&worker));
-        match heard.is_some_and(|heard| heard.leaving) {
-            true => Err(Rejected::Invalid {
+        if heard.is_some_and(|heard| heard.leaving) {
+            Err(CommandError::Invalid {
                 field: "worker",
                 why: "its agent was told to end, and cannot stay".to_owned(),
-            }),
-            false => Ok(worker),
+            })
+        } else {
+            Ok(worker)
         }
     }
 }

@@ -1,17 +1,17 @@
 //! Estimates the cluster's clock for a new leader: the time of the last log entry, plus the time since this server
 //! applied it. After a stop of the whole cluster the log does not show how long the stop lasted, so the wall clock is
-//! used if a majority of the voters agree on it. Start with [`Stamps`].
+//! used if a majority of the voters agree on it. Start with [`ClockEstimator`].
 
 use std::collections::BTreeMap;
 
 use super::Replica;
 use crate::command::Command;
-use crate::limits::{CLOCK_LEAP_MAX, CLOCK_OFF_MAX, TIME_TOLD_EVERY};
+use crate::limits::{CLOCK_LEAP_MAX, CLOCK_OFF_MAX, CLOCK_WRITE_EVERY};
 use crate::types::{Mono, ReplicaId, Time};
 
 /// What this server needs to estimate the cluster's clock: the time stamp of the last entry applied here, when that
 /// entry was applied, whether there has been a leader, and the offsets of the other servers' wall clocks.
-pub(super) struct Stamps {
+pub(super) struct ClockEstimator {
     /// The cluster's clock after the last entry that was applied here; `Time(0)` before the first one.
     last: Time,
     /// When `last` changed on this server most recently, or when the server started if it has not changed since.
@@ -23,11 +23,11 @@ pub(super) struct Stamps {
     walls: BTreeMap<ReplicaId, i64>,
 }
 
-impl Stamps {
+impl ClockEstimator {
     /// The initial value for a server that starts at `now`. `last` is the cluster's clock in the state loaded from
     /// disk.
-    pub fn new(last: Time, now: Mono) -> Stamps {
-        Stamps {
+    pub fn new(last: Time, now: Mono) -> ClockEstimator {
+        ClockEstimator {
             last,
             at: now,
             led: false,
@@ -51,11 +51,11 @@ impl Stamps {
 impl Replica {
     /// Records how far another server's wall clock (`wall`) is ahead of this server's. `wall` is `Time(0)` if the other
     /// server's build does not report it.
-    pub(super) fn heard_wall(&mut self, id: ReplicaId, wall: Time) {
+    pub(super) fn record_peer_wall(&mut self, id: ReplicaId, wall: Time) {
         if wall != Time(0) {
             let ahead = i128::from(wall.0) - i128::from(self.now.wall.0);
             let ahead = ahead.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
-            self.stamps.walls.insert(id, ahead);
+            self.clock_estimator.walls.insert(id, ahead);
         }
     }
 
@@ -67,7 +67,7 @@ impl Replica {
     /// wall clock, and its lead over the sum must be between [`CLOCK_OFF_MAX`] and [`CLOCK_LEAP_MAX`]. A leader
     /// corrects smaller differences slowly.
     pub(super) fn clock(&self) -> Time {
-        let Stamps { last, at, led, .. } = self.stamps;
+        let ClockEstimator { last, at, led, .. } = self.clock_estimator;
         if last == Time(0) {
             return last;
         }
@@ -76,28 +76,29 @@ impl Replica {
         let clock = Time(last.0.saturating_add(passed));
         let behind = self.now.wall.0.saturating_sub(clock.0);
         let may_leap = !led && rate == 1 && (CLOCK_OFF_MAX..=CLOCK_LEAP_MAX).contains(&behind);
-        match may_leap && self.voters_share_wall() {
-            true => self.now.wall,
-            false => clock,
+        if may_leap && self.voters_share_wall() {
+            self.now.wall
+        } else {
+            clock
         }
     }
 
     /// A command that only writes the current time to the log. Returned only if no entry was written for
-    /// [`TIME_TOLD_EVERY`] µs.
+    /// [`CLOCK_WRITE_EVERY`] µs.
     pub(super) fn time_to_write(&mut self) -> Option<Command> {
         let (last, leader) = (self.state.now(), self.leader.as_mut()?);
         let now = leader.clock.peek(self.now);
-        let due = last.max(leader.told_time).0.saturating_add(TIME_TOLD_EVERY);
+        let due = last.max(leader.clock_written).0.saturating_add(CLOCK_WRITE_EVERY);
         (last != Time(0) && now.0 >= due).then(|| {
-            leader.told_time = now;
+            leader.clock_written = now;
             Command::AcceptClock { wall: now }
         })
     }
 
     /// True if the wall clocks of a majority of the voters differ from this server's by at most [`CLOCK_OFF_MAX`].
     fn voters_share_wall(&self) -> bool {
-        self.state.members.voters().most(|id| {
-            let ahead = self.stamps.walls.get(&id);
+        self.state.members.voters().has_majority(|id| {
+            let ahead = self.clock_estimator.walls.get(&id);
             id == self.config.id || ahead.is_some_and(|ahead| ahead.unsigned_abs() <= CLOCK_OFF_MAX)
         })
     }

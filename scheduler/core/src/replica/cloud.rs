@@ -2,19 +2,19 @@
 //! after a quorum has confirmed its leadership, and repeats it until the outcome is known or the call has expired. In
 //! `observe` mode machines are only listed.
 //!
-//! Start with [`Replica::order_calls`].
+//! Start with [`Replica::issue_calls`].
 
 use std::collections::BTreeMap;
 
 use super::{Output, Replica};
-use crate::cloud::{CloudCall, CloudOutcome, Labels, Met, token};
+use crate::cloud::{CallFailure, CloudCall, CloudOutcome, Labels, token};
 use crate::command::Command;
-use crate::leader::calls::{Calls, Ordered, Starts, Try};
+use crate::leader::calls::{CloudCalls, IssuedCall, RetryState, StartKind};
 use crate::limits::*;
 use crate::policy::Mode;
 use crate::state::State;
 use crate::state::fleet::buying::Settled;
-use crate::state::fleet::launches::{Choice, Lack, Launch, Outcome};
+use crate::state::fleet::launches::{Choice, ClosureReason, Launch, Outcome};
 use crate::types::*;
 
 mod listing;
@@ -27,7 +27,7 @@ mod strays;
 /// history of policies.
 fn labels(state: &State, id: LaunchId, launch: &Launch) -> Labels {
     let entry = id.0 / LAUNCHES_PER_PLAN_MAX;
-    let environment = state.environments.get(launch.because.env);
+    let environment = state.environments.get(launch.reason.env);
     let mut policies = state.policies.iter().rev().map(|(index, _)| index);
     Labels {
         environment: environment.map_or(String::new(), |one| one.name.clone()),
@@ -37,7 +37,7 @@ fn labels(state: &State, id: LaunchId, launch: &Launch) -> Labels {
 
 impl Replica {
     /// Asks raft whether this is still the leader, if a call is due that changes something in the cloud; see
-    /// [`Self::order_calls`].
+    /// [`Self::issue_calls`].
     pub(super) fn confirm_calls(&mut self) {
         let (elapsed, applied) = (self.elapsed_by_clock(), self.state.applied());
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
@@ -58,7 +58,7 @@ impl Replica {
 
     /// Adds to the output the calls to the cloud that are due. Calls that change something need a new confirmation that
     /// this server leads. A launch's entry must have been applied before that confirmation was requested.
-    pub(super) fn order_calls(&mut self, out: &mut Output) {
+    pub(super) fn issue_calls(&mut self, out: &mut Output) {
         let (elapsed, state) = (self.elapsed_by_clock(), &self.state);
         let cluster = &self.state.meta().cluster;
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
@@ -74,21 +74,21 @@ impl Replica {
         };
         for (id, launch) in state.launches.live() {
             let known = id.0 / LAUNCHES_PER_PLAN_MAX <= index;
-            let one = calls.launches.entry(id).or_insert(Try {
+            let one = calls.launches.entry(id).or_insert(RetryState {
                 unknown: id.0 / LAUNCHES_PER_PLAN_MAX <= calls.since,
-                ..Try::default()
+                ..RetryState::default()
             });
-            if !known || !one.may(elapsed) || now > launch.not_after {
+            if !known || !one.is_due(elapsed) || now > launch.not_after {
                 continue;
             }
-            let budget = calls.budget(Starts::New, &launch.wanted.region, elapsed);
+            let budget = calls.limiter(StartKind::New, &launch.wanted.region, elapsed);
             if !budget.spend(elapsed) {
                 let wait = budget.wait();
                 calls.launches.entry(id).or_default().not_before = elapsed.saturating_add(wait);
                 continue;
             }
             let one = calls.launches.entry(id).or_default();
-            one.under_way = true;
+            one.in_flight = true;
             let call = CloudCall::Launch {
                 launch: id,
                 token: token(cluster, id),
@@ -96,7 +96,7 @@ impl Replica {
                 labels: labels(state, id, launch),
                 not_after: launch.not_after,
             };
-            calls.order(call, now, &mut out.calls);
+            calls.issue(call, now, &mut out.calls);
         }
         let mut ending: BTreeMap<String, Vec<InstanceId>> = BTreeMap::new();
         for (id, machine) in state
@@ -105,8 +105,8 @@ impl Replica {
             .filter(|(_, machine)| machine.ending.is_some())
         {
             let one = calls.endings.entry(id.clone()).or_default();
-            if one.may(elapsed) {
-                one.under_way = true;
+            if one.is_due(elapsed) {
+                one.in_flight = true;
                 ending
                     .entry(machine.pool.region.clone())
                     .or_default()
@@ -117,14 +117,14 @@ impl Replica {
             ending.entry(region).or_default().push(id);
         }
         for (region, machines) in ending {
-            calls.order(CloudCall::Terminate { region, machines }, now, &mut out.calls);
+            calls.issue(CloudCall::Terminate { region, machines }, now, &mut out.calls);
         }
-        spares::order(state, calls, elapsed, now, out);
+        spares::issue(state, calls, elapsed, now, out);
     }
 
     /// The call to the cloud with this number, if this leader still waits for its answer.
     pub fn awaited(&self, id: CallId) -> Option<&CloudCall> {
-        let ordered = self.leader.as_ref()?.calls.under_way.get(&id)?;
+        let ordered = self.leader.as_ref()?.calls.in_flight.get(&id)?;
         Some(&ordered.call)
     }
 
@@ -134,36 +134,36 @@ impl Replica {
         let Some(leader) = self.leader.as_mut() else {
             return;
         };
-        let Some(Ordered { call, begun }) = leader.calls.under_way.remove(&id) else {
+        let Some(IssuedCall { call, begun }) = leader.calls.in_flight.remove(&id) else {
             return;
         };
         let budgeted = match &call {
-            CloudCall::Launch { wanted, .. } => Some((Starts::New, &wanted.region)),
-            CloudCall::Start { region, .. } => Some((Starts::Again, region)),
+            CloudCall::Launch { wanted, .. } => Some((StartKind::New, &wanted.region)),
+            CloudCall::Start { region, .. } => Some((StartKind::Again, region)),
             _ => None,
         };
         if let Some((starts, region)) = budgeted {
-            let budget = leader.calls.budget(starts, region, elapsed);
+            let budget = leader.calls.limiter(starts, region, elapsed);
             // If the answer lists no started machine and no pool that lacked capacity, EC2 throttled the launch.
             let is_empty = matches!(&outcome, CloudOutcome::Launched { started, lacked } if started.is_empty() && lacked.is_empty());
             match outcome {
-                CloudOutcome::Retry { after: 1.. } => budget.throttled(),
-                _ if is_empty => budget.throttled(),
-                _ => budget.taken(),
+                CloudOutcome::Retry { after: 1.. } => budget.on_throttled(),
+                _ if is_empty => budget.on_throttled(),
+                _ => budget.on_accepted(),
             }
         }
         match call {
             CloudCall::Launch { launch, .. } => self.launch_done(launch, outcome),
             CloudCall::Terminate { region, machines } => {
-                ask_again(&mut leader.calls.endings, machines, &outcome, elapsed);
-                leader.calls.look_soon(region, elapsed);
+                schedule_retry(&mut leader.calls.endings, machines, &outcome, elapsed);
+                leader.calls.list_soon(region, elapsed);
             }
             CloudCall::Stop { region, machines } => {
-                ask_again(&mut leader.calls.spares, machines, &outcome, elapsed);
-                leader.calls.look_soon(region, elapsed);
+                schedule_retry(&mut leader.calls.spares, machines, &outcome, elapsed);
+                leader.calls.list_soon(region, elapsed);
             }
             CloudCall::Start { machine, .. } => self.start_done(machine, &outcome),
-            CloudCall::List { region } => self.listed(region, begun, outcome),
+            CloudCall::List { region } => self.on_listed(region, begun, outcome),
         }
     }
 
@@ -183,7 +183,13 @@ impl Replica {
                 // Record every pool of this launch as refused. Otherwise the same machines are requested and refused
                 // again, until a brake stops all launches.
                 let choices = wanted.into_iter().flat_map(|wanted| &wanted.choices);
-                let refused = |one: &Choice| (one.zone_id.clone(), one.instance_type.clone(), Lack::Refused);
+                let refused = |one: &Choice| {
+                    (
+                        one.zone_id.clone(),
+                        one.instance_type.clone(),
+                        ClosureReason::Refused,
+                    )
+                };
                 (
                     Outcome::Refused { why },
                     Vec::new(),
@@ -191,8 +197,12 @@ impl Replica {
                 )
             }
             CloudOutcome::Retry { after } => {
-                one.again(elapsed, after);
-                one.met = Some(if after > 0 { Met::Throttled } else { Met::PutOff });
+                one.schedule_retry(elapsed, after);
+                one.failure = Some(if after > 0 {
+                    CallFailure::Throttled
+                } else {
+                    CallFailure::PutOff
+                });
                 return;
             }
             CloudOutcome::Unknown
@@ -200,14 +210,14 @@ impl Replica {
             | CloudOutcome::Terminating
             | CloudOutcome::Accepted
             | CloudOutcome::Lacked => {
-                (one.unknown, one.met) = (true, Some(Met::Silence));
-                return one.again(elapsed, 0);
+                (one.unknown, one.failure) = (true, Some(CallFailure::Silence));
+                return one.schedule_retry(elapsed, 0);
             }
         };
         if let Some(wanted) = wanted {
             let now = leader.clock.peek(self.now);
-            let policy = &self.state.control.get().scaling;
-            leader.calls.quotas.note(now, policy, wanted, &started, &lacked);
+            let policy = &self.state.control.get().policy;
+            leader.calls.quotas.record(now, policy, wanted, &started, &lacked);
         }
         // The call stays marked as under way until the entry proposed here, which records the result of the launch, is
         // applied. Otherwise the call would be repeated.
@@ -223,14 +233,14 @@ impl Replica {
 /// True in `observe` mode, in which nothing in the cloud may be changed. Calls for earlier decisions wait until the
 /// mode changes back. A launch may have expired by then.
 pub(super) fn only_observes(state: &State) -> bool {
-    let control = state.control.known();
-    control.is_some_and(|control| control.scaling.mode == Mode::Observe)
+    let control = state.control.stored();
+    control.is_some_and(|control| control.policy.mode == Mode::Observe)
 }
 
 /// Sets when to repeat a call for these machines. The call is repeated until the cloud's list of machines shows the
 /// desired result.
-fn ask_again(
-    tries: &mut BTreeMap<InstanceId, Try>,
+fn schedule_retry(
+    tries: &mut BTreeMap<InstanceId, RetryState>,
     machines: Vec<InstanceId>,
     outcome: &CloudOutcome,
     elapsed: u64,
@@ -240,12 +250,12 @@ fn ask_again(
         _ => TERMINATE_AGAIN,
     };
     for machine in machines {
-        tries.entry(machine).or_default().again(elapsed, after);
+        tries.entry(machine).or_default().schedule_retry(elapsed, after);
     }
 }
 
-fn any_due(state: &State, calls: &mut Calls, elapsed: u64) -> bool {
-    let launch = |id| calls.launches.get(&id).is_none_or(|one| one.may(elapsed));
+fn any_due(state: &State, calls: &mut CloudCalls, elapsed: u64) -> bool {
+    let launch = |id| calls.launches.get(&id).is_none_or(|one| one.is_due(elapsed));
     if !calls.strays.is_empty() || state.launches.live().any(|(id, _)| launch(id)) {
         return true;
     }
@@ -256,7 +266,7 @@ fn any_due(state: &State, calls: &mut Calls, elapsed: u64) -> bool {
             .get(id)
             .is_some_and(|machine| machine.ending.is_some());
         let tries = if ends { &calls.endings } else { &calls.spares };
-        tries.get(id).is_none_or(|one| one.may(elapsed))
+        tries.get(id).is_none_or(|one| one.is_due(elapsed))
     };
     calls.machines.wanted.iter().any(due)
 }

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::request::Question;
-use crate::types::AskId;
+use crate::request::ClientRequest;
+use crate::types::RequestId;
 
 /// Questions that reached a new leader before it could answer them. It answers them as soon as it can.
 #[derive(Default)]
 pub(super) struct Deferred {
-    questions: VecDeque<Box<Question>>,
+    requests: VecDeque<Box<ClientRequest>>,
     bytes: usize,
 }
 
@@ -20,24 +20,20 @@ impl Deferred {
     }
 
     /// Adds a question.
-    pub fn push(&mut self, question: Box<Question>) {
-        self.bytes += question.request.bytes();
-        self.questions.push_back(question);
+    pub fn push(&mut self, request: Box<ClientRequest>) {
+        self.bytes += request.request.bytes();
+        self.requests.push_back(request);
     }
 
     /// Removes the held questions in `due`.
-    pub fn forget(&mut self, due: &BTreeSet<AskId>) {
-        self.questions.retain(|question| !due.contains(&question.ask));
-        self.bytes = self
-            .questions
-            .iter()
-            .map(|question| question.request.bytes())
-            .sum();
+    pub fn forget(&mut self, due: &BTreeSet<RequestId>) {
+        self.requests.retain(|request| !due.contains(&request.id));
+        self.bytes = self.requests.iter().map(|request| request.request.bytes()).sum();
     }
 
     /// Removes and returns all held questions, in the order they arrived.
-    pub fn take(&mut self) -> VecDeque<Box<Question>> {
-        std::mem::take(self).questions
+    pub fn take(&mut self) -> VecDeque<Box<ClientRequest>> {
+        std::mem::take(self).requests
     }
 }
 
@@ -50,20 +46,20 @@ mod tests {
     #[test]
     fn those_whose_time_is_over_go_and_the_others_stay_in_their_order() {
         let mut held = Deferred::default();
-        for ask in 1..=4 {
-            held.push(Box::new(Question {
+        for request_id in 1..=4 {
+            held.push(Box::new(ClientRequest {
                 is_tenant: false,
-                ask: AskId(ask),
+                id: RequestId(request_id),
                 by: Caller::default(),
                 trace: TraceId::default(),
                 timeout: None,
-                request: Request::Count,
+                request: Request::Ping,
             }));
         }
         let all = held.bytes();
-        held.forget(&BTreeSet::from([AskId(1), AskId(3)]));
+        held.forget(&BTreeSet::from([RequestId(1), RequestId(3)]));
         assert_eq!(held.bytes(), all / 2);
-        let left: Vec<u64> = held.take().iter().map(|question| question.ask.0).collect();
+        let left: Vec<u64> = held.take().iter().map(|request| request.id.0).collect();
         assert_eq!((left, held.bytes()), (vec![2, 4], 0));
     }
 }

@@ -4,7 +4,7 @@
 use super::Replica;
 use crate::event::{Event, Fact};
 use crate::limits::{REPORT_AGAIN, REPORTS_AT_ONCE};
-use crate::replica::io::{Order, Output};
+use crate::replica::io::{DocumentTask, Output};
 use crate::state::work::documents::Revision;
 use crate::version::DOCUMENTS;
 
@@ -34,20 +34,21 @@ impl Replica {
                 leader.reporting.insert(key.clone(), elapsed);
                 let (env, visit) = key.clone();
                 let environment = state.environments.get(env).expect("a visit's environment");
-                out.orders.push(Order::Report {
+                out.document_tasks.push(DocumentTask::Report {
                     environment: environment.name.clone(),
                     visit,
                 });
             }
         }
         // A new leader first orders the sending of all unsent revisions. After that, it orders only newly written ones.
-        let unsent: Vec<Revision> = match std::mem::replace(&mut leader.is_sending, true) {
-            false => state.documents.unsent().cloned().collect(),
-            true => out.events.iter().filter_map(written).collect(),
+        let unsent: Vec<Revision> = if std::mem::replace(&mut leader.is_sending, true) {
+            out.events.iter().filter_map(written).collect()
+        } else {
+            state.documents.unsent().cloned().collect()
         };
         for (env, name, revision) in unsent.into_iter().filter(|one| state.documents.is_unsent(one)) {
             let environment = state.environments.get(env).expect("a document's environment");
-            out.orders.push(Order::Send {
+            out.document_tasks.push(DocumentTask::Send {
                 environment: environment.name.clone(),
                 name,
                 revision,

@@ -3,7 +3,7 @@
 use super::Replica;
 use super::cloud::only_observes;
 use crate::command::Command;
-use crate::leader::may_take;
+use crate::leader::may_assign_to;
 use crate::limits::*;
 use crate::policy::Foresight;
 use crate::policy::schedule::quarter_of;
@@ -18,7 +18,7 @@ impl Replica {
     /// were open for too long, and requests a plan when a retry is due.
     pub(super) fn tick_duties(&mut self) {
         self.reads.tick();
-        self.pending.tick(self.elapsed);
+        self.unapplied.tick(self.elapsed);
         let elapsed = self.elapsed;
         let (lease, grace) = (self.state.meta().settings.lease, self.state.meta().settings.grace);
         let begun = self.state.meta().cluster != ClusterId::default();
@@ -30,7 +30,7 @@ impl Replica {
             leader.beginning = true;
             begin = true;
         }
-        for worker in leader.silent(&self.state, elapsed, lease, grace) {
+        for worker in leader.expired_workers(&self.state, elapsed, lease, grace) {
             leader.losing.insert(worker);
             commands.push(Command::WorkerLost { worker });
         }
@@ -40,7 +40,7 @@ impl Replica {
         leader.cursors.retain(|worker, _| live.live(*worker).is_some());
         leader.losing.retain(|worker| live.live(*worker).is_some());
         let specs = &self.state.specs;
-        leader.brakes.retain(
+        leader.failing_workers.retain(
             |worker| live.live(worker).is_some(),
             |spec| specs.get(spec).is_some(),
         );
@@ -52,7 +52,7 @@ impl Replica {
         // Request a plan if a worker's pause after failed photos has just ended. Check the last two ticks, so that the
         // end of a pause may be seen twice but is never missed.
         leader.plan_wanted |= leader
-            .brakes
+            .failing_workers
             .any_ended(self.elapsed.saturating_sub(2 * self.config.tick), self.elapsed);
         let jobs = &self.state.jobs;
         leader
@@ -68,7 +68,7 @@ impl Replica {
             }
         }
         if !leader.expiring
-            && let Some(expire) = self.state.over(now)
+            && let Some(expire) = self.state.expire_command(now)
         {
             leader.expiring = true;
             commands.push(expire);
@@ -79,12 +79,14 @@ impl Replica {
             leader.counting_late = true;
             commands.push(overdue);
         }
-        let takes = |worker| may_take(&leader.heard, worker, elapsed) && leader.brakes.of(worker).is_none();
+        let takes = |worker| {
+            may_assign_to(&leader.heard, worker, elapsed) && leader.failing_workers.of(worker).is_none()
+        };
         leader
             .admission
             .sample(self.now.mono, &self.state, &leader.paces, takes);
-        leader.plan_wanted |= self.state.mature(now);
-        if !self.state.runs.is_empty() && elapsed.saturating_sub(leader.looked_back) >= REGIVE_EVERY {
+        leader.plan_wanted |= self.state.end_backoffs(now);
+        if !self.state.runs.is_empty() && elapsed.saturating_sub(leader.looked_back) >= REASSIGN_EVERY {
             (leader.looked_back, leader.look_back, leader.plan_wanted) = (elapsed, true, true);
         }
         if begin {
@@ -93,7 +95,7 @@ impl Replica {
         self.fleet_duties();
         commands.extend(self.time_to_write());
         commands.extend(self.member_duties());
-        commands.extend(self.builds_to_note());
+        commands.extend(self.builds_to_record());
         self.leave_when_removed();
         for command in commands {
             self.duty(command);
@@ -111,11 +113,11 @@ impl Replica {
             return;
         }
         leader.fleet_ticked = elapsed;
-        leader.fleet_wanted = true;
-        let Some(control) = state.control.known() else {
+        leader.round_wanted = true;
+        let Some(control) = state.control.stored() else {
             return;
         };
-        let quarter = leader.arrivals.over(leader.clock.peek(self.now));
+        let quarter = leader.arrivals.take_completed(leader.clock.peek(self.now));
         let calls = &mut leader.calls;
         calls.launches.retain(|id, _| {
             state
@@ -133,19 +135,19 @@ impl Replica {
                 .is_some_and(|machine| machine.spare.is_some())
         });
         let now = leader.clock.peek(self.now);
-        let within = control.scaling.brakes.join_within;
+        let within = control.policy.brakes.join_within;
         let may_end = !only_observes(state) && !leader.is_new(state, self.elapsed);
         let late = state.machines.live().filter(|(_, machine)| {
             let since = machine.running.or(machine.restarted).unwrap_or(machine.known);
-            let may = machine.joined.is_none() && machine.may_end(&control.scaling.billing, now);
+            let may = machine.joined.is_none() && machine.may_end(&control.policy.billing, now);
             may_end && may && now.0.saturating_sub(since.0) > within
         });
         let late: Vec<InstanceId> = late.map(|(id, _)| id.clone()).collect();
         let quarter =
-            quarter.map(|(begun, took)| (begun, quarter_of(begun, &control.scaling.week_zone), took));
+            quarter.map(|(begun, took)| (begun, quarter_of(begun, &control.policy.week_zone), took));
         // Skip a quarter hour in which no photos came, unless the state has a record for it.
         let quarter = quarter.filter(|(_, quarter, took)| {
-            let watches = control.scaling.foresight != Foresight::Off;
+            let watches = control.policy.foresight != Foresight::Off;
             watches && (!took.is_empty() || state.profile.knows(*quarter))
         });
         self.measure_duty();

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use crate::command::Spec;
 use crate::state::State;
 use crate::state::work::worker_load::in_order;
-use crate::state::work::workers::Standing;
-use crate::types::{EnvId, Given, Index, JobId, SpecId, Term, TraceId, WorkerId};
+use crate::state::work::workers::SessionState;
+use crate::types::{EnvId, Fence, Index, JobId, SpecId, Term, TraceId, WorkerId};
 
 /// The desired set: everything that a worker shall do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct DesiredRun {
     /// Index of the last task.
     pub last: u64,
     /// The fence that the worker must report with the tasks' results.
-    pub given: Given,
+    pub fence: Fence,
     /// The spec that runs the tasks.
     pub spec: SpecId,
     /// The trace id of the tasks' job.
@@ -87,7 +87,7 @@ pub fn desired(state: &State, worker: WorkerId, term: Term) -> Desired {
             job: key.job,
             first: run.first,
             last: key.last,
-            given: run.given,
+            fence: run.fence,
             spec: run.spec,
             trace,
             alone: false,
@@ -97,7 +97,7 @@ pub fn desired(state: &State, worker: WorkerId, term: Term) -> Desired {
     let drain = state
         .workers
         .get(worker)
-        .is_none_or(|worker| worker.standing != Standing::Active);
+        .is_none_or(|worker| worker.state != SessionState::Active);
     Desired {
         term,
         generation: state.applied(),

@@ -11,9 +11,10 @@ impl Replica {
             return;
         };
         let own = self.config.id;
-        let (place, members) = match self.state.members.is_empty() {
-            true => place(self.config.founders.iter().map(|founder| founder.id), own),
-            false => place(self.state.members.iter().map(|(id, _)| id), own),
+        let (place, members) = if self.state.members.is_empty() {
+            position(self.config.founders.iter().map(|founder| founder.id), own)
+        } else {
+            position(self.state.members.iter().map(|(id, _)| id), own)
         };
         let window = (ELECTION_TICKS_MAX - ELECTION_TICKS_MIN) as u64;
         let drawn = xxhash_rust::xxh3::xxh3_64(&(seed ^ self.raft.raft.term << 8).to_be_bytes());
@@ -26,7 +27,7 @@ impl Replica {
 }
 
 /// Returns the position of `own` among these ids (0 if it is not among them), and the number of ids (at least 1).
-fn place(ids: impl Iterator<Item = ReplicaId>, own: ReplicaId) -> (u64, u64) {
+fn position(ids: impl Iterator<Item = ReplicaId>, own: ReplicaId) -> (u64, u64) {
     let counted = |(place, count), id| (if id == own { count } else { place }, count + 1);
     let (place, count) = ids.fold((0, 0), counted);
     (place, count.max(1))

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::cloud::{CloudCall, CloudOutcome, News};
-use crate::command::{Plan, Report};
+use crate::cloud::{CloudCall, CloudOutcome, MachineNotice};
+use crate::command::{Plan, TaskResults};
 use crate::event::Event;
 use crate::leader::Cursors;
 use crate::leader::pace::Pace;
@@ -15,8 +15,8 @@ use crate::plan::market::MarketView;
 use crate::plan::observation::Observation;
 use crate::records::table::{Change, Digest};
 use crate::replica::effects::Desired;
-use crate::reply::{Judged, Refused};
-use crate::request::{Answer, Question};
+use crate::reply::{RequestError, RunVerdict};
+use crate::request::{Answer, ClientRequest};
 use crate::state::State;
 use crate::types::*;
 use crate::version::{Build, OtherVersion};
@@ -31,9 +31,12 @@ pub enum Input {
     /// returned the writes.
     Persisted(PersistId),
     /// A question from a client, a joining worker or a server.
-    Client(Box<Question>),
+    Client(Box<ClientRequest>),
     /// A message from a worker, on a stream that this replica welcomed.
-    Worker { worker: WorkerId, report: WorkerReport },
+    Worker {
+        worker: WorkerId,
+        message: WorkerMessage,
+    },
     /// The plan that the policy made from the last observation.
     Planned(Plan),
     /// A message from this replica to another one was dropped.
@@ -45,7 +48,7 @@ pub enum Input {
     /// another snapshot arrives.
     SnapshotReceived { message: Bytes, state: Box<State> },
     /// Another server said who it is and which data directory it has. It need not be a member.
-    Met {
+    PeerHello {
         id: ReplicaId,
         incarnation: u64,
         /// The build that the other server runs, as it reported.
@@ -62,14 +65,14 @@ pub enum Input {
     /// The result of a call to the cloud.
     CloudDone { call: CallId, outcome: CloudOutcome },
     /// The cloud reported something about a machine. The machine's agent may report the same.
-    News(News),
+    MachineNotice(MachineNotice),
     /// List the machines of this region as soon as a list is allowed, even if the cluster knows of none there.
-    Look(String),
+    ListRegion(String),
 }
 
 /// A message from a worker.
 #[derive(Clone, Debug, PartialEq)]
-pub enum WorkerReport {
+pub enum WorkerMessage {
     /// The worker still runs. It sends this about once a second.
     Heartbeat {
         running: u32,
@@ -84,7 +87,7 @@ pub enum WorkerReport {
     },
     /// The worker reports attempts that have ended.
     Results {
-        reports: Vec<Report>,
+        results: Vec<TaskResults>,
         running: u32,
         spooled: u32,
     },
@@ -92,7 +95,7 @@ pub enum WorkerReport {
     /// cluster drained it, so it stays if the drain is taken back in time.
     Leaving { empty: bool, drained: bool },
     /// The cloud will take the worker's machine back, `within` from now.
-    Noticed { within: Duration },
+    InterruptionNotice { within: Duration },
 }
 
 /// Everything that the replica's caller must do, in this order. The messages in `send` may be sent at once. Anything
@@ -105,23 +108,23 @@ pub struct Output {
     /// What must be written to the disk, and the messages that wait for it.
     pub persist: Option<Persist>,
     /// Answers to questions.
-    pub replies: Vec<(AskId, Result<Answer, Refused>)>,
+    pub replies: Vec<(RequestId, Result<Answer, RequestError>)>,
     /// Desired sets for workers. The replica's caller adds the photos' URIs from the disk.
     pub desired: Vec<(WorkerId, Desired)>,
     /// Verdicts on the results that workers reported.
-    pub verdicts: Vec<(WorkerId, Vec<Judged>)>,
+    pub verdicts: Vec<(WorkerId, Vec<RunVerdict>)>,
     /// Workers whose streams to close, so that they connect again: their session has ended, or too many results wait to
     /// be written.
-    pub hang_up: Vec<WorkerId>,
+    pub disconnect: Vec<WorkerId>,
     /// This replica no longer leads: close all streams of workers and abort all snapshots being sent. No
     /// `Input::SnapshotSent` follows for those.
-    pub hang_up_all: bool,
+    pub disconnect_all: bool,
     /// An observation for the policy; `Input::Planned` answers it.
     pub plan: Option<Observation>,
     /// Snapshots to send to followers. They must contain the state as it is after `persist` is written.
-    pub snapshots: Vec<SnapshotOrder>,
+    pub snapshots: Vec<SendSnapshot>,
     /// Reports to compute and documents to send. The server does this work outside the core.
-    pub orders: Vec<Order>,
+    pub document_tasks: Vec<DocumentTask>,
     /// Calls to the cloud; [`Input::CloudDone`] answers each.
     pub calls: Vec<(CallId, CloudCall)>,
     /// Events of the entries that were applied.
@@ -178,7 +181,7 @@ impl Persist {
 }
 
 /// A snapshot to send to a follower.
-pub struct SnapshotOrder {
+pub struct SendSnapshot {
     /// The follower that needs the snapshot.
     pub to: ReplicaId,
     /// raft's message about the snapshot; the receiver's replica gets it with the state.
@@ -190,7 +193,7 @@ pub struct SnapshotOrder {
 /// Work on documents that the server does outside the core, because the core does not interpret their content. Orders
 /// are derived from the state, so a new leader issues them again. Each must therefore be idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum DocumentTask {
     /// All jobs of the visit have ended: write the next revision of its report.
     Report { environment: String, visit: String },
     /// Send this revision to its receiver, then say so with [`DocumentSent`](crate::write::DocumentSent).

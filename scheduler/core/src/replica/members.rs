@@ -15,7 +15,7 @@ use super::Replica;
 use crate::command::Command;
 use crate::limits::*;
 use crate::query::{MemberView, MembersView, Replication};
-use crate::reply::{Refused, Rejected};
+use crate::reply::{CommandError, RequestError};
 use crate::request::Request;
 use crate::state::State;
 use crate::state::cluster::members::{Founder, Member, Role, Voters};
@@ -85,9 +85,10 @@ pub(super) fn change_of(command: &Command, state: &State) -> Option<ConfChangeV2
     };
     let mut change = ConfChangeV2::default();
     // Leave the joint configuration by an entry of our own. raft's automatic entry would carry no command.
-    change.set_transition(match joint {
-        true => ConfChangeTransition::Explicit,
-        false => ConfChangeTransition::Auto,
+    change.set_transition(if joint {
+        ConfChangeTransition::Explicit
+    } else {
+        ConfChangeTransition::Auto
     });
     let one = |(id, kind): (ReplicaId, ConfChangeType)| ConfChangeSingle {
         node_id: id.0,
@@ -109,16 +110,16 @@ impl Replica {
     /// Records the data directory, build and wall clock that another server reported when it connected. If the server
     /// is not admitted, nothing is recorded, except that a member with a changed data directory is noted in
     /// `strangers`.
-    pub(super) fn met(&mut self, id: ReplicaId, incarnation: u64, build: Build, wall: Time) {
+    pub(super) fn on_peer_hello(&mut self, id: ReplicaId, incarnation: u64, build: Build, wall: Time) {
         let admitted = self.state.admits(id, incarnation).is_ok();
         if !admitted {
             if self.state.members.get(id).is_some() {
-                self.strangers.insert(id, (incarnation, self.elapsed));
+                self.refused_peers.insert(id, (incarnation, self.elapsed));
             }
             return;
         }
-        self.heard_build(id, build);
-        self.heard_wall(id, wall);
+        self.record_peer_build(id, build);
+        self.record_peer_wall(id, wall);
         if self.met.len() < MET_MAX {
             self.met.entry(id).or_insert(incarnation);
         }
@@ -126,9 +127,10 @@ impl Replica {
 
     /// The incarnation of a server (the random number that identifies its data directory), as known here; 0 if unknown.
     fn incarnation_of(&self, id: ReplicaId) -> u64 {
-        match id == self.config.id {
-            true => self.config.incarnation,
-            false => self.met.get(&id).copied().unwrap_or_default(),
+        if id == self.config.id {
+            self.config.incarnation
+        } else {
+            self.met.get(&id).copied().unwrap_or_default()
         }
     }
 
@@ -147,7 +149,7 @@ impl Replica {
     }
 
     /// Reports the applied membership changes to raft.
-    pub(super) fn adopt(&mut self, steps: Vec<ConfStep>) {
+    pub(super) fn apply_conf_step(&mut self, steps: Vec<ConfStep>) {
         for step in steps {
             let mut now = ConfState::default();
             for change in &step.changes {
@@ -198,10 +200,10 @@ impl Replica {
         &mut self,
         change: &ConfChangeV2,
         data: Vec<u8>,
-    ) -> Result<(), Option<Rejected>> {
+    ) -> Result<(), Option<CommandError>> {
         let joint = self.state.members.is_joint();
         if self.raft.raft.has_pending_conf() || joint != change.changes.is_empty() {
-            let why = match self.state.members.under_way() {
+            let why = match self.state.members.change_in_progress() {
                 Some(what) => format!("{what}: one change at a time; wait for its end"),
                 None => "another change is on its way into the log; try again".to_owned(),
             };
@@ -233,7 +235,8 @@ impl Replica {
                 commands.push(Command::MemberMet { server, incarnation });
             }
         }
-        if self.raft.raft.has_pending_conf() || self.waiting.iter().any(|waiting| waiting.changes_members()) {
+        if self.raft.raft.has_pending_conf() || self.proposals.iter().any(|waiting| waiting.changes_members())
+        {
             return commands;
         }
         let own = self.config.id;
@@ -288,7 +291,7 @@ impl Replica {
             | Request::MoveMember(_)
             | Request::RemoveMember(_)
             | Request::Transfer(_) => true,
-            Request::Upgrade(_) => false,
+            Request::FinalizeUpgrade(_) => false,
             _ => return true,
         };
         let Some(leader) = &self.leader else { return false };
@@ -303,7 +306,7 @@ impl Replica {
 
     /// Checks that a majority of the voters would be alive after a change of members. `goes` is the server that leaves.
     /// `comes` is the server that joins; it counts as alive.
-    fn quorum_without(&self, goes: Option<ReplicaId>, comes: Option<ReplicaId>) -> Result<(), Rejected> {
+    fn quorum_without(&self, goes: Option<ReplicaId>, comes: Option<ReplicaId>) -> Result<(), CommandError> {
         let mut voters = self.state.members.voters().incoming;
         voters.retain(|id| Some(*id) != goes);
         voters.extend(comes);
@@ -326,7 +329,7 @@ impl Replica {
     }
 
     /// Handles the request to change the addresses of a server.
-    pub(super) fn ask_move(&self, to: Founder) -> Result<Option<Command>, Rejected> {
+    pub(super) fn request_move(&self, to: Founder) -> Result<Option<Command>, CommandError> {
         self.must_run_at(MOVE, "the address of a server can change")?;
         has_addresses(&to)?;
         let is_there = self.state.may_move(&to)?;
@@ -353,15 +356,15 @@ impl Replica {
     }
 
     /// Handles an operator's request to add a server.
-    pub(super) fn ask_add(
+    pub(super) fn request_add(
         &mut self,
         new: &Founder,
         replaces: Option<ReplicaId>,
-    ) -> Result<Option<Command>, Rejected> {
+    ) -> Result<Option<Command>, CommandError> {
         has_addresses(new)?;
         let same = |member: &Member| member.peer == new.peer && member.client == new.client;
         if let Some(member) = self.state.members.get(new.id).filter(|member| same(member)) {
-            return self.was_added_so(new.id, member, replaces).map(|()| None);
+            return self.is_same_addition(new.id, member, replaces).map(|()| None);
         }
         self.state.may_add(new, replaces)?;
         if self.state.members.voters().incoming.len() == 1 && replaces == Some(self.config.id) {
@@ -382,12 +385,12 @@ impl Replica {
     /// Answers a request to add a server that is already a member. An exact retry of the request that added it
     /// succeeds. A request is refused if `replaces` differs from that of the original request: otherwise the caller
     /// would wait for a replacement that never happens.
-    fn was_added_so(
+    fn is_same_addition(
         &self,
         id: ReplicaId,
         member: &Member,
         replaces: Option<ReplicaId>,
-    ) -> Result<(), Rejected> {
+    ) -> Result<(), CommandError> {
         let goes = |old| match self.state.members.get(old) {
             Some(old) => old.role == Role::Leaving,
             None => self.state.was_removed(old),
@@ -413,7 +416,7 @@ impl Replica {
     }
 
     /// Handles an operator's request to remove a server.
-    pub(super) fn ask_remove(&mut self, server: ReplicaId) -> Result<Option<Command>, Refused> {
+    pub(super) fn request_remove(&mut self, server: ReplicaId) -> Result<Option<Command>, RequestError> {
         if !self.state.may_remove(server)? {
             return Ok(None);
         }
@@ -424,14 +427,18 @@ impl Replica {
         if server == self.config.id {
             // Leadership goes to another server first: the caller repeats the request there.
             let heir = self.transfer_to(None)?;
-            return Err(Refused::NotLeader { leader: Some(heir) });
+            return Err(RequestError::NotLeader { leader: Some(heir) });
         }
         Ok(Some(Command::MemberRemove { server }))
     }
 
     /// Handles a starting server's request to confirm that it was added to the cluster. The server also reports which
     /// data directory it has.
-    pub(super) fn ask_join(&mut self, new: &Founder, build: &Build) -> Result<Option<Command>, Rejected> {
+    pub(super) fn request_join(
+        &mut self,
+        new: &Founder,
+        build: &Build,
+    ) -> Result<Option<Command>, CommandError> {
         let id = new.id;
         if let Err(refused) = build.versions.allow(self.state.version()) {
             return Err(invalid("version", refused.to_string()));
@@ -483,7 +490,7 @@ impl Replication for Replica {
         let ago = |at: &u64| Duration::from_micros(self.elapsed.saturating_sub(*at));
         let view = |(id, member): (ReplicaId, &Member)| {
             let heard = leader.and_then(|leader| leader.peers.get(&id));
-            let stranger = self.strangers.get(&id);
+            let stranger = self.refused_peers.get(&id);
             MemberView {
                 id,
                 member: member.clone(),
@@ -503,7 +510,7 @@ impl Replication for Replica {
     }
 }
 
-fn has_addresses(server: &Founder) -> Result<(), Rejected> {
+fn has_addresses(server: &Founder) -> Result<(), CommandError> {
     for (field, address) in [("peer", &server.peer), ("client", &server.client)] {
         let is_short = (1..=ADDRESS_BYTES_MAX).contains(&address.len());
         if !is_short || !address.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -513,6 +520,6 @@ fn has_addresses(server: &Founder) -> Result<(), Rejected> {
     Ok(())
 }
 
-fn invalid(field: &'static str, why: String) -> Rejected {
-    Rejected::Invalid { field, why }
+fn invalid(field: &'static str, why: String) -> CommandError {
+    CommandError::Invalid { field, why }
 }

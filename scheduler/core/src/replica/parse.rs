@@ -121,7 +121,7 @@ pub fn is_append(message: &[u8]) -> bool {
 }
 
 /// A short description of a peer message, for traces.
-pub fn message_words(message: &[u8]) -> String {
+pub fn describe_message(message: &[u8]) -> String {
     let bytes = message.len();
     let Ok(message) = Message::parse_from_bytes(message) else {
         return format!("unreadable, {bytes} bytes");

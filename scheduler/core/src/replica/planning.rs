@@ -1,10 +1,10 @@
 //! Asks for plans, and proposes them. The replica's caller computes a plan ([`crate::plan::plan`]) from an observation.
-//! Start with [`Replica::want_plan`].
+//! Start with [`Replica::request_plan`].
 
 use super::{Origin, Output, Replica};
 use crate::command::{Command, Entry, Plan, Scale};
-use crate::leader::would::as_if_proven;
-use crate::leader::{Look, observe};
+use crate::leader::dry_run::as_if_proven;
+use crate::leader::{ObserveFor, observe};
 use crate::plan::observation::{Demand, Observation};
 use crate::policy::Mode;
 use crate::types::*;
@@ -12,8 +12,8 @@ use crate::types::*;
 impl Replica {
     /// Asks the policy for a plan if something has changed, and about once a second for a plan about machines. Does
     /// nothing while the last plan is still being made or not applied yet.
-    pub(super) fn want_plan(&mut self, out: &mut Output) {
-        let (elapsed, state, policy) = (self.elapsed, &self.state, &self.config.policy);
+    pub(super) fn request_plan(&mut self, out: &mut Output) {
+        let (elapsed, state, policy) = (self.elapsed, &self.state, &self.config.placement);
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
             return;
         };
@@ -22,7 +22,7 @@ impl Replica {
         }
         let rate = self.config.clock_rate;
         let fleet = leader
-            .look_at_fleet(state, self.now, elapsed, rate)
+            .request_round(state, self.now, elapsed, rate)
             .map(|fleet| Box::new(as_if_proven(fleet)));
         let trial = fleet
             .as_ref()
@@ -35,16 +35,19 @@ impl Replica {
         if !places && fleet.is_none() {
             return;
         }
-        let mut seen = match places {
-            false => Observation {
+        let mut seen = if places {
+            let known = |worker| leader.worker_info(worker, elapsed);
+            let look = if leader.look_back {
+                ObserveFor::Reassign
+            } else {
+                ObserveFor::Assign
+            };
+            observe(state, state.now(), policy, look, &coming, &leader.failed, known)
+        } else {
+            Observation {
                 at: state.applied(),
                 now: state.now(),
                 ..Observation::default()
-            },
-            true => {
-                let known = |worker| leader.known(worker, elapsed);
-                let look = if leader.look_back { Look::Back } else { Look::Ahead };
-                observe(state, state.now(), policy, look, &coming, &leader.failed, known)
             }
         };
         leader.look_back &= !places;
@@ -61,30 +64,32 @@ impl Replica {
 
     /// Proposes the plan that the policy made. In `observe` mode launches, starts, stops and releases of machines are
     /// only recorded for people.
-    pub(super) fn planned(&mut self, plan: Plan) {
+    pub(super) fn on_planned(&mut self, plan: Plan) {
         let mut plan = plan;
         let scale = std::mem::take(&mut plan.scale);
-        let control = self.state.control.known();
+        let control = self.state.control.stored();
         let of = control
             .and_then(|one| one.shadow.as_ref())
             .map(|trial| trial.since);
         let Some(leader) = &mut self.leader else { return };
         if let (Some(of), Some(trial)) = (of, plan.trial.take()) {
-            leader.trial.note(of, leader.clock.peek(self.now), &scale, &trial);
+            leader
+                .trial
+                .record(of, leader.clock.peek(self.now), &scale, &trial);
         }
         let scale = match control {
             // If the plan did not observe machines, its empty `scale` is not a decision, so ignore it.
-            Some(control) if scale.is_of_a_look() => match control.scaling.mode {
+            Some(control) if scale.has_round_changes() => match control.policy.mode {
                 Mode::Act => scale,
-                Mode::Observe => leader.would.keep(control, leader.clock.peek(self.now), scale),
+                Mode::Observe => leader.dry_run.record(control, leader.clock.peek(self.now), scale),
                 Mode::Off => Scale::default(),
             },
             _ => Scale::default(),
         };
         leader.planning = !plan.is_empty();
-        leader.scaling |= !scale.is_empty();
+        leader.is_scaling |= !scale.is_empty();
         if !plan.is_empty() {
-            self.propose_own(Origin::Plan, Command::Adopt(plan));
+            self.propose_own(Origin::Plan, Command::ApplyPlan(plan));
         }
         if !scale.is_empty() {
             self.propose_own(Origin::Scale, Command::Scale(Box::new(scale)));
@@ -94,12 +99,12 @@ impl Replica {
     /// Notes a proposed job, so that the next entry can already assign its first photos. Both entries can then be
     /// written and replicated together, which saves one commit on an idle cluster. The job's id is that of its entry.
     /// `apply` drops the assignment if the job does not appear as expected.
-    pub(super) fn note_coming(&mut self, index: Index, entry: &Entry) {
+    pub(super) fn track_proposed_job(&mut self, index: Index, entry: &Entry) {
         let (state, Command::Open(open)) = (&self.state, &entry.command) else {
             return;
         };
-        let most = self.config.limits.coming;
-        let Some(leader) = self.leader.as_mut().filter(|leader| leader.coming.len() < most) else {
+        let max = self.config.limits.coming;
+        let Some(leader) = self.leader.as_mut().filter(|leader| leader.coming.len() < max) else {
             return;
         };
         let Some(env) = state.environments.find(&entry.by.environment) else {
@@ -131,40 +136,40 @@ mod tests {
 
     #[test]
     fn a_plan_counts_all_its_pieces() {
-        let because = crate::plan::Because::Ahead {
+        let reason = crate::plan::AssignReason::Ahead {
             rank: 0,
             candidates: 0,
         };
         let (from, to, job) = (WorkerId(1), WorkerId(2), JobId(3));
-        let (first, count, given) = (0, 1, Given(4));
-        let plan = |assigned: usize, regiven: usize| {
-            Command::Adopt(Plan {
+        let (first, count, fence) = (0, 1, Fence(4));
+        let plan = |assigned: usize, reassigned: usize| {
+            Command::ApplyPlan(Plan {
                 assign: vec![
                     crate::plan::Assign {
                         worker: to,
                         job,
                         first,
                         count,
-                        because
+                        reason
                     };
                     assigned
                 ],
-                regive: vec![
-                    crate::plan::Regive {
+                reassign: vec![
+                    crate::plan::Reassign {
                         from,
                         to,
                         job,
                         first,
                         count,
-                        given,
-                        because
+                        fence,
+                        reason
                     };
-                    regiven
+                    reassigned
                 ],
                 ..Plan::default()
             })
         };
-        let bytes = |assigned, regiven| plan(assigned, regiven).bytes();
+        let bytes = |assigned, reassigned| plan(assigned, reassigned).bytes();
         assert_eq!(bytes(3, 2) - bytes(0, 0), bytes(5, 0) - bytes(0, 0));
         assert!(bytes(3, 2) > bytes(3, 0));
         let expire = |keys: usize, jobs: usize| {

@@ -5,10 +5,10 @@
 use std::collections::VecDeque;
 
 use super::{Origin, Proposal};
-use crate::leader::refusals::spread;
+use crate::leader::refusals::jitter;
 use crate::limits::{BUSY_AGE, OVERLOAD_RETRY, OWN_PART};
-use crate::reply::Refused;
-use crate::types::{AskId, TraceId};
+use crate::reply::RequestError;
+use crate::types::{RequestId, TraceId};
 
 /// The waiting commands of one class, in order: the cluster's own commands, or clients' requests.
 #[derive(Default)]
@@ -29,14 +29,14 @@ impl Class {
 #[derive(Default)]
 pub(super) struct ProposalQueue {
     own: Class,
-    asked: Class,
+    clients: Class,
 }
 
 impl ProposalQueue {
     fn class(&mut self, proposal: &Proposal) -> &mut Class {
         match proposal.origin {
-            Origin::Ask(_) => &mut self.asked,
-            Origin::Hello(_) | Origin::Report | Origin::Plan | Origin::Scale | Origin::Duty => &mut self.own,
+            Origin::Request(_) => &mut self.clients,
+            Origin::Hello(_) | Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => &mut self.own,
         }
     }
 
@@ -54,13 +54,14 @@ impl ProposalQueue {
         class.queue.push_front((since, proposal));
     }
 
-    /// Removes the next command, and returns it with the time since which it has waited. `most`: how many bytes one
+    /// Removes the next command, and returns it with the time since which it has waited. `max`: how many bytes one
     /// call of `handle` may propose; `spent`: how many it has proposed so far.
-    pub fn pop(&mut self, spent: usize, most: usize) -> Option<(u64, Proposal)> {
-        let own_first = spent < most - most / OWN_PART || self.asked.queue.is_empty();
-        let (first, then) = match own_first {
-            true => (&mut self.own, &mut self.asked),
-            false => (&mut self.asked, &mut self.own),
+    pub fn pop(&mut self, spent: usize, max: usize) -> Option<(u64, Proposal)> {
+        let own_first = spent < max - max / OWN_PART || self.clients.queue.is_empty();
+        let (first, then) = if own_first {
+            (&mut self.own, &mut self.clients)
+        } else {
+            (&mut self.clients, &mut self.own)
         };
         first.pop().or_else(|| then.pop())
     }
@@ -71,24 +72,24 @@ impl ProposalQueue {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Proposal> {
-        let both = self.own.queue.iter().chain(&self.asked.queue);
+        let both = self.own.queue.iter().chain(&self.clients.queue);
         both.map(|(_, proposal)| proposal)
     }
 
     /// True if the waiting commands take more than `most / 2` bytes, or the oldest client request has waited for longer
     /// than [`BUSY_AGE`].
-    pub fn is_busy(&self, now: u64, most: usize) -> bool {
-        let oldest = self.asked.queue.front().map_or(now, |(since, _)| *since);
-        self.own.bytes + self.asked.bytes > most / 2 || now.saturating_sub(oldest) > BUSY_AGE
+    pub fn is_busy(&self, now: u64, max: usize) -> bool {
+        let oldest = self.clients.queue.front().map_or(now, |(since, _)| *since);
+        self.own.bytes + self.clients.bytes > max / 2 || now.saturating_sub(oldest) > BUSY_AGE
     }
 
     /// Why no more commands of this origin are accepted; `None` if they are accepted. A client's request is refused if
-    /// all waiting commands exceed `most` bytes, or if the oldest request has waited for longer than `age`. A joining
-    /// worker is refused only if the cluster's own commands exceed `most` bytes, since workers reduce the load.
-    pub fn is_overloaded(&self, origin: Origin, now: u64, most: usize, age: u64) -> Option<&'static str> {
-        let oldest = self.asked.queue.front().map_or(now, |(since, _)| *since);
-        let asked = matches!(origin, Origin::Ask(_));
-        if self.own.bytes + if asked { self.asked.bytes } else { 0 } > most {
+    /// all waiting commands exceed `max` bytes, or if the oldest request has waited for longer than `age`. A joining
+    /// worker is refused only if the cluster's own commands exceed `max` bytes, since workers reduce the load.
+    pub fn is_overloaded(&self, origin: Origin, now: u64, max: usize, age: u64) -> Option<&'static str> {
+        let oldest = self.clients.queue.front().map_or(now, |(since, _)| *since);
+        let asked = matches!(origin, Origin::Request(_));
+        if self.own.bytes + if asked { self.clients.bytes } else { 0 } > max {
             Some("too many entries wait to be written")
         } else if !asked {
             None
@@ -101,11 +102,11 @@ impl ProposalQueue {
 }
 
 /// A refusal because of overload. Its retry delay has jitter, so that refused callers do not all return together. The
-/// jitter is a hash of `ask` and `trace`, since the core draws no random numbers.
-pub(super) fn overload(what: &'static str, ask: AskId, trace: TraceId) -> Refused {
-    Refused::Overloaded {
+/// jitter is a hash of `request_id` and `trace`, since the core draws no random numbers.
+pub(super) fn overload(what: &'static str, request_id: RequestId, trace: TraceId) -> RequestError {
+    RequestError::Overloaded {
         what,
-        retry_after: spread(OVERLOAD_RETRY, ask, trace),
+        retry_after: jitter(OVERLOAD_RETRY, request_id, trace),
     }
 }
 
@@ -120,14 +121,14 @@ mod tests {
             origin,
             by: Caller::default(),
             trace: TraceId::default(),
-            command: Command::Count,
+            command: Command::Ping,
             bytes,
         }
     }
 
-    fn order(waiting: &mut ProposalQueue, most: usize) -> Vec<usize> {
+    fn order(waiting: &mut ProposalQueue, max: usize) -> Vec<usize> {
         let (mut spent, mut order) = (0, Vec::new());
-        while let Some((_, proposal)) = waiting.pop(spent, most) {
+        while let Some((_, proposal)) = waiting.pop(spent, max) {
             spent += proposal.bytes;
             order.push(proposal.bytes);
         }
@@ -138,8 +139,8 @@ mod tests {
     fn results_go_before_submits_and_leave_them_a_part() {
         let mut waiting = ProposalQueue::default();
         for n in 0..4 {
-            waiting.push(0, of(Origin::Ask(AskId(n)), 10));
-            waiting.push(0, of(Origin::Report, 31));
+            waiting.push(0, of(Origin::Request(RequestId(n)), 10));
+            waiting.push(0, of(Origin::Results, 31));
         }
         assert_eq!(waiting.own_bytes(), 124);
         // After the second result, three quarters of the 80 bytes are used up. The rest is reserved for clients'
@@ -151,7 +152,7 @@ mod tests {
     #[test]
     fn too_much_or_too_old_is_overload() {
         const AGE: u64 = 7;
-        let (client, worker) = (Origin::Ask(AskId(1)), Origin::Hello(AskId(1)));
+        let (client, worker) = (Origin::Request(RequestId(1)), Origin::Hello(RequestId(1)));
         let mut waiting = ProposalQueue::default();
         assert_eq!(waiting.is_overloaded(client, u64::MAX, 0, AGE), None);
         waiting.push(5, of(client, 10));
@@ -163,7 +164,7 @@ mod tests {
         // Workers' results that wait to be proposed cause overload only by their size, however old they are. That
         // overload refuses both clients and joining workers.
         let mut waiting = ProposalQueue::default();
-        waiting.push(0, of(Origin::Report, 10));
+        waiting.push(0, of(Origin::Results, 10));
         for who in [client, worker] {
             assert_eq!(waiting.is_overloaded(who, u64::MAX, 10, AGE), None);
             assert!(waiting.is_overloaded(who, 0, 9, AGE).is_some());
@@ -173,16 +174,16 @@ mod tests {
     #[test]
     fn half_of_what_may_wait_is_busy_and_so_is_what_waits_for_long() {
         let mut waiting = ProposalQueue::default();
-        waiting.push(5, of(Origin::Ask(AskId(1)), 30));
-        waiting.push(5, of(Origin::Report, 20));
+        waiting.push(5, of(Origin::Request(RequestId(1)), 30));
+        waiting.push(5, of(Origin::Results, 20));
         assert!(!waiting.is_busy(5, 100) && waiting.is_busy(5, 99));
         assert!(!waiting.is_busy(5 + BUSY_AGE, 100) && waiting.is_busy(6 + BUSY_AGE, 100));
     }
 
     #[test]
     fn who_is_refused_comes_back_at_its_own_time() {
-        let after = |ask| match overload("", AskId(ask), TraceId::default()) {
-            Refused::Overloaded { retry_after, .. } => crate::types::micros(retry_after),
+        let after = |request_id| match overload("", RequestId(request_id), TraceId::default()) {
+            RequestError::Overloaded { retry_after, .. } => crate::types::micros(retry_after),
             _ => 0,
         };
         let times: std::collections::BTreeSet<u64> = (0..100).map(after).collect();

@@ -7,8 +7,8 @@ use super::members::change_of;
 use super::{Answer, Output, Replica, Shed, encode_entry, overload};
 use crate::command::{Command, Entry};
 use crate::limits::ENTRY_BYTES_MAX;
-use crate::reply::{Refused, Rejected, Reply};
-use crate::types::{AskId, Caller, TraceId};
+use crate::reply::{CommandError, Reply, RequestError};
+use crate::types::{Caller, RequestId, TraceId};
 
 /// One command that waits to be proposed for the log.
 pub(super) struct Proposal {
@@ -44,11 +44,11 @@ impl Proposal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     /// A client's question.
-    Ask(AskId),
+    Request(RequestId),
     /// A joining worker's question.
-    Hello(AskId),
+    Hello(RequestId),
     /// A worker's report.
-    Report,
+    Results,
     /// A plan that assigns tasks.
     Plan,
     /// A plan that buys, starts, stops or ends machines.
@@ -58,10 +58,10 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    pub fn ask(self) -> Option<AskId> {
+    pub fn request_id(self) -> Option<RequestId> {
         match self {
-            Origin::Ask(ask) | Origin::Hello(ask) => Some(ask),
-            Origin::Report | Origin::Plan | Origin::Scale | Origin::Duty => None,
+            Origin::Request(request_id) | Origin::Hello(request_id) => Some(request_id),
+            Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty => None,
         }
     }
 }
@@ -76,15 +76,15 @@ impl Replica {
         command: Command,
         out: &mut Output,
     ) {
-        let most = self.config.limits.propose_bytes_waiting;
-        self.propose_within(most, origin, by, trace, command, out);
+        let max = self.config.limits.propose_bytes_waiting;
+        self.propose_within(max, origin, by, trace, command, out);
     }
 
-    /// Queues a command unless more than `most` bytes are waiting or requests wait too long. Returns true if it was
+    /// Queues a command unless more than `max` bytes are waiting or requests wait too long. Returns true if it was
     /// queued.
     pub(super) fn propose_within(
         &mut self,
-        most: usize,
+        max: usize,
         origin: Origin,
         by: Caller,
         trace: TraceId,
@@ -92,14 +92,14 @@ impl Replica {
         out: &mut Output,
     ) -> bool {
         let age = self.config.limits.overload_age;
-        let overloaded = self.waiting.is_overloaded(origin, self.elapsed, most, age);
-        if let (Some(what), Some(ask)) = (overloaded, origin.ask()) {
-            self.refusals.note(self.now.mono, Shed::Proposals);
-            self.answer_origin(origin, Err(overload(what, ask, trace)), out);
+        let overloaded = self.proposals.is_overloaded(origin, self.elapsed, max, age);
+        if let (Some(what), Some(request_id)) = (overloaded, origin.request_id()) {
+            self.refusals.record(self.now.mono, Shed::Proposals);
+            self.answer_origin(origin, Err(overload(what, request_id, trace)), out);
             return false;
         }
         let proposal = Proposal::new(origin, by, trace, command);
-        self.waiting.push(self.elapsed, proposal);
+        self.proposals.push(self.elapsed, proposal);
         true
     }
 
@@ -119,7 +119,7 @@ impl Replica {
             actor,
             ..Caller::default()
         };
-        self.waiting.push(
+        self.proposals.push(
             self.elapsed,
             Proposal::new(origin, by, TraceId::default(), command),
         );
@@ -128,11 +128,11 @@ impl Replica {
     /// Proposes waiting commands, up to a limit of bytes for one call.
     pub(super) fn propose_waiting(&mut self, out: &mut Output) {
         let mut bytes = 0;
-        let most = self.config.limits.propose_bytes_per_handle;
-        while let Some((since, proposal)) = self.waiting.pop(bytes, most) {
+        let max = self.config.limits.propose_bytes_per_handle;
+        while let Some((since, proposal)) = self.proposals.pop(bytes, max) {
             if let Some(refused) = self.refusal_of(&proposal) {
-                if matches!(refused, Refused::Overloaded { .. }) {
-                    self.refusals.note(self.now.mono, Shed::Proposals);
+                if matches!(refused, RequestError::Overloaded { .. }) {
+                    self.refusals.record(self.now.mono, Shed::Proposals);
                 }
                 self.answer_origin(proposal.origin, Err(refused), out);
                 continue;
@@ -161,7 +161,7 @@ impl Replica {
             let data = encode_entry(&entry);
             if data.len() > ENTRY_BYTES_MAX {
                 let limit = ENTRY_BYTES_MAX as u64;
-                let rejected = Rejected::TooMany {
+                let rejected = CommandError::TooMany {
                     field: "request",
                     limit,
                     what: "bytes in one entry",
@@ -190,51 +190,58 @@ impl Replica {
                     command,
                     bytes: estimate,
                 };
-                self.waiting.put_back(since, proposal);
+                self.proposals.put_back(since, proposal);
                 break;
             }
             let (index, term) = (self.raft.raft.raft_log.last_index(), self.raft.raft.term);
-            self.pending.insert(index, term, origin, self.elapsed);
-            self.asks.proposed(origin);
-            self.note_coming(index, &entry);
+            self.unapplied.insert(index, term, origin, self.elapsed);
+            self.requests.proposed(origin);
+            self.track_proposed_job(index, &entry);
             bytes += size;
-            if bytes > most {
+            if bytes > max {
                 break;
             }
         }
     }
 
     /// Why a command must not be proposed; `None` if it may be.
-    fn refusal_of(&self, proposal: &Proposal) -> Option<Refused> {
+    fn refusal_of(&self, proposal: &Proposal) -> Option<RequestError> {
         if self.leader.is_none() || self.raft.raft.state != StateRole::Leader {
             let leader = self.leader_id();
-            return Some(Refused::NotLeader { leader });
+            return Some(RequestError::NotLeader { leader });
         }
-        let ask = proposal.origin.ask()?;
-        let Some(waits) = self.asks.remaining(ask, self.now.mono) else {
+        let request_id = proposal.origin.request_id()?;
+        let Some(waits) = self.requests.remaining(request_id, self.now.mono) else {
             // The request has timed out, so nobody waits for the answer. Under overload, writing such requests to the
             // log would crowd out those whose callers still wait.
-            return Some(Refused::Timeout);
+            return Some(RequestError::Timeout);
         };
-        let is_client = matches!(proposal.origin, Origin::Ask(_));
+        let is_client = matches!(proposal.origin, Origin::Request(_));
         let what = "entries take longer to be written than the request's time limit";
-        (is_client && !self.pending.in_time(waits)).then(|| overload(what, ask, proposal.trace))
+        (is_client && !self.unapplied.in_time(waits)).then(|| overload(what, request_id, proposal.trace))
     }
 
     /// Answers the question that a command came from, if it came from one.
-    pub(super) fn answer_origin(&mut self, origin: Origin, reply: Result<Reply, Refused>, out: &mut Output) {
+    pub(super) fn answer_origin(
+        &mut self,
+        origin: Origin,
+        reply: Result<Reply, RequestError>,
+        out: &mut Output,
+    ) {
         match (origin, reply) {
-            (Origin::Hello(ask), Ok(Reply::Joined { worker })) => self.welcome(ask, worker, out),
-            (Origin::Ask(ask) | Origin::Hello(ask), reply) => {
-                let reply = self.submit_ended(ask, reply);
+            (Origin::Hello(request_id), Ok(Reply::Joined { worker })) => {
+                self.welcome(request_id, worker, out)
+            }
+            (Origin::Request(request_id) | Origin::Hello(request_id), reply) => {
+                let reply = self.submit_ended(request_id, reply);
                 let answer = reply.map(|reply| Answer::Applied {
                     placeable: self.placeable(&reply),
                     outlook: self.outlook_of(&reply),
                     reply,
                 });
-                self.answer(ask, answer, out);
+                self.answer(request_id, answer, out);
             }
-            (Origin::Report | Origin::Plan | Origin::Scale | Origin::Duty, _) => {}
+            (Origin::Results | Origin::Plan | Origin::Scale | Origin::Duty, _) => {}
         }
     }
 

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Answer, Output, Replica};
 use crate::event::Event;
-use crate::plan::Lifted;
-use crate::query::{AnyQuery, Context, Freshness, GetJob, lifted_caps};
-use crate::reply::Refused;
-use crate::types::{AskId, Index, JobId, Time};
+use crate::plan::Uncapped;
+use crate::query::{AnyQuery, Context, Freshness, GetJob, uncapped_estimate};
+use crate::reply::RequestError;
+use crate::types::{Index, JobId, RequestId, Time};
 
 /// A read that has not been answered yet.
-struct Reading {
-    ask: AskId,
+struct PendingRead {
+    request_id: RequestId,
     environment: String,
     query: AnyQuery,
     /// The number of the read-index request that checks this server's leadership for this read; 0 if none was made yet.
@@ -25,18 +25,18 @@ struct Reading {
 /// All linearizable reads that have not been answered yet.
 #[derive(Default)]
 pub(super) struct Reads {
-    waiting: Vec<Reading>,
+    waiting: Vec<PendingRead>,
     next_context: u64,
     asked_again: bool,
     /// For each watched job: the questions that wait for it, with their callers' environments.
-    watches: BTreeMap<JobId, BTreeMap<AskId, String>>,
+    watches: BTreeMap<JobId, BTreeMap<RequestId, String>>,
 }
 
 impl Reads {
     /// Adds a read.
-    pub(super) fn push(&mut self, ask: AskId, environment: String, query: AnyQuery) {
-        self.waiting.push(Reading {
-            ask,
+    pub(super) fn push(&mut self, request_id: RequestId, environment: String, query: AnyQuery) {
+        self.waiting.push(PendingRead {
+            request_id,
             environment,
             query,
             context: 0,
@@ -58,10 +58,10 @@ impl Reads {
 
     /// Removes all reads, also those that wait for a job to change, and returns their questions. Called when a leader
     /// steps down.
-    pub(super) fn stop(&mut self) -> Vec<AskId> {
-        let mut asks: Vec<AskId> = std::mem::take(&mut self.waiting)
+    pub(super) fn stop(&mut self) -> Vec<RequestId> {
+        let mut asks: Vec<RequestId> = std::mem::take(&mut self.waiting)
             .into_iter()
-            .map(|read| read.ask)
+            .map(|read| read.request_id)
             .collect();
         asks.extend(
             std::mem::take(&mut self.watches)
@@ -73,14 +73,18 @@ impl Reads {
 
     /// Removes the reads among these questions. For each that waited for a job to change, returns that job and the
     /// asker's environment.
-    pub(super) fn forget(&mut self, due: &BTreeSet<AskId>) -> BTreeMap<AskId, (JobId, String)> {
-        self.waiting.retain(|read| !due.contains(&read.ask));
+    pub(super) fn forget(&mut self, due: &BTreeSet<RequestId>) -> BTreeMap<RequestId, (JobId, String)> {
+        self.waiting.retain(|read| !due.contains(&read.request_id));
         let mut watched = BTreeMap::new();
         self.watches.retain(|job, asks| {
-            let over: Vec<AskId> = asks.keys().filter(|ask| due.contains(ask)).copied().collect();
+            let over: Vec<RequestId> = asks
+                .keys()
+                .filter(|request_id| due.contains(request_id))
+                .copied()
+                .collect();
             let taken = over
                 .into_iter()
-                .filter_map(|ask| Some((ask, (*job, asks.remove(&ask)?))));
+                .filter_map(|request_id| Some((request_id, (*job, asks.remove(&request_id)?))));
             watched.extend(taken);
             !asks.is_empty()
         });
@@ -93,7 +97,8 @@ impl Reads {
         self.next_context
     }
 
-    /// Lets [`Replica::ask_reads`] ask raft again whether this server still leads, in case the last question was lost.
+    /// Lets [`Replica::request_read_index`] ask raft again whether this server still leads, in case the last question
+    /// was lost.
     pub(super) fn tick(&mut self) {
         self.asked_again = true;
     }
@@ -102,7 +107,7 @@ impl Reads {
 impl Replica {
     /// Asks raft once for all waiting reads whether this server still leads. Asks again at each tick, since the
     /// question may be lost.
-    pub(super) fn ask_reads(&mut self) {
+    pub(super) fn request_read_index(&mut self) {
         let again = std::mem::take(&mut self.reads.asked_again);
         let ready = self.leader.as_ref().is_some_and(|leader| leader.ready);
         let wanted = self
@@ -132,50 +137,60 @@ impl Replica {
         }
     }
 
-    fn answer_read(&mut self, reading: Reading, out: &mut Output) {
-        let Reading {
-            ask,
+    fn answer_read(&mut self, read: PendingRead, out: &mut Output) {
+        let PendingRead {
+            request_id,
             environment,
             query,
             ..
-        } = reading;
+        } = read;
         if let Some(&GetJob { job: id, seen }) = query.get()
             && let Some(env) = self.state.environments.find(&environment)
             && let Some(job) = self.state.jobs.get_in(env, id)
         {
             if job.changed <= seen && job.phase.is_live() {
-                self.reads.watches.entry(id).or_default().insert(ask, environment);
+                self.reads
+                    .watches
+                    .entry(id)
+                    .or_default()
+                    .insert(request_id, environment);
                 return;
             }
             if seen == 0 {
-                self.look_ahead(env, job.spec);
+                self.refresh_outlooks(env, job.spec);
             }
         }
         let answer = self.run(&environment, &query, None);
-        self.answer(ask, answer, out);
+        self.answer(request_id, answer, out);
     }
 
     /// Answers the questions that wait for a job to change, if one of these events changed the job.
-    pub(super) fn watchers_of(&mut self, events: &[Event], out: &mut Output) {
+    pub(super) fn notify_watchers(&mut self, events: &[Event], out: &mut Output) {
         if self.reads.watches.is_empty() {
             return;
         }
         let jobs: BTreeSet<JobId> = events.iter().filter_map(|event| event.job).collect();
         for job in jobs {
-            for (ask, environment) in self.reads.watches.remove(&job).into_iter().flatten() {
+            for (request_id, environment) in self.reads.watches.remove(&job).into_iter().flatten() {
                 let answer = self.watched(&environment, job);
-                self.answer(ask, answer, out);
+                self.answer(request_id, answer, out);
             }
         }
     }
 
     /// The answer that ends a watch: the job as it is now.
-    pub(super) fn watched(&self, environment: &str, job: JobId) -> Result<Answer, Refused> {
+    pub(super) fn watched(&self, environment: &str, job: JobId) -> Result<Answer, RequestError> {
         self.run(environment, &AnyQuery::new(GetJob { job, seen: 1 }), None)
     }
 
     /// Answers a read from the applied state at once, also one that would watch a job.
-    pub(super) fn answer_stale(&mut self, ask: AskId, environment: &str, query: AnyQuery, out: &mut Output) {
+    pub(super) fn answer_stale(
+        &mut self,
+        request_id: RequestId,
+        environment: &str,
+        query: AnyQuery,
+        out: &mut Output,
+    ) {
         let at_once = query
             .get()
             .map(|&GetJob { job, .. }| AnyQuery::new(GetJob { job, seen: 0 }));
@@ -184,7 +199,7 @@ impl Replica {
             age: self.age(),
         };
         let answer = self.run(environment, &at_once.unwrap_or(query), Some(freshness));
-        self.answer(ask, answer, out);
+        self.answer(request_id, answer, out);
     }
 
     fn run(
@@ -192,7 +207,7 @@ impl Replica {
         environment: &str,
         query: &AnyQuery,
         freshness: Option<Freshness>,
-    ) -> Result<Answer, Refused> {
+    ) -> Result<Answer, RequestError> {
         let mut cx = self.context(environment);
         if freshness.is_some() {
             cx.replication = None;
@@ -223,7 +238,7 @@ impl Replica {
 
     /// Photos that will be late because of caps, and what the policy would buy without caps. `None` if no cap makes
     /// photos late, or if this server does not lead.
-    pub fn lifted(&self) -> Option<Lifted> {
-        lifted_caps(&self.context(""))
+    pub fn uncapped(&self) -> Option<Uncapped> {
+        uncapped_estimate(&self.context(""))
     }
 }

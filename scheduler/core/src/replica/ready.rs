@@ -11,7 +11,7 @@ use crate::leader::Leader;
 use crate::limits::{HEARTBEAT_TICKS, STALL_MAX};
 use crate::replica::effects;
 use crate::replica::io::{Output, Persist};
-use crate::reply::{Refused, Reply};
+use crate::reply::{Reply, RequestError};
 use crate::state::Applied;
 use crate::types::{Index, PersistId, ReplicaId, Term};
 
@@ -34,7 +34,7 @@ impl Replica {
     pub(super) fn persisted(&mut self, id: PersistId, out: &mut Output) {
         let done = self.in_flight.pop_front().expect("an order that was given");
         assert_eq!(done.id, id, "orders come back in order");
-        self.wrote(done.number);
+        self.advance_durable(done.number);
         if done.installs {
             self.raft.advance_apply();
         }
@@ -45,7 +45,7 @@ impl Replica {
     /// removal before its last entries are written. raft then no longer tracks this server's progress, yet expects to
     /// find it for a leader. So such a leader first steps down, even if the other servers do not know of the removal
     /// yet.
-    fn wrote(&mut self, number: u64) {
+    fn advance_durable(&mut self, number: u64) {
         let raft = &mut self.raft.raft;
         if raft.state == StateRole::Leader && raft.prs().get(raft.id).is_none() {
             raft.become_follower(raft.term, raft::INVALID_ID);
@@ -64,13 +64,14 @@ impl Replica {
             return;
         }
         self.compact(&mut persist);
-        match self.config.keeps {
-            true => persist.state.extend(self.state.settle()),
-            false => self.state.pass_over_changes(),
+        if self.config.keeps {
+            persist.state.extend(self.state.take_changes());
+        } else {
+            self.state.discard_changes();
         }
-        self.give_order(persist, out);
+        self.submit_persist(persist, out);
         self.answer_reads(out);
-        self.desire(out);
+        self.send_desired(out);
     }
 
     /// True if raft has a `Ready` and the store can accept another write.
@@ -80,12 +81,12 @@ impl Replica {
 
     /// True if the store can accept another write: not too many are in flight, and no snapshot is being installed.
     pub(super) fn has_room(&self) -> bool {
-        let most = if self.is_overdue() {
+        let max = if self.is_overdue() {
             self.config.limits.persists_in_flight_max
         } else {
             self.config.limits.persists_in_flight
         };
-        self.in_flight.len() < most && !self.is_installing()
+        self.in_flight.len() < max && !self.is_installing()
     }
 
     /// True if a slow store has kept raft from sending anything for a whole heartbeat interval. raft's messages leave
@@ -109,7 +110,7 @@ impl Replica {
         if let Some(soft) = ready.ss() {
             let leads = soft.raft_state == StateRole::Leader;
             if !leads && soft.leader_id != 0 {
-                self.stamps.led();
+                self.clock_estimator.led();
             }
             self.role_changed(leads, out);
         }
@@ -143,16 +144,16 @@ impl Replica {
         self.send(after, &mut persist.sends_after);
         let number = ready.number();
         self.raft.advance_append_async(ready);
-        self.adopt(steps);
+        self.apply_conf_step(steps);
         if persist.install.is_none() {
             self.raft.advance_apply();
         }
-        self.note_number(number, persist, out);
+        self.track_ready_number(number, persist, out);
     }
 
     /// Records which write makes the `Ready` with this number durable. Normally that is its own write. A `Ready` with
     /// nothing to write becomes durable with the previous write, or at once if no write is in flight.
-    fn note_number(&mut self, number: u64, persist: &mut Persist, out: &mut Output) {
+    fn track_ready_number(&mut self, number: u64, persist: &mut Persist, out: &mut Output) {
         let nothing = persist.entries.is_empty() && persist.hard_state.is_none() && persist.install.is_none();
         if !nothing {
             self.in_flight.push_back(InFlight {
@@ -171,7 +172,7 @@ impl Replica {
                 before.sends.extend(sends);
             }
             None => {
-                self.wrote(number);
+                self.advance_durable(number);
                 out.send.extend(sends);
             }
         }
@@ -179,7 +180,7 @@ impl Replica {
 
     /// Hands a write to the store. If nothing in it must be durable, the store does not confirm it, so it does not
     /// count as in flight.
-    fn give_order(&mut self, mut persist: Persist, out: &mut Output) {
+    fn submit_persist(&mut self, mut persist: Persist, out: &mut Output) {
         persist.id = self.next_persist;
         if self.in_flight.back().is_some_and(|last| last.id == persist.id) {
             self.next_persist.0 += 1;
@@ -196,7 +197,7 @@ impl Replica {
             return;
         }
         if self.leader.take().is_some() {
-            out.hang_up_all = true;
+            out.disconnect_all = true;
             self.step_down(out);
         }
         if leads {
@@ -219,30 +220,30 @@ impl Replica {
     /// After this server has lost leadership, answers all callers that wait for a log entry or a read. Proposed
     /// commands have an unknown outcome. The other requests were not begun, and are refused.
     fn step_down(&mut self, out: &mut Output) {
-        for origin in self.pending.end() {
-            self.answer_origin(origin, Err(Refused::Unknown), out);
+        for origin in self.unapplied.end() {
+            self.answer_origin(origin, Err(RequestError::Unknown), out);
         }
         // The replica's caller aborts the snapshots that are being sent, without reporting it. So forget them here.
         self.snapshots_out.clear();
         let leader = self.leader_id();
-        while let Some((_, proposal)) = self.waiting.pop(0, 0) {
-            self.answer_origin(proposal.origin, Err(Refused::NotLeader { leader }), out);
+        while let Some((_, proposal)) = self.proposals.pop(0, 0) {
+            self.answer_origin(proposal.origin, Err(RequestError::NotLeader { leader }), out);
         }
-        for ask in self.reads.stop() {
-            self.answer(ask, Err(Refused::NotLeader { leader }), out);
+        for request_id in self.reads.stop() {
+            self.answer(request_id, Err(RequestError::NotLeader { leader }), out);
         }
     }
 
     fn send_snapshots(&mut self, messages: Vec<Message>, persist: &mut Persist, out: &mut Output) {
         for message in messages {
-            let order = self.snapshot_order(message, persist);
+            let order = self.send_snapshot_to(message, persist);
             out.snapshots.push(order);
         }
     }
 
     fn send(&mut self, messages: Vec<Message>, to: &mut Vec<(ReplicaId, Bytes)>) {
         for mut message in messages {
-            if !is_continuous(&message) && !self.mend(&mut message) {
+            if !is_continuous(&message) && !self.fix_previous_entry(&mut message) {
                 continue;
             }
             match message.get_msg_type() {
@@ -263,7 +264,7 @@ impl Replica {
     /// Corrects the index and term of the preceding log entry in an append (a message with log entries); see
     /// [`is_continuous`]. Returns false if that entry is not in the log any more. The message is then dropped, and raft
     /// recovers as from any lost message.
-    fn mend(&self, message: &mut Message) -> bool {
+    fn fix_previous_entry(&self, message: &mut Message) -> bool {
         let Some(before) = message
             .get_entries()
             .first()
@@ -301,7 +302,7 @@ impl Replica {
             steps.extend(self.conf_step(entry));
             self.applied(entry.index, entry.term, applied, persist, out);
             if self.config.keeps && entry.index % self.config.limits.digest_every == 0 {
-                persist.state.extend(self.state.settle());
+                persist.state.extend(self.state.take_changes());
                 persist.digests.push((entry.index, self.state.digest()));
             }
         }
@@ -324,23 +325,25 @@ impl Replica {
             events,
             kept,
             kept_gone,
-            matured,
+            backoffs_ended,
         } = applied;
         persist.kept.extend(kept);
         persist.kept_gone.extend(kept_gone);
-        self.stamps.applied(self.state.now(), self.now.mono);
+        self.clock_estimator.applied(self.state.now(), self.now.mono);
         self.barrier(term);
         if let Some(leader) = &mut self.leader {
             let spec_of = |job| self.state.jobs.get(job).map(|(_, job)| job.spec);
             for event in &events {
-                leader.brakes.note(event, self.elapsed, &leader.failed, spec_of);
-                leader.failed.note(event);
-                leader.note_arrival(event, &self.state);
-                leader.note_done(event, &self.state);
+                leader
+                    .failing_workers
+                    .record(event, self.elapsed, &leader.failed, spec_of);
+                leader.failed.record(event);
+                leader.record_arrival(event, &self.state);
+                leader.record_done(event, &self.state);
             }
-            leader.admission.note(&self.state, &events);
-            leader.plan_wanted |= matured || !events.is_empty();
-            leader.fleet_wanted |= !events.is_empty();
+            leader.admission.record(&self.state, &events);
+            leader.plan_wanted |= backoffs_ended || !events.is_empty();
+            leader.round_wanted |= !events.is_empty();
             leader.clock.follow(self.state.now());
             leader.expiring &= !matches!(reply, Ok(Reply::Expired { .. }));
             leader.counting_late &= !matches!(reply, Ok(Reply::Overdue { .. }));
@@ -350,13 +353,14 @@ impl Replica {
         {
             out.verdicts.push((*worker, verdicts.clone()));
         }
-        self.watchers_of(&events, out);
+        self.notify_watchers(&events, out);
         out.events.extend(events);
-        if let Some((proposed, origin)) = self.pending.remove(index, self.elapsed) {
-            match proposed == term {
-                true => self.entry_applied(origin, reply, out),
+        if let Some((proposed, origin)) = self.unapplied.remove(index, self.elapsed) {
+            if proposed == term {
+                self.entry_applied(origin, reply, out);
+            } else {
                 // An entry of another leader took this index, so the outcome of the proposed command is unknown.
-                false => self.answer_origin(origin, Err(Refused::Unknown), out),
+                self.answer_origin(origin, Err(RequestError::Unknown), out);
             }
         }
     }
@@ -375,15 +379,15 @@ impl Replica {
             leader.calls.found = self.state.now();
             leader.clock = crate::leader::Clock::new(clock, now, self.config.clock_rate);
             leader.market = self.told.clone();
-            self.stamps.led();
-            self.state.unripen();
+            self.clock_estimator.led();
+            self.state.restore_backoffs();
         }
     }
 
     fn entry_applied(
         &mut self,
         origin: Origin,
-        reply: Result<Reply, crate::reply::Rejected>,
+        reply: Result<Reply, crate::reply::CommandError>,
         out: &mut Output,
     ) {
         if let Some(leader) = &mut self.leader {
@@ -392,11 +396,11 @@ impl Replica {
                 leader.plan_wanted = true;
             }
             if origin == Origin::Scale {
-                leader.scaling = false;
-                leader.fleet_wanted = true;
+                leader.is_scaling = false;
+                leader.round_wanted = true;
             }
         }
-        self.answer_origin(origin, reply.map_err(Refused::Rejected), out);
+        self.answer_origin(origin, reply.map_err(RequestError::Rejected), out);
     }
 
     /// If the log is too long, deletes its oldest applied entries. Keeps the entries that a follower will need once it
@@ -417,22 +421,22 @@ impl Replica {
 
     /// Sends desired sets to workers that have just connected or whose set may have changed, if they have spoken to
     /// this leader.
-    fn desire(&mut self, out: &mut Output) {
+    fn send_desired(&mut self, out: &mut Output) {
         let touched = self.state.runs.take_touched();
         let Some(leader) = self.leader.as_ref().filter(|leader| leader.ready) else {
             return;
         };
-        let mut wanted = std::mem::take(&mut self.asks.welcomed);
+        let mut wanted = std::mem::take(&mut self.requests.welcomed);
         wanted.extend(touched);
         for worker in wanted
             .into_iter()
             .filter(|worker| leader.heard.contains_key(worker))
         {
-            match self.state.workers.live(worker).is_some() {
-                true => out
-                    .desired
-                    .push((worker, effects::desired(&self.state, worker, leader.term))),
-                false => out.hang_up.push(worker),
+            if self.state.workers.live(worker).is_some() {
+                out.desired
+                    .push((worker, effects::desired(&self.state, worker, leader.term)));
+            } else {
+                out.disconnect.push(worker);
             }
         }
     }
@@ -460,15 +464,15 @@ fn write(message: &impl protobuf::Message) -> Bytes {
     Bytes::from(message.write_to_bytes().expect("a vector takes any message"))
 }
 
-/// Splits a raft message with log entries into messages with at most `most` bytes of entries each. A larger entry gets
+/// Splits a raft message with log entries into messages with at most `max` bytes of entries each. A larger entry gets
 /// a message of its own. This is needed because raft's option `batch_append` adds entries to an unsent message without
 /// any limit.
-fn split(mut message: Message, most: u64, to: &mut Vec<(ReplicaId, Bytes)>) {
+fn split(mut message: Message, max: u64, to: &mut Vec<(ReplicaId, Bytes)>) {
     let receiver = ReplicaId(message.to);
     let mut rest: Vec<RaftEntry> = message.take_entries().into();
     while !rest.is_empty() {
         let (mut count, mut bytes) = (0, 0);
-        while count < rest.len() && (count == 0 || bytes + rest[count].data.len() as u64 <= most) {
+        while count < rest.len() && (count == 0 || bytes + rest[count].data.len() as u64 <= max) {
             bytes += rest[count].data.len() as u64;
             count += 1;
         }

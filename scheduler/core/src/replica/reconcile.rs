@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::cloud::Found;
-use crate::leader::calls::Brings;
+use crate::cloud::ListedMachine;
+use crate::leader::calls::LaunchProspect;
 use crate::limits::{LAUNCHES_PER_PLAN_MAX, SIGHT_DELAY_MAX, START_VALID};
 use crate::state::State;
 use crate::state::fleet::machines::Spare;
-use crate::state::fleet::sightings::Sighting;
+use crate::state::fleet::observations::MachineObservation;
 use crate::types::{InstanceId, LaunchId, Time};
 
 /// Compares a list of all machines of a region (`found`) with the state, and returns the differences to write to the
@@ -25,9 +25,9 @@ pub fn reconcile(
     state: &State,
     region: &str,
     (begun, gone): (Time, Time),
-    found: &[Found],
-    brings: impl Fn(LaunchId) -> Brings,
-) -> Vec<Sighting> {
+    found: &[ListedMachine],
+    brings: impl Fn(LaunchId) -> LaunchProspect,
+) -> Vec<MachineObservation> {
     let mut told = Vec::new();
     let mut listed: BTreeSet<&InstanceId> = BTreeSet::new();
     for one in found {
@@ -49,7 +49,7 @@ pub fn reconcile(
     {
         let old = begun.0 >= machine.known.0.saturating_add(SIGHT_DELAY_MAX);
         if old && !listed.contains(id) {
-            told.push(Sighting::Gone {
+            told.push(MachineObservation::Gone {
                 machine: id.clone(),
                 at: gone.max(machine.running.unwrap_or(machine.known)),
                 reclaimed: false,
@@ -62,25 +62,25 @@ pub fn reconcile(
         .filter(|(_, launch)| launch.wanted.region == region)
     {
         let over = match brings(id) {
-            Brings::Machines => false,
-            Brings::Nothing => begun >= launch.not_after,
-            Brings::Unknown => begun.0 >= launch.not_after.0.saturating_add(SIGHT_DELAY_MAX),
+            LaunchProspect::Machines => false,
+            LaunchProspect::Nothing => begun >= launch.not_after,
+            LaunchProspect::Unknown => begun.0 >= launch.not_after.0.saturating_add(SIGHT_DELAY_MAX),
         };
         if over {
-            told.push(Sighting::Nothing { launch: id });
+            told.push(MachineObservation::Nothing { launch: id });
         }
     }
     told
 }
 
-fn of_found(state: &State, one: &Found, begun: Time, told: &mut Vec<Sighting>) {
+fn of_found(state: &State, one: &ListedMachine, begun: Time, told: &mut Vec<MachineObservation>) {
     let id = &one.started.id;
     let known = state.machines.get(id);
     if known.is_none() {
-        if one.ended.is_some() || !id.is_sound() {
+        if one.ended.is_some() || !id.is_valid() {
             return;
         }
-        told.push(Sighting::Unknown {
+        told.push(MachineObservation::Unknown {
             launch: one.launch,
             pool: one.pool.clone(),
             started: one.started.clone(),
@@ -100,7 +100,7 @@ fn of_found(state: &State, one: &Found, begun: Time, told: &mut Vec<Sighting>) {
         (None | Some(Spare::Stopping(_)), Some(at))
             if known.is_some_and(|machine| machine.stopped < Some(at)) =>
         {
-            told.push(Sighting::Stopped {
+            told.push(MachineObservation::Stopped {
                 machine: id.clone(),
                 at,
             });
@@ -108,18 +108,18 @@ fn of_found(state: &State, one: &Found, begun: Time, told: &mut Vec<Sighting>) {
         (Some(Spare::Starting(since, _)), Some(_))
             if begun.0 >= since.0.saturating_add(START_VALID + SIGHT_DELAY_MAX) =>
         {
-            told.push(Sighting::StartLacked { machine: id.clone() });
+            told.push(MachineObservation::StartLacked { machine: id.clone() });
         }
         _ => {}
     }
     if let Some(since) = one.running.filter(runs) {
-        told.push(Sighting::Running {
+        told.push(MachineObservation::Running {
             machine: id.clone(),
             since,
         });
     }
     if let Some((at, reclaimed)) = one.ended {
-        told.push(Sighting::Gone {
+        told.push(MachineObservation::Gone {
             machine: id.clone(),
             at,
             reclaimed,

@@ -1,68 +1,71 @@
 //! Takes questions from clients, joining workers and other servers. Each gets an answer or a typed refusal within its
-//! time limit. Start with [`Replica::question`].
+//! time limit. Start with [`Replica::on_request`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Answer, Origin, Output, Question, Replica, Request, Shed, overload};
+use super::{Answer, ClientRequest, Origin, Output, Replica, Request, Shed, overload};
 use crate::command::Command;
 use crate::limits::*;
-use crate::reply::{Refused, Reply};
+use crate::reply::{Reply, RequestError};
 use crate::types::*;
 use crate::validate;
 
 /// All requests to this replica that have not been answered yet.
 #[derive(Default)]
-pub(super) struct Asks {
-    open: BTreeMap<AskId, Mono>,
-    by_time: BTreeSet<(Mono, AskId)>,
+pub(super) struct OpenRequests {
+    open: BTreeMap<RequestId, Mono>,
+    by_time: BTreeSet<(Mono, RequestId)>,
     /// Questions whose command is in raft's log: the command may still be applied.
-    proposed: BTreeSet<AskId>,
+    proposed: BTreeSet<RequestId>,
     /// Workers that have just connected: each must get a desired set.
     pub(super) welcomed: BTreeSet<WorkerId>,
 }
 
-impl Asks {
+impl OpenRequests {
     /// µs left until a request times out; `None` if it has timed out or was answered.
-    pub(super) fn remaining(&self, ask: AskId, now: Mono) -> Option<u64> {
-        let deadline = self.open.get(&ask)?;
+    pub(super) fn remaining(&self, request_id: RequestId, now: Mono) -> Option<u64> {
+        let deadline = self.open.get(&request_id)?;
         deadline.0.checked_sub(now.0).filter(|waits| *waits > 0)
     }
 
     /// Notes that the command of a question is in raft's log.
     pub(super) fn proposed(&mut self, origin: Origin) {
-        self.proposed.extend(origin.ask());
+        self.proposed.extend(origin.request_id());
     }
 }
 
 impl Replica {
     /// Answers, queues or refuses a new question, or holds it until this leader is ready.
-    pub(super) fn question(&mut self, question: Box<Question>, out: &mut Output) {
-        let timeout = question.timeout.map_or(ASK_TIMEOUT, micros).min(ASK_TIMEOUT_MAX);
+    pub(super) fn on_request(&mut self, request: Box<ClientRequest>, out: &mut Output) {
+        let timeout = request
+            .timeout
+            .map_or(REQUEST_TIMEOUT, micros)
+            .min(REQUEST_TIMEOUT_MAX);
         let deadline = Mono(self.now.mono.0.saturating_add(timeout));
-        self.asks.open.insert(question.ask, deadline);
-        self.asks.by_time.insert((deadline, question.ask));
-        if self.asks.open.len() > self.config.limits.asks {
-            let refused = overload("too many requests at once", question.ask, question.trace);
-            self.refusals.note(self.now.mono, Shed::Proposals);
-            return self.answer(question.ask, Err(refused), out);
+        self.requests.open.insert(request.id, deadline);
+        self.requests.by_time.insert((deadline, request.id));
+        if self.requests.open.len() > self.config.limits.requests {
+            let refused = overload("too many requests at once", request.id, request.trace);
+            self.refusals.record(self.now.mono, Shed::Proposals);
+            return self.answer(request.id, Err(refused), out);
         }
-        if matches!(question.request, Request::Query { stale: true, .. }) {
-            return self.ask(*question, out);
+        if matches!(request.request, Request::Query { stale: true, .. }) {
+            return self.serve(*request, out);
         }
         match &self.leader {
             None => {
                 let leader = self.leader_id().filter(|id| *id != self.config.id);
-                self.answer(question.ask, Err(Refused::NotLeader { leader }), out);
+                self.answer(request.id, Err(RequestError::NotLeader { leader }), out);
             }
-            Some(_) if !self.may_ask(&question.request) => self.hold(question, out),
-            Some(_) => self.ask(*question, out),
+            Some(_) if !self.may_serve(&request.request) => self.defer(request, out),
+            Some(_) => self.serve(*request, out),
         }
     }
 
     /// True if this leader can answer the request now. It must have applied an entry of its own term. For some requests
     /// it must also know which servers are unreachable. Requests that depend on the cluster's version must wait until a
     /// new cluster is initialised.
-    fn may_ask(&self, request: &Request) -> bool {
+    fn may_serve(&self, request: &Request) -> bool {
         let needs_version = match request {
             Request::Command(command) => command.command().since() > crate::version::FIRST,
             Request::Resume { .. } => true,
@@ -74,67 +77,67 @@ impl Replica {
 
     /// Queues a request until this new leader can answer it. Refuses the request if the queue is over its limit in
     /// bytes.
-    fn hold(&mut self, question: Box<Question>, out: &mut Output) {
-        if self.held.bytes() <= self.config.limits.propose_bytes_waiting {
-            return self.held.push(question);
+    fn defer(&mut self, request: Box<ClientRequest>, out: &mut Output) {
+        if self.deferred.bytes() <= self.config.limits.propose_bytes_waiting {
+            return self.deferred.push(request);
         }
         let refused = overload(
             "too many requests wait for a new leader",
-            question.ask,
-            question.trace,
+            request.id,
+            request.trace,
         );
-        self.refusals.note(self.now.mono, Shed::Proposals);
-        self.answer(question.ask, Err(refused), out);
+        self.refusals.record(self.now.mono, Shed::Proposals);
+        self.answer(request.id, Err(refused), out);
     }
 
     /// Processes the requests that were queued while this new leader was not ready. Refuses them if it has lost
     /// leadership.
-    pub(super) fn take_held(&mut self, out: &mut Output) {
+    pub(super) fn serve_deferred(&mut self, out: &mut Output) {
         if self.leader.is_some() && !self.is_ready() {
             return;
         }
-        for question in self.held.take() {
-            match self.is_ready() {
-                true if !self.may_ask(&question.request) => self.held.push(question),
-                true => self.ask(*question, out),
-                false => {
-                    let leader = self.leader_id().filter(|id| *id != self.config.id);
-                    self.answer(question.ask, Err(Refused::NotLeader { leader }), out);
-                }
+        for request in self.deferred.take() {
+            if !self.is_ready() {
+                let leader = self.leader_id().filter(|id| *id != self.config.id);
+                self.answer(request.id, Err(RequestError::NotLeader { leader }), out);
+            } else if !self.may_serve(&request.request) {
+                self.deferred.push(request);
+            } else {
+                self.serve(*request, out);
             }
         }
     }
 
     /// Passes a question on to what handles its request.
-    fn ask(&mut self, question: Question, out: &mut Output) {
-        let Question {
-            ask,
+    fn serve(&mut self, client_request: ClientRequest, out: &mut Output) {
+        let ClientRequest {
+            id,
             by,
             is_tenant,
             trace,
             request,
             ..
-        } = question;
+        } = client_request;
         if let Err(rejected) = validate::caller(&by) {
-            return self.answer(ask, Err(rejected.into()), out);
+            return self.answer(id, Err(rejected.into()), out);
         }
         match request {
-            Request::Query { query, stale: false } => self.reads.push(ask, by.environment, query),
-            Request::Query { query, stale: true } => self.answer_stale(ask, &by.environment, query, out),
-            Request::Hello { join, session } => self.hello(ask, by, join, session, out),
-            Request::Open(open) => self.ask_open(ask, by, is_tenant, trace, open, out),
-            Request::Transfer(to) => self.ask_transfer(ask, to, out),
+            Request::Query { query, stale: false } => self.reads.push(id, by.environment, query),
+            Request::Query { query, stale: true } => self.answer_stale(id, &by.environment, query, out),
+            Request::Hello { join, session } => self.on_hello(id, by, join, session, out),
+            Request::Open(open) => self.request_open(id, by, is_tenant, trace, open, out),
+            Request::Transfer(to) => self.request_transfer(id, to, out),
             request => match self.command_for(request) {
-                Ok(Some(command)) => self.propose_for(Origin::Ask(ask), by, trace, command, out),
-                Ok(None) => self.answer(ask, Ok(Answer::applied(Reply::Done)), out),
-                Err(refused) => self.answer(ask, Err(refused), out),
+                Ok(Some(command)) => self.propose_for(Origin::Request(id), by, trace, command, out),
+                Ok(None) => self.answer(id, Ok(Answer::applied(Reply::Done)), out),
+                Err(refused) => self.answer(id, Err(refused), out),
             },
         }
     }
 
-    /// Checks a request that [`Self::ask`] has no special way for, and makes its command; `None` if nothing needs to
+    /// Checks a request that [`Self::serve`] has no special way for, and makes its command; `None` if nothing needs to
     /// change.
-    fn command_for(&mut self, request: Request) -> Result<Option<Command>, Refused> {
+    fn command_for(&mut self, request: Request) -> Result<Option<Command>, RequestError> {
         Ok(Some(match request {
             Request::Append { job, offset, photos } => {
                 validate::photos(&photos)?;
@@ -153,20 +156,20 @@ impl Replica {
                 Command::Settings(changes)
             }
             Request::Environment(change) => {
-                validate::allot(&change)?;
+                validate::quota(&change)?;
                 Command::Environment(change)
             }
             Request::Command(command) => {
                 self.check_command(&command.0)?;
                 *command.0
             }
-            Request::Count => Command::Count,
+            Request::Ping => Command::Ping,
             Request::AcceptClock => Command::AcceptClock { wall: self.now.wall },
-            Request::AddMember { new, replaces } => return Ok(self.ask_add(&new, replaces)?),
-            Request::MoveMember(server) => return Ok(self.ask_move(server)?),
-            Request::RemoveMember(server) => return self.ask_remove(server),
-            Request::Join { new, build } => return Ok(self.ask_join(&new, &build)?),
-            Request::Upgrade(to) => return Ok(self.ask_upgrade(to)?),
+            Request::AddMember { new, replaces } => return Ok(self.request_add(&new, replaces)?),
+            Request::MoveMember(server) => return Ok(self.request_move(server)?),
+            Request::RemoveMember(server) => return self.request_remove(server),
+            Request::Join { new, build } => return Ok(self.request_join(&new, &build)?),
+            Request::FinalizeUpgrade(to) => return Ok(self.request_upgrade(to)?),
             Request::Query { .. } | Request::Hello { .. } | Request::Open(_) | Request::Transfer(_) => {
                 unreachable!("`ask` handles these")
             }
@@ -174,37 +177,44 @@ impl Replica {
     }
 
     /// Answers a question, unless it was answered before.
-    pub(super) fn answer(&mut self, ask: AskId, answer: Result<Answer, Refused>, out: &mut Output) {
-        if let Some(deadline) = self.asks.open.remove(&ask) {
-            self.asks.by_time.remove(&(deadline, ask));
-            self.asks.proposed.remove(&ask);
-            out.replies.push((ask, answer));
+    pub(super) fn answer(
+        &mut self,
+        request_id: RequestId,
+        answer: Result<Answer, RequestError>,
+        out: &mut Output,
+    ) {
+        if let Some(deadline) = self.requests.open.remove(&request_id) {
+            self.requests.by_time.remove(&(deadline, request_id));
+            self.requests.proposed.remove(&request_id);
+            out.replies.push((request_id, answer));
         }
     }
 
     /// Ends requests that have timed out. A request that waits for a job to change gets the job's current state. A
     /// request whose command is already in the log gets an unknown outcome, because the command may still be applied.
-    pub(super) fn expire_asks(&mut self, out: &mut Output) {
+    pub(super) fn expire_requests(&mut self, out: &mut Output) {
         let now = self.now.mono;
         let due = self
-            .asks
+            .requests
             .by_time
             .iter()
             .take_while(|(deadline, _)| *deadline <= now);
-        let due: BTreeSet<AskId> = due.map(|(_, ask)| *ask).collect();
+        let due: BTreeSet<RequestId> = due.map(|(_, request_id)| *request_id).collect();
         if due.is_empty() {
             return;
         }
         // Remove all watches in one pass: thousands of clients that watch the same jobs can time out together.
         let mut watched = self.reads.forget(&due);
-        self.held.forget(&due);
-        for ask in due {
-            let answer = match watched.remove(&ask) {
+        self.deferred.forget(&due);
+        for request_id in due {
+            let answer = match watched.remove(&request_id) {
                 Some((job, environment)) => self.watched(&environment, job),
-                None if self.asks.proposed.contains(&ask) || self.transfers_for(ask) => Err(Refused::Unknown),
-                None => Err(Refused::Timeout),
+                None if self.requests.proposed.contains(&request_id) || self.transfers_for(request_id) => {
+                    Err(RequestError::Unknown)
+                }
+                None => Err(RequestError::Timeout),
             };
-            self.answer(ask, answer, out);
+            self.answer(request_id, answer, out);
         }
     }
 }

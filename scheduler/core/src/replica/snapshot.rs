@@ -15,7 +15,7 @@ use super::Replica;
 use super::members::{conf_state, voters_of};
 use crate::command::Entry;
 use crate::records::table::{Digest, decode, encode};
-use crate::replica::io::{Output, Persist, SnapshotOrder};
+use crate::replica::io::{Output, Persist, SendSnapshot};
 use crate::state::State;
 use crate::types::*;
 
@@ -24,7 +24,7 @@ pub const SNAPSHOT_FORMAT: u16 = 6;
 
 /// Describes a snapshot. It travels in raft's message and is the head of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub struct SnapshotMeta {
     /// The snapshot's format; see [`SNAPSHOT_FORMAT`].
     pub format: u16,
     /// The cluster that the snapshot is of.
@@ -41,11 +41,11 @@ pub struct About {
     pub digest: u128,
 }
 
-impl About {
+impl SnapshotMeta {
     /// Describes a state. Its digest must already include all changes.
-    pub fn of(state: &State) -> About {
+    pub fn of(state: &State) -> SnapshotMeta {
         let meta = state.meta();
-        About {
+        SnapshotMeta {
             format: SNAPSHOT_FORMAT,
             cluster: meta.cluster.clone(),
             version: meta.version,
@@ -59,7 +59,7 @@ impl About {
     /// Compares a received state with this description. `kept` is the sum of the hashes of its kept records. Returns
     /// the first difference.
     pub fn differs(&self, state: &State, kept: Digest) -> Option<String> {
-        let found = About::of(state);
+        let found = SnapshotMeta::of(state);
         if found.index != self.index {
             return Some(format!(
                 "the state is at entry {}, not {}",
@@ -79,18 +79,18 @@ impl About {
 }
 
 /// Reads the description of a snapshot in raft's message; the error says what is wrong with it.
-pub fn about(message: &[u8]) -> Result<About, String> {
+pub fn read_meta(message: &[u8]) -> Result<SnapshotMeta, String> {
     let message = Message::parse_from_bytes(message).map_err(|_| "no message of raft".to_owned())?;
     if message.get_msg_type() != MessageType::MsgSnapshot {
         return Err("raft's message contains no snapshot".to_owned());
     }
-    let about: About =
+    let meta: SnapshotMeta =
         decode(&message.get_snapshot().data).map_err(|why| format!("its description: {why}"))?;
-    if about.format != SNAPSHOT_FORMAT {
-        let found = about.format;
+    if meta.format != SNAPSHOT_FORMAT {
+        let found = meta.format;
         return Err(format!("format {found}; this build reads {SNAPSHOT_FORMAT}"));
     }
-    Ok(about)
+    Ok(meta)
 }
 
 /// The first log entry after a restored state, encoded for the disk, and the hard state of a server that has committed
@@ -133,13 +133,13 @@ impl Replica {
     /// Returns the instruction to send a snapshot to a follower. `message` describes the state at the time when raft
     /// asked for the snapshot. This function replaces that description with one of the state that will be on disk when
     /// the snapshot is read. Pending changes go into `persist` first, since the digest includes them.
-    pub(super) fn snapshot_order(&mut self, mut message: Message, persist: &mut Persist) -> SnapshotOrder {
-        persist.state.extend(self.state.settle());
+    pub(super) fn send_snapshot_to(&mut self, mut message: Message, persist: &mut Persist) -> SendSnapshot {
+        persist.state.extend(self.state.take_changes());
         let (to, index) = (ReplicaId(message.to), self.state.applied());
         self.describe(&mut message);
         let since = self.elapsed;
         self.snapshots_out.insert(to, Sending { index, since });
-        SnapshotOrder {
+        SendSnapshot {
             to,
             message: write(&message),
             index,
@@ -148,7 +148,7 @@ impl Replica {
 
     fn describe(&self, message: &mut Message) {
         let snapshot = message.mut_snapshot();
-        snapshot.data = encode(&About::of(&self.state)).into();
+        snapshot.data = encode(&SnapshotMeta::of(&self.state)).into();
         let meta = snapshot.mut_metadata();
         meta.index = self.state.applied();
         meta.term = self.state.meta().applied_term;
@@ -183,7 +183,7 @@ impl Replica {
         let parsed = message.merge_from_bytes(bytes).is_ok();
         let meta = message.get_snapshot().get_metadata();
         let fits = parsed
-            && about(bytes).is_ok_and(|about| about == About::of(&state))
+            && read_meta(bytes).is_ok_and(|about| about == SnapshotMeta::of(&state))
             && message.to == self.config.id.0
             && !state.members.is_empty()
             && self.config.build.versions.allow(state.version()).is_ok()
@@ -211,7 +211,7 @@ impl Replica {
         self.raft.mut_store().reset(meta.index, meta.term);
         self.raft.mut_store().conf_state = conf_state(&self.state.members.voters());
         persist.install = Some((meta.index, meta.term));
-        self.pending = super::Unapplied::default();
+        self.unapplied = super::Unapplied::default();
     }
 }
 

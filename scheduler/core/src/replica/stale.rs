@@ -32,11 +32,11 @@ pub(super) struct AgeBound {
     leader: Option<(ReplicaId, Term, u64)>,
     /// The clock readings that this server has sent to leaders, oldest first. Leaders echo them back. An echoed reading
     /// that is not in this list is ignored: it is too old, or an earlier process of this server sent it.
-    told: VecDeque<u64>,
+    sent: VecDeque<u64>,
 }
 
 impl AgeBound {
-    fn hear(&mut self, commit: Index, now: Mono) {
+    fn observe(&mut self, commit: Index, now: Mono) {
         // Keep the oldest commit index that is not applied yet. Under load, the newest one is always ahead of the
         // applied index, so waiting for it would never end.
         self.heard.get_or_insert((commit, now));
@@ -48,22 +48,22 @@ impl AgeBound {
         }
     }
 
-    fn tell(&mut self, clock: u64) {
-        if self.told.back() == Some(&clock) {
+    fn record_sent(&mut self, clock: u64) {
+        if self.sent.back() == Some(&clock) {
             return;
         }
-        if self.told.len() >= STAMPS_MAX {
-            self.told.pop_front();
+        if self.sent.len() >= STAMPS_MAX {
+            self.sent.pop_front();
         }
-        self.told.push_back(clock);
+        self.sent.push_back(clock);
     }
 
-    /// True if `told` has this clock reading. Forgets the older ones.
-    fn was_told(&mut self, clock: u64) -> bool {
-        let Ok(at) = self.told.binary_search(&clock) else {
+    /// True if `sent` has this clock reading. Forgets the older ones.
+    fn was_sent(&mut self, clock: u64) -> bool {
+        let Ok(at) = self.sent.binary_search(&clock) else {
             return false;
         };
-        self.told.drain(..at);
+        self.sent.drain(..at);
         true
     }
 }
@@ -83,7 +83,7 @@ impl Replica {
         let to = (ReplicaId(answer.to), answer.term);
         let heard = self.freshness.leader.filter(|(id, term, _)| (*id, *term) == to);
         let clock = self.stamp();
-        self.freshness.tell(clock);
+        self.freshness.record_sent(clock);
         (answer.log_term, answer.index) = (clock, heard.map_or(0, |(_, _, clock)| clock));
     }
 
@@ -94,49 +94,55 @@ impl Replica {
     }
 
     /// Notes the clock readings in a message that raft accepted. Only heartbeats and their answers carry them.
-    pub(super) fn hear_clock(&mut self, said: &Said) {
+    pub(super) fn observe_clock(&mut self, readings: &ClockReadings) {
         let raft = &self.raft.raft;
-        if raft.term != said.term {
+        if raft.term != readings.term {
             return;
         }
-        match said.kind {
-            MessageType::MsgHeartbeat if raft.state == StateRole::Follower && raft.leader_id == said.from => {
-                self.hear_leader(said);
+        match readings.kind {
+            MessageType::MsgHeartbeat
+                if raft.state == StateRole::Follower && raft.leader_id == readings.from =>
+            {
+                self.observe_leader(readings);
             }
-            MessageType::MsgHeartbeatResponse if raft.state == StateRole::Leader => self.hear_follower(said),
+            MessageType::MsgHeartbeatResponse if raft.state == StateRole::Leader => {
+                self.observe_follower(readings)
+            }
             _ => {}
         }
     }
 
-    fn hear_leader(&mut self, said: &Said) {
-        let heard = match said.clock {
+    fn observe_leader(&mut self, readings: &ClockReadings) {
+        let heard = match readings.clock {
             0 => Some(self.now.mono),
             clock => {
-                self.freshness.leader = Some((ReplicaId(said.from), said.term, clock));
-                self.freshness.was_told(said.back).then_some(Mono(said.back))
+                self.freshness.leader = Some((ReplicaId(readings.from), readings.term, clock));
+                self.freshness
+                    .was_sent(readings.back)
+                    .then_some(Mono(readings.back))
             }
         };
         if let Some(at) = heard {
-            self.freshness.hear(said.commit, at);
+            self.freshness.observe(readings.commit, at);
             self.freshness.applied(self.state.applied());
         }
     }
 
-    fn hear_follower(&mut self, said: &Said) {
-        let from = ReplicaId(said.from);
-        if self.raft.raft.prs().get(said.from).is_none() {
+    fn observe_follower(&mut self, readings: &ClockReadings) {
+        let from = ReplicaId(readings.from);
+        if self.raft.raft.prs().get(readings.from).is_none() {
             return;
         }
-        let spoke = match said.clock {
+        let spoke = match readings.clock {
             0 => self.now.mono,
             clock => {
                 self.freshness.clocks.insert(from, clock);
                 // If the follower's answer echoes none of this leader's clock readings, it is unknown when the answer
                 // was sent.
-                if said.back == 0 {
+                if readings.back == 0 {
                     return;
                 }
-                Mono(said.back).min(self.now.mono)
+                Mono(readings.back).min(self.now.mono)
             }
         };
         let voice = self.freshness.voices.entry(from).or_insert(spoke);
@@ -148,18 +154,22 @@ impl Replica {
     fn heard_majority(&self) -> Option<Mono> {
         let voters = self.state.members.voters();
         let of = |voters: &[ReplicaId]| {
-            let voice = |id: &ReplicaId| match *id == self.config.id {
-                true => Some(self.now.mono),
-                false => self.freshness.voices.get(id).copied(),
+            let voice = |id: &ReplicaId| {
+                if *id == self.config.id {
+                    Some(self.now.mono)
+                } else {
+                    self.freshness.voices.get(id).copied()
+                }
             };
             let mut heard: Vec<Mono> = voters.iter().filter_map(voice).collect();
             heard.sort_unstable();
             heard.iter().rev().nth(voters.len() / 2).copied()
         };
         let incoming = of(&voters.incoming)?;
-        match voters.outgoing.is_empty() {
-            true => Some(incoming),
-            false => Some(incoming.min(of(&voters.outgoing)?)),
+        if voters.outgoing.is_empty() {
+            Some(incoming)
+        } else {
+            Some(incoming.min(of(&voters.outgoing)?))
         }
     }
 
@@ -169,7 +179,7 @@ impl Replica {
         if self.is_ready()
             && let Some(at) = self.heard_majority()
         {
-            self.freshness.hear(self.raft.raft.raft_log.committed, at);
+            self.freshness.observe(self.raft.raft.raft_log.committed, at);
         }
         self.freshness.applied(self.state.applied());
     }
@@ -180,16 +190,17 @@ impl Replica {
     /// majority of the voters is known to have answered it.
     pub fn age(&self) -> Option<Duration> {
         let has_all = self.state.applied() >= self.raft.raft.raft_log.committed;
-        let at = match self.is_ready() && has_all {
-            true => self.heard_majority()?,
-            false => self.freshness.at?,
+        let at = if self.is_ready() && has_all {
+            self.heard_majority()?
+        } else {
+            self.freshness.at?
         };
         Some(Duration::from_micros(self.now.mono.0.saturating_sub(at.0)))
     }
 }
 
-/// What [`Replica::hear_clock`] needs from a message that raft is about to consume.
-pub(super) struct Said {
+/// What [`Replica::observe_clock`] needs from a message that raft is about to consume.
+pub(super) struct ClockReadings {
     kind: MessageType,
     from: u64,
     term: u64,
@@ -200,9 +211,9 @@ pub(super) struct Said {
     back: u64,
 }
 
-impl Said {
-    pub fn of(message: &Message) -> Said {
-        Said {
+impl ClockReadings {
+    pub fn of(message: &Message) -> ClockReadings {
+        ClockReadings {
             kind: message.get_msg_type(),
             from: message.from,
             term: message.term,

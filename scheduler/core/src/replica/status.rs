@@ -5,7 +5,7 @@ use std::fmt;
 use raft::StateRole;
 
 use super::{Refusals, Replica};
-use crate::leader::Heard;
+use crate::leader::WorkerStatus;
 use crate::records::table::Digest;
 use crate::types::{Index, ReplicaId, Term, Time};
 
@@ -84,8 +84,9 @@ impl Replica {
     pub fn status(&self) -> Status {
         let raft = &self.raft.raft;
         let leader = self.leader.as_ref();
-        let sum =
-            |of: fn(&Heard) -> u32| leader.map_or(0, |l| l.heard.values().map(|h| u64::from(of(h))).sum());
+        let sum = |of: fn(&WorkerStatus) -> u32| {
+            leader.map_or(0, |l| l.heard.values().map(|h| u64::from(of(h))).sum())
+        };
         Status {
             role: match raft.state {
                 StateRole::Leader => RaftRole::Leader,
@@ -103,11 +104,11 @@ impl Replica {
             first: raft.raft_log.store.first(),
             digest: self.state.digest(),
             now: self.state.now(),
-            clock_off: leader.map_or(0, |leader| leader.clock.off(self.now)),
+            clock_off: leader.map_or(0, |leader| leader.clock.offset(self.now)),
             running: sum(|heard| heard.running),
             spooled: sum(|heard| heard.spooled),
             refusals: self.refusals,
-            sheds: self.refusals.lately(self.now.mono),
+            sheds: self.refusals.recent(self.now.mono),
         }
     }
 }

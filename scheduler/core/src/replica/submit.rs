@@ -5,18 +5,18 @@
 use super::{Origin, Replica, Shed};
 use crate::command::{Command, Open};
 use crate::leader::Outlook;
-use crate::leader::admission::{Admission, Moment};
+use crate::leader::admission::{Admission, AdmissionInputs};
 use crate::leader::outlook::Basis;
 use crate::replica::io::Output;
-use crate::reply::{Refused, Rejected, Reply};
-use crate::types::{AskId, Caller, EnvId, JobId, SpecId, TraceId};
+use crate::reply::{CommandError, Reply, RequestError};
+use crate::types::{Caller, EnvId, JobId, RequestId, SpecId, TraceId};
 use crate::validate;
 
 impl Replica {
     /// Proposes a new job, or refuses it.
-    pub(super) fn ask_open(
+    pub(super) fn request_open(
         &mut self,
-        ask: AskId,
+        request_id: RequestId,
         by: Caller,
         is_tenant: bool,
         trace: TraceId,
@@ -28,7 +28,7 @@ impl Replica {
         // first submit with this key.
         let is_known = |env| self.state.keys.get(env, &open.key).is_some();
         let known = !open.key.is_empty() && env.is_some_and(is_known);
-        let mut most = self.config.limits.propose_bytes_waiting;
+        let mut max = self.config.limits.propose_bytes_waiting;
         let mut let_in = None;
         // Use the leader's clock. The state's clock shows the time stamp of the last entry, which may be minutes old on
         // an idle cluster.
@@ -39,23 +39,32 @@ impl Replica {
             .check_version_of(&open)
             .and_then(|()| validate::open(&open, now, known))
         {
-            return self.answer(ask, Err(rejected.into()), out);
+            return self.answer(request_id, Err(rejected.into()), out);
         }
         if known {
-            most *= 2;
+            max *= 2;
         } else {
             let basis = if is_tenant { Basis::Own } else { Basis::Share };
-            match self.admission(|admission, now| admission.admit(now, (ask, trace), env, &open, basis)) {
+            match self
+                .admission(|admission, now| admission.admit(now, (request_id, trace), env, &open, basis))
+            {
                 Some(Err((why, refused))) => {
-                    self.refusals.note(self.now.mono, why);
-                    return self.answer(ask, Err(refused), out);
+                    self.refusals.record(self.now.mono, why);
+                    return self.answer(request_id, Err(refused), out);
                 }
                 admitted => let_in = admitted.and_then(Result::ok),
             }
         }
-        let queued = self.propose_within(most, Origin::Ask(ask), by, trace, Command::Open(open), out);
+        let queued = self.propose_within(
+            max,
+            Origin::Request(request_id),
+            by,
+            trace,
+            Command::Open(open),
+            out,
+        );
         if let (true, Some(one), Some(leader)) = (queued, let_in, &mut self.leader) {
-            leader.admission.let_in(ask, one);
+            leader.admission.record_admitted(request_id, one);
         }
     }
 
@@ -63,24 +72,24 @@ impl Replica {
     /// the cluster is full, the reply also says when to retry.
     pub(super) fn submit_ended(
         &mut self,
-        ask: AskId,
-        reply: Result<Reply, Refused>,
-    ) -> Result<Reply, Refused> {
-        if matches!(reply, Err(Refused::Rejected(Rejected::Full { .. }))) {
-            self.refusals.note(self.now.mono, Shed::Full);
+        request_id: RequestId,
+        reply: Result<Reply, RequestError>,
+    ) -> Result<Reply, RequestError> {
+        if matches!(reply, Err(RequestError::Rejected(CommandError::Full { .. }))) {
+            self.refusals.record(self.now.mono, Shed::Full);
         }
         match &mut self.leader {
-            Some(leader) => leader.admission.ended(self.now.mono, ask, reply),
+            Some(leader) => leader.admission.ended(self.now.mono, request_id, reply),
             None => reply,
         }
     }
 
     /// Updates the measurements from which [`Self::outlook`] makes its estimates for jobs of this spec.
-    pub(super) fn look_ahead(&mut self, env: EnvId, spec: SpecId) {
-        self.admission(|admission, now| admission.look(now, env, spec));
+    pub(super) fn refresh_outlooks(&mut self, env: EnvId, spec: SpecId) {
+        self.admission(|admission, now| admission.refresh(now, env, spec));
     }
 
-    /// Estimates when a live job will be done; `None` unless this server leads. Call [`Self::look_ahead`] first.
+    /// Estimates when a live job will be done; `None` unless this server leads. Call [`Self::refresh_outlooks`] first.
     pub(super) fn outlook(&self, env: EnvId, id: JobId) -> Option<Outlook> {
         let leader = self.leader.as_ref()?;
         leader
@@ -94,21 +103,24 @@ impl Replica {
             return None;
         };
         let (env, job) = self.state.jobs.get(*id)?;
-        self.look_ahead(env, job.spec);
+        self.refresh_outlooks(env, job.spec);
         self.outlook(env, *id)
     }
 
     /// Calls `ask` with the leader's [`Admission`] and the inputs for its decisions: the state, the time and the load.
     /// `None` if this server does not lead.
-    pub(super) fn admission<T>(&mut self, ask: impl FnOnce(&mut Admission, &Moment) -> T) -> Option<T> {
+    pub(super) fn admission<T>(
+        &mut self,
+        ask: impl FnOnce(&mut Admission, &AdmissionInputs) -> T,
+    ) -> Option<T> {
         let leader = self.leader.as_mut()?;
-        let most = self.config.limits.propose_bytes_waiting;
-        let now = Moment {
+        let max = self.config.limits.propose_bytes_waiting;
+        let now = AdmissionInputs {
             state: &self.state,
             paces: &leader.paces,
             mono: self.now.mono,
             at: leader.clock.peek(self.now),
-            busy: self.waiting.is_busy(self.elapsed, most),
+            busy: self.proposals.is_busy(self.elapsed, max),
         };
         Some(ask(&mut leader.admission, &now))
     }

@@ -6,38 +6,43 @@ use raft::StateRole;
 use super::Replica;
 use crate::limits::TRANSFER_TIMEOUT;
 use crate::replica::{Answer, Output};
-use crate::reply::{Refused, Rejected};
+use crate::reply::{CommandError, RequestError};
 use crate::state::cluster::members::Role;
-use crate::types::{AskId, ReplicaId};
+use crate::types::{ReplicaId, RequestId};
 
 /// A transfer of leadership that is under way.
 pub(super) struct Transfer {
     to: ReplicaId,
     /// When the transfer is given up, in µs since this replica started.
     until: u64,
-    asks: Vec<AskId>,
+    requests: Vec<RequestId>,
 }
 
 impl Replica {
     /// Handles an operator's request to transfer leadership.
-    pub(super) fn ask_transfer(&mut self, ask: AskId, to: Option<ReplicaId>, out: &mut Output) {
+    pub(super) fn request_transfer(
+        &mut self,
+        request_id: RequestId,
+        to: Option<ReplicaId>,
+        out: &mut Output,
+    ) {
         if to == Some(self.config.id) {
-            return self.answer(ask, Ok(Answer::Leads(self.config.id)), out);
+            return self.answer(request_id, Ok(Answer::Leads(self.config.id)), out);
         }
         match self.transfer_to(to) {
             Ok(_) => {
                 let transfer = self.transfer.as_mut().expect("just begun");
-                transfer.asks.push(ask);
+                transfer.requests.push(request_id);
             }
-            Err(rejected) => self.answer(ask, Err(rejected.into()), out),
+            Err(rejected) => self.answer(request_id, Err(rejected.into()), out),
         }
     }
 
-    /// True if the request `ask` waits for the outcome of the current transfer of leadership.
-    pub(super) fn transfers_for(&self, ask: AskId) -> bool {
+    /// True if the request `request_id` waits for the outcome of the current transfer of leadership.
+    pub(super) fn transfers_for(&self, request_id: RequestId) -> bool {
         self.transfer
             .as_ref()
-            .is_some_and(|transfer| transfer.asks.contains(&ask))
+            .is_some_and(|transfer| transfer.requests.contains(&request_id))
     }
 
     /// Hands leadership over, if this replica leads and another voter can take it.
@@ -47,27 +52,31 @@ impl Replica {
     }
 
     /// Begins a transfer of leadership to the voter `to`; `None`: to the live voter whose log is the most complete.
-    pub(super) fn transfer_to(&mut self, to: Option<ReplicaId>) -> Result<ReplicaId, Rejected> {
+    pub(super) fn transfer_to(&mut self, to: Option<ReplicaId>) -> Result<ReplicaId, CommandError> {
         if let Some(under_way) = self.transfer.as_ref().filter(|t| to.is_none_or(|to| to == t.to)) {
             return Ok(under_way.to);
         }
         let to = match to {
             Some(id) => self.may_lead(id).map(|()| id)?,
-            None => self.heir()?,
+            None => self.successor()?,
         };
         let until = self.elapsed + TRANSFER_TIMEOUT;
-        let asks = self.transfer.take().map(|before| before.asks).unwrap_or_default();
-        self.transfer = Some(Transfer { to, until, asks });
+        let requests = self
+            .transfer
+            .take()
+            .map(|before| before.requests)
+            .unwrap_or_default();
+        self.transfer = Some(Transfer { to, until, requests });
         self.raft.transfer_leader(to.0);
         Ok(to)
     }
 
-    fn may_lead(&self, id: ReplicaId) -> Result<(), Rejected> {
+    fn may_lead(&self, id: ReplicaId) -> Result<(), CommandError> {
         let field = "to";
         let role = self.state.members.get(id).map(|member| member.role);
         let why = match role {
             None => {
-                return Err(Rejected::NotFound {
+                return Err(CommandError::NotFound {
                     what: "server",
                     id: id.0,
                 });
@@ -77,15 +86,15 @@ impl Replica {
             Some(_) if !self.is_alive(id) => format!("server {id} is silent, so it cannot take over"),
             Some(_) => return Ok(()),
         };
-        Err(Rejected::Invalid { field, why })
+        Err(CommandError::Invalid { field, why })
     }
 
-    fn heir(&self) -> Result<ReplicaId, Rejected> {
+    fn successor(&self) -> Result<ReplicaId, CommandError> {
         let matched = |id: ReplicaId| self.raft.raft.prs().get(id.0).map_or(0, |of| of.matched);
         let others = self.state.members.voters().incoming.into_iter();
         let fit = others.filter(|id| *id != self.config.id && self.may_lead(*id).is_ok());
         let best = fit.max_by_key(|id| (matched(*id), std::cmp::Reverse(*id)));
-        best.ok_or_else(|| Rejected::Invalid {
+        best.ok_or_else(|| CommandError::Invalid {
             field: "to",
             why: "no other voter is alive, so nobody can take over".to_owned(),
         })
@@ -109,19 +118,19 @@ impl Replica {
                 }
                 return;
             }
-            None if leads => Err(Refused::Rejected(Rejected::Invalid {
+            None if leads => Err(RequestError::Rejected(CommandError::Invalid {
                 field: "to",
                 why: format!("server {to} did not take over in time; this server still leads"),
             })),
-            None => Err(Refused::Unknown),
+            None => Err(RequestError::Unknown),
         };
-        for ask in self
+        for request_id in self
             .transfer
             .take()
-            .map(|transfer| transfer.asks)
+            .map(|transfer| transfer.requests)
             .unwrap_or_default()
         {
-            self.answer(ask, answer.clone().map(Answer::Leads), out);
+            self.answer(request_id, answer.clone().map(Answer::Leads), out);
         }
     }
 }

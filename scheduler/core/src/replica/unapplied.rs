@@ -91,16 +91,16 @@ impl Unapplied {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{AskId, SECOND};
+    use crate::types::{RequestId, SECOND};
 
     /// Proposes `n` entries at time 0, then applies one every `each` µs for one measuring interval
     /// (`PENDING_MEASURED`). The remaining entries are still pending.
     fn old(n: u64, each: u64) -> Unapplied {
         let mut pending = Unapplied::default();
-        (1..=n).for_each(|index| pending.insert(index, 1, Origin::Ask(AskId(index)), 0));
+        (1..=n).for_each(|index| pending.insert(index, 1, Origin::Request(RequestId(index)), 0));
         for index in 1..=PENDING_MEASURED / each {
             let removed = pending.remove(index, index * each);
-            assert_eq!(removed, Some((1, Origin::Ask(AskId(index)))));
+            assert_eq!(removed, Some((1, Origin::Request(RequestId(index)))));
         }
         pending.tick(PENDING_MEASURED);
         pending
@@ -109,17 +109,17 @@ mod tests {
     #[test]
     fn before_anything_is_measured_all_are_taken() {
         let mut pending = Unapplied::default();
-        (1..1_000).for_each(|index| pending.insert(index, 1, Origin::Report, 0));
+        (1..1_000).for_each(|index| pending.insert(index, 1, Origin::Results, 0));
         assert!(pending.in_time(0));
     }
 
     #[test]
     fn an_idle_log_is_not_a_slow_one() {
         let mut pending = Unapplied::default();
-        pending.insert(1, 1, Origin::Report, 0);
+        pending.insert(1, 1, Origin::Results, 0);
         pending.remove(1, 10);
         pending.tick(PENDING_MEASURED);
-        (2..1_000).for_each(|index| pending.insert(index, 1, Origin::Report, PENDING_MEASURED));
+        (2..1_000).for_each(|index| pending.insert(index, 1, Origin::Results, PENDING_MEASURED));
         assert!(pending.in_time(SECOND), "a burst after a quiet time");
     }
 
@@ -135,11 +135,11 @@ mod tests {
     #[test]
     fn a_slow_store_that_takes_much_at_once_is_fast() {
         let mut pending = Unapplied::default();
-        (1..=5_000).for_each(|index| pending.insert(index, 1, Origin::Report, 0));
+        (1..=5_000).for_each(|index| pending.insert(index, 1, Origin::Results, 0));
         pending.tick(SECOND);
         for index in 1..=5_000 {
             pending.remove(index, SECOND);
-            pending.insert(5_000 + index, 1, Origin::Report, SECOND);
+            pending.insert(5_000 + index, 1, Origin::Results, SECOND);
         }
         pending.tick(SECOND);
         assert!(pending.in_time(2 * SECOND));

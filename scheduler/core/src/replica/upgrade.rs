@@ -5,7 +5,7 @@ use super::{Replica, parse};
 use crate::command::{Command, Entry};
 use crate::limits::MEMBERS_MAX;
 use crate::query::MemberBuild;
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::types::*;
 use crate::version::{BUILDS, Build, OtherVersion, Versions};
 
@@ -18,7 +18,7 @@ const BUILDS_MAX: usize = 4 * MEMBERS_MAX;
 pub(super) fn needed_by(entry: &Entry) -> u16 {
     let raised = match entry.command {
         Command::Begin { cluster_version, .. } => cluster_version,
-        Command::Upgrade { to } => to,
+        Command::FinalizeUpgrade { to } => to,
         _ => 0,
     };
     raised.max(entry.version)
@@ -40,7 +40,7 @@ pub(super) fn allows(knows: Versions, content: &[u8]) -> Result<(), OtherVersion
 
 impl Replica {
     /// Remembers the build that a server reported after its connection was accepted.
-    pub(super) fn heard_build(&mut self, id: ReplicaId, build: Build) {
+    pub(super) fn record_peer_build(&mut self, id: ReplicaId, build: Build) {
         if self.builds.len() < BUILDS_MAX || self.builds.contains_key(&id) {
             self.builds.insert(id, build);
         }
@@ -59,9 +59,10 @@ impl Replica {
     /// A server's build: as the server reported it to this leader, or as last recorded in the state if the server is
     /// silent.
     pub(super) fn build_view(&self, id: ReplicaId) -> Option<MemberBuild> {
-        let said = match id == self.config.id {
-            true => Some(&self.config.build),
-            false => self.builds.get(&id).filter(|_| self.is_alive(id)),
+        let said = if id == self.config.id {
+            Some(&self.config.build)
+        } else {
+            self.builds.get(&id).filter(|_| self.is_alive(id))
         };
         let recorded = || self.state.build_of(id);
         let build = said.or_else(recorded)?.clone();
@@ -71,7 +72,7 @@ impl Replica {
 
     /// Handles an operator's request to run the cluster at version `to`; `None`: at the newest version that any server
     /// knows. All servers must be alive and know that version.
-    pub(super) fn ask_upgrade(&mut self, to: Option<u16>) -> Result<Option<Command>, Rejected> {
+    pub(super) fn request_upgrade(&mut self, to: Option<u16>) -> Result<Option<Command>, CommandError> {
         let now = self.state.version();
         let ids: Vec<ReplicaId> = self.state.members.iter().map(|(id, _)| id).collect();
         let said = |id: &ReplicaId| self.build_view(*id).filter(|view| !view.is_recorded);
@@ -99,12 +100,12 @@ impl Replica {
                 return Err(invalid("server", why));
             }
         }
-        Ok(Some(Command::Upgrade { to }))
+        Ok(Some(Command::FinalizeUpgrade { to }))
     }
 
     /// Rejects a request for a feature if the cluster's version is too old for it. `since` is the version that
     /// introduces the feature; `what` describes the feature in the error.
-    pub(super) fn must_run_at(&self, since: u16, what: &str) -> Result<(), Rejected> {
+    pub(super) fn must_run_at(&self, since: u16, what: &str) -> Result<(), CommandError> {
         let runs = self.state.version();
         if runs >= since {
             return Ok(());
@@ -118,7 +119,7 @@ impl Replica {
 
     /// Returns commands that record the servers' new or changed builds in the state. Returns none while the cluster's
     /// version is too old for these commands.
-    pub(super) fn builds_to_note(&mut self) -> Vec<Command> {
+    pub(super) fn builds_to_record(&mut self) -> Vec<Command> {
         if self.state.version() < BUILDS {
             return Vec::new();
         }
@@ -156,8 +157,8 @@ impl Replica {
     }
 }
 
-fn invalid(field: &'static str, why: String) -> Rejected {
-    Rejected::Invalid { field, why }
+fn invalid(field: &'static str, why: String) -> CommandError {
+    CommandError::Invalid { field, why }
 }
 
 #[cfg(test)]
@@ -180,8 +181,8 @@ mod tests {
             oldest: FIRST,
             newest,
         };
-        assert_eq!(allows(knows(FIRST), &entry(Command::Count)), Ok(()));
-        let raise = entry(Command::Upgrade { to: BUILDS });
+        assert_eq!(allows(knows(FIRST), &entry(Command::Ping)), Ok(()));
+        let raise = entry(Command::FinalizeUpgrade { to: BUILDS });
         assert_eq!(allows(knows(BUILDS), &raise), Ok(()));
         assert_eq!(allows(knows(FIRST), &raise).unwrap_err().found, BUILDS);
     }

@@ -1,39 +1,39 @@
 //! Handles workers: their first message on a stream, their heartbeats and their results.
 
-use super::{Answer, Origin, Output, Replica, WorkerReport};
-use crate::command::{Command, Join, Report};
+use super::{Answer, Origin, Output, Replica, WorkerMessage};
+use crate::command::{Command, Join, TaskResults};
 use crate::event::Cause;
 use crate::limits::*;
 use crate::records::rows::{Row, Rows};
-use crate::reply::Rejected;
-use crate::state::work::workers::Standing;
+use crate::reply::CommandError;
+use crate::state::work::workers::SessionState;
 use crate::types::*;
 use crate::validate;
 
 /// Maximum number of bytes of results in one entry: half of an entry's limit.
 const REPORT_BYTES: usize = ENTRY_BYTES_MAX / 2;
 
-/// Estimated size of a worker's [`Report`] without its rows, in bytes.
+/// Estimated size of a worker's [`TaskResults`] without its rows, in bytes.
 const REPORT_HEAD: usize = 32;
 
 impl Replica {
     /// Handles an agent's first message on a stream. If the agent's session is still live, it continues. Otherwise the
     /// agent joins through a log entry, or is refused.
-    pub(super) fn hello(
+    pub(super) fn on_hello(
         &mut self,
-        ask: AskId,
+        request_id: RequestId,
         by: Caller,
         join: Box<Join>,
         session: Option<(ClusterId, WorkerId)>,
         out: &mut Output,
     ) {
         if let Err(rejected) = validate::join(&join) {
-            return self.answer(ask, Err(rejected.into()), out);
+            return self.answer(request_id, Err(rejected.into()), out);
         }
         if self.config.own_machines && !self.is_own(&join) {
             let why = "no launch of this cluster started such a machine".to_owned();
             let field = "name";
-            return self.answer(ask, Err(Rejected::Invalid { field, why }.into()), out);
+            return self.answer(request_id, Err(CommandError::Invalid { field, why }.into()), out);
         }
         let alive = session
             .filter(|(cluster, _)| *cluster == self.config.cluster)
@@ -42,13 +42,13 @@ impl Replica {
                 (live.join.name == join.name && live.join.nonce == join.nonce).then_some(worker)
             });
         match alive {
-            Some(worker) => self.welcome(ask, worker, out),
+            Some(worker) => self.welcome(request_id, worker, out),
             None if self.is_twin(&join) => {
-                self.answer(ask, Err(Rejected::NameTaken.into()), out);
+                self.answer(request_id, Err(CommandError::NameTaken.into()), out);
             }
             None => {
                 let command = Command::WorkerJoined(join);
-                self.propose_for(Origin::Hello(ask), by, TraceId::default(), command, out);
+                self.propose_for(Origin::Hello(request_id), by, TraceId::default(), command, out);
             }
         }
     }
@@ -75,13 +75,13 @@ impl Replica {
             && self
                 .leader
                 .as_ref()
-                .is_some_and(|leader| leader.spoke_lately(named, self.elapsed))
+                .is_some_and(|leader| leader.heard_recently(named, self.elapsed))
     }
 
-    pub(super) fn welcome(&mut self, ask: AskId, worker: WorkerId, out: &mut Output) {
+    pub(super) fn welcome(&mut self, request_id: RequestId, worker: WorkerId, out: &mut Output) {
         let (elapsed, now) = (self.elapsed, self.state.now());
         let Some(leader) = &mut self.leader else { return };
-        leader.hear(worker, elapsed, None);
+        leader.heard_from(worker, elapsed, None);
         // Forget the worker's progress: it reports its progress again on the new stream.
         leader.cursors.remove(&worker);
         let heard = leader.heard.get_mut(&worker).expect("just heard");
@@ -90,9 +90,9 @@ impl Replica {
         leader.plan_wanted = true;
         let (cluster, term) = (self.config.cluster.clone(), leader.term);
         let orphan_for = self.state.meta().settings.orphan_for();
-        self.asks.welcomed.insert(worker);
+        self.requests.welcomed.insert(worker);
         self.answer(
-            ask,
+            request_id,
             Ok(Answer::Welcome {
                 worker,
                 cluster,
@@ -105,18 +105,18 @@ impl Replica {
     }
 
     /// Handles a worker's message.
-    pub(super) fn worker(&mut self, worker: WorkerId, report: WorkerReport, out: &mut Output) {
+    pub(super) fn on_worker_message(&mut self, worker: WorkerId, report: WorkerMessage, out: &mut Output) {
         let elapsed = self.elapsed;
-        let live = self.state.workers.live(worker).map(|worker| worker.standing);
+        let live = self.state.workers.live(worker).map(|worker| worker.state);
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
             return;
         };
         let Some(standing) = live else {
-            out.hang_up.push(worker);
+            out.disconnect.push(worker);
             return;
         };
         match report {
-            WorkerReport::Heartbeat {
+            WorkerMessage::Heartbeat {
                 running,
                 spooled,
                 spool_full,
@@ -124,26 +124,26 @@ impl Replica {
                 cursors,
                 at_risk,
             } => {
-                leader.plan_wanted |= !leader.may_take(worker, elapsed);
+                leader.plan_wanted |= !leader.may_assign_to(worker, elapsed);
                 leader.paces.insert(worker, pace);
                 leader.cursors.insert(worker, cursors);
-                leader.hear(worker, elapsed, Some((running, spooled)));
+                leader.heard_from(worker, elapsed, Some((running, spooled)));
                 let heard = leader.heard.get_mut(&worker).expect("just heard");
                 heard.full = spool_full;
                 // Never clear `at_risk` here: the cloud may have reported the risk to the leader before the machine
                 // knew of it.
                 heard.at_risk |= at_risk;
             }
-            WorkerReport::Results {
-                reports,
+            WorkerMessage::Results {
+                results,
                 running,
                 spooled,
             } => {
-                leader.hear(worker, elapsed, Some((running, spooled)));
-                self.propose_results(worker, reports, out);
+                leader.heard_from(worker, elapsed, Some((running, spooled)));
+                self.propose_results(worker, results, out);
             }
-            WorkerReport::Noticed { within } => {
-                leader.hear(worker, elapsed, None);
+            WorkerMessage::InterruptionNotice { within } => {
+                leader.heard_from(worker, elapsed, None);
                 let at = Time(
                     leader
                         .clock
@@ -157,18 +157,18 @@ impl Replica {
                     .of_worker(worker)
                     .map(|(machine, _)| machine.clone());
                 match machine {
-                    Some(machine) => self.noticed(machine, at),
-                    None if standing == Standing::Active => self.duty(Command::WorkerDrain { worker }),
+                    Some(machine) => self.on_interruption_notice(machine, at),
+                    None if standing == SessionState::Active => self.duty(Command::WorkerDrain { worker }),
                     None => {}
                 }
             }
-            WorkerReport::Leaving { empty, drained } => {
-                leader.hear(worker, elapsed, None);
+            WorkerMessage::Leaving { empty, drained } => {
+                leader.heard_from(worker, elapsed, None);
                 // If the worker leaves only because it was drained (`drained`), do not mark it as leaving: a drained
                 // worker gets no new work anyway. If the drain was taken back meanwhile, the mark would wrongly keep
                 // new work away.
                 leader.heard.get_mut(&worker).expect("just heard").leaving |= !drained;
-                if standing == Standing::Active && !drained {
+                if standing == SessionState::Active && !drained {
                     self.duty(Command::WorkerDrain { worker });
                 }
                 if empty {
@@ -179,10 +179,10 @@ impl Replica {
     }
 
     /// Proposes results in entries of bounded size. A result that is too large becomes a failure.
-    fn propose_results(&mut self, worker: WorkerId, reports: Vec<Report>, out: &mut Output) {
-        if self.waiting.own_bytes() > 2 * self.config.limits.propose_bytes_waiting {
+    fn propose_results(&mut self, worker: WorkerId, reports: Vec<TaskResults>, out: &mut Output) {
+        if self.proposals.own_bytes() > 2 * self.config.limits.propose_bytes_waiting {
             // The worker keeps its results and reports them again on its next stream.
-            out.hang_up.push(worker);
+            out.disconnect.push(worker);
             return;
         }
         let mut batch = Vec::new();
@@ -205,20 +205,20 @@ impl Replica {
         }
     }
 
-    fn propose_batch(&mut self, worker: WorkerId, reports: Vec<Report>) {
+    fn propose_batch(&mut self, worker: WorkerId, results: Vec<TaskResults>) {
         let actor = self
             .state
             .workers
             .get(worker)
             .map(|worker| worker.join.name.clone())
             .unwrap_or_default();
-        self.propose_as(Origin::Report, actor, Command::Ended { worker, reports });
+        self.propose_as(Origin::Results, actor, Command::RecordResults { worker, results });
     }
 }
 
 /// Splits a report into pieces that fit into an entry, with each result within its limits.
-fn sized(report: Report) -> Vec<Report> {
-    match validate::report(&report) {
+fn sized(report: TaskResults) -> Vec<TaskResults> {
+    match validate::task_results(&report) {
         Ok(()) if report.rows.bytes() <= REPORT_BYTES => vec![report],
         _ => (report.first..)
             .zip(report.rows.iter())
@@ -228,16 +228,16 @@ fn sized(report: Report) -> Vec<Report> {
 }
 
 /// The part of a report for one task; a failure if its result is too large.
-fn single(report: &Report, task: u64, row: Row) -> Report {
-    let one = |cause, row| Report {
+fn single(report: &TaskResults, task: u64, row: Row) -> TaskResults {
+    let one = |cause, row| TaskResults {
         job: report.job,
         first: task,
-        given: report.given,
+        fence: report.fence,
         cause,
         rows: Rows::one(row),
     };
     let whole = one(report.cause, row);
-    match validate::report(&whole) {
+    match validate::task_results(&whole) {
         Ok(()) => whole,
         Err(rejected) => {
             let why = rejected.to_string();
@@ -250,26 +250,26 @@ fn single(report: &Report, task: u64, row: Row) -> Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::rows::Packing;
+    use crate::records::rows::RowsBuilder;
 
     #[test]
     fn a_report_that_no_entry_could_hold_goes_one_by_one() {
         let output = vec![7; RESULT_BYTES_MAX];
         let report = |count: usize| {
-            let mut packing = Packing::default();
+            let mut builder = RowsBuilder::default();
             for _ in 0..count {
-                packing.push(Row {
+                builder.push(Row {
                     started: Time(1),
                     ended: Time(2),
                     output: &output,
                 });
             }
-            Report {
+            TaskResults {
                 job: JobId(1),
                 first: 5,
-                given: Given(2),
+                fence: Fence(2),
                 cause: None,
-                rows: packing.done(),
+                rows: builder.finish(),
             }
         };
         let fits = REPORT_BYTES / (RESULT_BYTES_MAX + 32);

@@ -47,7 +47,7 @@ impl State {
         (number::IDS, "ids", State::check_ids),
     ];
 
-    /// Asserts all invariants. Call [`State::settle`] first: it updates the digests that are checked here.
+    /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.
     pub fn check(&self) {
         State::CHECKS.iter().for_each(|(_, _, check)| check(self));
     }
@@ -78,10 +78,10 @@ impl State {
         for (id, worker) in self.workers.iter() {
             happened("worker", id.0, worker.joined);
             happened("the end of worker", id.0, worker.ended.unwrap_or_default());
-            assert!(worker.last_given <= meta.applied, "worker {id} was busy");
+            assert!(worker.last_assigned <= meta.applied, "worker {id} was busy");
         }
         for (_, run) in self.runs.table.iter() {
-            assert!(run.given.0 <= meta.applied, "fence {}", run.given);
+            assert!(run.fence.0 <= meta.applied, "fence {}", run.fence);
         }
     }
 
@@ -95,7 +95,7 @@ impl State {
             let book = books.entry(*env).or_default();
             book.submitted += job.tasks;
             book.waiting += job.waiting();
-            book.given += job.given;
+            book.assigned += job.assigned;
             book.succeeded += job.succeeded;
             book.failed += job.failed;
             book.cancelled += job.cancelled();
@@ -137,12 +137,12 @@ impl State {
             assert!(self.specs.get(job.spec).is_some(), "spec of job {id}");
             let runs = self.runs.of_job(*env, *id);
             let held: u64 = runs.iter().map(|(key, run)| key.last - run.first + 1).sum();
-            assert_eq!(held, job.given, "tasks of job {id} with workers");
+            assert_eq!(held, job.assigned, "tasks of job {id} with workers");
             if job.phase.is_live() {
                 let again = self.retries.waiting_of(*env, *id);
                 assert_eq!(
                     job.waiting(),
-                    job.never_given() + again,
+                    job.never_assigned() + again,
                     "waiting tasks of job {id}"
                 );
             }
@@ -192,7 +192,7 @@ impl State {
             for task in run.first..=*last {
                 assert_eq!(self.jobs.task_end(*env, *job, task), TaskEnd::Unended);
                 let retry = self.retries.get(*env, *job, task);
-                assert!(retry.is_none_or(|retry| retry.waiting.is_none() && retry.given == run.given));
+                assert!(retry.is_none_or(|retry| retry.waiting.is_none() && retry.fence == run.fence));
             }
         }
     }
@@ -244,9 +244,9 @@ impl State {
     /// The policy in force is valid.
     fn check_control(&self) {
         self.control.table.check();
-        if let Some(control) = self.control.known() {
+        if let Some(control) = self.control.stored() {
             assert!(control.since <= self.applied());
-            assert_eq!(control.scaling.check_numbers(), Ok(()));
+            assert_eq!(control.policy.check_numbers(), Ok(()));
         }
     }
 }
@@ -260,7 +260,7 @@ mod tests {
     #[test]
     fn each_type_of_record_has_its_check() {
         let mut state = State::new();
-        state.settle();
+        state.take_changes();
         state.check();
         let checked: Vec<u8> = State::CHECKS.iter().map(|(number, ..)| *number).collect();
         assert!(checked.is_sorted_by(|one, next| one < next));

@@ -3,18 +3,18 @@
 
 pub(crate) mod buying;
 pub(crate) mod control;
+pub(crate) mod cost_brakes;
 pub(crate) mod decisions;
 pub(crate) mod launches;
 pub(crate) mod ledger;
 pub(crate) mod machines;
 pub(crate) mod measures;
+pub(crate) mod observations;
+pub(crate) mod operator;
 pub(crate) mod policies;
 pub(crate) mod pools;
 pub(crate) mod prices;
 pub(crate) mod profile;
 pub(crate) mod ready;
-pub(crate) mod sightings;
 pub(crate) mod spares;
 pub(crate) mod spend;
-pub(crate) mod steering;
-pub(crate) mod thrift;

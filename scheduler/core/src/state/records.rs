@@ -7,7 +7,7 @@ use crate::version::NEXT;
 
 impl State {
     /// Updates the digests and returns the records that changed since the last call, to be written to disk.
-    pub fn settle(&mut self) -> Vec<Change> {
+    pub fn take_changes(&mut self) -> Vec<Change> {
         let mut changes = Vec::new();
         self.tables()
             .into_iter()
@@ -15,9 +15,9 @@ impl State {
         changes
     }
 
-    /// Drops the changes that [`State::settle`] would return, without updating the digests. For uses that have no disk
-    /// and never ask for the digest.
-    pub fn pass_over_changes(&mut self) {
+    /// Drops the changes that [`State::take_changes`] would return, without updating the digests. For uses that have no
+    /// disk and never ask for the digest.
+    pub fn discard_changes(&mut self) {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
@@ -56,7 +56,7 @@ impl State {
     }
 
     /// The digest of the whole state. It covers the kept records too, because each job, document and day of the audit
-    /// log stores the sum of its kept records' hashes. Call [`State::settle`] first.
+    /// log stores the sum of its kept records' hashes. Call [`State::take_changes`] first.
     pub fn digest(&self) -> Digest {
         let tables = [
             self.meta.digest(),
@@ -117,7 +117,7 @@ impl State {
         state.machines.reindex();
         state.access.reindex(state.applied());
         state.documents.reindex();
-        state.mature(state.now());
+        state.end_backoffs(state.now());
         let jobs: Vec<(EnvId, JobId)> = state.jobs.table.iter().map(|(key, _)| *key).collect();
         for (env, job) in jobs {
             state.requeue(env, job);
@@ -142,9 +142,10 @@ impl State {
         match table {
             number::META => {
                 self.meta.load(key, value)?;
-                match self.meta().version > NEXT {
-                    true => Err(corrupt(NEWER)),
-                    false => Ok(()),
+                if self.meta().version > NEXT {
+                    Err(corrupt(NEWER))
+                } else {
+                    Ok(())
                 }
             }
             number::ENVIRONMENTS => self.environments.table.load(key, value),
@@ -179,7 +180,8 @@ impl State {
         }
     }
 
-    /// Passes the records of all tables to `each` as they are on disk: key and value. Call [`State::settle`] first.
+    /// Passes the records of all tables to `each` as they are on disk: key and value. Call [`State::take_changes`]
+    /// first.
     pub fn dump(&self, mut each: impl FnMut(Vec<u8>, Vec<u8>)) {
         self.meta.dump(&mut each);
         self.environments.table.dump(&mut each);

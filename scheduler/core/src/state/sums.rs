@@ -29,13 +29,16 @@ impl State {
         (self.jobs.len() as u64, tasks)
     }
 
-    /// Returns at most `most` jobs whose kept records on disk do not match the state. The job id 0 stands for the audit
+    /// Returns at most `max` jobs whose kept records on disk do not match the state. The job id 0 stands for the audit
     /// log and documents. `sums` has, for each job, the sum of the hashes of its records on disk.
-    pub fn jobs_that_differ(&self, sums: &BTreeMap<JobId, Digest>, most: usize) -> Vec<JobId> {
+    pub fn jobs_that_differ(&self, sums: &BTreeMap<JobId, Digest>, max: usize) -> Vec<JobId> {
         let none = JobId::default();
-        let said = |job: JobId| match job == none {
-            true => self.unowned().0,
-            false => self.jobs.get(job).map_or(0, |(_, job)| job.kept),
+        let said = |job: JobId| {
+            if job == none {
+                self.unowned().0
+            } else {
+                self.jobs.get(job).map_or(0, |(_, job)| job.kept)
+            }
         };
         let missing = |job: &JobId| !sums.contains_key(job) && said(*job) != 0;
         let known = self.jobs.table.iter().map(|((_, job), _)| *job);
@@ -44,7 +47,7 @@ impl State {
             .iter()
             .filter(|(job, sum)| sum.0 != said(**job))
             .map(|(job, _)| *job);
-        let mut differ: Vec<JobId> = known.chain(other).take(most).collect();
+        let mut differ: Vec<JobId> = known.chain(other).take(max).collect();
         differ.sort_unstable();
         differ
     }

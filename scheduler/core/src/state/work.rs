@@ -1,14 +1,14 @@
 //! Jobs, which workers hold their tasks, and how the tasks end; also documents and visits. Start with [`jobs::Job`] and
 //! [`runs::Runs`]. `sessions` handles workers that join, drain, leave or are lost.
 
+pub(crate) mod assignment;
 pub mod documents;
 pub(crate) mod expiry;
-pub(crate) mod giving;
 pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod outcomes;
 pub(crate) mod overdue;
-pub(crate) mod regiving;
+pub(crate) mod reassignment;
 pub(crate) mod requests;
 pub(crate) mod retries;
 pub(crate) mod runs;

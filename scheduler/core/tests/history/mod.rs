@@ -3,10 +3,10 @@
 use proptest::prelude::*;
 use rebound_core::command::*;
 use rebound_core::event::Cause;
-use rebound_core::leader::{FailedPhotos, Known, Look, observe};
-use rebound_core::plan::{Assign, Because, PlacementLimits, Plan, Regive, plan};
+use rebound_core::leader::{FailedPhotos, ObserveFor, WorkerInfo, observe};
+use rebound_core::plan::{Assign, AssignReason, PlacementLimits, Plan, Reassign, plan};
 use rebound_core::records::Photos;
-use rebound_core::records::{Packing, Row, Rows};
+use rebound_core::records::{Row, Rows, RowsBuilder};
 use rebound_core::reply::Reply;
 use rebound_core::state::Founder;
 use rebound_core::state::{Applied, State};
@@ -70,7 +70,7 @@ pub enum Step {
         count: u64,
     },
     /// Takes tasks of a run back and gives them to another worker.
-    Regive {
+    Reassign {
         at: (usize, u64),
         to: usize,
         count: u64,
@@ -100,7 +100,7 @@ pub enum Step {
     /// Changes an environment's weight and limits.
     Allot {
         env: u8,
-        most: u64,
+        max: u64,
     },
     /// Expires idempotency keys and jobs that are due, as a leader would.
     Expire,
@@ -156,7 +156,7 @@ pub fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(worker, job, first, count)| Step::Give { worker, job, first, count }),
         4 => ((job.clone(), 0u64..8), worker.clone(), prop_oneof![4 => 1u64..3, 1 => Just(0), 1 => Just(u64::MAX)],
             prop::bool::weighted(0.1))
-            .prop_map(|(at, to, count, stray)| Step::Regive { at, to, count, stray }),
+            .prop_map(|(at, to, count, stray)| Step::Reassign { at, to, count, stray }),
         8 => (
             worker,
             job.clone(),
@@ -170,7 +170,7 @@ pub fn step() -> impl Strategy<Value = Step> {
         1 => env.clone().prop_map(|env| Step::Count { env }),
         1 => (0u64..4, 0u64..3, 3u64..10, 1u64..4, 0u64..60)
             .prop_map(|(attempts, losses, tasks, keys, keep)| Step::Settings { attempts, losses, tasks, keys, keep }),
-        1 => (env, 0u64..6).prop_map(|(env, most)| Step::Allot { env, most }),
+        1 => (env, 0u64..6).prop_map(|(env, max)| Step::Allot { env, max }),
         3 => Just(Step::Expire),
         1 => job.prop_map(|job| Step::Delete { job }),
         1 => (0u64..100).prop_map(|s| Step::AcceptClock { ahead: s * SECOND }),
@@ -290,7 +290,7 @@ impl History {
                 let total = state.jobs.get(job).map_or(0, |(_, job)| job.tasks) + off;
                 Command::Close { job, total }
             }
-            Step::Overdue => state.overdue_at(Time(self.now)).unwrap_or(Command::Count),
+            Step::Overdue => state.overdue_at(Time(self.now)).unwrap_or(Command::Ping),
             Step::Late { job, first } => Command::Overdue {
                 appends: vec![(self.job(*job), *first)],
             },
@@ -316,33 +316,33 @@ impl History {
                     state,
                     state.now(),
                     &PlacementLimits::default(),
-                    Look::Ahead,
+                    ObserveFor::Assign,
                     &[],
                     &FailedPhotos::default(),
-                    |_| Some(Known::default()),
+                    |_| Some(WorkerInfo::default()),
                 );
-                Command::Adopt(plan(&PlacementLimits::default(), &seen))
+                Command::ApplyPlan(plan(&PlacementLimits::default(), &seen))
             }
             Step::Give {
                 worker,
                 job,
                 first,
                 count,
-            } => Command::Adopt(Plan {
+            } => Command::ApplyPlan(Plan {
                 at: state.applied(),
                 assign: vec![Assign {
                     worker: self.worker(*worker),
                     job: self.job(*job),
                     first: *first,
                     count: *count,
-                    because: Because::FreeSlot {
+                    reason: AssignReason::FreeSlot {
                         rank: 0,
                         candidates: 1,
                     },
                 }],
                 ..Plan::default()
             }),
-            Step::Regive { at, to, count, stray } => self.regive(state, *at, *to, *count, *stray),
+            Step::Reassign { at, to, count, stray } => self.reassign(state, *at, *to, *count, *stray),
             Step::Ended {
                 worker,
                 job,
@@ -365,14 +365,14 @@ impl History {
                 (Setting::MaxLosses, *losses),
                 (Setting::TasksPerJobMax, *tasks),
             ]),
-            Step::Allot { env, most } => Command::Environment(Box::new(Allot {
+            Step::Allot { env, max } => Command::Environment(Box::new(SetQuota {
                 name: format!("env {env}"),
-                weight: Some(*most as u32),
-                max_waiting: Some(*most * 4),
-                max_jobs: Some(*most),
-                max_given: Some(*most),
+                weight: Some(*max as u32),
+                max_waiting: Some(*max * 4),
+                max_jobs: Some(*max),
+                max_assigned: Some(*max),
             })),
-            Step::Expire => state.over(Time(self.now)).unwrap_or(Command::Count),
+            Step::Expire => state.expire_command(Time(self.now)).unwrap_or(Command::Ping),
             Step::Delete { job } => Command::Expire {
                 keys: vec![self.job(*job)],
                 jobs: vec![self.job(*job)],
@@ -402,12 +402,12 @@ impl History {
                     _ => Command::MembersSettle,
                 }
             }
-            Step::Count { .. } | Step::Empty | Step::Wait(_) => Command::Count,
+            Step::Count { .. } | Step::Empty | Step::Wait(_) => Command::Ping,
         }
     }
 
     /// The command that moves tasks of a run to another worker; `stray` uses a wrong fence.
-    fn regive(
+    fn reassign(
         &self,
         state: &State,
         (job, task): (usize, u64),
@@ -418,17 +418,17 @@ impl History {
         let job = self.job(job);
         let env = state.jobs.get(job).map(|(env, _)| env).unwrap_or_default();
         let held = state.runs.of_task(env, job, task).map(|(_, run)| run);
-        let (from, given) = held.map_or((WorkerId(1), Given(1)), |run| (run.worker, run.given));
-        Command::Adopt(Plan {
+        let (from, fence) = held.map_or((WorkerId(1), Fence(1)), |run| (run.worker, run.fence));
+        Command::ApplyPlan(Plan {
             at: state.applied(),
-            regive: vec![Regive {
+            reassign: vec![Reassign {
                 from,
                 to: self.worker(to),
                 job,
                 first: task,
                 count,
-                given: Given(given.0 - u64::from(stray)),
-                because: Because::Slow { here: 2, there: 1 },
+                fence: Fence(fence.0 - u64::from(stray)),
+                reason: AssignReason::Slow { here: 2, there: 1 },
             }],
             ..Plan::default()
         })
@@ -443,41 +443,41 @@ impl History {
         stray: bool,
     ) -> Command {
         let (job, mut by) = (self.job(job), self.worker(worker));
-        let mut reports = Vec::new();
+        let mut results = Vec::new();
         for (task, fate) in tasks {
             let held = state
                 .jobs
                 .get(job)
                 .and_then(|(env, _)| state.runs.of_task(env, job, *task));
-            let mut given = held.map_or(Given(1), |(_, run)| run.given);
+            let mut fence = held.map_or(Fence(1), |(_, run)| run.fence);
             if let (Some((_, run)), false) = (held, stray) {
                 by = run.worker;
             }
             if late {
-                given.0 -= 1;
+                fence.0 -= 1;
             }
-            reports.push(Report {
+            results.push(TaskResults {
                 job,
                 first: *task,
-                given,
+                fence,
                 cause: cause(*fate),
                 rows: self.rows(*fate, u64::from(*fate % 4)),
             });
         }
-        Command::Ended { worker: by, reports }
+        Command::RecordResults { worker: by, results }
     }
 
     /// The rows of a report about consecutive tasks; `more` is the number of tasks after the first.
     fn rows(&self, fate: u8, more: u64) -> Rows {
-        let mut packing = Packing::default();
+        let mut builder = RowsBuilder::default();
         for _ in 0..=more {
-            packing.push(Row {
+            builder.push(Row {
                 started: Time(self.now - 1),
                 ended: Time(self.now),
                 output: &[fate; 3],
             });
         }
-        packing.done()
+        builder.finish()
     }
 
     pub fn learn(&mut self, applied: &Applied) {

@@ -4,7 +4,7 @@ mod access;
 pub mod player;
 mod values;
 
-use values::{Amount, Filler, Size, Span, Tasks, Who};
+use values::{Amount, Filler, ServerName, Size, Span, Tasks};
 
 /// A command of a script. Positional arguments come first, in the order of the fields.
 #[derive(goldenscript::Command)]
@@ -29,11 +29,11 @@ pub enum Command {
     Elect,
 
     /// Cuts a server's power. Servers are given by number, or as `leader`.
-    Crash(Who),
+    Crash(ServerName),
     /// Starts a crashed server again from its disk.
     Start(u64),
     /// Separates a server from the other servers; clients and workers still reach it.
-    Cut(Who),
+    Cut(ServerName),
     /// Reconnects all servers.
     Heal,
     /// Holds back messages between servers.
@@ -46,17 +46,17 @@ pub enum Command {
     Release,
     /// Makes a server's disk write only on `sync`; `slow=false` returns to immediate writes.
     Disk {
-        who: Who,
+        who: ServerName,
         #[arg(key)]
         slow: bool,
     },
     /// Makes a server's disk complete all pending writes.
-    Sync(Who),
+    Sync(ServerName),
     /// Shows the status of each server.
     Status,
     /// Shows how up to date a server's local state is: the last log entry that it has applied, and the state's age. The
     /// server uses this state to answer reads without the leader.
-    Stale(Who),
+    Stale(ServerName),
     /// Starts a new server with an empty disk.
     Join(u64),
     /// Deletes a server's disk and starts the server again under the same id.
@@ -73,7 +73,7 @@ pub enum Command {
     Remove {
         server: u64,
         #[arg(key)]
-        at: Option<Who>,
+        at: Option<ServerName>,
     },
     /// The operator transfers leadership to the best follower, or to the given server.
     Transfer {
@@ -81,7 +81,7 @@ pub enum Command {
         to: Option<u64>,
     },
     /// Tells a server that it is about to stop.
-    Resign(Who),
+    Resign(ServerName),
     /// Shows the cluster's members.
     Members,
 
@@ -117,7 +117,7 @@ pub enum Command {
         #[arg(key)]
         env: Option<String>,
         #[arg(key)]
-        at: Option<Who>,
+        at: Option<ServerName>,
         #[arg(key)]
         timeout: Option<Span>,
     },
@@ -150,7 +150,7 @@ pub enum Command {
     Get {
         job: String,
         #[arg(key)]
-        at: Option<Who>,
+        at: Option<ServerName>,
         #[arg(key)]
         env: Option<String>,
         #[arg(key)]
@@ -173,7 +173,7 @@ pub enum Command {
         #[arg(key)]
         times: Option<u64>,
         #[arg(key)]
-        at: Option<Who>,
+        at: Option<ServerName>,
         #[arg(key)]
         timeout: Option<Span>,
     },
@@ -232,7 +232,7 @@ pub enum Command {
         #[arg(key)]
         process: Option<u64>,
         #[arg(key)]
-        at: Option<Who>,
+        at: Option<ServerName>,
     },
     /// A worker sends a heartbeat. `full`: its spool is full. `answer`, `fetch` and `service` are the times that it
     /// measured: until results are answered, to fetch a photo, and to process one. Later heartbeats repeat them.

@@ -3,22 +3,23 @@
 use std::error::Error;
 
 use goldenscript::Context;
-use rebound_core::command::{Allot, Deadline, Join, Open, Report, Spec};
-use rebound_core::event::Cause;
+use rebound_core::command::{Deadline, Open, SetQuota, Spec};
 use rebound_core::limits::TICK;
 use rebound_core::query::{
     GetAccess, GetJob, GetSettings, GetTask, JobFilter, ListEnvironments, ListJobs, ListMembers, ListWorkers,
 };
 use rebound_core::records::Photos;
-use rebound_core::replica::{Request, WorkerReport};
+use rebound_core::replica::Request;
 use rebound_core::state::Founder;
 use rebound_core::state::Setting;
 use rebound_core::types::*;
 
 use super::Command;
-use super::values::{Span, Who};
-use crate::stage::workers::{Seat, longer, report};
+use super::values::ServerName;
 use crate::stage::{Stage, words};
+use workers::worker;
+
+mod workers;
 
 type Played<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -70,9 +71,10 @@ impl goldenscript::Runner for Player {
             .members_up()
             .map(|replica| replica.status().applied)
             .collect();
-        match at.windows(2).all(|pair| pair[0] == pair[1]) {
-            true => Ok(()),
-            false => Err(format!("two minutes later the servers are at entries {at:?}").into()),
+        if at.windows(2).all(|pair| pair[0] == pair[1]) {
+            Ok(())
+        } else {
+            Err(format!("two minutes later the servers are at entries {at:?}").into())
         }
     }
 }
@@ -145,11 +147,11 @@ impl Player {
     }
 }
 
-fn server(stage: &Stage, who: Option<Who>) -> Played<u64> {
-    match who.unwrap_or(Who::Leader) {
-        Who::Leader => Ok(stage.leader().ok_or("nobody leads")?),
-        Who::Server(id) if stage.replica(id).is_some() => Ok(id),
-        Who::Server(id) => Err(format!("server {id} is not up").into()),
+fn server(stage: &Stage, name: Option<ServerName>) -> Played<u64> {
+    match name.unwrap_or(ServerName::Leader) {
+        ServerName::Leader => Ok(stage.leader().ok_or("nobody leads")?),
+        ServerName::Server(id) if stage.replica(id).is_some() => Ok(id),
+        ServerName::Server(id) => Err(format!("server {id} is not up").into()),
     }
 }
 
@@ -275,11 +277,11 @@ fn client(stage: &mut Stage, command: &Command) -> Played {
         Command::Count { times, at, timeout } => {
             let (id, timeout) = (server(stage, *at)?, timeout.unwrap_or_default().0);
             for _ in 1..times.unwrap_or(1) {
-                stage.ask(id, "count", "default", timeout, Request::Count);
+                stage.ask(id, "count", "default", timeout, Request::Ping);
                 stage.settle();
                 stage.take_lines();
             }
-            ("count".into(), None, *at, timeout, Request::Count)
+            ("count".into(), None, *at, timeout, Request::Ping)
         }
         Command::Allot {
             name,
@@ -288,12 +290,12 @@ fn client(stage: &mut Stage, command: &Command) -> Played {
             jobs,
             given,
         } => {
-            let change = Allot {
+            let change = SetQuota {
                 name: name.clone(),
                 weight: *weight,
                 max_waiting: *waiting,
                 max_jobs: *jobs,
-                max_given: *given,
+                max_assigned: *given,
             };
             let request = Request::Environment(Box::new(change));
             (format!("allot {name}"), None, None, 0, request)
@@ -347,11 +349,11 @@ fn client(stage: &mut Stage, command: &Command) -> Played {
     Ok(())
 }
 
-type Asked = (String, Option<String>, Option<Who>, u64, Request);
+type PendingRequest = (String, Option<String>, Option<ServerName>, u64, Request);
 
-fn read(stage: &Stage, command: &Command) -> Played<Asked> {
+fn read(stage: &Stage, command: &Command) -> Played<PendingRequest> {
     let job = |name: &str| stage.names.find_job(name).ok_or("no such job");
-    let plain = |label: &str, request: Request| -> Asked { (label.into(), None, None, 0, request) };
+    let plain = |label: &str, request: Request| -> PendingRequest { (label.into(), None, None, 0, request) };
     Ok(match command {
         Command::Get {
             job: name,
@@ -451,147 +453,4 @@ fn photos(of: &str, first: u64, count: u64, size: usize) -> Photos {
 fn queued(stage: &Stage, job: JobId) -> Played<u64> {
     let leader = stage.replica(server(stage, None)?).ok_or("nobody leads")?;
     Ok(leader.state().jobs.get(job).map_or(0, |(_, job)| job.tasks))
-}
-
-fn worker(stage: &mut Stage, command: &Command) -> Played {
-    let (name, said) = match command {
-        Command::Hello { .. } => return hello(stage, command),
-        Command::Silent(name) | Command::Speak(name) => {
-            let seat = stage.workers.get_mut(name).ok_or("no such worker")?;
-            seat.silent = matches!(command, Command::Silent(_));
-            return Ok(());
-        }
-        Command::Heartbeat {
-            worker,
-            full,
-            answer,
-            fetch,
-            service,
-            started,
-        } => {
-            let started = started.as_ref().map(|tasks| {
-                let job = stage.names.find_job(&tasks.job).ok_or("no such job");
-                job.map(|job| (job, tasks.last))
-            });
-            let started = started.transpose()?;
-            let seat = stage.workers.get_mut(worker).ok_or("no such worker")?;
-            let (was, now) = (&mut seat.measured, |one: &Option<Span>, was| {
-                one.map_or(was, |one| one.0)
-            });
-            *was = (now(answer, was.0), now(fetch, was.1), now(service, was.2));
-            if let Some((job, task)) = started {
-                let fence = seat
-                    .fence(job, task)
-                    .ok_or("the worker was never given this task")?;
-                seat.started.insert((job, fence), task + 1);
-            }
-            let said = WorkerReport::Heartbeat {
-                running: 0,
-                spooled: 0,
-                spool_full: *full,
-                pace: seat.pace(),
-                cursors: seat.cursors(),
-                at_risk: false,
-            };
-            (worker, said)
-        }
-        Command::Leave { worker, empty } => (
-            worker,
-            WorkerReport::Leaving {
-                empty: *empty,
-                drained: false,
-            },
-        ),
-        Command::Result {
-            worker,
-            tasks,
-            given,
-            cause,
-            size,
-        } => {
-            let job = stage.names.find_job(&tasks.job).ok_or("no such job")?;
-            let seat = stage.workers.get(worker).ok_or("no such worker")?;
-            let cause = cause.as_deref().map(cause_named).transpose()?;
-            let mut reports: Vec<Report> = Vec::new();
-            for task in tasks.first..=tasks.last {
-                let fence = match given {
-                    Some(name) => stage.names.find_fence(name),
-                    None => seat.fence(job, task),
-                };
-                let fence = fence.ok_or("the worker was never given this task")?;
-                match reports.last_mut() {
-                    // Group tasks with the same outcome and fence into one report, as agents do.
-                    Some(last) if last.given == fence => *last = longer(last, size.0),
-                    _ => reports.push(report(job, task, fence, cause, size.0)),
-                }
-            }
-            let said = WorkerReport::Results {
-                reports,
-                running: 0,
-                spooled: 0,
-            };
-            (worker, said)
-        }
-        _ => return Err("not a worker's word".into()),
-    };
-    match stage.speak(name, said) {
-        true => Ok(()),
-        false => Err(format!("{name} has no stream").into()),
-    }
-}
-
-fn hello(stage: &mut Stage, command: &Command) -> Played {
-    let Command::Hello {
-        worker,
-        slots,
-        recognisers,
-        memory,
-        process,
-        at,
-    } = command
-    else {
-        unreachable!("only for hello")
-    };
-    let names = recognisers.as_deref().unwrap_or("noop").split(',');
-    let join = Join {
-        name: worker.clone(),
-        nonce: process.unwrap_or(1),
-        slots: slots.unwrap_or(1),
-        resources: Resources {
-            memory_mib: memory.unwrap_or(1_024),
-            ..Resources::default()
-        },
-        pool: Pool::default(),
-        recognisers: names
-            .map(|name| Recogniser {
-                name: name.into(),
-                digest: Vec::new(),
-            })
-            .collect(),
-        version: "test".into(),
-        up: 0,
-    };
-    match stage.workers.get_mut(worker) {
-        // The same agent process connects again, so it keeps its earlier join request.
-        Some(seat) if process.is_none_or(|process| process == seat.join.nonce) => {}
-        Some(seat) => seat.begin_again(join),
-        None => {
-            stage.workers.insert(worker.clone(), Seat::new(join));
-        }
-    }
-    let id = server(stage, *at)?;
-    stage.hello(worker, id);
-    Ok(())
-}
-
-fn cause_named(name: &str) -> Played<Cause> {
-    Ok(match name {
-        "input" => Cause::Input,
-        "fetch" => Cause::Fetch,
-        "crashed" => Cause::Crashed,
-        "timeout" => Cause::Timeout,
-        "recogniser" => Cause::Recogniser,
-        "released" => Cause::Released,
-        other => return Err(format!("unknown cause {other}").into()),
-    })
 }

@@ -75,21 +75,21 @@ impl FromStr for Filler {
 
 /// A server, named in a script.
 #[derive(Clone, Copy)]
-pub enum Who {
+pub enum ServerName {
     /// The current leader.
     Leader,
     /// The server with this number.
     Server(u64),
 }
 
-impl FromStr for Who {
+impl FromStr for ServerName {
     type Err = String;
-    fn from_str(text: &str) -> Result<Who, String> {
+    fn from_str(text: &str) -> Result<ServerName, String> {
         match text {
-            "leader" => Ok(Who::Leader),
+            "leader" => Ok(ServerName::Leader),
             number => number
                 .parse()
-                .map(Who::Server)
+                .map(ServerName::Server)
                 .map_err(|_| format!("{text} is neither a number nor `leader`")),
         }
     }

@@ -90,7 +90,7 @@ impl Stage {
         if is_new {
             let build = self.servers[&from].config.build.clone();
             let wall = self.clocks(from).wall;
-            self.inbox(to).push(Input::Met {
+            self.inbox(to).push(Input::PeerHello {
                 id,
                 incarnation: ours,
                 build,

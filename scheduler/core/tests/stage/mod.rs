@@ -17,7 +17,7 @@ use rebound_core::records::table::Digest;
 use rebound_core::replica::*;
 use rebound_core::replica::{Config, Election, Replica};
 use rebound_core::replica::{Desired, RaftRole};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::Founder;
 use rebound_core::types::*;
 use rebound_core::version::{Build, FIRST, Versions};
@@ -30,7 +30,7 @@ pub mod workers;
 
 use disk::{Disk, Image};
 use names::Names;
-use workers::Seat;
+use workers::SimWorker;
 
 /// Start of the wall clocks: 2026-01-01.
 pub const EPOCH: u64 = 1_767_225_600 * SECOND;
@@ -54,7 +54,7 @@ pub struct Server {
 }
 
 /// A message between servers that has not arrived.
-enum Wire {
+enum PeerMessage {
     Raft {
         from: u64,
         to: u64,
@@ -69,7 +69,7 @@ enum Wire {
 }
 
 /// Who waits for an answer: a client, identified by the label of its request, or a worker, identified by its name.
-enum Asker {
+enum Requester {
     Client(String),
     Worker(String),
 }
@@ -81,7 +81,7 @@ pub struct Stage {
     /// All servers, by id.
     pub servers: BTreeMap<u64, Server>,
     /// Workers, by the name of their machine.
-    pub workers: BTreeMap<String, Seat>,
+    pub workers: BTreeMap<String, SimWorker>,
     /// Readable names for ids.
     pub names: Names,
     /// If true, messages between servers wait until [`Stage::deliver`] is called.
@@ -93,11 +93,11 @@ pub struct Stage {
     /// Calls to the cloud that no test has answered.
     pub calls: Vec<(CallId, CloudCall)>,
     /// Answers to clients' requests that the test has not taken yet.
-    pub answers: BTreeMap<AskId, Result<Answer, Refused>>,
+    pub answers: BTreeMap<RequestId, Result<Answer, RequestError>>,
     /// If true, clients ask as tenants, who see only their own environment.
     pub tenants: bool,
-    wires: VecDeque<Wire>,
-    asks: BTreeMap<(u64, AskId), Asker>,
+    wires: VecDeque<PeerMessage>,
+    asks: BTreeMap<(u64, RequestId), Requester>,
     next_ask: u64,
     lines: Vec<(u64, String)>,
     desired: BTreeMap<String, Desired>,
@@ -280,12 +280,12 @@ impl Stage {
         let any = !wires.is_empty();
         for wire in wires {
             match wire {
-                Wire::Raft { from, to, bytes } => {
+                PeerMessage::Raft { from, to, bytes } => {
                     if self.reaches(from, to) && self.greets(from, to) {
                         self.inbox(to).push(Input::Peer(bytes));
                     }
                 }
-                Wire::Snapshot {
+                PeerMessage::Snapshot {
                     from,
                     to,
                     message,
@@ -336,7 +336,7 @@ impl Stage {
     }
 
     fn send(&mut self, from: u64, sends: Vec<(ReplicaId, Bytes)>) {
-        let wires = sends.into_iter().map(|(to, bytes)| Wire::Raft {
+        let wires = sends.into_iter().map(|(to, bytes)| PeerMessage::Raft {
             from,
             to: to.0,
             bytes,
@@ -345,30 +345,37 @@ impl Stage {
     }
 
     /// Sends a client's request to a server. `label` begins the output line that shows the answer.
-    pub fn ask(&mut self, server: u64, label: &str, by: &str, timeout: u64, request: Request) -> AskId {
-        self.question(server, Asker::Client(label.to_owned()), by, timeout, request)
+    pub fn ask(&mut self, server: u64, label: &str, by: &str, timeout: u64, request: Request) -> RequestId {
+        self.question(server, Requester::Client(label.to_owned()), by, timeout, request)
     }
 
-    fn question(&mut self, server: u64, asker: Asker, by: &str, timeout: u64, request: Request) -> AskId {
-        let ask = AskId(self.next_ask);
+    fn question(
+        &mut self,
+        server: u64,
+        requester: Requester,
+        by: &str,
+        timeout: u64,
+        request: Request,
+    ) -> RequestId {
+        let id = RequestId(self.next_ask);
         self.next_ask += 1;
-        self.asks.insert((server, ask), asker);
+        self.asks.insert((server, id), requester);
         let by = Caller {
             environment: by.to_owned(),
             actor: "tester".to_owned(),
             from: String::new(),
         };
-        let trace = TraceId(u128::from(ask.0).to_be_bytes());
+        let trace = TraceId(u128::from(id.0).to_be_bytes());
         let is_tenant = self.tenants;
-        self.inbox(server).push(Input::Client(Box::new(Question {
+        self.inbox(server).push(Input::Client(Box::new(ClientRequest {
             is_tenant,
-            ask,
+            id,
             by,
             trace,
             timeout: (timeout > 0).then(|| Duration::from_micros(timeout)),
             request,
         })));
-        ask
+        id
     }
 
     fn handle(&mut self, id: u64) {
@@ -410,20 +417,20 @@ impl Stage {
             }
         }
         self.calls.extend(out.calls);
-        for worker in out.hang_up {
+        for worker in out.disconnect {
             self.hang_up(id, worker);
         }
-        if out.hang_up_all {
+        if out.disconnect_all {
             self.streams_end(id);
         }
         if let Some(seen) = out.plan {
-            let policy = self.servers[&id].config.policy;
+            let policy = self.servers[&id].config.placement;
             self.inbox(id).push(Input::Planned(plan(&policy, &seen)));
         }
         for order in out.snapshots {
             let image = Box::new(self.servers[&id].disk.image.clone());
             let (to, message) = (order.to.0, order.message);
-            self.wires.push_back(Wire::Snapshot {
+            self.wires.push_back(PeerMessage::Snapshot {
                 from: id,
                 to,
                 message,
@@ -474,18 +481,18 @@ impl Stage {
         }
     }
 
-    fn replied(&mut self, id: u64, ask: AskId, answer: Result<Answer, Refused>) {
+    fn replied(&mut self, id: u64, ask: RequestId, answer: Result<Answer, RequestError>) {
         let asker = self
             .asks
             .remove(&(id, ask))
             .expect("each question is answered once");
         let text = words::answer(&self.names, &answer);
         match asker {
-            Asker::Client(label) => {
+            Requester::Client(label) => {
                 self.say(format!("{label} → {text}"));
                 self.answers.insert(ask, answer);
             }
-            Asker::Worker(name) => {
+            Requester::Worker(name) => {
                 self.say(format!("hello {name} → {text}"));
                 self.welcomed(&name, id, answer);
             }

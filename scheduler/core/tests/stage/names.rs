@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use rebound_core::event::{Event, Fact};
-use rebound_core::types::{Given, JobId, WorkerId};
+use rebound_core::types::{Fence, JobId, WorkerId};
 
 /// The readable names of all ids so far.
 #[derive(Default)]
 pub struct Names {
     jobs: BTreeMap<JobId, String>,
     workers: BTreeMap<WorkerId, String>,
-    fences: BTreeMap<Given, String>,
+    fences: BTreeMap<Fence, String>,
 }
 
 impl Names {
@@ -27,9 +27,9 @@ impl Names {
                 let name = unused(name, self.workers.values());
                 self.workers.insert(*worker, name);
             }
-            Fact::RunGiven { given, .. } | Fact::RunRegiven { given, .. } => {
+            Fact::RunAssigned { fence, .. } | Fact::RunReassigned { fence, .. } => {
                 let next = format!("g{}", self.fences.len() + 1);
-                self.fences.entry(*given).or_insert(next);
+                self.fences.entry(*fence).or_insert(next);
             }
             _ => {}
         }
@@ -49,11 +49,11 @@ impl Names {
     }
 
     /// A fence's name.
-    pub fn fence(&self, given: Given) -> String {
+    pub fn fence(&self, fence: Fence) -> String {
         self.fences
-            .get(&given)
+            .get(&fence)
             .cloned()
-            .unwrap_or_else(|| format!("given {given}"))
+            .unwrap_or_else(|| format!("given {fence}"))
     }
 
     /// Finds a job by name or number.
@@ -63,12 +63,12 @@ impl Names {
     }
 
     /// Finds a fence by name or number.
-    pub fn find_fence(&self, name: &str) -> Option<Given> {
+    pub fn find_fence(&self, name: &str) -> Option<Fence> {
         let named = self
             .fences
             .iter()
-            .find_map(|(given, of)| (of == name).then_some(*given));
-        named.or_else(|| name.parse().ok().map(Given))
+            .find_map(|(fence, of)| (of == name).then_some(*fence));
+        named.or_else(|| name.parse().ok().map(Fence))
     }
 }
 

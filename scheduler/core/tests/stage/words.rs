@@ -5,9 +5,9 @@ use rebound_core::query::{AccessView, JobPage, JobView, MemberView, MembersView,
 use rebound_core::replica::Answer;
 use rebound_core::replica::Desired;
 use rebound_core::replica::Outlook;
-use rebound_core::reply::{Judged, Refused, Rejected, Reply};
+use rebound_core::reply::{CommandError, Reply, RequestError, RunVerdict};
 use rebound_core::state::access::{Holder, Purpose, Subject};
-use rebound_core::state::{Allotment, Environment};
+use rebound_core::state::{Environment, Quota};
 use rebound_core::state::{Setting, Settings};
 use rebound_core::types::{SECOND, micros};
 
@@ -30,31 +30,31 @@ pub fn event(names: &Names, event: &Event) -> String {
         Fact::JobClosed { by_itself: true } => format!("{job} closed by itself"),
         Fact::JobDone { succeeded, failed } => format!("{job} done: {succeeded} succeeded, {failed} failed"),
         Fact::JobCancelled { unended } => format!("{job} cancelled with {unended} tasks not ended"),
-        Fact::RunGiven {
+        Fact::RunAssigned {
             worker,
             first,
             count,
-            given,
+            fence,
         } => format!(
             "{} given to {} as {}",
             tasks(&job, *first, *count),
             names.worker(*worker),
-            names.fence(*given)
+            names.fence(*fence)
         ),
-        Fact::RunRegiven {
+        Fact::RunReassigned {
             from,
             to,
             first,
             count,
             was,
-            given,
+            fence,
         } => format!(
             "{} taken back from {} as {}, given to {} as {}",
             tasks(&job, *first, *count),
             names.worker(*from),
             names.fence(*was),
             names.worker(*to),
-            names.fence(*given)
+            names.fence(*fence)
         ),
         Fact::PieceDropped {
             worker,
@@ -70,37 +70,37 @@ pub fn event(names: &Names, event: &Event) -> String {
             worker,
             first,
             count,
-            given,
+            fence,
             cause,
         } => {
             let outcome = match cause {
                 None => "succeeded".into(),
                 Some(cause) => format!("failed for good ({cause:?})"),
             };
-            let (worker, given) = (names.worker(*worker), names.fence(*given));
-            format!("{} {outcome} on {worker} as {given}", tasks(&job, *first, *count))
+            let (worker, fence) = (names.worker(*worker), names.fence(*fence));
+            format!("{} {outcome} on {worker} as {fence}", tasks(&job, *first, *count))
         }
         Fact::Refused {
             worker,
             first,
             count,
-            given,
+            fence,
             verdict,
         } => {
-            let (worker, given) = (names.worker(*worker), names.fence(*given));
+            let (worker, fence) = (names.worker(*worker), names.fence(*fence));
             let these = tasks(&job, *first, *count);
-            format!("{these} from {worker} as {given} does not count: {verdict:?}")
+            format!("{these} from {worker} as {fence} does not count: {verdict:?}")
         }
         Fact::Requeued {
             worker,
             task,
-            given,
+            fence,
             cause,
             not_before,
         } => {
-            let (worker, given) = (names.worker(*worker), names.fence(*given));
+            let (worker, fence) = (names.worker(*worker), names.fence(*fence));
             let wait = span(not_before.0.saturating_sub(event.at.0));
-            format!("{job}/{task} back from {worker} as {given} ({cause:?}), waits {wait}")
+            format!("{job}/{task} back from {worker} as {fence} ({cause:?}), waits {wait}")
         }
         Fact::WorkerJoined { worker, .. } => format!("{} joined", names.worker(*worker)),
         Fact::WorkerLost {
@@ -115,7 +115,7 @@ pub fn event(names: &Names, event: &Event) -> String {
         Fact::JobDeleted { tasks } => format!("{job} deleted with {tasks} tasks"),
         Fact::EnvironmentAllotted { name } => format!("environment {name} has another allotment"),
         Fact::SettingChanged { name, value } => match Setting::named(name) {
-            Some(setting) => format!("{name} is now {}", setting.about().unit.say(*value)),
+            Some(setting) => format!("{name} is now {}", setting.about().unit.format(*value)),
             None => format!("{name} is now {value}"),
         },
         Fact::ClockAccepted { by } => format!("the cluster's clock went forward by {}", span(*by)),
@@ -155,7 +155,7 @@ pub fn event(names: &Names, event: &Event) -> String {
 }
 
 /// Describes an answer.
-pub fn answer(names: &Names, answer: &Result<Answer, Refused>) -> String {
+pub fn answer(names: &Names, answer: &Result<Answer, RequestError>) -> String {
     match answer {
         Ok(answer) => answered(names, answer),
         Err(refused) => refusal(names, refused),
@@ -202,8 +202,8 @@ fn output(names: &Names, answer: &Answer) -> String {
         });
         format!("[{}]{more}", list.join(" "))
     } else if let Some(task) = answer.output::<TaskView>() {
-        let held = task.held.map_or(String::new(), |(given, worker)| {
-            format!(" to {} as {}", names.worker(worker), names.fence(given))
+        let held = task.assignment.map_or(String::new(), |(fence, worker)| {
+            format!(" to {} as {}", names.worker(worker), names.fence(fence))
         });
         let suspect = match task.deaths {
             0 => String::new(),
@@ -215,31 +215,31 @@ fn output(names: &Names, answer: &Answer) -> String {
         )
     } else if let Some(list) = answer.output::<Vec<WorkerView>>() {
         let one = |WorkerView {
-                       id, worker, heard, ..
+                       id, worker, status, ..
                    }: &WorkerView| {
-            let heard = if heard.is_some() { "" } else { ", not yet heard" };
+            let status = if status.is_some() { "" } else { ", not yet heard" };
             format!(
-                "{} {:?}{heard}, {} succeeded, {} failed",
+                "{} {:?}{status}, {} succeeded, {} failed",
                 names.worker(*id),
-                worker.standing,
+                worker.state,
                 worker.succeeded,
                 worker.failed
             )
         };
         let list: Vec<String> = list.iter().map(one).collect();
         list.join("; ")
-    } else if let Some(all) = answer.output::<Vec<(Environment, Allotment, u64)>>() {
-        let one = |(one, may, keys): &(Environment, Allotment, u64)| {
+    } else if let Some(all) = answer.output::<Vec<(Environment, Quota, u64)>>() {
+        let one = |(one, may, keys): &(Environment, Quota, u64)| {
             let counts = one.counts;
             format!(
                 "{}: weight {}, {} waiting, {} given, {} jobs, {keys} keys, at most {} {} {}",
                 one.name,
                 may.weight,
                 counts.waiting,
-                counts.given,
+                counts.assigned,
                 one.jobs,
                 may.waiting,
-                may.given,
+                may.assigned,
                 may.jobs
             )
         };
@@ -253,7 +253,7 @@ fn output(names: &Names, answer: &Answer) -> String {
                 format!(
                     "{}={}",
                     one.about().name,
-                    one.about().unit.say(settings.get(*one))
+                    one.about().unit.format(settings.get(*one))
                 )
             })
             .collect();
@@ -321,7 +321,7 @@ fn applied(names: &Names, reply: &Reply) -> String {
             )
         }
         Reply::Appended { next_offset } => format!("{next_offset} photos are here"),
-        Reply::Counted { count, .. } => format!("counted {count}"),
+        Reply::Pinged { count, .. } => format!("counted {count}"),
         Reply::Done | Reply::Job { .. } => "ok".into(),
         Reply::Joined { worker } => format!("{} joined", names.worker(*worker)),
         Reply::Enrolled { subject, role, .. } => {
@@ -329,7 +329,7 @@ fn applied(names: &Names, reply: &Reply) -> String {
             format!("a certificate for {subject}{role}")
         }
         Reply::Ended { .. }
-        | Reply::Adopted { .. }
+        | Reply::PlanApplied { .. }
         | Reply::Clock { .. }
         | Reply::Expired { .. }
         | Reply::Overdue { .. }
@@ -342,7 +342,7 @@ fn job(view: &JobView) -> String {
     let job = &view.job;
     let counts = [
         (job.waiting(), "waiting"),
-        (job.given, "given"),
+        (job.assigned, "given"),
         (job.succeeded, "succeeded"),
         (job.failed, "failed"),
         (job.cancelled(), "cancelled"),
@@ -368,18 +368,18 @@ fn job(view: &JobView) -> String {
 }
 
 /// Describes a refusal, with the field that it names.
-pub fn refusal(names: &Names, refused: &Refused) -> String {
+pub fn refusal(names: &Names, refused: &RequestError) -> String {
     match refused {
-        Refused::NotLeader { leader: Some(leader) } => format!("NotLeader: ask server {leader}"),
-        Refused::NotLeader { leader: None } => "NotLeader: no leader is known".into(),
-        Refused::Rejected(Rejected::NotFound { what, .. }) => format!("NotFound: no such {what}"),
-        Refused::Rejected(Rejected::NotOpen { job, phase }) => {
+        RequestError::NotLeader { leader: Some(leader) } => format!("NotLeader: ask server {leader}"),
+        RequestError::NotLeader { leader: None } => "NotLeader: no leader is known".into(),
+        RequestError::Rejected(CommandError::NotFound { what, .. }) => format!("NotFound: no such {what}"),
+        RequestError::Rejected(CommandError::NotOpen { job, phase }) => {
             format!(
                 "NotOpen: {} is {phase:?} and takes no more photos",
                 names.job(*job)
             )
         }
-        Refused::Rejected(rejected) => format!("{}: {rejected}", kind(rejected)),
+        RequestError::Rejected(rejected) => format!("{}: {rejected}", kind(rejected)),
         other => format!("{}: {other}", kind(other)),
     }
 }
@@ -398,7 +398,7 @@ pub fn desired(names: &Names, desired: &Desired) -> String {
         .map(|run| {
             let tasks = tasks(&names.job(run.job), run.first, run.last - run.first + 1);
             let alone = if run.alone { " alone" } else { "" };
-            format!("{tasks} as {}{alone}", names.fence(run.given))
+            format!("{tasks} as {}{alone}", names.fence(run.fence))
         })
         .collect();
     if parts.is_empty() {
@@ -409,11 +409,11 @@ pub fn desired(names: &Names, desired: &Desired) -> String {
 }
 
 /// Describes the verdicts on a worker's results.
-pub fn judged(names: &Names, judged: &[Judged]) -> String {
-    let one = |judged: &Judged| {
-        let (job, given) = (names.job(judged.job), names.fence(judged.given));
+pub fn judged(names: &Names, judged: &[RunVerdict]) -> String {
+    let one = |judged: &RunVerdict| {
+        let (job, fence) = (names.job(judged.job), names.fence(judged.fence));
         let these = tasks(&job, judged.first, judged.count);
-        format!("{these} as {given} {:?}", judged.verdict)
+        format!("{these} as {fence} {:?}", judged.verdict)
     };
     judged.iter().map(one).collect::<Vec<_>>().join(", ")
 }

@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rebound_core::command::{Join, Report};
+use rebound_core::command::{Join, TaskResults};
 use rebound_core::event::Cause;
 use rebound_core::leader::{Cursors, Pace};
 use rebound_core::limits::WORKER_HEARTBEAT;
-use rebound_core::records::{Packing, Row, Rows};
+use rebound_core::records::{Row, Rows, RowsBuilder};
 use rebound_core::replica::Desired;
 use rebound_core::replica::*;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::types::*;
 
-use super::{Asker, Stage};
+use super::{Requester, Stage};
 
 /// One worker of a simulated cluster.
-pub struct Seat {
+pub struct SimWorker {
     /// The request that the worker's process sends to join the cluster.
     pub join: Join,
     /// True if the worker sends no heartbeats, although its stream is open.
@@ -26,19 +26,19 @@ pub struct Seat {
     /// The server at the other end of the worker's stream; `None` if it has no stream.
     stream: Option<u64>,
     /// For each task that the worker was ever given, the latest fence that it received.
-    fences: BTreeMap<(JobId, u64), Given>,
+    fences: BTreeMap<(JobId, u64), Fence>,
     /// The worker's measurements in µs: the time from sending results to the answer, the time for fetching a photo, and
     /// the time for processing one (the same for all specs).
     pub measured: (u64, u64, u64),
     specs: BTreeSet<SpecId>,
     /// For each run, the task after the last one that the worker has started.
-    pub started: BTreeMap<(JobId, Given), u64>,
+    pub started: BTreeMap<(JobId, Fence), u64>,
 }
 
-impl Seat {
+impl SimWorker {
     /// A worker whose process has not connected.
-    pub fn new(join: Join) -> Seat {
-        Seat {
+    pub fn new(join: Join) -> SimWorker {
+        SimWorker {
             join,
             silent: false,
             next_word: 0,
@@ -72,13 +72,13 @@ impl Seat {
     pub fn cursors(&self) -> Cursors {
         let mut cursors = Cursors::default();
         for ((job, given), next) in &self.started {
-            cursors.note(*job, *given, *next);
+            cursors.record(*job, *given, *next);
         }
         cursors
     }
 
     /// The latest fence that the worker received for a task.
-    pub fn fence(&self, job: JobId, task: u64) -> Option<Given> {
+    pub fn fence(&self, job: JobId, task: u64) -> Option<Fence> {
         self.fences.get(&(job, task)).copied()
     }
 }
@@ -90,17 +90,17 @@ impl Stage {
         seat.stream = None;
         let (join, session) = (Box::new(seat.join.clone()), seat.session.clone());
         let request = Request::Hello { join, session };
-        self.question(server, Asker::Worker(name.to_owned()), "default", 0, request);
+        self.question(server, Requester::Worker(name.to_owned()), "default", 0, request);
     }
 
     /// A worker sends a report. False if it has no stream.
-    pub fn speak(&mut self, name: &str, report: WorkerReport) -> bool {
+    pub fn speak(&mut self, name: &str, message: WorkerMessage) -> bool {
         let seat = self.workers.get_mut(name).expect("a worker of this stage");
         let (Some(server), Some((_, worker))) = (seat.stream, seat.session.clone()) else {
             return false;
         };
         seat.next_word = self.now + WORKER_HEARTBEAT;
-        self.inbox(server).push(Input::Worker { worker, report });
+        self.inbox(server).push(Input::Worker { worker, message });
         true
     }
 
@@ -113,7 +113,7 @@ impl Stage {
             .map(|(name, _)| name.clone())
             .collect();
         for name in due {
-            let heartbeat = WorkerReport::Heartbeat {
+            let heartbeat = WorkerMessage::Heartbeat {
                 running: 0,
                 spooled: 0,
                 spool_full: false,
@@ -125,7 +125,7 @@ impl Stage {
         }
     }
 
-    pub(super) fn welcomed(&mut self, name: &str, server: u64, answer: Result<Answer, Refused>) {
+    pub(super) fn welcomed(&mut self, name: &str, server: u64, answer: Result<Answer, RequestError>) {
         let now = self.now;
         let seat = self.workers.get_mut(name).expect("a worker of this stage");
         if let Ok(Answer::Welcome { worker, cluster, .. }) = answer {
@@ -143,7 +143,7 @@ impl Stage {
         seat.specs.extend(desired.specs.keys());
         for run in &desired.runs {
             let tasks = run.first..=run.last;
-            seat.fences.extend(tasks.map(|task| ((run.job, task), run.given)));
+            seat.fences.extend(tasks.map(|task| ((run.job, task), run.fence)));
         }
     }
 
@@ -166,7 +166,7 @@ impl Stage {
 
     /// Name of the worker that has this session with this server.
     pub(super) fn seat_of(&self, server: u64, worker: WorkerId) -> Option<String> {
-        let of = |seat: &Seat| {
+        let of = |seat: &SimWorker| {
             seat.stream == Some(server) && seat.session.as_ref().is_some_and(|(_, id)| *id == worker)
         };
         let found = self.workers.iter().find(|(_, seat)| of(seat));
@@ -175,27 +175,27 @@ impl Stage {
 }
 
 /// The same report with one more task, whose result has this size.
-pub fn longer(report: &Report, bytes: usize) -> Report {
-    let mut packing = Packing::default();
-    report.rows.iter().for_each(|row| packing.push(row));
-    packing.push(Row {
+pub fn longer(report: &TaskResults, bytes: usize) -> TaskResults {
+    let mut builder = RowsBuilder::default();
+    report.rows.iter().for_each(|row| builder.push(row));
+    builder.push(Row {
         started: Time(0),
         ended: Time(0),
         output: &vec![b'x'; bytes],
     });
-    let rows = packing.done();
-    Report {
+    let rows = builder.finish();
+    TaskResults {
         rows,
         ..report.clone()
     }
 }
 
 /// A report of one attempt.
-pub fn report(job: JobId, task: u64, given: Given, cause: Option<Cause>, bytes: usize) -> Report {
-    Report {
+pub fn report(job: JobId, task: u64, fence: Fence, cause: Option<Cause>, bytes: usize) -> TaskResults {
+    TaskResults {
         job,
         first: task,
-        given,
+        fence,
         cause,
         rows: Rows::one(Row {
             started: Time(0),

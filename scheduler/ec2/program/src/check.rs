@@ -11,14 +11,14 @@ use aws_sdk_ec2::types::{
 };
 use rebound_aws::{CREDENTIALS, chain};
 use rebound_core::cloud::{CloudOutcome, Labels};
-use rebound_core::state::{Choice, Wanted};
+use rebound_core::state::{Choice, LaunchSpec};
 use rebound_core::types::{LaunchId, Market, MicroUsd, Pool};
 use rebound_ec2::driver::{Finding, Needs};
 use rebound_pricer::catalogue::{Arch, Kind};
-use rebound_pricer::pool::{chosen, market_text};
+use rebound_pricer::pool::{is_selected, market_text};
 use rebound_pricer::transfer::Nat;
 
-use crate::{Ec2, Failed, Own};
+use crate::{Ec2, RegionClient, RequestFailure};
 
 /// A subnet with fewer free addresses than this is reported: it would soon be full.
 const ADDRESSES_MIN: i32 = 16;
@@ -27,12 +27,12 @@ const ADDRESSES_MIN: i32 = 16;
 type Offered = (u32, String, String);
 
 /// Collects the findings of one region.
-pub(crate) struct Report<'a> {
+pub(crate) struct Findings<'a> {
     region: &'a str,
     all: Vec<Finding>,
 }
 
-impl Report<'_> {
+impl Findings<'_> {
     pub(crate) fn add(&mut self, of: &str, says: Result<String, String>) {
         self.all.push(Finding {
             region: self.region.to_owned(),
@@ -51,7 +51,7 @@ impl Ec2 {
             .iter()
             .filter(|(name, _)| only.is_none_or(|only| only == *name));
         for (name, own) in asked {
-            let mut report = Report {
+            let mut report = Findings {
                 region: name,
                 all: Vec::new(),
             };
@@ -66,7 +66,7 @@ impl Ec2 {
                 }
                 Err(failed) => {
                     // Further requests to this region would fail, too, so skip its other checks.
-                    let remedy = way_in(&failed.why);
+                    let remedy = access_advice(&failed.why);
                     let why = match who {
                         Ok(who) => format!("{} for {who}{remedy}", failed.why),
                         // The SDK explains a faulty AWS profile only in the error of its first request. That was the
@@ -92,7 +92,7 @@ impl Ec2 {
             let images = own.check_images(&mut report).await;
             own.check_keys(&images, template.as_ref(), &mut report).await;
             if let Some(vpc) = own.check_subnets(&mut report).await {
-                own.check_way(&vpc, needs.nat, &mut report).await;
+                own.check_route(&vpc, needs.nat, &mut report).await;
             }
             let offered = own.check_types(self, &needs.pools, &mut report).await;
             let types: BTreeSet<String> = offered.iter().map(|(.., kind)| kind.clone()).collect();
@@ -112,7 +112,12 @@ impl Ec2 {
     }
 
     /// Checks permissions with EC2's dry runs, which change nothing.
-    async fn check_permissions(&self, own: &Own, offered: Option<Offered>, report: &mut Report<'_>) {
+    async fn check_permissions(
+        &self,
+        own: &RegionClient,
+        offered: Option<Offered>,
+        report: &mut Findings<'_>,
+    ) {
         let Some((_, zone_id, instance_type)) = offered else {
             return report.add(
                 "launches",
@@ -123,7 +128,7 @@ impl Ec2 {
             );
         };
         for market in [Market::Spot, Market::OnDemand] {
-            let wanted = Wanted {
+            let wanted = LaunchSpec {
                 region: own.region.name.clone(),
                 market,
                 choices: vec![Choice {
@@ -191,7 +196,7 @@ impl Ec2 {
 }
 
 /// Advice for the user if even the first request, for the region's zones, has failed.
-fn way_in(why: &str) -> &'static str {
+fn access_advice(why: &str) -> &'static str {
     match why.split(':').next().unwrap_or_default() {
         _ if why.starts_with(CREDENTIALS) => "",
         "ExpiredToken" | "RequestExpired" => {
@@ -224,7 +229,7 @@ where
         Some("AuthFailure.ServiceLinkedRoleCreationNotPermitted") => Err(
             "this account has never used spot: run `aws iam create-service-linked-role --aws-service-name spot.amazonaws.com`".to_owned(),
         ),
-        _ => Err(Failed::of(&error).why),
+        _ => Err(RequestFailure::of(&error).why),
     }
 }
 
@@ -243,12 +248,12 @@ where
     }
 }
 
-impl Own {
+impl RegionClient {
     /// Checks that EC2 starts the burstable instance types in `types` in credit mode `standard`: in mode `unlimited`,
     /// CPU time above the baseline costs extra. T2 is left out, because it always starts in mode `standard`.
-    async fn check_credits(&self, ec2: &Ec2, types: &BTreeSet<String>, report: &mut Report<'_>) {
+    async fn check_credits(&self, ec2: &Ec2, types: &BTreeSet<String>, report: &mut Findings<'_>) {
         let is_burstable = |kind: &&String| {
-            let facts = ec2.catalogue.facts(kind);
+            let facts = ec2.catalogue.spec(kind);
             facts.is_some_and(|facts| facts.kind == Kind::Burstable) && !kind.starts_with("t2.")
         };
         let families = types.iter().filter(is_burstable);
@@ -261,7 +266,7 @@ impl Own {
                 own.and_then(|own| own.cpu_credits).unwrap_or_default()
             });
             let says = match mode {
-                Err(error) => Err(Failed::of(&error).why),
+                Err(error) => Err(RequestFailure::of(&error).why),
                 Ok(mode) if mode == "standard" => Ok(mode),
                 Ok(mode) => Err(format!(
                     "{mode}: time above the baseline costs extra. Change it with `aws ec2 modify-default-credit-specification --region {} --instance-family {family} --cpu-credits standard`, or remove `burstable = true` from the file that market.limits names",
@@ -282,14 +287,14 @@ impl Own {
     }
 
     /// Checks the launch template's versions, and returns the current one if it exists.
-    async fn check_template(&self, report: &mut Report<'_>) -> Option<LaunchTemplateVersion> {
+    async fn check_template(&self, report: &mut Findings<'_>) -> Option<LaunchTemplateVersion> {
         if let Some(before) = &self.region.before {
             self.check_version(before.version, report).await;
         }
         self.check_version(self.region.version, report).await
     }
 
-    async fn check_version(&self, version: u32, report: &mut Report<'_>) -> Option<LaunchTemplateVersion> {
+    async fn check_version(&self, version: u32, report: &mut Findings<'_>) -> Option<LaunchTemplateVersion> {
         let id = &self.region.template;
         let asked = self
             .client
@@ -299,7 +304,7 @@ impl Own {
         let answer = match asked.send().await {
             Ok(answer) => answer,
             Err(error) => {
-                report.add("launch template", Err(Failed::of(&error).why));
+                report.add("launch template", Err(RequestFailure::of(&error).why));
                 return None;
             }
         };
@@ -317,7 +322,7 @@ impl Own {
     }
 
     /// Checks the images, and returns those that exist.
-    async fn check_images(&self, report: &mut Report<'_>) -> Vec<Image> {
+    async fn check_images(&self, report: &mut Findings<'_>) -> Vec<Image> {
         let mut all = Vec::new();
         let before = self.region.before.iter().flat_map(|before| &before.images);
         for (arch, image) in self.region.images.iter().chain(before) {
@@ -325,7 +330,7 @@ impl Own {
             let answer = match self.client.describe_images().image_ids(image).send().await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    report.add(&of, Err(Failed::of(&error).why));
+                    report.add(&of, Err(RequestFailure::of(&error).why));
                     continue;
                 }
             };
@@ -350,14 +355,14 @@ impl Own {
     }
 
     /// Checks the subnets, and returns the id of their VPC.
-    async fn check_subnets(&self, report: &mut Report<'_>) -> Option<String> {
+    async fn check_subnets(&self, report: &mut Findings<'_>) -> Option<String> {
         let mut vpc = None;
         for (zone, subnet) in &self.region.subnets {
             let of = format!("subnet {subnet}");
             let answer = match self.client.describe_subnets().subnet_ids(subnet).send().await {
                 Ok(answer) => answer,
                 Err(error) => {
-                    report.add(&of, Err(Failed::of(&error).why));
+                    report.add(&of, Err(RequestFailure::of(&error).why));
                     continue;
                 }
             };
@@ -388,7 +393,7 @@ impl Own {
 
     /// Checks how photos get from S3 into the VPC. The VPC needs a gateway endpoint for S3, unless `nat` says that
     /// photos come over public addresses or always through a NAT gateway.
-    async fn check_way(&self, vpc: &str, nat: Nat, report: &mut Report<'_>) {
+    async fn check_route(&self, vpc: &str, nat: Nat, report: &mut Findings<'_>) {
         let service = format!("com.amazonaws.{}.s3", self.region.name);
         let filter = |name: &str, value: &str| Filter::builder().name(name).values(value).build();
         let asked = self
@@ -399,7 +404,7 @@ impl Own {
             .filters(filter("vpc-endpoint-type", "Gateway"))
             .filters(filter("vpc-endpoint-state", "available"));
         let says = match asked.send().await {
-            Err(error) => Err(Failed::of(&error).why),
+            Err(error) => Err(RequestFailure::of(&error).why),
             Ok(answer) => match (answer.vpc_endpoints().is_empty(), nat) {
                 (false, _) => Ok(format!(
                     "{vpc} has a gateway endpoint, for the subnets whose route tables name it"
@@ -415,7 +420,7 @@ impl Own {
     }
 
     /// Reports, for each zone, how many of the allowed instance types fit the images, and returns these types.
-    async fn check_types(&self, ec2: &Ec2, pools: &[String], report: &mut Report<'_>) -> Vec<Offered> {
+    async fn check_types(&self, ec2: &Ec2, pools: &[String], report: &mut Findings<'_>) -> Vec<Offered> {
         let zones: Vec<String> = self.region.subnets.keys().cloned().collect();
         let here = Filter::builder().name("location").set_values(Some(zones)).build();
         let mut pages = self
@@ -430,7 +435,7 @@ impl Own {
             let page = match page {
                 Ok(page) => page,
                 Err(error) => {
-                    report.add("types", Err(Failed::of(&error).why));
+                    report.add("types", Err(RequestFailure::of(&error).why));
                     return Vec::new();
                 }
             };
@@ -444,10 +449,10 @@ impl Own {
                     instance_type: kind.as_str().to_owned(),
                     market: Market::Spot,
                 };
-                let facts = ec2.catalogue.facts(kind.as_str());
+                let facts = ec2.catalogue.spec(kind.as_str());
                 let fits =
                     facts.filter(|facts| self.region.archs().any(|arch| arch == facts.arch) && !facts.metal);
-                if let Some(facts) = fits.filter(|_| chosen(pools, &pool)) {
+                if let Some(facts) = fits.filter(|_| is_selected(pools, &pool)) {
                     offered.push((facts.vcpu, pool.zone_id, pool.instance_type));
                 }
             }

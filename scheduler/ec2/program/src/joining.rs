@@ -8,16 +8,16 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rebound_ec2::driver::Joining;
 
-use crate::check::Report;
-use crate::{Failed, Own};
+use crate::check::Findings;
+use crate::{RegionClient, RequestFailure};
 
-impl Own {
+impl RegionClient {
     /// Checks the user data and the security groups of the launch template.
     pub(crate) async fn check_joining(
         &self,
         template: &LaunchTemplateVersion,
         joining: &Joining,
-        report: &mut Report<'_>,
+        report: &mut Findings<'_>,
     ) {
         let Some(data) = template.launch_template_data() else {
             return;
@@ -31,7 +31,7 @@ impl Own {
         let asked = self.client.describe_security_groups();
         let asked = asked.set_group_ids(Some(groups.cloned().collect()));
         let says = match asked.send().await {
-            Err(error) => Err(Failed::of(&error).why),
+            Err(error) => Err(RequestFailure::of(&error).why),
             Ok(answer) => {
                 let groups = answer.security_groups().iter();
                 let allowed: Vec<&IpPermission> =
@@ -82,12 +82,13 @@ fn reaches(allowed: &[&IpPermission], servers: &[String]) -> Result<String, Stri
         .filter(|server| !allowed.iter().any(|rule| covers(rule, *server)))
         .map(|server| server.to_string())
         .collect();
-    match closed.is_empty() {
-        true => Ok("the template's security group lets workers reach the servers".to_owned()),
-        false => Err(format!(
+    if closed.is_empty() {
+        Ok("the template's security group lets workers reach the servers".to_owned())
+    } else {
+        Err(format!(
             "the template's security group does not let workers reach {}: add a rule for outgoing connections",
             closed.join(", ")
-        )),
+        ))
     }
 }
 

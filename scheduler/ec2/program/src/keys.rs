@@ -14,8 +14,8 @@ use aws_sdk_kms::types::{DataKeySpec, GrantOperation, KeyManagerType, KeyState};
 use rebound_aws::chain;
 use serde_json::Value;
 
-use crate::check::Report;
-use crate::{Failed, Own};
+use crate::check::Findings;
+use crate::{RegionClient, RequestFailure};
 
 /// The service-linked role that starts spot machines.
 const SPOT_ROLE: &str = "AWSServiceRoleForEC2Spot";
@@ -66,14 +66,14 @@ fn volumes(images: &[Image], template: &[LaunchTemplateBlockDeviceMapping]) -> V
     all
 }
 
-impl Own {
+impl RegionClient {
     /// Checks whether the KMS keys of these images' and the template's volumes may be used. Keys managed by Amazon need
     /// no check.
     pub(crate) async fn check_keys(
         &self,
         images: &[Image],
         template: Option<&LaunchTemplateVersion>,
-        report: &mut Report<'_>,
+        report: &mut Findings<'_>,
     ) {
         let data = template.and_then(|one| one.launch_template_data());
         let disks = data.map(|data| data.block_device_mappings()).unwrap_or_default();
@@ -112,11 +112,11 @@ impl Own {
                 .send()
                 .await;
             let policy = policy.ok().and_then(|answer| answer.policy).unwrap_or_default();
-            let open = opens(&policy);
+            let open = key_policy_allows(&policy);
             if let Some(role) = &role {
                 let says = match open {
                     Some(open) => Ok(open.to_owned()),
-                    None => self.lent(&client, arn, role).await,
+                    None => self.has_grant(&client, arn, role).await,
                 };
                 report.add(&of("spot"), says);
             }
@@ -129,12 +129,17 @@ impl Own {
     }
 
     /// The KMS keys that these volumes are encrypted with.
-    async fn keys(&self, volumes: &[Volume], report: &mut Report<'_>) -> Result<BTreeSet<String>, Failed> {
+    async fn keys(
+        &self,
+        volumes: &[Volume],
+        report: &mut Findings<'_>,
+    ) -> Result<BTreeSet<String>, RequestFailure> {
         let mut keys: BTreeSet<String> = volumes.iter().filter_map(|one| one.key.clone()).collect();
         let snapshots: BTreeSet<&String> = volumes.iter().filter_map(|one| one.snapshot.as_ref()).collect();
-        let told = match snapshots.is_empty() {
-            true => BTreeMap::new(),
-            false => self.keys_of(&snapshots).await?,
+        let told = if snapshots.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.keys_of(&snapshots).await?
         };
         keys.extend(told.values().flatten().cloned());
         for id in snapshots.into_iter().filter(|id| !told.contains_key(*id)) {
@@ -150,7 +155,7 @@ impl Own {
         let plain: Vec<&Volume> = volumes.iter().filter(is_plain).collect();
         if !plain.is_empty() && (plain.iter().any(|one| one.is_encrypted) || self.encrypts_all().await?) {
             let asked = self.client.get_ebs_default_kms_key_id().send().await;
-            let answer = asked.map_err(|error| Failed::of(&error))?;
+            let answer = asked.map_err(|error| RequestFailure::of(&error))?;
             keys.extend(answer.kms_key_id.filter(|key| !key.ends_with(AMAZONS)));
         }
         Ok(keys)
@@ -161,26 +166,26 @@ impl Own {
     async fn keys_of(
         &self,
         snapshots: &BTreeSet<&String>,
-    ) -> Result<BTreeMap<String, Option<String>>, Failed> {
+    ) -> Result<BTreeMap<String, Option<String>>, RequestFailure> {
         // Use a filter: a request that names the snapshots' ids would fail if this account cannot see one of them.
         let ids = Filter::builder().name("snapshot-id");
         let ids = ids.set_values(Some(snapshots.iter().copied().cloned().collect()));
         let asked = self.client.describe_snapshots().filters(ids.build());
-        let answer = asked.send().await.map_err(|error| Failed::of(&error))?;
+        let answer = asked.send().await.map_err(|error| RequestFailure::of(&error))?;
         let told = answer.snapshots.unwrap_or_default().into_iter();
         let of = |one: Snapshot| Some((one.snapshot_id?, one.kms_key_id));
         Ok(told.filter_map(of).collect())
     }
 
     /// Whether the account encrypts all new volumes by default.
-    async fn encrypts_all(&self) -> Result<bool, Failed> {
+    async fn encrypts_all(&self) -> Result<bool, RequestFailure> {
         let asked = self.client.get_ebs_encryption_by_default().send().await;
-        let answer = asked.map_err(|error| Failed::of(&error))?;
+        let answer = asked.map_err(|error| RequestFailure::of(&error))?;
         Ok(answer.ebs_encryption_by_default() == Some(true))
     }
 
     /// Whether a grant lets the role that starts spot machines use the KMS key.
-    async fn lent(&self, client: &Client, arn: &str, role: &str) -> Result<String, String> {
+    async fn has_grant(&self, client: &Client, arn: &str, role: &str) -> Result<String, String> {
         let asked = client.list_grants().key_id(arn).grantee_principal(role);
         let grants = asked.send().await;
         let grants = grants.map_err(|error| format!("kms:ListGrants: {}", chain(&error)))?;
@@ -210,7 +215,7 @@ const TO_ALL: &str = "its policy allows every caller that uses it through EC2";
 
 /// If a KMS key's policy lets EC2 use the key to start machines, returns a text that says how. `None` if the policy
 /// does not show such a permission.
-fn opens(policy: &str) -> Option<&'static str> {
+fn key_policy_allows(policy: &str) -> Option<&'static str> {
     let policy: Value = serde_json::from_str(policy).ok()?;
     let statements = policy["Statement"].as_array()?;
     let allows = |of: &str, what: &str| {
@@ -319,7 +324,7 @@ mod tests {
     fn a_policy_opens_its_key_to_the_role_or_to_all_who_come_through_ec2() {
         let of = |effect: &str, principal: &str, condition: &str| {
             let principal = format!("{{\"AWS\": \"{principal}\"}}");
-            opens(&format!(
+            key_policy_allows(&format!(
                 "{{\"Statement\": [{{\"Effect\": \"{effect}\", \"Principal\": {principal}, \"Condition\": {{{condition}}}}}]}}"
             ))
         };
@@ -331,6 +336,6 @@ mod tests {
         assert_eq!(of("Deny", role, ""), None);
         assert_eq!(of("Allow", "*", ""), None, "whatever its other conditions say");
         assert_eq!(of("Allow", "arn:aws:iam::123456789012:root", ""), None);
-        assert_eq!(opens("no policy"), None);
+        assert_eq!(key_policy_allows("no policy"), None);
     }
 }

@@ -14,13 +14,13 @@ use aws_sdk_ec2::types::{
 };
 use rebound_core::cloud::{CloudOutcome, Labels};
 use rebound_core::state::Started;
-use rebound_core::state::{Choice, Lack, Wanted};
+use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::{InstanceId, LaunchId, Market};
 use rebound_ec2::{CLUSTER_TAG, ENVIRONMENT_TAG, LAUNCH_TAG, POLICY_TAG};
 use rebound_pricer::catalogue::Arch;
 
-use crate::errors::{Meaning, meaning};
-use crate::{Ec2, Failed, Own};
+use crate::errors::{ErrorClass, classify};
+use crate::{Ec2, RegionClient, RequestFailure};
 
 /// Longest value of a machine's tag, in characters.
 const TAG_MAX: usize = 256;
@@ -28,19 +28,19 @@ const TAG_MAX: usize = 256;
 impl Ec2 {
     pub(super) async fn launch(
         &self,
-        own: &Own,
+        client: &RegionClient,
         launch: LaunchId,
         token: &str,
-        wanted: &Wanted,
+        wanted: &LaunchSpec,
         labels: &Labels,
-    ) -> Result<CloudOutcome, Failed> {
-        let request = self.fleet(own, launch, token, wanted, labels)?;
-        let answer = match request.send().await.map_err(|error| Failed::of(&error)) {
+    ) -> Result<CloudOutcome, RequestFailure> {
+        let request = self.fleet(client, launch, token, wanted, labels)?;
+        let answer = match request.send().await.map_err(|error| RequestFailure::of(&error)) {
             Ok(answer) => answer,
             // EC2 rejected the whole request for lack of machines, so report that lack for every requested zone and
             // instance type.
-            Err(Failed {
-                meaning: Meaning::Lacks(lack),
+            Err(RequestFailure {
+                meaning: ErrorClass::Lacks(lack),
                 ..
             }) => {
                 let of = |one: &Choice| (one.zone_id.clone(), one.instance_type.clone(), lack);
@@ -53,7 +53,7 @@ impl Ec2 {
         };
         let mut started = Vec::new();
         for set in answer.instances() {
-            let (zone_id, instance_type) = own.place(
+            let (zone_id, instance_type) = client.zone_and_type(
                 set.subnet_id(),
                 set.instance_type(),
                 set.launch_template_and_overrides(),
@@ -67,39 +67,40 @@ impl Ec2 {
         let (mut lacked, mut refused, mut is_throttled) = (Vec::new(), Vec::new(), false);
         for error in answer.errors() {
             let code = error.error_code().unwrap_or_default();
-            let lack = match meaning(code, 0) {
-                Meaning::Lacks(lack) => lack,
+            let lack = match classify(code, 0) {
+                ErrorClass::Lacks(lack) => lack,
                 // EC2 throttled this part of the launch. Do not report missing capacity, because the pool may have
                 // machines. Do not retry either: a request with the same idempotency token gets the same answer.
-                Meaning::Throttled => {
+                ErrorClass::Throttled => {
                     is_throttled = true;
                     continue;
                 }
                 // Report any other error as missing capacity, so that the cluster avoids the pool for a while. A retry
                 // would only get the same answer.
-                meaning => {
+                class => {
                     let why = format!("{code}: {}", error.error_message().unwrap_or_default());
                     tracing::warn!(why, "a part of a launch failed");
-                    if meaning == Meaning::Refused {
+                    if class == ErrorClass::Refused {
                         refused.push(why);
                     }
-                    Lack::Capacity
+                    ClosureReason::Capacity
                 }
             };
-            if let Ok((zone_id, instance_type)) = own.place(None, None, error.launch_template_and_overrides())
+            if let Ok((zone_id, instance_type)) =
+                client.zone_and_type(None, None, error.launch_template_and_overrides())
             {
                 lacked.push((zone_id, instance_type, lack));
             }
         }
         let errors = answer.errors().len();
         match refused.pop() {
-            _ if started.is_empty() && lacked.is_empty() && !is_throttled => Err(Failed {
-                meaning: Meaning::Unknown,
+            _ if started.is_empty() && lacked.is_empty() && !is_throttled => Err(RequestFailure {
+                meaning: ErrorClass::Unknown,
                 why: "EC2's answer to a launch contains neither machines nor errors".to_owned(),
             }),
             // All errors in EC2's answer were refusals, and no machine started.
-            Some(why) if started.is_empty() && refused.len() + 1 == errors => Err(Failed {
-                meaning: Meaning::Refused,
+            Some(why) if started.is_empty() && refused.len() + 1 == errors => Err(RequestFailure {
+                meaning: ErrorClass::Refused,
                 why,
             }),
             _ => Ok(CloudOutcome::Launched { started, lacked }),
@@ -109,26 +110,29 @@ impl Ec2 {
     /// Builds EC2's request for a launch. It depends only on the committed launch and on the region's configuration.
     pub(super) fn fleet(
         &self,
-        own: &Own,
+        client: &RegionClient,
         launch: LaunchId,
         token: &str,
-        wanted: &Wanted,
+        wanted: &LaunchSpec,
         labels: &Labels,
-    ) -> Result<CreateFleetFluentBuilder, Failed> {
+    ) -> Result<CreateFleetFluentBuilder, RequestFailure> {
         // Refuse the launch if the region's configuration does not know its `template` number. The leader then tries
         // other regions, and shows the reason. An earlier leader with another configuration may already have started
         // machines for this launch; the cluster releases those machines when they are idle.
-        let made = own.region.made(wanted.template).map_err(|why| Failed {
-            meaning: Meaning::Refused,
-            why,
-        });
+        let made = client
+            .region
+            .template_for(wanted.template)
+            .map_err(|why| RequestFailure {
+                meaning: ErrorClass::Refused,
+                why,
+            });
         let (version, images) = made?;
         let mut overrides = Vec::new();
         for (place, choice) in wanted.choices.iter().enumerate() {
-            overrides.push(self.choice(own, images, choice, place)?);
+            overrides.push(self.choice(client, images, choice, place)?);
         }
         let template = FleetLaunchTemplateSpecificationRequest::builder()
-            .launch_template_id(&own.region.template)
+            .launch_template_id(&client.region.template)
             .version(version.to_string());
         let config = FleetLaunchTemplateConfigRequest::builder()
             .launch_template_specification(template.build())
@@ -140,7 +144,7 @@ impl Ec2 {
         let target = TargetCapacitySpecificationRequest::builder()
             .total_target_capacity(i32::try_from(wanted.count).unwrap_or(i32::MAX))
             .default_target_capacity_type(market);
-        let request = own
+        let request = client
             .client
             .create_fleet()
             .r#type(FleetType::Instant)
@@ -167,15 +171,22 @@ impl Ec2 {
     /// Builds a `RunInstances` request for a dry run that checks permissions. When EC2 launches a fleet, it calls
     /// `RunInstances` for each machine on this server's behalf. So the dry run uses the same template, image, subnet
     /// and tags as the fleet.
-    pub(super) fn machine(&self, own: &Own, wanted: &Wanted) -> Result<RunInstancesFluentBuilder, Failed> {
-        let made = own.region.made(wanted.template).map_err(|why| Failed {
-            meaning: Meaning::Refused,
-            why,
-        });
+    pub(super) fn machine(
+        &self,
+        client: &RegionClient,
+        wanted: &LaunchSpec,
+    ) -> Result<RunInstancesFluentBuilder, RequestFailure> {
+        let made = client
+            .region
+            .template_for(wanted.template)
+            .map_err(|why| RequestFailure {
+                meaning: ErrorClass::Refused,
+                why,
+            });
         let (version, images) = made?;
-        let mut request = own.client.run_instances();
+        let mut request = client.client.run_instances();
         if let Some(choice) = wanted.choices.first() {
-            let choice = self.choice(own, images, choice, 0)?;
+            let choice = self.choice(client, images, choice, 0)?;
             request = request
                 .set_instance_type(choice.instance_type)
                 .set_subnet_id(choice.subnet_id)
@@ -186,7 +197,7 @@ impl Ec2 {
             request = request.instance_market_options(spot.build());
         }
         let template = LaunchTemplateSpecification::builder()
-            .launch_template_id(&own.region.template)
+            .launch_template_id(&client.region.template)
             .version(version.to_string());
         Ok(request
             .launch_template(template.build())
@@ -197,20 +208,20 @@ impl Ec2 {
 
     fn choice(
         &self,
-        own: &Own,
+        client: &RegionClient,
         images: &BTreeMap<Arch, String>,
         choice: &Choice,
         place: usize,
-    ) -> Result<FleetLaunchTemplateOverridesRequest, Failed> {
+    ) -> Result<FleetLaunchTemplateOverridesRequest, RequestFailure> {
         // If this server's configuration cannot build the request, report an unknown outcome: an earlier leader with
         // another configuration may already have made this launch. Only listing the machines can tell.
-        let refused = |why: String| Failed {
-            meaning: Meaning::Unknown,
+        let refused = |why: String| RequestFailure {
+            meaning: ErrorClass::Unknown,
             why,
         };
         let (zone, kind) = (&choice.zone_id, &choice.instance_type);
-        let name = &own.region.name;
-        let subnet = own.region.subnets.get(zone);
+        let name = &client.region.name;
+        let subnet = client.region.subnets.get(zone);
         let subnet = subnet.ok_or_else(|| {
             refused(format!(
                 "{name} has no subnet for {zone}: add it to cloud.region.subnets"
@@ -256,23 +267,23 @@ fn plain(text: &str) -> String {
     text.chars().take(TAG_MAX).map(allowed).collect()
 }
 
-impl Own {
+impl RegionClient {
     /// The zone id and instance type of one entry in EC2's answer to a launch. Prefers what EC2 reports for the started
     /// machine, and falls back on what was requested. If the answer has neither for a started machine, the launch's
     /// outcome is unknown until the machines are next listed.
-    fn place(
+    fn zone_and_type(
         &self,
         subnet: Option<&str>,
         kind: Option<&InstanceType>,
         asked: Option<&LaunchTemplateAndOverridesResponse>,
-    ) -> Result<(String, String), Failed> {
+    ) -> Result<(String, String), RequestFailure> {
         let asked = asked.and_then(LaunchTemplateAndOverridesResponse::overrides);
         let subnet = subnet.or_else(|| asked?.subnet_id());
         let zone = subnet.and_then(|subnet| self.region.zone_of(subnet));
         match (zone, kind.or_else(|| asked?.instance_type())) {
             (Some(zone), Some(kind)) => Ok((zone.to_owned(), kind.as_str().to_owned())),
-            _ => Err(Failed {
-                meaning: Meaning::Unknown,
+            _ => Err(RequestFailure {
+                meaning: ErrorClass::Unknown,
                 why: format!("the answer to a launch does not name its zone or type: {asked:?}"),
             }),
         }

@@ -18,7 +18,7 @@ use rebound_ec2::region::Region;
 use rebound_pricer::catalogue::{Arch, Catalogue};
 use rebound_pricer::error::FileError;
 
-use errors::{Meaning, meaning};
+use errors::{ErrorClass, classify};
 use prices::History;
 
 pub mod check;
@@ -39,11 +39,11 @@ const THROTTLED_FOR: u64 = SECOND;
 pub struct Ec2 {
     cluster: String,
     catalogue: Catalogue,
-    regions: BTreeMap<String, Own>,
+    regions: BTreeMap<String, RegionClient>,
 }
 
 /// One of the cluster's EC2 regions, with its clients.
-struct Own {
+struct RegionClient {
     region: Region,
     client: Client,
     /// The SDK's configuration, for creating clients of other AWS services.
@@ -55,14 +55,14 @@ struct Own {
 }
 
 /// Why a request to EC2 failed.
-struct Failed {
-    meaning: Meaning,
+struct RequestFailure {
+    meaning: ErrorClass,
     /// The error message. It consists of EC2's error code and message, if EC2 gave any.
     why: String,
 }
 
-impl Failed {
-    fn of<E>(error: &SdkError<E, HttpResponse>) -> Failed
+impl RequestFailure {
+    fn of<E>(error: &SdkError<E, HttpResponse>) -> RequestFailure
     where
         E: ProvideErrorMetadata + std::error::Error + 'static,
     {
@@ -71,8 +71,8 @@ impl Failed {
             SdkError::ServiceError(said) => {
                 let code = said.err().code().unwrap_or_default();
                 let words = said.err().message().unwrap_or_default();
-                Failed {
-                    meaning: meaning(code, status),
+                RequestFailure {
+                    meaning: classify(code, status),
                     why: match code {
                         "" => format!("an answer that is not EC2's, with HTTP status {status}"),
                         _ => format!("{code}: {words}"),
@@ -80,12 +80,12 @@ impl Failed {
                 }
             }
             // The SDK could not build the request, so it was never sent.
-            SdkError::ConstructionFailure(_) => Failed {
-                meaning: Meaning::Refused,
+            SdkError::ConstructionFailure(_) => RequestFailure {
+                meaning: ErrorClass::Refused,
                 why: chain(error),
             },
-            _ => Failed {
-                meaning: Meaning::Unknown,
+            _ => RequestFailure {
+                meaning: ErrorClass::Unknown,
                 why: chain(error),
             },
         }
@@ -93,12 +93,12 @@ impl Failed {
 
     fn outcome(self) -> CloudOutcome {
         match self.meaning {
-            Meaning::Throttled => CloudOutcome::Retry { after: THROTTLED_FOR },
-            Meaning::Later | Meaning::OfOne => CloudOutcome::Retry { after: 0 },
-            Meaning::Refused => CloudOutcome::Refused { why: self.why },
+            ErrorClass::Throttled => CloudOutcome::Retry { after: THROTTLED_FOR },
+            ErrorClass::Later | ErrorClass::OfOne => CloudOutcome::Retry { after: 0 },
+            ErrorClass::Refused => CloudOutcome::Refused { why: self.why },
             // The outcome for missing capacity must name the requested machines, which only the caller knows. So the
             // caller must handle `Lacks` itself; here it counts as an unknown outcome.
-            Meaning::Lacks(_) | Meaning::Unknown => CloudOutcome::Unknown,
+            ErrorClass::Lacks(_) | ErrorClass::Unknown => CloudOutcome::Unknown,
         }
     }
 }
@@ -114,7 +114,7 @@ impl Ec2 {
         for region in regions {
             let config = access.load(&region.name).await;
             let client = Client::new(&config);
-            let own = Own {
+            let own = RegionClient {
                 region: region.clone(),
                 history: History::of(client.clone()),
                 config,
@@ -132,14 +132,14 @@ impl Ec2 {
 
     /// The region's image for an instance type's architecture, if there is one.
     fn image<'a>(&self, images: &'a BTreeMap<Arch, String>, instance_type: &str) -> Option<&'a String> {
-        images.get(&self.catalogue.facts(instance_type)?.arch)
+        images.get(&self.catalogue.spec(instance_type)?.arch)
     }
 
     /// True if the region's configuration allows machines of this pool.
-    fn can_be(&self, own: &Own, pool: &Pool) -> bool {
-        let facts = self.catalogue.facts(&pool.instance_type);
-        let has_image = facts.is_some_and(|facts| own.region.archs().any(|arch| arch == facts.arch));
-        has_image && own.region.subnets.contains_key(&pool.zone_id)
+    fn supports(&self, client: &RegionClient, pool: &Pool) -> bool {
+        let facts = self.catalogue.spec(&pool.instance_type);
+        let has_image = facts.is_some_and(|facts| client.region.archs().any(|arch| arch == facts.arch));
+        has_image && client.region.subnets.contains_key(&pool.zone_id)
     }
 
     /// Makes one call to the cloud and returns its outcome.

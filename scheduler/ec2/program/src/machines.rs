@@ -4,14 +4,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use aws_sdk_ec2::primitives::DateTime;
 use aws_sdk_ec2::types::{Filter, Instance, InstanceLifecycleType, InstanceStateName};
-use rebound_core::cloud::{CloudOutcome, Found};
+use rebound_core::cloud::{CloudOutcome, ListedMachine};
 use rebound_core::state::Started;
 use rebound_core::types::{InstanceId, LaunchId, Market, Pool, Time};
 use rebound_ec2::{CLUSTER_TAG, LAUNCH_TAG};
 use rebound_pricer::feed::parse_time;
 
-use crate::errors::Meaning;
-use crate::{Failed, Own};
+use crate::errors::ErrorClass;
+use crate::{RegionClient, RequestFailure};
 
 /// Maximum number of machines that one request stops or terminates.
 const PART: usize = 100;
@@ -39,13 +39,13 @@ enum Change {
     Stop,
 }
 
-impl Own {
-    pub(super) async fn terminate(&self, machines: &[InstanceId]) -> Result<CloudOutcome, Failed> {
+impl RegionClient {
+    pub(super) async fn terminate(&self, machines: &[InstanceId]) -> Result<CloudOutcome, RequestFailure> {
         self.change(Change::End, machines).await?;
         Ok(CloudOutcome::Terminating)
     }
 
-    pub(super) async fn stop(&self, machines: &[InstanceId]) -> Result<CloudOutcome, Failed> {
+    pub(super) async fn stop(&self, machines: &[InstanceId]) -> Result<CloudOutcome, RequestFailure> {
         self.change(Change::Stop, machines).await?;
         Ok(CloudOutcome::Accepted)
     }
@@ -54,54 +54,54 @@ impl Own {
     /// the whole batch stays unchanged. The batch is then split in halves, and each half is tried; [`REFUSED_MAX`]
     /// limits the splitting. Returns the last failure. Returns at once if a call is throttled or has an unknown
     /// outcome.
-    async fn change(&self, change: Change, machines: &[InstanceId]) -> Result<(), Failed> {
+    async fn change(&self, change: Change, machines: &[InstanceId]) -> Result<(), RequestFailure> {
         let mut parts: Vec<&[InstanceId]> = machines.chunks(PART).collect();
         let (mut last, mut refused) = (Ok(()), 0);
         while let Some(part) = parts.pop() {
             let ids = part.iter().map(|id| id.0.clone()).collect();
-            let Err(failed) = self.ask(change, ids).await else {
+            let Err(failed) = self.request_change(change, ids).await else {
                 refused = 0;
                 continue;
             };
-            refused += usize::from(failed.meaning != Meaning::OfOne);
+            refused += usize::from(failed.meaning != ErrorClass::OfOne);
             match failed.meaning {
-                Meaning::OfOne | Meaning::Refused | Meaning::Later
+                ErrorClass::OfOne | ErrorClass::Refused | ErrorClass::Later
                     if part.len() > 1 && refused <= REFUSED_MAX =>
                 {
                     let (left, right) = part.split_at(part.len() / 2);
                     parts.extend([left, right]);
                 }
-                Meaning::OfOne | Meaning::Refused | Meaning::Later => last = Err(failed),
+                ErrorClass::OfOne | ErrorClass::Refused | ErrorClass::Later => last = Err(failed),
                 _ => return Err(failed),
             }
         }
         last
     }
 
-    async fn ask(&self, change: Change, ids: Vec<String>) -> Result<(), Failed> {
+    async fn request_change(&self, change: Change, ids: Vec<String>) -> Result<(), RequestFailure> {
         match change {
             Change::End => {
                 let request = self.client.terminate_instances().set_instance_ids(Some(ids));
-                request.send().await.map_err(|error| Failed::of(&error))?;
+                request.send().await.map_err(|error| RequestFailure::of(&error))?;
             }
             Change::Stop => {
                 let request = self.client.stop_instances().set_instance_ids(Some(ids));
-                request.send().await.map_err(|error| Failed::of(&error))?;
+                request.send().await.map_err(|error| RequestFailure::of(&error))?;
             }
         }
         Ok(())
     }
 
-    pub(super) async fn start(&self, machine: &InstanceId) -> Result<CloudOutcome, Failed> {
+    pub(super) async fn start(&self, machine: &InstanceId) -> Result<CloudOutcome, RequestFailure> {
         let request = self.client.start_instances().instance_ids(&machine.0);
-        match request.send().await.map_err(|error| Failed::of(&error)) {
+        match request.send().await.map_err(|error| RequestFailure::of(&error)) {
             Ok(_) => Ok(CloudOutcome::Accepted),
-            Err(failed) if matches!(failed.meaning, Meaning::Lacks(_)) => Ok(CloudOutcome::Lacked),
+            Err(failed) if matches!(failed.meaning, ErrorClass::Lacks(_)) => Ok(CloudOutcome::Lacked),
             Err(failed) => Err(failed),
         }
     }
 
-    pub(super) async fn list(&self, cluster: &str) -> Result<CloudOutcome, Failed> {
+    pub(super) async fn list(&self, cluster: &str) -> Result<CloudOutcome, RequestFailure> {
         let of_cluster = Filter::builder()
             .name(format!("tag:{CLUSTER_TAG}"))
             .values(cluster)
@@ -110,7 +110,7 @@ impl Own {
         loop {
             let request = self.client.describe_instances().filters(of_cluster.clone());
             let page = request.max_results(PAGE).set_next_token(next).send().await;
-            let page = page.map_err(|error| Failed::of(&error))?;
+            let page = page.map_err(|error| RequestFailure::of(&error))?;
             let instances = page.reservations().iter().flat_map(|one| one.instances());
             for one in instances {
                 match self.found(one) {
@@ -122,8 +122,8 @@ impl Own {
                 }
             }
             if all.len() > LISTED_MAX {
-                return Err(Failed {
-                    meaning: Meaning::Refused,
+                return Err(RequestFailure {
+                    meaning: ErrorClass::Refused,
                     why: format!("there are more than {LISTED_MAX} machines with this cluster's tag"),
                 });
             }
@@ -137,7 +137,7 @@ impl Own {
         }
     }
 
-    fn found(&self, one: &Instance) -> Option<Found> {
+    fn found(&self, one: &Instance) -> Option<ListedMachine> {
         let tag = |key: &str| one.tags().iter().find(|tag| tag.key() == Some(key))?.value();
         let launch = LaunchId(tag(LAUNCH_TAG)?.parse().ok()?);
         // A terminated machine no longer has a subnet.
@@ -159,7 +159,7 @@ impl Own {
             state,
             InstanceStateName::ShuttingDown | InstanceStateName::Terminated
         );
-        Some(Found {
+        Some(ListedMachine {
             pool: Pool {
                 region: self.region.name.clone(),
                 zone_id: zone_id.clone(),

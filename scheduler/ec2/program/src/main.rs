@@ -50,9 +50,10 @@ async fn run() -> Result<(), String> {
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
-    match setup.log_json {
-        true => log.json().init(),
-        false => log.with_ansi(false).init(),
+    if setup.log_json {
+        log.json().init();
+    } else {
+        log.with_ansi(false).init();
     }
     serve(setup, questions, tokio::io::stdout()).await
 }

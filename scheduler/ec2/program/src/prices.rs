@@ -7,14 +7,14 @@ use aws_sdk_ec2::primitives::DateTime;
 use aws_sdk_ec2::types::SpotPrice;
 use rebound_aws::Access;
 use rebound_core::types::Time;
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::money::parse_micros;
 use rebound_pricer::pool::{ZoneNames, spot};
 use tokio::sync::OnceCell;
 
-use crate::errors::Meaning;
+use crate::errors::ErrorClass;
 use crate::machines::micros;
-use crate::{Ec2, Failed, Own};
+use crate::{Ec2, RegionClient, RequestFailure};
 
 /// The product whose spot prices are used; machines with other operating systems have different prices.
 const PRODUCT: &str = "Linux/UNIX";
@@ -23,7 +23,7 @@ const PAGE: i32 = 1_000;
 /// The name that some accounts see for [`PRODUCT`].
 const PRODUCT_OF_VPC: &str = "Linux/UNIX (Amazon VPC)";
 /// Maximum number of spot prices that one call reads from a region. If there are more, the call fails.
-const TOLD_MAX: usize = 1_000_000;
+const PRICES_MAX: usize = 1_000_000;
 
 /// The spot prices of one region.
 pub struct History {
@@ -39,12 +39,12 @@ impl Ec2 {
     /// # Errors
     ///
     /// Fails only if no region answers. The error message names each region and why its request failed.
-    pub async fn prices(&self, since: Time) -> Result<Vec<Told>, String> {
+    pub async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String> {
         let (mut all, mut silent) = (Vec::new(), Vec::new());
         for (name, own) in &self.regions {
             match own.prices(since).await {
                 // Drop prices of pools that the configuration does not allow: they cannot be bought.
-                Ok(told) => all.extend(told.into_iter().filter(|told| self.can_be(own, &told.pool))),
+                Ok(told) => all.extend(told.into_iter().filter(|told| self.supports(own, &told.pool))),
                 Err(failed) => {
                     tracing::warn!(
                         region = name,
@@ -63,13 +63,13 @@ impl Ec2 {
     }
 }
 
-impl Own {
+impl RegionClient {
     /// Spot prices of this region since `since`, and for the periods in which earlier requests failed.
-    async fn prices(&self, since: Time) -> Result<Vec<Told>, Failed> {
+    async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, RequestFailure> {
         let owed = || self.owed.lock().unwrap_or_else(PoisonError::into_inner);
         let since = owed().map_or(since, |owed| owed.min(since));
         *owed() = Some(since);
-        let told = self.history.told(since, None).await?;
+        let told = self.history.fetch_pages(since, None).await?;
         *owed() = None;
         Ok(told)
     }
@@ -91,37 +91,41 @@ impl History {
     /// # Errors
     ///
     /// Returns a readable error message if the request to EC2 fails.
-    pub async fn between(&self, since: Time, until: Time) -> Result<Vec<Told>, String> {
-        let told = self.told(since, Some(until)).await;
+    pub async fn between(&self, since: Time, until: Time) -> Result<Vec<ReportedPrice>, String> {
+        let told = self.fetch_pages(since, Some(until)).await;
         let mut told = told.map_err(|failed| failed.why)?;
         told.sort_by_key(|told| told.at);
         Ok(told)
     }
 
     /// Checks that this account may read spot prices at all.
-    pub(super) async fn any(&self) -> Result<(), Failed> {
+    pub(super) async fn any(&self) -> Result<(), RequestFailure> {
         let request = self.client.describe_spot_price_history();
         let request = request.product_descriptions(PRODUCT).max_results(1);
-        request.send().await.map_err(|error| Failed::of(&error))?;
+        request.send().await.map_err(|error| RequestFailure::of(&error))?;
         Ok(())
     }
 
     /// Reads all pages of spot prices. EC2 includes the prices in force at `since`, so no change is lost between two
     /// calls.
-    async fn told(&self, since: Time, until: Option<Time>) -> Result<Vec<Told>, Failed> {
+    async fn fetch_pages(
+        &self,
+        since: Time,
+        until: Option<Time>,
+    ) -> Result<Vec<ReportedPrice>, RequestFailure> {
         let names = self.zones.get_or_try_init(|| self.zone_names()).await?;
         let date = |time: Time| DateTime::from_millis(i64::try_from(time.0 / 1_000).unwrap_or(i64::MAX));
         let (mut all, mut next) = (Vec::new(), None);
-        while all.len() < TOLD_MAX {
+        while all.len() < PRICES_MAX {
             let request = self.client.describe_spot_price_history();
             let request = request.start_time(date(since)).set_end_time(until.map(date));
             let request = request.product_descriptions(PRODUCT).max_results(PAGE);
             let page = request.set_next_token(next).send().await;
-            let page = page.map_err(|error| Failed::of(&error))?;
+            let page = page.map_err(|error| RequestFailure::of(&error))?;
             all.extend(
                 page.spot_price_history()
                     .iter()
-                    .filter_map(|row| told(row, names)),
+                    .filter_map(|row| parse_price(row, names)),
             );
             next = page
                 .next_token()
@@ -131,41 +135,42 @@ impl History {
                 return Ok(all);
             }
         }
-        Err(Failed {
-            meaning: Meaning::Refused,
-            why: format!("more than {TOLD_MAX} prices"),
+        Err(RequestFailure {
+            meaning: ErrorClass::Refused,
+            why: format!("more than {PRICES_MAX} prices"),
         })
     }
 
     /// The names of the region's zones in this account, with their zone ids.
-    pub(super) async fn zone_names(&self) -> Result<ZoneNames, Failed> {
+    pub(super) async fn zone_names(&self) -> Result<ZoneNames, RequestFailure> {
         let answer = self.client.describe_availability_zones().send().await;
-        let answer = answer.map_err(|error| Failed::of(&error))?;
+        let answer = answer.map_err(|error| RequestFailure::of(&error))?;
         let mut names = ZoneNames::new();
         for zone in answer.availability_zones() {
             if let (Some(name), Some(id)) = (zone.zone_name(), zone.zone_id()) {
                 names.insert(name.to_owned(), id.to_owned());
             }
         }
-        match names.is_empty() {
-            true => Err(Failed {
-                meaning: Meaning::Unknown,
+        if names.is_empty() {
+            Err(RequestFailure {
+                meaning: ErrorClass::Unknown,
                 why: "the region has no zones".to_owned(),
-            }),
-            false => Ok(names),
+            })
+        } else {
+            Ok(names)
         }
     }
 }
 
 /// Parses one spot price. `None` for another product, and for a row that cannot be read. A zone that was opened after
 /// this program started has its name in place of its id.
-fn told(row: &SpotPrice, names: &ZoneNames) -> Option<Told> {
+fn parse_price(row: &SpotPrice, names: &ZoneNames) -> Option<ReportedPrice> {
     let zone = row.availability_zone_id().or(row.availability_zone())?;
     let pool = spot(row.instance_type()?.as_str(), zone, names).ok()?;
     let is_other = row
         .product_description()
         .is_some_and(|product| ![PRODUCT, PRODUCT_OF_VPC].contains(&product.as_str()));
-    (!is_other).then_some(Told {
+    (!is_other).then_some(ReportedPrice {
         pool,
         at: micros(row.timestamp()?)?,
         micros: parse_micros(row.spot_price()?).ok()?,

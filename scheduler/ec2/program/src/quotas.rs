@@ -12,7 +12,7 @@ use aws_sdk_servicequotas::error::ProvideErrorMetadata as _;
 use rebound_aws::chain;
 use rebound_core::types::Market;
 
-use crate::{Failed, Own};
+use crate::{RegionClient, RequestFailure};
 
 /// A class of instance types that share a quota: its name, and the codes of its on-demand and spot quotas.
 struct Class {
@@ -75,9 +75,9 @@ fn class(instance_type: &str) -> Option<&'static Class> {
 /// The account's vCPUs in use, by the code of their quota.
 type Used = BTreeMap<&'static str, u64>;
 
-impl Own {
+impl RegionClient {
     /// Counts the vCPUs of all running and starting machines of the account in this region.
-    async fn used(&self) -> Result<Used, Failed> {
+    async fn used(&self) -> Result<Used, RequestFailure> {
         let states = Filter::builder()
             .name("instance-state-name")
             .values("pending")
@@ -86,7 +86,7 @@ impl Own {
         let mut pages = asked.into_paginator().send();
         let mut used = Used::new();
         while let Some(page) = pages.next().await {
-            let page = page.map_err(|error| Failed::of(&error))?;
+            let page = page.map_err(|error| RequestFailure::of(&error))?;
             let sets = page.reservations().iter();
             for one in sets.flat_map(|set| set.instances()) {
                 let Some(class) = one.instance_type().and_then(|kind| class(kind.as_str())) else {
@@ -131,11 +131,11 @@ impl Own {
                         name: class.name,
                         code,
                         used: used.get(code).copied().unwrap_or(0),
-                        most: most(&client, code).await,
+                        limit: limit(&client, code).await,
                     });
                 }
             }
-            all.push((market, judge(&quotas, &self.region.name, vcpus)));
+            all.push((market, compare(&quotas, &self.region.name, vcpus)));
         }
         all
     }
@@ -150,7 +150,7 @@ struct Quota {
     /// vCPUs in use.
     used: u64,
     /// Maximum number of vCPUs that may be in use, or why that is not known.
-    most: Result<u64, Unknown>,
+    limit: Result<u64, Unknown>,
 }
 
 /// Why a quota's value is not known.
@@ -162,7 +162,7 @@ enum Unknown {
 }
 
 /// The account's own value of a quota, or AWS's default value if the account has none of its own.
-async fn most(client: &Client, code: &str) -> Result<u64, Unknown> {
+async fn limit(client: &Client, code: &str) -> Result<u64, Unknown> {
     let asked = client.get_service_quota().service_code("ec2").quota_code(code);
     let told = match asked.send().await {
         Ok(answer) => answer.quota,
@@ -190,29 +190,29 @@ async fn most(client: &Client, code: &str) -> Result<u64, Unknown> {
 }
 
 /// Compares quotas of one market with the most vCPUs that the policy allows.
-fn judge(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String> {
+fn compare(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String> {
     let mut parts = Vec::new();
     for Quota {
         name,
         code,
         used,
-        most,
+        limit,
     } in quotas
     {
-        match most {
-            Ok(most) => parts.push(format!("{name}: {used} of {most} vCPUs used ({code})")),
+        match limit {
+            Ok(limit) => parts.push(format!("{name}: {used} of {limit} vCPUs used ({code})")),
             Err(Unknown::Untold(why)) => parts.push(format!("{name}: not told ({code}, {why})")),
             Err(Unknown::Failed(why)) => return Err(why.clone()),
         }
     }
     let parts = parts.join("; ");
-    let known = quotas.iter().map(|one| Some((*one.most.as_ref().ok()?, one)));
+    let known = quotas.iter().map(|one| Some((*one.limit.as_ref().ok()?, one)));
     let Some(known) = known.collect::<Option<Vec<(u64, &Quota)>>>() else {
         return Ok(parts);
     };
     // It is enough if the largest quota covers all vCPUs that the policy allows: the cluster can then buy all its
     // machines in that quota's class.
-    let Some((most, one)) = known.iter().max_by_key(|(most, _)| *most) else {
+    let Some((limit, one)) = known.iter().max_by_key(|(limit, _)| *limit) else {
         return Ok(parts);
     };
     let ask = |wanted: u64| {
@@ -222,16 +222,18 @@ fn judge(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String> {
         )
     };
     let wanted = u64::from(vcpus);
-    match () {
-        () if *most < wanted => Err(format!(
-            "{parts}: the policy allows {vcpus} vCPUs. Ask for more with {}, or lower the cap with `rebound scale set --vcpus {most}`",
+    if *limit < wanted {
+        Err(format!(
+            "{parts}: the policy allows {vcpus} vCPUs. Ask for more with {}, or lower the cap with `rebound scale set --vcpus {limit}`",
             ask(wanted)
-        )),
-        () if known.iter().all(|(most, one)| one.used >= *most) => Err(format!(
+        ))
+    } else if known.iter().all(|(limit, one)| one.used >= *limit) {
+        Err(format!(
             "{parts}: all of it is in use. Ask for more with {}",
             ask(one.used.saturating_add(wanted))
-        )),
-        () => Ok(parts),
+        ))
+    } else {
+        Ok(parts)
     }
 }
 

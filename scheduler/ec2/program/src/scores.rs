@@ -3,7 +3,7 @@
 use aws_sdk_ec2::Client;
 use rebound_aws::Access;
 
-use crate::Failed;
+use crate::RequestFailure;
 
 /// Fewest instance types for a useful request. With fewer types, the score is always low:
 /// <https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_GetSpotPlacementScores.html>.
@@ -31,7 +31,7 @@ pub async fn scores(
     let mut pages = asked.into_paginator().send();
     let mut all = Vec::new();
     while let Some(page) = pages.next().await {
-        let page = page.map_err(|error| Failed::of(&error).why)?;
+        let page = page.map_err(|error| RequestFailure::of(&error).why)?;
         let scores = page.spot_placement_scores().iter();
         let whole = scores.filter_map(|one| {
             let score = u64::try_from(one.score()?).ok()?;

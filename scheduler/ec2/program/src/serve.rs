@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use rebound_aws::Access;
-use rebound_ec2::driver::{Answer, Ask, Question, Reply, Setup};
+use rebound_ec2::driver::{DriverReply, DriverRequest, ReplyBody, RequestBody, Setup};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::mpsc;
 
@@ -27,7 +27,7 @@ pub async fn serve(
     let access = Access::or_local(setup.address);
     let ec2 = Ec2::new(&setup.cluster, &setup.regions, &access).await;
     let ec2 = Arc::new(ec2.map_err(|error| error.to_string())?);
-    let (tell, mut told) = mpsc::channel::<Reply>(REPLIES_MAX);
+    let (tell, mut told) = mpsc::channel::<DriverReply>(REPLIES_MAX);
     let write = async {
         while let Some(reply) = told.recv().await {
             let line = serde_json::to_string(&reply).map_err(|error| error.to_string())? + "\n";
@@ -40,14 +40,14 @@ pub async fn serve(
     let mut lines = questions.lines();
     let read = async {
         while let Some(line) = lines.next_line().await.map_err(|error| error.to_string())? {
-            let question: Question =
+            let request: DriverRequest =
                 serde_json::from_str(&line).map_err(|error| format!("invalid question: {error}"))?;
             let (ec2, tell) = (ec2.clone(), tell.clone());
             tokio::spawn(async move {
-                let answer = answer(&ec2, question.ask).await;
-                let id = question.id;
+                let answer = answer(&ec2, request.ask).await;
+                let id = request.id;
                 // Sending fails only after `serve` has returned. Then this program is about to end.
-                let _ = tell.send(Reply { id, answer }).await;
+                let _ = tell.send(DriverReply { id, answer }).await;
             });
         }
         Ok(())
@@ -60,10 +60,12 @@ pub async fn serve(
     }
 }
 
-async fn answer(ec2: &Ec2, ask: Ask) -> Answer {
-    match ask {
-        Ask::Call(call) => Answer::Done(ec2.call(&call).await),
-        Ask::Prices { since } => Answer::Prices(ec2.prices(since).await),
-        Ask::Check { region, needs } => Answer::Checked(ec2.check(region.as_deref(), &needs).await),
+async fn answer(ec2: &Ec2, body: RequestBody) -> ReplyBody {
+    match body {
+        RequestBody::Call(call) => ReplyBody::Done(ec2.call(&call).await),
+        RequestBody::Prices { since } => ReplyBody::Prices(ec2.prices(since).await),
+        RequestBody::Check { region, needs } => {
+            ReplyBody::Checked(ec2.check(region.as_deref(), &needs).await)
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Calls to EC2 over HTTP, with answers in the format that Amazon documents.
 
 use rebound_core::cloud::{CloudCall, CloudOutcome, Labels};
-use rebound_core::state::{Choice, Lack, Wanted};
+use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::{InstanceId, LaunchId, Market, MicroUsd, Time};
 
 use crate::wire::{Answer, REGION, Wire, ec2, refuses, said};
@@ -17,7 +17,7 @@ fn launch(zones: &[&str]) -> CloudCall {
     CloudCall::Launch {
         launch: LaunchId(7),
         token: "token-7".to_owned(),
-        wanted: Wanted {
+        wanted: LaunchSpec {
             region: REGION.to_owned(),
             market: Market::Spot,
             choices: zones.iter().map(choice).collect(),
@@ -80,7 +80,11 @@ async fn a_launch_is_one_request_that_says_all_and_its_answer_is_read_whole() {
     };
     assert_eq!(
         lacked,
-        [("euw1-az2".to_owned(), "c5.large".to_owned(), Lack::Capacity)]
+        [(
+            "euw1-az2".to_owned(),
+            "c5.large".to_owned(),
+            ClosureReason::Capacity
+        )]
     );
 
     let asked = wire.asked();

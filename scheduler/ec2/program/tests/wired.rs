@@ -14,14 +14,14 @@ use rebound_aws::Access;
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::policy::{BuyingPolicy, Caps, Mode};
 use rebound_core::types::{InstanceId, LaunchId, SECOND, Time};
-use rebound_dev::cloud::{Era, Played, ec2};
+use rebound_dev::cloud::{Era, SimMarket, ec2};
 use rebound_ec2_program::Ec2;
 use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::on_demand::OnDemand;
-use rebound_sim::cloud::{BEYOND, SimCloud, Trouble};
+use rebound_sim::cloud::{BEYOND, CloudFault, SimCloud};
 use rebound_sim::play::generated::{begins, generated};
 use rebound_sim::play::load::{Load, waves};
-use rebound_sim::play::{Scenario, kind, play_over, step};
+use rebound_sim::play::{Scenario, faultless_cloud, play_over, step};
 use rebound_sim::rng::Rng;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
@@ -46,7 +46,7 @@ const LOST: u64 = 40_000;
 
 /// What the mock of EC2 recorded about launch calls.
 #[derive(Default)]
-struct Seen {
+struct LaunchCalls {
     met: BTreeMap<&'static str, u64>,
     /// For each launch, the number of requested machines, and the machines that started.
     launches: BTreeMap<LaunchId, (u32, BTreeSet<InstanceId>)>,
@@ -55,11 +55,11 @@ struct Seen {
 type Ask = (CloudCall, oneshot::Sender<CloudOutcome>);
 
 struct Server {
-    played: Arc<Played>,
+    played: Arc<SimMarket>,
     catalogue: Catalogue,
     asks: mpsc::Sender<Ask>,
     rng: Mutex<Rng>,
-    seen: Mutex<Seen>,
+    seen: Mutex<LaunchCalls>,
 }
 
 fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -122,7 +122,7 @@ impl Server {
     }
 }
 
-fn scenario(played: &Arc<Played>, (from, until): (Time, Time)) -> Scenario {
+fn scenario(played: &Arc<SimMarket>, (from, until): (Time, Time)) -> Scenario {
     let deadline = 900 * SECOND;
     Scenario {
         market: played.clone(),
@@ -149,7 +149,7 @@ fn scenario(played: &Arc<Played>, (from, until): (Time, Time)) -> Scenario {
             ..BuyingPolicy::default()
         },
         baseline: None,
-        nature: kind(),
+        behaviour: faultless_cloud(),
         step: step(deadline, until.0 - from.0),
         seed: 1,
         watch: |_| {},
@@ -197,8 +197,8 @@ fn a_thousand_launches_over_a_troubled_wire_are_all_accounted_for() {
     let (mut beyond, mut troubled) = (0, false);
     let mut carry = |cloud: &mut SimCloud, now: u64, call: &CloudCall| {
         if !std::mem::replace(&mut troubled, true) {
-            cloud.befall(Trouble::Dry, u64::MAX, 100_000);
-            cloud.befall(Trouble::Throttle, u64::MAX, 20_000);
+            cloud.inject(CloudFault::Dry, u64::MAX, 100_000);
+            cloud.inject(CloudFault::Throttle, u64::MAX, 20_000);
         }
         let outcome = runtime.block_on(async {
             let made = driver.call(call);

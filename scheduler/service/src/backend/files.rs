@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::types::{Caller, ReplicaId};
 use rebound_proto::v1;
 use sha2::{Digest as _, Sha256};
@@ -59,7 +59,7 @@ pub trait FileStore: Send + Sync {
 #[async_trait]
 pub trait FileUsage: Send {
     /// The files that an environment refers to.
-    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, Refused>;
+    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, RequestError>;
     /// Forgets what it remembers about other environments than these.
     fn retain(&mut self, environments: &BTreeSet<String>);
 }

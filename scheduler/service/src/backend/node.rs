@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rebound_core::limits::ASK_TIMEOUT;
+use rebound_core::limits::REQUEST_TIMEOUT;
 use rebound_core::query::{Freshness, Query};
-use rebound_core::replica::{Answer, Mismatch, Order, Request, Status};
-use rebound_core::reply::Refused;
+use rebound_core::replica::{Answer, DocumentTask, Mismatch, Request, Status};
+use rebound_core::reply::RequestError;
 use rebound_core::types::{Caller, ReplicaId, TraceId};
 use rebound_core::write::Write;
 use rebound_proto::v1;
@@ -38,7 +38,7 @@ impl Origin {
             },
             is_tenant: false,
             trace: TraceId(rand::random()),
-            timeout: Duration::from_micros(ASK_TIMEOUT),
+            timeout: Duration::from_micros(REQUEST_TIMEOUT),
         }
     }
 }
@@ -65,7 +65,7 @@ impl Consistency {
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error(transparent)]
-    Refused(#[from] Refused),
+    Refused(#[from] RequestError),
     /// A record on disk cannot be read.
     #[error("{0}")]
     Unreadable(String),
@@ -87,13 +87,13 @@ impl From<NodeError> for ApiError {
 }
 
 /// For the server's own work, which is repeated if its outcome is unknown.
-impl From<NodeError> for Refused {
-    fn from(error: NodeError) -> Refused {
+impl From<NodeError> for RequestError {
+    fn from(error: NodeError) -> RequestError {
         if let NodeError::Refused(refused) = error {
             return refused;
         }
         tracing::error!(%error, "a request has no answer");
-        Refused::Unknown
+        RequestError::Unknown
     }
 }
 
@@ -104,10 +104,15 @@ pub type Loader = Box<dyn FnOnce(Answer, &dyn KeptRecords) + Send + Sync>;
 #[async_trait]
 pub trait Node: Send + Sync {
     /// Sends a request to the replica, and waits for the answer.
-    async fn ask(&self, origin: Origin, request: Request) -> Result<Answer, Refused>;
+    async fn ask(&self, origin: Origin, request: Request) -> Result<Answer, RequestError>;
     /// Like [`Node::ask`], but gives the answer to `loader`, on a thread that may block, once the disk has all that the
     /// answer names.
-    async fn ask_and_load(&self, origin: Origin, request: Request, loader: Loader) -> Result<(), Refused>;
+    async fn ask_and_load(
+        &self,
+        origin: Origin,
+        request: Request,
+        loader: Loader,
+    ) -> Result<(), RequestError>;
     /// This server's status, as last published.
     fn status(&self) -> NodeStatus;
     /// The leader that this server knows. That is this server itself only once it is ready to lead.
@@ -148,7 +153,7 @@ impl dyn Node {
         });
         self.ask_and_load(origin, consistency.request(query), loader)
             .await?;
-        loaded.await.map_err(|_| Refused::Unknown)?
+        loaded.await.map_err(|_| RequestError::Unknown)?
     }
 }
 
@@ -156,11 +161,11 @@ impl From<LoadError> for NodeError {
     fn from(error: LoadError) -> NodeError {
         match error {
             LoadError::JobGone(job) => {
-                let gone = rebound_core::reply::Rejected::NotFound {
+                let gone = rebound_core::reply::CommandError::NotFound {
                     what: "job",
                     id: job.0,
                 };
-                Refused::Rejected(gone).into()
+                RequestError::Rejected(gone).into()
             }
             LoadError::Unreadable(why) => NodeError::Unreadable(why),
         }
@@ -176,7 +181,7 @@ fn output<Q: Query>(answer: Answer) -> Result<(Q::Output, Option<Freshness>), No
 #[derive(Debug)]
 pub enum ReportWork {
     /// Carry out this order.
-    Do(Order),
+    Do(DocumentTask),
     /// This server no longer leads: stop making and sending reports. The new leader takes over that work.
     StopAll,
 }
@@ -195,7 +200,7 @@ pub struct NodeStatus {
     /// Upper limit of `tasks_waiting`; photos that would exceed it are refused.
     pub tasks_waiting_max: u64,
     /// Number of tasks that are assigned to workers.
-    pub tasks_given: u64,
+    pub tasks_assigned: u64,
     /// Size of all unfinished jobs in bytes, as counted towards `open_bytes_max`.
     pub open_bytes: u64,
     /// Jobs and photos that would raise `open_bytes` above this are refused.

@@ -63,7 +63,7 @@ impl Users {
     }
 
     /// Waits until a certificate is no longer valid, and returns the reason.
-    pub async fn ends(&self, certificate: &Certificate) -> String {
+    pub async fn await_invalid(&self, certificate: &Certificate) -> String {
         let mut changes = self.0.changes.subscribe();
         loop {
             if let Err(why) = self.admits(certificate) {
@@ -247,7 +247,7 @@ mod tests {
         let mut state = State::new();
         let (environment, name) = ("north".to_owned(), "ada".to_owned());
         let commands = [
-            Command::Upgrade { to: ACCESS },
+            Command::FinalizeUpgrade { to: ACCESS },
             Command::UserSet {
                 environment: environment.clone(),
                 name: name.clone(),
@@ -268,7 +268,7 @@ mod tests {
             };
             state.apply(index, 1, Some(&entry)).reply.expect("it is applied");
         }
-        state.settle();
+        state.take_changes();
         let mut records = Vec::new();
         state.dump(|key, value| records.push((key, value)));
         let again = State::load(records.into_iter()).expect("it is whole");

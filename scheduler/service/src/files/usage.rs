@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use rebound_core::query::ListRevisions;
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::visits::CATALOGUE;
 
 use crate::backend::{Digest, FileUsage};
@@ -41,7 +41,7 @@ impl FileUsage for Usage {
     }
 
     /// The files that an environment refers to: the pictures of all kept catalogues, learnt pictures, and galleries.
-    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, Refused> {
+    async fn used(&mut self, environment: &str) -> Result<BTreeSet<Digest>, RequestError> {
         let learnt = self.reports.all_learnt(environment).await?.into_iter();
         let learnt = learnt.filter_map(|one| match one.crop {
             Crop::Stored(digest) => Some(digest),
@@ -66,13 +66,13 @@ impl FileUsage for Usage {
 }
 
 /// The pictures of one revision of a catalogue. An unreadable catalogue is an error, so that its pictures stay.
-async fn pictures(reports: &Reports, environment: &str, revision: u64) -> Result<Vec<Digest>, Refused> {
+async fn pictures(reports: &Reports, environment: &str, revision: u64) -> Result<Vec<Digest>, RequestError> {
     let found = reports
         .open(environment, CATALOGUE, revision)
         .await?
-        .ok_or(Refused::Unknown)?;
+        .ok_or(RequestError::Unknown)?;
     let catalogue = tokio::task::spawn_blocking(move || rebound_shelf::pack::unpack(&found.content).ok());
-    let catalogue = catalogue.await.ok().flatten().ok_or(Refused::Unknown)?;
+    let catalogue = catalogue.await.ok().flatten().ok_or(RequestError::Unknown)?;
     let pictures = catalogue.products.iter().flat_map(|product| &product.pictures);
     Ok(pictures.filter_map(|digest| digest.parse().ok()).collect())
 }

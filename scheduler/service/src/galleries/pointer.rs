@@ -3,7 +3,7 @@
 use prost::Message as _;
 use rebound_core::command::Finish;
 use rebound_core::query::ListDocuments;
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::SECOND;
 use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
@@ -72,11 +72,14 @@ pub(super) struct Pointer {
 }
 
 impl Galleries {
-    pub(super) async fn pointer(&self, (environment, recogniser): &Key) -> Result<Option<Pointer>, Refused> {
+    pub(super) async fn pointer(
+        &self,
+        (environment, recogniser): &Key,
+    ) -> Result<Option<Pointer>, RequestError> {
         self.open(environment, &format!("{GALLERY}{recogniser}")).await
     }
 
-    async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, Refused> {
+    async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, RequestError> {
         let Some(found) = self.reports.open(environment, name, 0).await? else {
             return Ok(None);
         };
@@ -99,7 +102,7 @@ impl Galleries {
     }
 
     /// Keeps a gallery that is in use from expiring.
-    pub(super) async fn prolong(&self, key: &Key, pointer: &Pointer) -> Result<(), Refused> {
+    pub(super) async fn prolong(&self, key: &Key, pointer: &Pointer) -> Result<(), RequestError> {
         if pointer.gallery.at_us + PROLONG_AFTER > self.node.status().status.now.0 {
             return Ok(());
         }
@@ -108,7 +111,7 @@ impl Galleries {
             .await
         {
             // Another call has written the document meanwhile.
-            Err(Refused::Rejected(Rejected::Changed { .. })) => Ok(()),
+            Err(RequestError::Rejected(CommandError::Changed { .. })) => Ok(()),
             written => written,
         }
     }
@@ -119,7 +122,7 @@ impl Galleries {
         after: u64,
         gallery: &v1::Gallery,
         basis: &Basis,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let finish = Finish {
             note: basis.to_json(),
             lasts: LASTS,
@@ -212,7 +215,7 @@ impl Galleries {
     }
 
     /// An environment's newest gallery for each version of a recogniser, the newest first. This server must lead.
-    pub async fn list(&self, environment: &str) -> Result<Vec<v1::Gallery>, Refused> {
+    pub async fn list(&self, environment: &str) -> Result<Vec<v1::Gallery>, RequestError> {
         let (mut all, mut after) = (Vec::new(), String::new());
         loop {
             let query = ListDocuments {
@@ -238,7 +241,7 @@ impl Galleries {
     }
 
     /// The pictures that the environment's newest gallery lacks: each digest with the reason.
-    pub async fn unusable(&self, environment: &str) -> Result<Vec<(String, String)>, Refused> {
+    pub async fn unusable(&self, environment: &str) -> Result<Vec<(String, String)>, RequestError> {
         let newest = self.list(environment).await?.into_iter().take(1);
         let problems = newest.flat_map(|gallery| gallery.problems);
         Ok(problems.map(|problem| (problem.digest, problem.why)).collect())

@@ -3,7 +3,7 @@
 use rebound_core::command::Finish;
 use rebound_core::limits::{ANSWERS_LAST, REPORT_LASTS};
 use rebound_core::query::{GetPhotos, VisitView};
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{ANSWERS, ASKED, VisitRef};
 use rebound_core::types::{Caller, JobId};
 use rebound_shelf::report::{BadAnswer, Report};
@@ -14,7 +14,7 @@ use super::learnt::{Crop, Learnt};
 use crate::backend::PhotoList;
 
 /// What a rep says, before it is checked against the report.
-pub struct Said {
+pub struct RepAnswer {
     /// The id of an action, a retake or a question.
     pub id: String,
     pub verdict: Verdict,
@@ -30,7 +30,12 @@ pub struct Said {
 impl Reports {
     /// Records a rep's answer. The current report has it at once. Returns the id of the picture that the answer
     /// teaches. Safe to repeat, also after it has failed half-way.
-    pub async fn answer(&self, by: &Caller, visit: VisitRef, said: Said) -> Result<Option<String>, Refused> {
+    pub async fn answer(
+        &self,
+        by: &Caller,
+        visit: VisitRef,
+        said: RepAnswer,
+    ) -> Result<Option<String>, RequestError> {
         let environment = &by.environment;
         let view = self.view(environment, visit).await?;
         let visit = view.row.id.as_str();
@@ -70,7 +75,7 @@ impl Reports {
         &self,
         environment: &str,
         visit: &str,
-    ) -> Result<(u64, Vec<Answer>), Refused> {
+    ) -> Result<(u64, Vec<Answer>), RequestError> {
         let (revision, mut all) = self.open_answers(environment, ANSWERS, visit).await?;
         let (more, asked) = self.open_answers(environment, ASKED, visit).await?;
         all.extend(asked);
@@ -78,16 +83,21 @@ impl Reports {
     }
 
     /// The report in which the rep saw a question. The stored one comes first: a new one may have other places.
-    async fn seen_report(&self, environment: &str, view: &VisitView, said: &Said) -> Result<Report, Refused> {
+    async fn seen_report(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        answer: &RepAnswer,
+    ) -> Result<Report, RequestError> {
         // Until the visit is finished, the rep sees a preliminary report, and not the stored one.
-        if said.revision > 0 || (view.report.is_some() && view.row.state.is_finished()) {
+        if answer.revision > 0 || (view.report.is_some() && view.row.state.is_finished()) {
             let report = self
-                .revision(environment, &view.row.id, said.revision)
+                .revision(environment, &view.row.id, answer.revision)
                 .await?
                 .parse()?;
             // Answers that the newest revision lacks may have made room for more questions.
             let is_older = u64::from(report.revision) < view.row.report;
-            if is_older || report.questions.iter().any(|question| question.id == said.id) {
+            if is_older || report.questions.iter().any(|question| question.id == answer.id) {
                 return Ok(report);
             }
         }
@@ -95,7 +105,7 @@ impl Reports {
     }
 
     /// The URI of a pack's photo as it was submitted. If the job has expired, only the part before the query is known.
-    async fn whole_uri(&self, environment: &str, pack: &Confirmed) -> Result<String, Refused> {
+    async fn whole_uri(&self, environment: &str, pack: &Confirmed) -> Result<String, RequestError> {
         let query = GetPhotos {
             job: JobId(pack.job),
             task: pack.task,
@@ -105,7 +115,7 @@ impl Reports {
                 let found = (first..).zip(photos.iter()).find(|(task, _)| *task == pack.task);
                 Ok(found.map_or(pack.uri.as_str(), |(_, uri)| uri).to_owned())
             }
-            Err(Refused::Rejected(_)) => Ok(pack.uri.clone()),
+            Err(RequestError::Rejected(_)) => Ok(pack.uri.clone()),
             Err(refused) => Err(refused),
         }
     }
@@ -117,7 +127,7 @@ impl Reports {
         prefix: &str,
         view: &VisitView,
         answer: &Answer,
-    ) -> Result<Vec<Answer>, Refused> {
+    ) -> Result<Vec<Answer>, RequestError> {
         let visit = &view.row.id;
         // Without a record, nothing makes sure that a revision of the report gets the answer.
         let lasts = if view.is_recorded {
@@ -130,7 +140,7 @@ impl Reports {
             let (after, mut all) = self.open_answers(&by.environment, prefix, visit).await?;
             all.retain(|one| one.action != answer.action);
             all.push(answer.clone());
-            let content = serde_json::to_vec(&all).map_err(|_| Refused::Unknown)?;
+            let content = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
             let finish = Finish {
                 lasts,
                 ..Finish::default()
@@ -138,7 +148,7 @@ impl Reports {
             let written = self.put(&by.environment, &by.actor, &name, after, content, finish);
             match written.await {
                 // Another answer was written concurrently: read the answers again, and retry.
-                Err(Refused::Rejected(Rejected::Changed { .. })) => {}
+                Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
                 written => return written.map(|_| all),
             }
         }
@@ -150,7 +160,7 @@ impl Reports {
         environment: &str,
         prefix: &str,
         visit: &str,
-    ) -> Result<(u64, Vec<Answer>), Refused> {
+    ) -> Result<(u64, Vec<Answer>), RequestError> {
         let found = self.open(environment, &format!("{prefix}{visit}"), 0).await?;
         Ok(found.map_or((0, Vec::new()), |found| {
             let all = serde_json::from_slice(&found.content).unwrap_or_else(|why| {
@@ -167,13 +177,13 @@ fn contradicts(a: &Confirmed, b: &Confirmed) -> bool {
     (a.job, a.task, a.area) == (b.job, b.task, b.area) && a.sku != b.sku
 }
 
-fn rejected(bad: BadAnswer) -> Rejected {
+fn rejected(bad: BadAnswer) -> CommandError {
     let field = match bad {
         BadAnswer::NoSuchQuestion(_) => "action",
         BadAnswer::NotYesOrNo => "verdict",
         _ => "place",
     };
-    Rejected::Invalid {
+    CommandError::Invalid {
         field,
         why: bad.to_string(),
     }

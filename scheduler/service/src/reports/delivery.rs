@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::command::{Finish, Sent};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
 use rebound_core::types::Caller;
 use ring::hmac;
@@ -22,7 +22,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// An environment's webhook: where its reports are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hook {
+pub struct Webhook {
     pub url: String,
     /// The key with which calls are signed, so that the receiver knows that they come from this cluster.
     pub key: String,
@@ -73,16 +73,16 @@ fn now() -> u64 {
 
 impl Reports {
     /// The environment's webhook; `None`: it has none.
-    pub async fn hook(&self, environment: &str) -> Result<Option<Hook>, Refused> {
+    pub async fn hook(&self, environment: &str) -> Result<Option<Webhook>, RequestError> {
         let found = self.open(environment, WEBHOOK, 0).await?;
         Ok(found.and_then(|found| serde_json::from_slice(&found.content).ok()))
     }
 
     /// Sets the environment's webhook; `None` removes it.
-    pub async fn set_hook(&self, by: &Caller, hook: Option<&Hook>) -> Result<(), Refused> {
+    pub async fn set_hook(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
         let before = self.open(&by.environment, WEBHOOK, 0).await?;
         let after = before.map_or(0, |before| before.revision);
-        let content = serde_json::to_vec(&hook).map_err(|_| Refused::Unknown)?;
+        let content = serde_json::to_vec(&webhook).map_err(|_| RequestError::Unknown)?;
         let written = self.put(
             &by.environment,
             &by.actor,
@@ -100,7 +100,7 @@ impl Reports {
     }
 
     /// Sends a test call to a webhook. Returns what the receiver answered.
-    pub async fn test_hook(&self, environment: &str, hook: &Hook) -> Result<String, String> {
+    pub async fn test_hook(&self, environment: &str, webhook: &Webhook) -> Result<String, String> {
         let message = Message {
             kind: "test",
             environment,
@@ -108,18 +108,18 @@ impl Reports {
             revision: 0,
             report: None,
         };
-        self.call(hook, &message).await
+        self.call(webhook, &message).await
     }
 
     /// Makes one signed call to a webhook.
-    async fn call(&self, hook: &Hook, message: &Message<'_>) -> Result<String, String> {
+    async fn call(&self, webhook: &Webhook, message: &Message<'_>) -> Result<String, String> {
         let body = message.body().map_err(|error| error.to_string())?;
         let id = format!("{}/{}/{}", message.environment, message.visit, message.revision);
         let headers = vec![
             ("rebound-delivery", id.escape_default().to_string()),
-            ("rebound-signature", signature(&hook.key, now(), &body)),
+            ("rebound-signature", signature(&webhook.key, now(), &body)),
         ];
-        self.receivers.post(&hook.url, headers, body).await
+        self.receivers.post(&webhook.url, headers, body).await
     }
 
     /// Sends a report to its receivers until they have confirmed it or a day has passed, and records the outcome in the
@@ -130,12 +130,12 @@ impl Reports {
         loop {
             let sent = match self.try_once(&environment, &name, revision).await {
                 Ok(()) => Some(Sent::Delivered),
-                Err(Failed::Gone) => return,
-                Err(Failed::TooLate(why)) => {
+                Err(DeliveryError::Gone) => return,
+                Err(DeliveryError::TooLate(why)) => {
                     tracing::warn!(environment, name, revision, why, "gave up sending a report");
                     Some(Sent::GivenUp)
                 }
-                Err(Failed::Again(why)) => {
+                Err(DeliveryError::Again(why)) => {
                     tracing::info!(
                         environment,
                         name,
@@ -149,7 +149,7 @@ impl Reports {
             if let Some(sent) = sent {
                 let noted = self.note_sent(environment.clone(), name.clone(), revision, sent);
                 match noted.await {
-                    Ok(()) | Err(Refused::NotLeader { .. }) => return,
+                    Ok(()) | Err(RequestError::NotLeader { .. }) => return,
                     // Recording the outcome may have failed, so send the report again. The receiver can detect the
                     // duplicate by its revision number.
                     Err(_) => {}
@@ -160,19 +160,22 @@ impl Reports {
         }
     }
 
-    async fn try_once(&self, environment: &str, name: &str, revision: u64) -> Result<(), Failed> {
-        let again = |why: Refused| Failed::Again(why.to_string());
-        let visit = name.strip_prefix(REPORT).ok_or(Failed::Gone)?;
+    async fn try_once(&self, environment: &str, name: &str, revision: u64) -> Result<(), DeliveryError> {
+        let again = |why: RequestError| DeliveryError::Again(why.to_string());
+        let visit = name.strip_prefix(REPORT).ok_or(DeliveryError::Gone)?;
         let found = self.open(environment, name, revision).await.map_err(again)?;
         let Revision {
             document, content, ..
-        } = found.ok_or(Failed::Gone)?;
-        let json = zstd::decode_all(&content[..]).map_err(|_| Failed::Gone)?;
+        } = found.ok_or(DeliveryError::Gone)?;
+        let json = zstd::decode_all(&content[..]).map_err(|_| DeliveryError::Gone)?;
         let sent = self.send(environment, visit, revision, &json).await;
         let is_old = now().saturating_sub(document.at.0 / 1_000_000) > GIVE_UP_AFTER.as_secs();
-        sent.map_err(|why| match is_old {
-            true => Failed::TooLate(why),
-            false => Failed::Again(why),
+        sent.map_err(|why| {
+            if is_old {
+                DeliveryError::TooLate(why)
+            } else {
+                DeliveryError::Again(why)
+            }
         })
     }
 
@@ -193,7 +196,7 @@ impl Reports {
 }
 
 /// Why a report was not delivered.
-enum Failed {
+enum DeliveryError {
     /// The revision was deleted meanwhile, or cannot be read.
     Gone,
     /// The cluster cannot return the report at present, or the receiver did not accept it. Try again.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_shelf::read::Index;
 use tokio::sync::OnceCell;
 
@@ -11,14 +11,14 @@ use tokio::sync::OnceCell;
 const INDEXES_MAX: usize = 16;
 
 /// A cache slot for a catalogue's index; empty until the index is built.
-type Place = Arc<OnceCell<Arc<Index>>>;
+type CacheSlot = Arc<OnceCell<Arc<Index>>>;
 
 /// An environment, and a revision of its catalogue.
 type Key = (String, u64);
 
 /// The cached indexes, the least recently used first. Clones share the cache.
 #[derive(Clone, Default)]
-pub struct Indexes(Arc<Mutex<VecDeque<(Key, Place)>>>);
+pub struct Indexes(Arc<Mutex<VecDeque<(Key, CacheSlot)>>>);
 
 impl Indexes {
     /// Returns the index of a catalogue; calls `prepare` to build it if it is not cached. That takes seconds for a
@@ -28,19 +28,19 @@ impl Indexes {
         environment: &str,
         revision: u64,
         prepare: impl FnOnce() -> F + Send + 'static,
-    ) -> Result<Arc<Index>, Refused>
+    ) -> Result<Arc<Index>, RequestError>
     where
-        F: Future<Output = Result<Arc<Index>, Refused>> + Send,
+        F: Future<Output = Result<Arc<Index>, RequestError>> + Send,
     {
-        let place = self.place(environment, revision);
+        let place = self.slot(environment, revision);
         if let Some(index) = place.get() {
             return Ok(index.clone());
         }
         let prepared = tokio::spawn(async move { place.get_or_try_init(prepare).await.cloned() });
-        prepared.await.map_err(|_| Refused::Unknown)?
+        prepared.await.map_err(|_| RequestError::Unknown)?
     }
 
-    fn place(&self, environment: &str, revision: u64) -> Place {
+    fn slot(&self, environment: &str, revision: u64) -> CacheSlot {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (environment.to_owned(), revision);
         let known = all.iter().position(|(other, _)| *other == key);
@@ -64,12 +64,12 @@ mod tests {
     #[test]
     fn the_least_recently_used_index_goes_first() {
         let indexes = Indexes::default();
-        let (used, unused) = (indexes.place("a", 1), indexes.place("z", 1));
+        let (used, unused) = (indexes.slot("a", 1), indexes.slot("z", 1));
         for other in 0..INDEXES_MAX {
-            indexes.place(&format!("m{other}"), 1);
-            assert!(Arc::ptr_eq(&indexes.place("a", 1), &used));
+            indexes.slot(&format!("m{other}"), 1);
+            assert!(Arc::ptr_eq(&indexes.slot("a", 1), &used));
         }
-        assert!(!Arc::ptr_eq(&indexes.place("z", 1), &unused));
+        assert!(!Arc::ptr_eq(&indexes.slot("z", 1), &unused));
     }
 
     #[tokio::test]

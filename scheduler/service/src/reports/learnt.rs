@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
 use rebound_core::query::{ListDocuments, ListRevisions};
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::CATALOGUE;
 use rebound_core::types::Caller;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX};
@@ -126,13 +126,13 @@ impl Learnt {
 
 impl Reports {
     /// A number that grows whenever [`Reports::pictures`] may have changed. Reads nothing from the disk.
-    pub async fn pictures_version(&self, environment: &str) -> Result<u64, Refused> {
+    pub async fn pictures_version(&self, environment: &str) -> Result<u64, RequestError> {
         let shards = self.shards(environment).await?;
         Ok(self.catalogue_revision(environment).await? + shards.values().sum::<u64>())
     }
 
     /// The pictures that recognition uses in an environment, pack shots first: at most [`PICTURES_MAX`].
-    pub async fn pictures(&self, environment: &str) -> Result<Vec<Picture>, Refused> {
+    pub async fn pictures(&self, environment: &str) -> Result<Vec<Picture>, RequestError> {
         let catalogue = self.catalogue(environment).await?;
         let learnt = with_problems(&catalogue, self.all_learnt(environment).await?);
         let pack_shots = catalogue.products.iter().flat_map(|product| {
@@ -152,7 +152,7 @@ impl Reports {
     }
 
     /// All learnt pictures in the order of their ids, each with the reason why [`Reports::pictures`] leaves it out.
-    pub async fn learnt(&self, environment: &str) -> Result<Vec<(Learnt, Option<String>)>, Refused> {
+    pub async fn learnt(&self, environment: &str) -> Result<Vec<(Learnt, Option<String>)>, RequestError> {
         let revision = self.catalogue_revision(environment).await?;
         let index = self.index(environment, revision).await?;
         Ok(with_problems(
@@ -168,7 +168,7 @@ impl Reports {
         environment: &str,
         id: &str,
         cut: Result<String, String>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let crop = cut.map_or_else(
             |why| Crop::Failed(why.chars().take(PROBLEM_MAX).collect()),
             Crop::Stored,
@@ -185,7 +185,7 @@ impl Reports {
     }
 
     /// Removes learnt pictures. Unknown ids are skipped.
-    pub async fn remove_learnt(&self, by: &Caller, ids: &[String]) -> Result<(), Refused> {
+    pub async fn remove_learnt(&self, by: &Caller, ids: &[String]) -> Result<(), RequestError> {
         for shard in self.shards(&by.environment).await?.keys() {
             if ids.iter().any(|id| shard_of_id(id) == shard) {
                 let remove = |all: &mut Vec<Learnt>| all.retain(|one| !ids.contains(&one.id));
@@ -202,7 +202,7 @@ impl Reports {
         visit: &str,
         sku: &str,
         new: Option<&Learnt>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let learn = |all: &mut Vec<Learnt>| replace(all, visit, sku, new);
         self.change(&by.environment, &by.actor, &shard(sku), learn).await
     }
@@ -214,7 +214,7 @@ impl Reports {
         actor: &str,
         shard: &str,
         change: impl Fn(&mut Vec<Learnt>),
-    ) -> Result<(), Refused> {
+    ) -> Result<(), RequestError> {
         let name = format!("{LEARNT}{shard}");
         loop {
             let (after, before) = self.open_shard(environment, shard).await?;
@@ -223,37 +223,37 @@ impl Reports {
             if all == before {
                 return Ok(());
             }
-            let json = serde_json::to_vec(&all).map_err(|_| Refused::Unknown)?;
-            let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| Refused::Unknown)?;
+            let json = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
+            let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
             let written = self.put(environment, actor, &name, after, content, Finish::default());
             match written.await {
-                Err(Refused::Rejected(Rejected::Changed { .. })) => {}
+                Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
                 written => return written.map(drop),
             }
         }
     }
 
-    pub(crate) async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, Refused> {
+    pub(crate) async fn all_learnt(&self, environment: &str) -> Result<Vec<Learnt>, RequestError> {
         let shards = self.shards(environment).await?;
         let opened = try_join_all(shards.keys().map(|shard| self.open_shard(environment, shard))).await?;
         Ok(opened.into_iter().flat_map(|(_, all)| all).collect())
     }
 
     /// The revision of one document of the list, and its pictures, oldest first.
-    async fn open_shard(&self, environment: &str, shard: &str) -> Result<(u64, Vec<Learnt>), Refused> {
+    async fn open_shard(&self, environment: &str, shard: &str) -> Result<(u64, Vec<Learnt>), RequestError> {
         let Some(found) = self.open(environment, &format!("{LEARNT}{shard}"), 0).await? else {
             return Ok((0, Vec::new()));
         };
         let all = zstd::decode_all(&found.content[..]).and_then(|json| Ok(serde_json::from_slice(&json)?));
         let all = all.map_err(|why| {
             tracing::error!(environment, shard, %why, "a list of learnt pictures cannot be read");
-            Refused::Unknown
+            RequestError::Unknown
         })?;
         Ok((found.revision, all))
     }
 
     /// The shards that have a document, each with its newest revision.
-    async fn shards(&self, environment: &str) -> Result<BTreeMap<String, u64>, Refused> {
+    async fn shards(&self, environment: &str) -> Result<BTreeMap<String, u64>, RequestError> {
         let query = ListDocuments {
             prefix: LEARNT.to_owned(),
             after: String::new(),
@@ -273,7 +273,7 @@ impl Reports {
         environment: &str,
         after: u64,
         mut new: Catalogue,
-    ) -> Result<Option<Vec<u8>>, Refused> {
+    ) -> Result<Option<Vec<u8>>, RequestError> {
         let Some(found) = self.open(environment, CATALOGUE, after).await? else {
             return Ok(None);
         };
@@ -285,24 +285,24 @@ impl Reports {
             }
             (new.picture_count() > 0).then(|| pack(&new))
         });
-        packed.await.map_err(|_| Refused::Unknown)
+        packed.await.map_err(|_| RequestError::Unknown)
     }
 
     /// The newest catalogue; an empty one if there is none. One that cannot be read is an error, so that nobody takes
     /// its pictures for unused.
-    async fn catalogue(&self, environment: &str) -> Result<Catalogue, Refused> {
+    async fn catalogue(&self, environment: &str) -> Result<Catalogue, RequestError> {
         let Some(found) = self.open(environment, CATALOGUE, 0).await? else {
             return Ok(Catalogue::default());
         };
         let unpacked = tokio::task::spawn_blocking(move || unpack(&found.content)).await;
-        unpacked.map_err(|_| Refused::Unknown)?.map_err(|why| {
+        unpacked.map_err(|_| RequestError::Unknown)?.map_err(|why| {
             tracing::error!(environment, %why, "a catalogue cannot be read, so its pictures are not known");
-            Refused::Unknown
+            RequestError::Unknown
         })
     }
 
     /// The newest revision of the catalogue; 0: there is none.
-    async fn catalogue_revision(&self, environment: &str) -> Result<u64, Refused> {
+    async fn catalogue_revision(&self, environment: &str) -> Result<u64, RequestError> {
         let query = ListRevisions {
             name: CATALOGUE.to_owned(),
         };

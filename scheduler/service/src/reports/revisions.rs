@@ -6,7 +6,7 @@
 use rebound_core::command::Finish;
 use rebound_core::limits::REPORT_LASTS;
 use rebound_core::query::VisitView;
-use rebound_core::reply::{Refused, Rejected};
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{REPORT, Summary, VisitCommand, VisitRef, VisitState};
 use rebound_shelf::report::Report;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ struct MadeFrom {
 
 impl Reports {
     /// Does what the core has ordered for a visit: the summary of its newest report, its next report, or both.
-    pub(super) async fn make(&self, environment: &str, id: &str) -> Result<(), Refused> {
+    pub(super) async fn make(&self, environment: &str, id: &str) -> Result<(), RequestError> {
         let visit = VisitRef::Id(id.to_owned());
         let mut view = self.view(environment, visit.clone()).await?;
         if view.is_recorded && view.row.record.summarised < view.row.report {
@@ -47,7 +47,12 @@ impl Reports {
     /// photos are stored as the next revision at once, and answers when the core says so.
     ///
     /// `refresh` uses the newest catalogue, and stores answers at once.
-    pub async fn current(&self, environment: &str, view: &VisitView, refresh: bool) -> Result<Made, Refused> {
+    pub async fn current(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        refresh: bool,
+    ) -> Result<Made, RequestError> {
         let (id, is_finished) = (&view.row.id, view.row.state.is_finished());
         let Some(document) = &view.report else {
             let (count, answers) = self.answers(environment, id).await?;
@@ -73,7 +78,7 @@ impl Reports {
         let has_results = has_results(view, &report);
         if refresh && !has_results {
             let why = format!("the results of visit {id} are deleted, so its report stays as it is");
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "refresh",
                 why,
             }
@@ -111,12 +116,12 @@ impl Reports {
     }
 
     /// A stored revision of a visit's report; revision 0 means the newest.
-    pub async fn revision(&self, environment: &str, id: &str, revision: u64) -> Result<Made, Refused> {
+    pub async fn revision(&self, environment: &str, id: &str, revision: u64) -> Result<Made, RequestError> {
         let found = self.open(environment, &format!("{REPORT}{id}"), revision).await?;
         let found = found.ok_or_else(|| missing(format!("report {revision} of visit {id}")))?;
         let json = zstd::decode_all(&found.content[..]).map_err(|why| {
             tracing::error!(environment, visit = id, revision, %why, "a report cannot be read");
-            Refused::Unknown
+            RequestError::Unknown
         })?;
         Ok(Made {
             revision: found.revision,
@@ -131,11 +136,11 @@ impl Reports {
         view: &VisitView,
         mut report: Report,
         answers: u64,
-    ) -> Result<Made, Refused> {
+    ) -> Result<Made, RequestError> {
         let (id, after) = (&view.row.id, view.row.report);
         report.revision = number(after + 1);
         let made = Made::of(&report)?;
-        let content = zstd::encode_all(&made.json[..], LEVEL).map_err(|_| Refused::Unknown)?;
+        let content = zstd::encode_all(&made.json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
         let catalogue = report.catalogue;
         let finish = Finish {
             basis: view.covers,
@@ -147,7 +152,7 @@ impl Reports {
         let written = self.put(environment, &self.actor, &name, after, content, finish);
         let made = match written.await {
             Ok(_) => made,
-            Err(Refused::Rejected(Rejected::Changed { .. })) => {
+            Err(RequestError::Rejected(CommandError::Changed { .. })) => {
                 let newest = self.revision(environment, id, 0).await?;
                 report = newest.parse()?;
                 newest
@@ -161,7 +166,12 @@ impl Reports {
     }
 
     /// Tells the core what a stored report says about its visit.
-    async fn summarise(&self, environment: &str, view: &VisitView, report: &Report) -> Result<(), Refused> {
+    async fn summarise(
+        &self,
+        environment: &str,
+        view: &VisitView,
+        report: &Report,
+    ) -> Result<(), RequestError> {
         // Another writer's revision may have jobs that are newer than the view.
         let is_covered = report.shelves.iter().all(|photo| photo.job <= view.covers);
         let summary = Summary {
@@ -184,17 +194,17 @@ impl Reports {
 }
 
 impl Made {
-    fn of(report: &Report) -> Result<Made, Refused> {
+    fn of(report: &Report) -> Result<Made, RequestError> {
         Ok(Made {
             revision: report.revision.into(),
-            json: serde_json::to_vec(report).map_err(|_| Refused::Unknown)?,
+            json: serde_json::to_vec(report).map_err(|_| RequestError::Unknown)?,
         })
     }
 
-    pub(super) fn parse(&self) -> Result<Report, Refused> {
+    pub(super) fn parse(&self) -> Result<Report, RequestError> {
         serde_json::from_slice(&self.json).map_err(|why| {
             tracing::error!(revision = self.revision, %why, "a report cannot be read");
-            Refused::Unknown
+            RequestError::Unknown
         })
     }
 }

@@ -21,7 +21,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use super::guard::{Guard, context};
 use super::relay::{Outgoing, RELAY_KEY, Relays};
 use super::streams::first_message;
-use super::wire::{AGENT_MESSAGE_BYTES_MAX, ANSWER_BYTES_MAX, Raw, Word, decoded};
+use super::wire::{AGENT_MESSAGE_BYTES_MAX, ANSWER_BYTES_MAX, AgentMessage, RawCodec, decoded};
 use crate::doors::conn_limits::{ConnHandle, Remote};
 use crate::drivers::status::to_status;
 use crate::node::Handle;
@@ -33,7 +33,7 @@ const SESSION_PATH: &str = "/rebound.v1.Agents/Session";
 /// Longest wait for the replica to accept an agent's stream, in µs.
 const WELCOME_TIMEOUT: u64 = 5_000_000;
 
-/// The service `Agents`. This replaces the code that tonic would generate, which cannot use the codec [`Raw`].
+/// The service `Agents`. This replaces the code that tonic would generate, which cannot use the codec [`RawCodec`].
 #[derive(Clone)]
 pub struct AgentStreams {
     pub guard: Guard,
@@ -47,7 +47,7 @@ impl AgentStreams {
     /// Serves an agent's stream as the leader, from the first message on. The stream comes from the agent itself or
     /// through another server. `machine` is the machine that the agent's certificate names; it is empty if no
     /// certificate names one.
-    pub(super) async fn attend<S>(
+    pub(super) async fn serve<S>(
         &self,
         call: &CallContext,
         machine: &str,
@@ -80,7 +80,7 @@ impl AgentStreams {
             is_tenant: false,
             ..call.origin(WELCOME_TIMEOUT)
         };
-        let greeted = self.handle.greet(origin, asked, link.clone()).await;
+        let greeted = self.handle.hello(origin, asked, link.clone()).await;
         greeted.map_err(|refused| to_status(service.with_leader(refused.into())))?;
         let listening = listen(self.handle.clone(), link.clone(), incoming);
         tokio::spawn(async move {
@@ -88,10 +88,9 @@ impl AgentStreams {
             listening.await;
             telemetry::streams(-1.0);
         });
-        Ok(Box::pin(
-            link.stream(out)
-                .map(|message| message.map(Word::Own).map_err(to_status)),
-        ))
+        Ok(Box::pin(link.stream(out).map(|message| {
+            message.map(AgentMessage::Own).map_err(to_status)
+        })))
     }
 
     /// Handles a new stream of an agent. If the agent cannot reach the leader and asks for a relay, this server relays
@@ -126,7 +125,7 @@ impl AgentStreams {
             return Ok(response);
         }
         let incoming = incoming.map(|message| decoded(message?));
-        let attended = self.attend(&call, &machine, decoded(first)?, incoming).await;
+        let attended = self.serve(&call, &machine, decoded(first)?, incoming).await;
         let attended = attended.inspect_err(|refusal| {
             if refusal.code() == Code::PermissionDenied {
                 self.guard
@@ -163,7 +162,7 @@ where
             message = incoming.next() => message.transpose(),
         };
         let report = match message {
-            Ok(Some(message)) => agent::report(message),
+            Ok(Some(message)) => agent::worker_message(message),
             Ok(None) => return link.close(None),
             Err(status) => {
                 tracing::info!(%worker, why = status.message(), "an agent's stream broke");
@@ -193,7 +192,7 @@ impl NamedService for AgentStreams {
 }
 
 impl StreamingService<Bytes> for AgentStreams {
-    type Response = Word;
+    type Response = AgentMessage;
     type ResponseStream = Outgoing;
     type Future = BoxFuture<Response<Outgoing>, Status>;
 
@@ -225,7 +224,7 @@ where
             if request.uri().path() != SESSION_PATH {
                 return Ok(Status::unimplemented("Agents has Session alone").into_http());
             }
-            let mut grpc = Grpc::new(Raw)
+            let mut grpc = Grpc::new(RawCodec)
                 .max_decoding_message_size(AGENT_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(ANSWER_BYTES_MAX);
             Ok(grpc.streaming(service, request).await)

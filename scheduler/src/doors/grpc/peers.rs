@@ -11,9 +11,9 @@ use futures_util::{Stream, StreamExt as _};
 use prost::Message as _;
 use rebound_core::codec;
 use rebound_core::replica::Input;
-use rebound_core::replica::snapshot::about;
+use rebound_core::replica::snapshot::read_meta;
 use rebound_core::state::State;
-use rebound_core::state::{Founder, Stranger};
+use rebound_core::state::{Founder, PeerRefusal};
 use rebound_core::types::{ReplicaId, Time};
 use rebound_core::version::Build;
 use rebound_proto::v1;
@@ -35,14 +35,14 @@ use crate::drivers::peers::Peers as Outgoing;
 use crate::drivers::peers::roster::{PEER_PROTOCOL, Roster};
 use crate::drivers::status::to_status;
 use crate::drivers::store::Disk;
-use crate::drivers::store::aside::Aside;
-use crate::node::{Control, Received, Senders};
+use crate::drivers::store::staging::StagedSnapshot;
+use crate::node::{Control, ReceivedSnapshot, Senders};
 use crate::telemetry;
 
 mod copies;
 mod presence;
 
-use presence::{Presence, Process, Stay, Twin};
+use presence::{DuplicateServer, Presence, Process, Registration};
 
 /// Longest wait for a snapshot's next frame, and for the first frames of a relayed stream. Only one snapshot can be
 /// received at a time, and a sender that hangs must not block others.
@@ -60,7 +60,7 @@ pub struct PeerService {
     /// Folder with this server's credentials.
     credentials: PathBuf,
     raft: mpsc::Sender<Bytes>,
-    snapshots: mpsc::Sender<Received>,
+    snapshots: mpsc::Sender<ReceivedSnapshot>,
     control: mpsc::UnboundedSender<Control>,
 }
 
@@ -101,16 +101,16 @@ impl PeerService {
     /// Accepts another server if it belongs to this cluster, addresses this server, and still has its original disk: a
     /// server that lost its disk might vote twice in a term. If two processes run on copies of one disk, the one that
     /// connected first keeps the server id while it has an open stream and still sends frames. Keep the returned
-    /// [`Stay`] as long as the stream is open.
-    fn check(&self, hello: Option<v1::PeerHello>, remote: &Remote) -> Result<(Caller, Stay), Status> {
+    /// [`Registration`] as long as the stream is open.
+    fn check(&self, hello: Option<v1::PeerHello>, remote: &Remote) -> Result<(Caller, Registration), Status> {
         let process = hello
             .as_ref()
             .map_or_else(nobody, |hello| process(hello, remote.address));
-        self.proves(hello.as_ref(), remote)?;
-        let caller = self.greet(hello).inspect_err(|status| {
+        self.check_certificate(hello.as_ref(), remote)?;
+        let caller = self.handshake(hello).inspect_err(|status| {
             tracing::warn!(why = status.message(), "peer refused");
         })?;
-        let stay = self.presence.come(caller.id, process, Instant::now());
+        let stay = self.presence.register(caller.id, process, Instant::now());
         Ok((caller, stay.map_err(|other| twin(&other))?))
     }
 
@@ -142,7 +142,7 @@ impl PeerService {
     }
 
     /// With TLS, checks that the caller holds the certificate of the server that it says it is.
-    fn proves(&self, hello: Option<&v1::PeerHello>, remote: &Remote) -> Result<(), Status> {
+    fn check_certificate(&self, hello: Option<&v1::PeerHello>, remote: &Remote) -> Result<(), Status> {
         let said = hello.map_or(0, |hello| hello.from);
         match self.principal(remote).map_err(to_status)? {
             Principal::Holder(Who::Server(id)) if id == said => {
@@ -160,7 +160,7 @@ impl PeerService {
         }
     }
 
-    fn greet(&self, hello: Option<v1::PeerHello>) -> Result<Caller, Status> {
+    fn handshake(&self, hello: Option<v1::PeerHello>) -> Result<Caller, Status> {
         let Some(hello) = hello else {
             return Err(Status::invalid_argument("hello: must be the first frame"));
         };
@@ -201,7 +201,7 @@ impl PeerService {
         // Tell the replica about the calling server even if that server will be refused. If the replica leads,
         // operators can then see that the server tried to connect.
         let _ = self.control.send(
-            Input::Met {
+            Input::PeerHello {
                 id,
                 incarnation,
                 build: build.clone(),
@@ -210,7 +210,7 @@ impl PeerService {
             .into(),
         );
         self.roster.admits(id, incarnation).map_err(stranger)?;
-        self.is_meant(&hello)?;
+        self.check_addressee(&hello)?;
         self.knows_version(&hello, &build)?;
         if !self.roster.meet(said) {
             return denied(format!(
@@ -225,12 +225,12 @@ impl PeerService {
     /// Checks that the caller addresses this server's current data directory (incarnation). If the caller expects an
     /// older directory, this server must refuse its messages: the caller's raft would rely on entries that were lost
     /// with the old disk.
-    fn is_meant(&self, hello: &v1::PeerHello) -> Result<(), Status> {
+    fn check_addressee(&self, hello: &v1::PeerHello) -> Result<(), Status> {
         let (known, own) = (hello.to_incarnation, self.roster.incarnation());
         if known == 0 || known == own {
             return Ok(());
         }
-        let why = Stranger::OtherDisk {
+        let why = PeerRefusal::OtherDisk {
             id: self.roster.own(),
             known,
             said: own,
@@ -275,9 +275,9 @@ impl PeerService {
         let Some(Body::Head(v1::SnapshotHead { message })) = next(&mut frames).await? else {
             return Err(Status::invalid_argument("head: must be the second frame"));
         };
-        let about = about(&message).map_err(|why| Status::invalid_argument(format!("head: {why}")))?;
+        let about = read_meta(&message).map_err(|why| Status::invalid_argument(format!("head: {why}")))?;
         let disk = self.disk.upgrade().ok_or_else(stops)?;
-        let begun = blocking(move || Ok(Aside::begin(&disk))).await?;
+        let begun = blocking(move || Ok(StagedSnapshot::begin(&disk))).await?;
         let Some(mut aside) = begun else {
             return Err(Status::unavailable("another snapshot is being received"));
         };
@@ -287,8 +287,8 @@ impl PeerService {
                     "chunk: the snapshot ended before its last chunk",
                 ));
             };
-            let most = self.snapshot_bytes;
-            let take = move || aside.add(&chunk, most).map(|()| aside);
+            let max = self.snapshot_bytes;
+            let take = move || aside.add(&chunk, max).map(|()| aside);
             aside = blocking(take).await?;
         }
         tracing::info!(%from, index = about.index, bytes = aside.bytes(), "snapshot received");
@@ -297,12 +297,12 @@ impl PeerService {
         self.install(message, state, aside).await
     }
 
-    async fn install(&self, message: Bytes, state: Box<State>, aside: Aside) -> Result<(), Status> {
+    async fn install(&self, message: Bytes, state: Box<State>, staged: StagedSnapshot) -> Result<(), Status> {
         let (installed, answer) = oneshot::channel();
-        let received = Received {
+        let received = ReceivedSnapshot {
             message,
             state,
-            aside,
+            staged,
             installed,
         };
         self.snapshots.send(received).await.map_err(|_| stops())?;
@@ -357,7 +357,7 @@ fn process(hello: &v1::PeerHello, from: Option<SocketAddr>) -> Process {
 
 /// The refusal for a second process with the same server id. It is final only once both processes are proven to be
 /// alive. Until then, the first process may just have ended.
-fn twin(other: &Twin) -> Status {
+fn twin(other: &DuplicateServer) -> Status {
     telemetry::twin(other.id);
     if other.first || other.proven {
         tracing::error!(server = %other.id, why = %other, "two processes run as one server");
@@ -371,11 +371,11 @@ fn twin(other: &Twin) -> Status {
 }
 
 /// A permanent refusal of another server. That server stops when it receives the refusal.
-fn stranger(why: Stranger) -> Status {
+fn stranger(why: PeerRefusal) -> Status {
     use v1::peer_refusal::Kind;
     let kind = match why {
-        Stranger::Removed(_) => Kind::Removed,
-        Stranger::OtherDisk { .. } => Kind::OtherDisk,
+        PeerRefusal::Removed(_) => Kind::Removed,
+        PeerRefusal::OtherDisk { .. } => Kind::OtherDisk,
     };
     let details = v1::PeerRefusal { kind: kind.into() }.encode_to_vec();
     Status::with_details(Code::PermissionDenied, why.to_string(), details.into())
@@ -387,7 +387,7 @@ impl Peers for PeerService {
         let remote = remote(&request);
         let call = self.is_server(&remote)?;
         let request = request.into_inner();
-        self.proves(request.hello.as_ref(), &remote)?;
+        self.check_certificate(request.hello.as_ref(), &remote)?;
         let reply = peers::Peers(self.service()).write(&call, request).await;
         reply.map(Response::new).map_err(to_status)
     }
@@ -429,7 +429,7 @@ impl Peers for PeerService {
             }
             if !frame.digests.is_empty() {
                 self.roster
-                    .judge(&self.roster.digests().hear(caller.id, &frame.digests));
+                    .judge(&self.roster.digests().record_peer(caller.id, &frame.digests));
             }
             for message in frame.messages {
                 // Waiting here slows the sender down, first through the connection's flow control and then through its
@@ -471,7 +471,7 @@ impl Peers for PeerService {
             actor: head.actor,
             from: head.from,
         });
-        let said = self.agents.attend(&call, &head.machine, first, incoming).await?;
+        let said = self.agents.serve(&call, &head.machine, first, incoming).await?;
         Ok(Response::new(Box::pin(said.map(move |message| {
             let _held = &stay;
             to_agent(message)

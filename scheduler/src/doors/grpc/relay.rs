@@ -28,7 +28,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::wire::{Word, decoded};
+use super::wire::{AgentMessage, decoded};
 use crate::drivers::peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::to_status;
@@ -48,7 +48,7 @@ const MESSAGES_AHEAD: usize = 16;
 const ELECTION_WAIT: Duration = Duration::from_millis(900);
 
 /// The stream of messages from a server to an agent.
-pub type Outgoing = Pin<Box<dyn Stream<Item = Result<Word, Status>> + Send>>;
+pub type Outgoing = Pin<Box<dyn Stream<Item = Result<AgentMessage, Status>> + Send>>;
 
 /// Opens and counts the streams that this server relays.
 #[derive(Clone)]
@@ -167,7 +167,7 @@ impl Relays {
         leader: ReplicaId,
         answers: Streaming<v1::RelayFrame>,
         permit: OwnedSemaphorePermit,
-    ) -> impl Stream<Item = Result<Word, Status>> + Send + use<> {
+    ) -> impl Stream<Item = Result<AgentMessage, Status>> + Send + use<> {
         let mut known = self.leader.clone();
         // Ends the relayed stream when this server knows another leader, or none.
         let changed = async move {
@@ -176,7 +176,7 @@ impl Relays {
         let heard = answers.map(move |frame| {
             let _held = &permit;
             match frame?.body {
-                Some(Body::Message(bytes)) => Ok(Word::Passed(bytes)),
+                Some(Body::Message(bytes)) => Ok(AgentMessage::Passed(bytes)),
                 _ => Err(Status::internal(
                     "the leader's relay said something else than a message",
                 )),
@@ -216,10 +216,10 @@ pub fn of_agent(
 }
 
 /// On the leader: encodes a message to an agent whose stream another server relays.
-pub fn to_agent(word: Result<Word, Status>) -> Result<v1::RelayFrame, Status> {
+pub fn to_agent(word: Result<AgentMessage, Status>) -> Result<v1::RelayFrame, Status> {
     let bytes = match word? {
-        Word::Own(message) => Bytes::from(message.encode_to_vec()),
-        Word::Passed(bytes) => bytes,
+        AgentMessage::Own(message) => Bytes::from(message.encode_to_vec()),
+        AgentMessage::Passed(bytes) => bytes,
     };
     Ok(v1::RelayFrame {
         body: Some(Body::Message(bytes)),

@@ -15,42 +15,42 @@ pub const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// A message from a server to an agent.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Word {
+pub enum AgentMessage {
     /// A message that this server made itself.
     Own(v1::ServerMessage),
     /// An encoded message from the leader, passed on unchanged.
     Passed(Bytes),
 }
 
-/// The codec of the service `Agents`: incoming messages stay bytes, outgoing ones are [`Word`]s.
+/// The codec of the service `Agents`: incoming messages stay bytes, outgoing ones are [`AgentMessage`]s.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Raw;
+pub struct RawCodec;
 
-impl Codec for Raw {
-    type Encode = Word;
+impl Codec for RawCodec {
+    type Encode = AgentMessage;
     type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
 
-    fn encoder(&mut self) -> Raw {
-        Raw
+    fn encoder(&mut self) -> RawCodec {
+        RawCodec
     }
 
-    fn decoder(&mut self) -> Raw {
-        Raw
+    fn decoder(&mut self) -> RawCodec {
+        RawCodec
     }
 }
 
-impl Encoder for Raw {
-    type Item = Word;
+impl Encoder for RawCodec {
+    type Item = AgentMessage;
     type Error = Status;
 
-    fn encode(&mut self, word: Word, into: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, word: AgentMessage, into: &mut EncodeBuf<'_>) -> Result<(), Status> {
         match word {
-            Word::Own(message) => message
+            AgentMessage::Own(message) => message
                 .encode(into)
                 .map_err(|error| Status::internal(error.to_string())),
-            Word::Passed(bytes) => {
+            AgentMessage::Passed(bytes) => {
                 into.put(bytes);
                 Ok(())
             }
@@ -58,7 +58,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 

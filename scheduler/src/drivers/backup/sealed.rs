@@ -2,7 +2,7 @@
 //! that age supports work, also keys on hardware tokens, and backups can be decrypted without Rebound. While a backup
 //! is saved, nothing unencrypted reaches the disk.
 //!
-//! [`Sink`] writes a backup, and [`Opened`] reads an encrypted one.
+//! [`Sink`] writes a backup, and [`Decrypted`] reads an encrypted one.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Write};
@@ -87,14 +87,14 @@ impl Write for Sink {
 }
 
 /// The decrypted content of a file. Reading to its end fails if the key is wrong or the file was changed.
-pub(super) struct Opened {
+pub(super) struct Decrypted {
     out: ChildStdout,
     age: Child,
 }
 
-impl Opened {
+impl Decrypted {
     /// Decrypts `file` with the private key in the file `key`.
-    pub fn new(file: &Path, key: &Path) -> io::Result<Opened> {
+    pub fn new(file: &Path, key: &Path) -> io::Result<Decrypted> {
         let mut command = Command::new(AGE);
         command
             .arg("--decrypt")
@@ -104,11 +104,11 @@ impl Opened {
             .arg(file);
         let mut age = start(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
         let out = age.stdout.take().expect("it is piped");
-        Ok(Opened { out, age })
+        Ok(Decrypted { out, age })
     }
 }
 
-impl Read for Opened {
+impl Read for Decrypted {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         match self.out.read(into)? {
             0 if !into.is_empty() => ended(&mut self.age).map(|()| 0),
@@ -117,7 +117,7 @@ impl Read for Opened {
     }
 }
 
-impl Drop for Opened {
+impl Drop for Decrypted {
     fn drop(&mut self) {
         // If the reader stops early, `age` still runs: end it.
         let _ = self.age.kill();
@@ -138,8 +138,9 @@ fn start(command: &mut Command) -> io::Result<Child> {
 /// Waits until `age` ends. If it failed, it has already said why: its messages go directly to the terminal, like its
 /// requests for a hardware token.
 fn ended(age: &mut Child) -> io::Result<()> {
-    match age.wait()?.success() {
-        true => Ok(()),
-        false => Err(io::Error::other("the program `age` failed; it says why above")),
+    if age.wait()?.success() {
+        Ok(())
+    } else {
+        Err(io::Error::other("the program `age` failed; it says why above"))
     }
 }

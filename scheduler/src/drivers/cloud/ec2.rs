@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::Time;
-use rebound_ec2::driver::{Answer, Ask, Finding, Needs, PROGRAM, Question, Reply, Setup};
-use rebound_pricer::health::Told;
+use rebound_ec2::driver::{
+    DriverReply, DriverRequest, Finding, Needs, PROGRAM, ReplyBody, RequestBody, Setup,
+};
+use rebound_pricer::health::ReportedPrice;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::{mpsc, oneshot};
@@ -26,26 +28,26 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Channels to the callers that wait for an answer, by the number of their question; `None` once the helper has ended.
-type Waiting = Arc<Mutex<Option<BTreeMap<u64, oneshot::Sender<Answer>>>>>;
+type Waiters = Arc<Mutex<Option<BTreeMap<u64, oneshot::Sender<ReplyBody>>>>>;
 
 /// The helper program, and what is needed to restart it.
 pub struct Ec2 {
     program: PathBuf,
     setup: Setup,
-    running: tokio::sync::Mutex<Running>,
+    running: tokio::sync::Mutex<HelperProcess>,
 }
 
 /// A running helper process.
-struct Running {
-    questions: mpsc::UnboundedSender<String>,
-    waiting: Waiting,
+struct HelperProcess {
+    requests: mpsc::UnboundedSender<String>,
+    waiting: Waiters,
     next: u64,
     /// The helper process; dropping this value kills it.
     process: Child,
 }
 
 /// Why the helper gave no answer.
-enum Failed {
+enum CallError {
     /// The question was never sent to the helper.
     Unsent(String),
     /// The helper may have received the question, so the outcome is unknown.
@@ -68,11 +70,11 @@ impl Ec2 {
     }
 
     fn start_program(program: &Path, setup: Setup) -> Result<Ec2, String> {
-        let running = Running::start(program, &setup)?;
+        let process = HelperProcess::start(program, &setup)?;
         Ok(Ec2 {
             program: program.to_owned(),
             setup,
-            running: tokio::sync::Mutex::new(running),
+            running: tokio::sync::Mutex::new(process),
         })
     }
 
@@ -83,29 +85,29 @@ impl Ec2 {
     /// Why the helper did not answer.
     pub async fn check(&self, region: Option<&str>, needs: Needs) -> Result<Vec<Finding>, String> {
         let region = region.map(str::to_owned);
-        let ask = Ask::Check { region, needs };
-        match self.ask(ask, LONG_TIMEOUT).await {
-            Ok(Answer::Checked(found)) => Ok(found),
+        let body = RequestBody::Check { region, needs };
+        match self.request(body, LONG_TIMEOUT).await {
+            Ok(ReplyBody::Checked(found)) => Ok(found),
             Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(Failed::Unsent(why) | Failed::Unknown(why)) => Err(why),
+            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
         }
     }
 
-    async fn ask(&self, ask: Ask, limit: Duration) -> Result<Answer, Failed> {
+    async fn request(&self, body: RequestBody, limit: Duration) -> Result<ReplyBody, CallError> {
         let (answer, waiting) = {
             let mut running = self.running.lock().await;
             if lock(&running.waiting).is_none() {
-                *running = Running::start(&self.program, &self.setup).map_err(Failed::Unsent)?;
+                *running = HelperProcess::start(&self.program, &self.setup).map_err(CallError::Unsent)?;
                 tracing::warn!("{PROGRAM} had ended, and was started again");
             }
-            (running.ask(ask)?, running.waiting.clone())
+            (running.request(body)?, running.waiting.clone())
         };
         match timeout(limit, answer).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(_)) => Err(Failed::Unknown(format!("{PROGRAM} ended before it answered"))),
+            Ok(Err(_)) => Err(CallError::Unknown(format!("{PROGRAM} ended before it answered"))),
             Err(_) => {
                 self.end(&waiting).await;
-                Err(Failed::Unknown(format!(
+                Err(CallError::Unknown(format!(
                     "{PROGRAM} said nothing for {limit:?}, and was ended"
                 )))
             }
@@ -114,7 +116,7 @@ impl Ec2 {
 
     /// Kills the helper process that did not answer in time, unless a new one has already replaced it. If it kept
     /// running, it could later make outdated calls to EC2.
-    async fn end(&self, asked: &Waiting) {
+    async fn end(&self, asked: &Waiters) {
         let mut running = self.running.lock().await;
         if Arc::ptr_eq(&running.waiting, asked) {
             *lock(&running.waiting) = None;
@@ -124,8 +126,8 @@ impl Ec2 {
     }
 }
 
-impl Running {
-    fn start(program: &Path, setup: &Setup) -> Result<Running, String> {
+impl HelperProcess {
+    fn start(program: &Path, setup: &Setup) -> Result<HelperProcess, String> {
         let cannot = |why: &dyn std::fmt::Display| {
             format!(
                 "cannot run {}: {why}; driver = \"ec2\" needs this program beside `rebound`",
@@ -142,28 +144,29 @@ impl Running {
             return Err(cannot(&"its pipes are missing"));
         };
         let setup = serde_json::to_string(setup).map_err(|error| cannot(&error))?;
-        let (questions, asked) = mpsc::unbounded_channel();
-        let waiting: Waiting = Arc::new(Mutex::new(Some(BTreeMap::new())));
+        let (requests, asked) = mpsc::unbounded_channel();
+        let waiters: Waiters = Arc::new(Mutex::new(Some(BTreeMap::new())));
         tokio::spawn(write(stdin, setup, asked));
-        tokio::spawn(read(stdout, waiting.clone()));
-        Ok(Running {
-            questions,
-            waiting,
+        tokio::spawn(read(stdout, waiters.clone()));
+        Ok(HelperProcess {
+            requests,
+            waiting: waiters,
             next: 0,
             process,
         })
     }
 
-    fn ask(&mut self, ask: Ask) -> Result<oneshot::Receiver<Answer>, Failed> {
+    fn request(&mut self, body: RequestBody) -> Result<oneshot::Receiver<ReplyBody>, CallError> {
         self.next += 1;
         let id = self.next;
-        let line = serde_json::to_string(&Question { id, ask });
-        let line = line.map_err(|error| Failed::Unsent(format!("a question cannot be written: {error}")))?;
+        let line = serde_json::to_string(&DriverRequest { id, ask: body });
+        let line =
+            line.map_err(|error| CallError::Unsent(format!("a question cannot be written: {error}")))?;
         let (tell, told) = oneshot::channel();
-        let gone = || Failed::Unsent(format!("{PROGRAM} has just ended"));
+        let gone = || CallError::Unsent(format!("{PROGRAM} has just ended"));
         lock(&self.waiting).as_mut().ok_or_else(gone)?.insert(id, tell);
         // If the send fails, the helper has ended, and `read` has dropped or will drop the caller's channel.
-        let _ = self.questions.send(line);
+        let _ = self.requests.send(line);
         Ok(told)
     }
 }
@@ -181,12 +184,12 @@ async fn write(mut to: ChildStdin, setup: String, mut asked: mpsc::UnboundedRece
 
 /// Delivers the helper's replies to the callers. When the helper's output ends, drops the channels to all remaining
 /// callers, so that they stop waiting.
-async fn read(from: ChildStdout, waiting: Waiting) {
+async fn read(from: ChildStdout, waiters: Waiters) {
     let mut lines = BufReader::new(from).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        match serde_json::from_str::<Reply>(&line) {
+        match serde_json::from_str::<DriverReply>(&line) {
             Ok(reply) => {
-                let waits = lock(&waiting).as_mut().and_then(|all| all.remove(&reply.id));
+                let waits = lock(&waiters).as_mut().and_then(|all| all.remove(&reply.id));
                 // The caller may have given up, so ignore an error.
                 waits.map(|tell| tell.send(reply.answer));
             }
@@ -196,7 +199,7 @@ async fn read(from: ChildStdout, waiting: Waiting) {
             }
         }
     }
-    *lock(&waiting) = None;
+    *lock(&waiters) = None;
 }
 
 #[tonic::async_trait]
@@ -208,27 +211,27 @@ impl Cloud for Ec2 {
             CloudCall::Launch { .. } | CloudCall::Start { .. } => CALL_TIMEOUT,
             _ => LONG_TIMEOUT,
         };
-        match self.ask(Ask::Call(call.clone()), limit).await {
-            Ok(Answer::Done(outcome)) => outcome,
+        match self.request(RequestBody::Call(call.clone()), limit).await {
+            Ok(ReplyBody::Done(outcome)) => outcome,
             Ok(_) => CloudOutcome::Unknown,
-            Err(Failed::Unsent(why)) => {
+            Err(CallError::Unsent(why)) => {
                 tracing::warn!(why, "a call of EC2 was not made");
                 // `after: 0` lets the core choose the backoff. The core would take any other value to mean that EC2
                 // throttles calls.
                 CloudOutcome::Retry { after: 0 }
             }
-            Err(Failed::Unknown(why)) => {
+            Err(CallError::Unknown(why)) => {
                 tracing::warn!(why, "the outcome of a call to EC2 is unknown");
                 CloudOutcome::Unknown
             }
         }
     }
 
-    async fn prices(&self, since: Time) -> Result<Vec<Told>, String> {
-        match self.ask(Ask::Prices { since }, LONG_TIMEOUT).await {
-            Ok(Answer::Prices(prices)) => prices,
+    async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String> {
+        match self.request(RequestBody::Prices { since }, LONG_TIMEOUT).await {
+            Ok(ReplyBody::Prices(prices)) => prices,
             Ok(_) => Err(format!("{PROGRAM} answered something else")),
-            Err(Failed::Unsent(why) | Failed::Unknown(why)) => Err(why),
+            Err(CallError::Unsent(why) | CallError::Unknown(why)) => Err(why),
         }
     }
 }

@@ -72,7 +72,9 @@ async fn a_program_that_hangs_is_ended_and_replaced() {
     let script = "read setup; read question; if [ ! -e \"$0.met\" ]; then touch \"$0.met\"; read more; fi\n\
                   echo '{\"id\":1,\"answer\":{\"Done\":{\"Retry\":{\"after\":7}}}}'; read more";
     let ec2 = Ec2::start_program(&program(dir.path(), script), setup()).expect("it starts");
-    let hangs = ec2.ask(Ask::Call(ends()), Duration::from_millis(300)).await;
-    assert!(matches!(hangs, Err(Failed::Unknown(_))));
+    let hangs = ec2
+        .request(RequestBody::Call(ends()), Duration::from_millis(300))
+        .await;
+    assert!(matches!(hangs, Err(CallError::Unknown(_))));
     assert_eq!(ec2.call(&ends()).await, CloudOutcome::Retry { after: 7 });
 }

@@ -15,7 +15,7 @@ use hyper_util::rt::TokioIo;
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::types::Time;
 use rebound_pricer::feed::{Parsed, parse};
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::limits::FILE_BYTES_MAX;
 use rebound_pricer::pool::ZoneNames;
 use tokio::net::TcpStream;
@@ -35,7 +35,7 @@ pub struct Local {
 }
 
 /// Why the simulated cloud gave no answer.
-enum Failed {
+enum CallError {
     /// The request was never sent to the cloud.
     Unsent(String),
     /// The cloud may have carried out the request.
@@ -48,9 +48,10 @@ impl Local {
         Local { address }
     }
 
-    async fn ask(&self, method: Method, path: &str, body: Bytes, most: usize) -> Result<Bytes, Failed> {
-        let unsent = |error: &dyn std::fmt::Display| Failed::Unsent(format!("{}: {error}", self.address));
-        let unknown = |error: &dyn std::fmt::Display| Failed::Unknown(format!("{}: {error}", self.address));
+    async fn request(&self, method: Method, path: &str, body: Bytes, max: usize) -> Result<Bytes, CallError> {
+        let unsent = |error: &dyn std::fmt::Display| CallError::Unsent(format!("{}: {error}", self.address));
+        let unknown =
+            |error: &dyn std::fmt::Display| CallError::Unknown(format!("{}: {error}", self.address));
         let stream = TcpStream::connect(self.address)
             .await
             .map_err(|error| unsent(&error))?;
@@ -69,11 +70,11 @@ impl Local {
             .await
             .map_err(|error| unknown(&error))?;
         let status = answer.status();
-        let body = Limited::new(answer.into_body(), most).collect().await;
+        let body = Limited::new(answer.into_body(), max).collect().await;
         let body = body.map_err(|error| unknown(&error))?.to_bytes();
         match status {
             StatusCode::OK => Ok(body),
-            status => Err(Failed::Unknown(format!("{}: status {status}", self.address))),
+            status => Err(CallError::Unknown(format!("{}: status {status}", self.address))),
         }
     }
 }
@@ -89,17 +90,17 @@ impl Cloud for Local {
                 };
             }
         };
-        let asked = self.ask(Method::POST, "/call", body, ANSWER_BYTES_MAX);
+        let asked = self.request(Method::POST, "/call", body, ANSWER_BYTES_MAX);
         match timeout(CALL_TIMEOUT, asked).await {
             Ok(Ok(answer)) => serde_json::from_slice(&answer).unwrap_or_else(|error| {
                 tracing::warn!(%error, "the cloud's answer is not valid");
                 CloudOutcome::Unknown
             }),
-            Ok(Err(Failed::Unsent(why))) => {
+            Ok(Err(CallError::Unsent(why))) => {
                 tracing::warn!(why, "the cloud was not reached");
                 CloudOutcome::Retry { after: 0 }
             }
-            Ok(Err(Failed::Unknown(why))) => {
+            Ok(Err(CallError::Unknown(why))) => {
                 tracing::warn!(why, "the outcome of a call to the cloud is unknown");
                 CloudOutcome::Unknown
             }
@@ -108,28 +109,28 @@ impl Cloud for Local {
     }
 
     async fn bill(&self) -> Result<Vec<(u64, u64)>, String> {
-        let asked = self.ask(Method::GET, "/bill", Bytes::new(), ANSWER_BYTES_MAX);
+        let asked = self.request(Method::GET, "/bill", Bytes::new(), ANSWER_BYTES_MAX);
         match timeout(CALL_TIMEOUT, asked).await {
             Ok(Ok(answer)) => serde_json::from_slice(&answer).map_err(|error| error.to_string()),
-            Ok(Err(Failed::Unsent(why) | Failed::Unknown(why))) => Err(why),
+            Ok(Err(CallError::Unsent(why) | CallError::Unknown(why))) => Err(why),
             Err(_) => Err(format!("{}: no answer in time", self.address)),
         }
     }
 
-    async fn prices(&self, since: Time) -> Result<Vec<Told>, String> {
+    async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String> {
         let path = format!("/prices?since={}", since.0);
-        let most = usize::try_from(FILE_BYTES_MAX).unwrap_or(usize::MAX);
-        let asked = self.ask(Method::GET, &path, Bytes::new(), most);
+        let max = usize::try_from(FILE_BYTES_MAX).unwrap_or(usize::MAX);
+        let asked = self.request(Method::GET, &path, Bytes::new(), max);
         let answer = match timeout(CALL_TIMEOUT, asked).await {
             Ok(Ok(answer)) => answer,
-            Ok(Err(Failed::Unsent(why) | Failed::Unknown(why))) => return Err(why),
+            Ok(Err(CallError::Unsent(why) | CallError::Unknown(why))) => return Err(why),
             Err(_) => return Err(format!("{}: no answer in time", self.address)),
         };
         if answer.is_empty() {
             return Ok(Vec::new());
         }
         match parse("prices", answer.to_vec(), &ZoneNames::new(), None) {
-            Ok((_, Parsed::Prices(prices))) => Ok(prices.told),
+            Ok((_, Parsed::Prices(prices))) => Ok(prices.reported),
             Ok(_) => Err("what the cloud answers has no prices".to_owned()),
             Err(error) => Err(error.to_string()),
         }

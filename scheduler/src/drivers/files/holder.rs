@@ -324,8 +324,8 @@ async fn s3<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, Fi
     answer.map_err(|why| FileError::Unavailable(format!("S3: {why}")))
 }
 
-/// The files in a list as the wire has them, at most `most` in a message.
-pub(crate) fn lists(names: Vec<Name>, most: usize) -> Vec<v1::CopyList> {
+/// The files in a list as the wire has them, at most `max` in a message.
+pub(crate) fn lists(names: Vec<Name>, max: usize) -> Vec<v1::CopyList> {
     let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for name in names {
         all.entry(name.environment)
@@ -333,7 +333,7 @@ pub(crate) fn lists(names: Vec<Name>, most: usize) -> Vec<v1::CopyList> {
             .push(name.digest.to_string());
     }
     let lists = all.iter().flat_map(|(environment, digests)| {
-        digests.chunks(most).map(|digests| v1::CopyList {
+        digests.chunks(max).map(|digests| v1::CopyList {
             environment: environment.clone(),
             digests: digests.to_vec(),
         })

@@ -18,9 +18,9 @@ use rebound_proto::v1;
 pub const OWN_KEPT: usize = 64;
 /// How many digests from each other server are kept in memory. They may be for log entries that this server has not
 /// applied yet.
-const HEARD_KEPT: usize = 8;
+const PEER_DIGESTS_KEPT: usize = 8;
 /// How many digests of its own state a server sends to another server in one message.
-const TOLD: usize = 2;
+const SENT_MAX: usize = 2;
 /// Maximum number of other servers whose digests are stored.
 const SERVERS_MAX: usize = 2 * rebound_core::limits::MEMBERS_MAX;
 
@@ -52,7 +52,7 @@ pub struct Compared {
 
 impl Digests {
     /// Adds digests of this server's state, and compares them with those of other servers.
-    pub fn note(&self, noted: &[(Index, Digest)]) -> Compared {
+    pub fn record_own(&self, noted: &[(Index, Digest)]) -> Compared {
         let mut inner = self.inner();
         let mut compared = Compared::default();
         for (index, digest) in noted {
@@ -66,7 +66,7 @@ impl Digests {
     }
 
     /// Adds digests received from another server, and compares them with this server's.
-    pub fn hear(&self, from: ReplicaId, said: &[v1::NotedDigest]) -> Compared {
+    pub fn record_peer(&self, from: ReplicaId, said: &[v1::NotedDigest]) -> Compared {
         let mut inner = self.inner();
         let mut compared = Compared::default();
         if inner.heard.len() >= SERVERS_MAX && !inner.heard.contains_key(&from) {
@@ -81,7 +81,7 @@ impl Digests {
             if heard.contains(&noted) {
                 continue;
             }
-            if heard.len() >= HEARD_KEPT {
+            if heard.len() >= PEER_DIGESTS_KEPT {
                 heard.pop_front();
             }
             heard.push_back(noted);
@@ -91,9 +91,9 @@ impl Digests {
     }
 
     /// The latest digests of this server's state, for the other servers.
-    pub fn told(&self) -> Vec<v1::NotedDigest> {
+    pub fn latest(&self) -> Vec<v1::NotedDigest> {
         let inner = self.inner();
-        let last = inner.own.iter().rev().take(TOLD);
+        let last = inner.own.iter().rev().take(SENT_MAX);
         last.map(|(index, digest)| v1::NotedDigest {
             index: *index,
             digest: digest.0.to_be_bytes().to_vec().into(),
@@ -135,9 +135,10 @@ impl Inner {
                 continue;
             }
             *last = (index, same);
-            match same {
-                true => drop(compared.same.insert(*id)),
-                false => drop(compared.different.insert(*id, index)),
+            if same {
+                compared.same.insert(*id);
+            } else {
+                compared.different.insert(*id, index);
             }
         }
         let against = others.into_values().map(|others| (index, others));
@@ -160,43 +161,52 @@ mod tests {
     #[test]
     fn what_is_the_same_is_compared_once_whoever_comes_to_it_first() {
         let digests = Digests::default();
-        assert_eq!(digests.hear(ReplicaId(2), &said(1_000, 7)), Compared::default());
-        let compared = digests.note(&[(1_000, Digest(7))]);
+        assert_eq!(
+            digests.record_peer(ReplicaId(2), &said(1_000, 7)),
+            Compared::default()
+        );
+        let compared = digests.record_own(&[(1_000, Digest(7))]);
         assert_eq!(compared.same, [ReplicaId(2)].into());
-        let compared = digests.hear(ReplicaId(3), &said(1_000, 7));
+        let compared = digests.record_peer(ReplicaId(3), &said(1_000, 7));
         assert_eq!(compared.same, [ReplicaId(3)].into());
-        assert_eq!(digests.hear(ReplicaId(3), &said(1_000, 7)), Compared::default());
-        assert_eq!(digests.told(), said(1_000, 7));
+        assert_eq!(
+            digests.record_peer(ReplicaId(3), &said(1_000, 7)),
+            Compared::default()
+        );
+        assert_eq!(digests.latest(), said(1_000, 7));
         assert!(digests.differ().is_empty());
     }
 
     #[test]
     fn a_difference_is_told_once_and_shown_until_it_is_gone() {
         let digests = Digests::default();
-        digests.note(&[(1_000, Digest(7))]);
-        let compared = digests.hear(ReplicaId(2), &said(1_000, 8));
+        digests.record_own(&[(1_000, Digest(7))]);
+        let compared = digests.record_peer(ReplicaId(2), &said(1_000, 8));
         assert_eq!(compared.different, [(ReplicaId(2), 1_000)].into());
         assert_eq!(compared.against, [(1_000, [ReplicaId(2)].into())]);
-        assert_eq!(digests.hear(ReplicaId(2), &said(1_000, 8)), Compared::default());
+        assert_eq!(
+            digests.record_peer(ReplicaId(2), &said(1_000, 8)),
+            Compared::default()
+        );
         assert_eq!(digests.differ(), [ReplicaId(2)]);
         // Later the two states agree again, as they would after a snapshot replaced the wrong one.
-        digests.note(&[(2_000, Digest(9))]);
-        digests.hear(ReplicaId(2), &said(2_000, 9));
+        digests.record_own(&[(2_000, Digest(9))]);
+        digests.record_peer(ReplicaId(2), &said(2_000, 9));
         assert!(digests.differ().is_empty());
     }
 
     #[test]
     fn one_against_all_knows_it() {
         let digests = Digests::default();
-        digests.hear(ReplicaId(2), &said(1_000, 8));
-        digests.hear(ReplicaId(3), &said(1_000, 8));
-        let compared = digests.note(&[(1_000, Digest(7))]);
+        digests.record_peer(ReplicaId(2), &said(1_000, 8));
+        digests.record_peer(ReplicaId(3), &said(1_000, 8));
+        let compared = digests.record_own(&[(1_000, Digest(7))]);
         assert_eq!(compared.against, [(1_000, [ReplicaId(2), ReplicaId(3)].into())]);
         // If the two other servers also disagree with each other, they form no majority against this one.
         let digests = Digests::default();
-        digests.hear(ReplicaId(2), &said(1_000, 8));
-        digests.hear(ReplicaId(3), &said(1_000, 9));
-        let compared = digests.note(&[(1_000, Digest(7))]);
+        digests.record_peer(ReplicaId(2), &said(1_000, 8));
+        digests.record_peer(ReplicaId(3), &said(1_000, 9));
+        let compared = digests.record_own(&[(1_000, Digest(7))]);
         assert_eq!(
             compared.against,
             [(1_000, [ReplicaId(2)].into()), (1_000, [ReplicaId(3)].into())]
@@ -207,19 +217,22 @@ mod tests {
     fn what_is_remembered_is_bounded_and_nonsense_is_passed_over() {
         let digests = Digests::default();
         for index in 1..=1_000 {
-            digests.note(&[(index, Digest(1))]);
-            digests.hear(ReplicaId(2), &said(1_000_000 + index, 1));
-            digests.hear(ReplicaId(100 + index), &said(index, 1));
+            digests.record_own(&[(index, Digest(1))]);
+            digests.record_peer(ReplicaId(2), &said(1_000_000 + index, 1));
+            digests.record_peer(ReplicaId(100 + index), &said(index, 1));
         }
         let nonsense = v1::NotedDigest {
             index: 1_000,
             digest: vec![1; 15].into(),
         };
-        assert_eq!(digests.hear(ReplicaId(2), &[nonsense]), Compared::default());
+        assert_eq!(
+            digests.record_peer(ReplicaId(2), &[nonsense]),
+            Compared::default()
+        );
         let inner = digests.inner();
         assert_eq!(inner.own.len(), OWN_KEPT);
         assert_eq!(inner.heard.len(), SERVERS_MAX);
-        assert_eq!(inner.heard[&ReplicaId(2)].len(), HEARD_KEPT);
+        assert_eq!(inner.heard[&ReplicaId(2)].len(), PEER_DIGESTS_KEPT);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rebound_core::limits::MEMBERS_MAX;
 use rebound_core::state::State;
-use rebound_core::state::{Founder, Member, Role, Stranger, admits};
+use rebound_core::state::{Founder, Member, PeerRefusal, Role, admits};
 use rebound_core::types::ReplicaId;
 use rebound_core::version::{Build, FIRST, Versions};
 use rebound_proto::v1;
@@ -156,7 +156,7 @@ impl Roster {
     }
 
     /// Whether a server with this data directory may connect as `id`; see [`State::admits`].
-    pub fn admits(&self, id: ReplicaId, incarnation: u64) -> Result<(), Stranger> {
+    pub fn admits(&self, id: ReplicaId, incarnation: u64) -> Result<(), PeerRefusal> {
         let inner = self.inner();
         admits(inner.members.get(&id), inner.last, id, incarnation)
     }

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use rebound_core::command::{Command, Deadline, ENTRY_VERSION, Entry, Open, Spec};
 use rebound_core::records::table::Digest;
-use rebound_core::replica::snapshot::About;
+use rebound_core::replica::snapshot::SnapshotMeta;
 use rebound_core::state::Founder;
 use rebound_core::types::{Caller, PersistId, ReplicaId, Time, TraceId};
 use rebound_proto::v1::SnapshotChunk;
 
-use super::aside::Aside;
-use super::pairs::{Cutter, chunks};
+use super::pairs::{Chunker, chunks};
+use super::staging::StagedSnapshot;
 use super::*;
 
 /// Number of photos in each job.
@@ -43,7 +43,7 @@ fn open(dir: &Path) -> Store {
 }
 
 /// Creates a data directory whose state has this number of jobs, by applying real entries.
-fn with_jobs(dir: &Path, jobs: u64) -> (Store, About) {
+fn with_jobs(dir: &Path, jobs: u64) -> (Store, SnapshotMeta) {
     Store::init(dir, &identity(), &config()).unwrap();
     let mut store = open(dir);
     let mut state = State::new();
@@ -76,14 +76,14 @@ fn with_jobs(dir: &Path, jobs: u64) -> (Store, About) {
         let applied = state.apply(index, 1, Some(&entry));
         applied.reply.unwrap();
         let order = Persist {
-            state: state.settle(),
+            state: state.take_changes(),
             kept: applied.kept,
             compacted: Some((index, 1)),
             ..Persist::default()
         };
         store.write(&order, None);
     }
-    (store, About::of(&state))
+    (store, SnapshotMeta::of(&state))
 }
 
 fn sent(store: &Store) -> Vec<SnapshotChunk> {
@@ -100,18 +100,18 @@ fn sent(store: &Store) -> Vec<SnapshotChunk> {
     sent
 }
 
-fn received(store: &Store, chunks: &[SnapshotChunk]) -> Aside {
-    let mut aside = Aside::begin(store.disk()).expect("nothing else is there");
+fn received(store: &Store, chunks: &[SnapshotChunk]) -> StagedSnapshot {
+    let mut snapshot = StagedSnapshot::begin(store.disk()).expect("nothing else is there");
     for chunk in chunks {
-        aside.add(chunk, MOST).unwrap();
+        snapshot.add(chunk, MOST).unwrap();
     }
-    aside
+    snapshot
 }
 
-fn install(about: &About) -> Persist {
+fn install(meta: &SnapshotMeta) -> Persist {
     Persist {
         id: PersistId(1),
-        install: Some((about.index, about.term)),
+        install: Some((meta.index, meta.term)),
         ..Persist::default()
     }
 }
@@ -145,26 +145,26 @@ fn lengths(of: &Path) -> BTreeMap<OsString, Option<u64>> {
 
 /// Checks that the directory holds exactly one of the given states, complete with kept records and the log's start, and
 /// nothing else. Returns the index of that state's last entry.
-fn holds(dir: &Path, either: &[&About]) -> Index {
+fn holds(dir: &Path, either: &[&SnapshotMeta]) -> Index {
     let mut store = open(dir);
     let found = store.recover().unwrap();
-    let about = About::of(&found.state);
+    let meta = SnapshotMeta::of(&found.state);
     assert!(
-        either.contains(&&about),
-        "neither the old nor the new state: {about:?}"
+        either.contains(&&meta),
+        "neither the old nor the new state: {meta:?}"
     );
-    assert_eq!(found.compacted, (about.index, about.term));
+    assert_eq!(found.compacted, (meta.index, meta.term));
     let mut kept = Digest::default();
     let db = &store.disk().db;
     for item in db.iterator_cf(store.disk().kept(), IteratorMode::Start) {
         let (key, value) = item.unwrap();
         kept.add(rebound_core::records::table::record_hash(&key, &value));
     }
-    assert_eq!(about.differs(&found.state, kept), None);
+    assert_eq!(meta.differs(&found.state, kept), None);
     for left in handles(db, store.disk().live().other()) {
         assert!(db.iterator_cf(left, IteratorMode::Start).next().is_none());
     }
-    about.index
+    meta.index
 }
 
 #[test]
@@ -180,18 +180,18 @@ fn whenever_the_process_ends_the_disk_holds_the_old_state_or_the_new_one() {
     let mut steps = Vec::new();
     let mut step = |name: String| steps.push(image(&own, images.join(name)));
     step("before".to_owned());
-    let mut aside = Aside::begin(store.disk()).unwrap();
+    let mut snapshot = StagedSnapshot::begin(store.disk()).unwrap();
     for (at, chunk) in chunks.iter().enumerate() {
-        aside.add(chunk, MOST).unwrap();
+        snapshot.add(chunk, MOST).unwrap();
         step(format!("chunk-{at}"));
     }
-    let state = aside.load(&new).unwrap();
-    assert_eq!(About::of(&state), new);
+    let state = snapshot.load(&new).unwrap();
+    assert_eq!(SnapshotMeta::of(&state), new);
     step("checked".to_owned());
     for dir in &steps {
         assert_eq!(holds(dir, &[&old]), old.index, "{}", dir.display());
     }
-    store.write(&install(&new), Some(aside));
+    store.write(&install(&new), Some(snapshot));
     let after = image(&own, images.join("installed"));
     assert_eq!(holds(&after, &[&new]), new.index);
     drop(store);
@@ -231,7 +231,7 @@ fn whatever_of_the_log_of_writes_is_lost_the_disk_holds_one_of_both() {
         file.set_len(length * part / 12).unwrap();
         // Truncating the WAL can lose synced writes, which a power failure never does. The store would detect that from
         // the file with the number of the last synced write, so delete this file too.
-        fs::remove_file(cut.join(crate::drivers::store::promised::FILE)).unwrap();
+        fs::remove_file(cut.join(crate::drivers::store::sync_mark::FILE)).unwrap();
         found.push(holds(&cut, &[&old, &new]));
     }
     assert!(found.is_sorted(), "{found:?}");
@@ -246,34 +246,34 @@ fn what_is_not_as_described_is_not_taken_and_leaves_nothing() {
     let (sender, new) = with_jobs(&dir.path().join("sender"), 4);
     let chunks = sent(&sender);
     let refused =
-        |chunks: &[SnapshotChunk], about: &About| received(&store, chunks).load(about).err().unwrap();
-    let about = About {
+        |chunks: &[SnapshotChunk], meta: &SnapshotMeta| received(&store, chunks).load(meta).err().unwrap();
+    let meta = SnapshotMeta {
         digest: new.digest ^ 1,
         ..new.clone()
     };
-    assert!(refused(&chunks, &about).contains("the live records add up to"));
+    assert!(refused(&chunks, &meta).contains("the live records add up to"));
     // Change one kept record and recompute the chunks' checksums. Only the digest in the snapshot's description can
     // reveal the change.
     let (mut forged, mut first) = (Vec::new(), true);
-    let mut cutter = Cutter::default();
+    let mut chunker = Chunker::default();
     for pair in chunks.iter().flat_map(|chunk| &chunk.pairs) {
         let mut pair = pair.clone();
         if pair.family == 1 && std::mem::take(&mut first) {
             pair.value = Bytes::from_static(b"other");
         }
-        forged.extend(cutter.put(pair));
+        forged.extend(chunker.put(pair));
     }
-    forged.push(cutter.end());
+    forged.push(chunker.end());
     assert!(refused(&forged, &new).contains("the kept records add up to"));
-    let mut aside = Aside::begin(store.disk()).unwrap();
-    assert!(Aside::begin(store.disk()).is_none(), "one at a time");
+    let mut snapshot = StagedSnapshot::begin(store.disk()).unwrap();
+    assert!(StagedSnapshot::begin(store.disk()).is_none(), "one at a time");
     assert!(
-        aside
+        snapshot
             .add(&chunks[0], 10)
             .unwrap_err()
             .contains("limits.snapshot_bytes")
     );
-    drop(aside);
+    drop(snapshot);
     assert!(received(&store, &chunks).load(&new).is_ok());
     drop(store);
     assert_eq!(holds(&own, &[&old]), old.index);

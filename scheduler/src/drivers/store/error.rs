@@ -50,11 +50,12 @@ pub enum StoreError {
 /// Converts an error of RocksDB or the file system.
 pub(crate) fn failed(dir: &Path, why: impl std::fmt::Display) -> StoreError {
     let why = why.to_string();
-    match why.contains("lock") && (why.contains("LOCK") || why.contains("hold")) {
-        true => StoreError::Locked(dir.to_owned()),
-        false => StoreError::Failed {
+    if why.contains("lock") && (why.contains("LOCK") || why.contains("hold")) {
+        StoreError::Locked(dir.to_owned())
+    } else {
+        StoreError::Failed {
             dir: dir.to_owned(),
             why,
-        },
+        }
     }
 }

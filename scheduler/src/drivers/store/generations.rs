@@ -73,14 +73,14 @@ impl Generation {
 }
 
 /// The current generation, shared by the writer and readers, and whether the other one is in use.
-pub(super) struct Turn {
+pub(super) struct Generations {
     live: AtomicU8,
     other_taken: AtomicBool,
 }
 
-impl Turn {
-    pub(super) fn new(live: Generation) -> Turn {
-        Turn {
+impl Generations {
+    pub(super) fn new(live: Generation) -> Generations {
+        Generations {
             live: AtomicU8::new(live.0),
             other_taken: AtomicBool::new(false),
         }
@@ -95,11 +95,11 @@ impl Turn {
     }
 
     /// Reserves the generation that is not current. False if it is in use.
-    pub(super) fn take_other(&self) -> bool {
+    pub(super) fn reserve_other(&self) -> bool {
         !self.other_taken.swap(true, Ordering::AcqRel)
     }
 
-    pub(super) fn give_other_back(&self) {
+    pub(super) fn release_other(&self) {
         self.other_taken.store(false, Ordering::Release);
     }
 }

@@ -24,12 +24,12 @@ pub const KEPT_FAMILY: u32 = 1;
 
 /// Verifies arriving chunks: format, order, checksum and column families.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Order {
+pub struct ChunkVerifier {
     next: u64,
     whole: bool,
 }
 
-impl Order {
+impl ChunkVerifier {
     /// Verifies the snapshot's next chunk.
     pub fn next(&mut self, chunk: &SnapshotChunk) -> Result<(), String> {
         if chunk.format != CHUNK_FORMAT {
@@ -75,11 +75,11 @@ pub fn chunks(
         view.iterator_cf_opt(family, options, IteratorMode::Start)
     });
     pinned();
-    let mut cutter = Cutter::default();
+    let mut chunker = Chunker::default();
     for (family, records) in [STATE_FAMILY, KEPT_FAMILY].into_iter().zip(records) {
         for item in records {
             let (key, value) = item?;
-            let full = cutter.put(SnapshotPair {
+            let full = chunker.put(SnapshotPair {
                 family,
                 key: Bytes::from(key),
                 value: Bytes::from(value),
@@ -89,18 +89,18 @@ pub fn chunks(
             }
         }
     }
-    Ok(each(cutter.end()))
+    Ok(each(chunker.end()))
 }
 
 /// Collects a snapshot's pairs into chunks.
 #[derive(Default)]
-pub struct Cutter {
+pub struct Chunker {
     number: u64,
     pairs: Vec<SnapshotPair>,
     bytes: usize,
 }
 
-impl Cutter {
+impl Chunker {
     /// Adds a pair to the current chunk; returns the chunk if that completed it.
     pub fn put(&mut self, pair: SnapshotPair) -> Option<SnapshotChunk> {
         self.bytes += pair.key.len() + pair.value.len();
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn chunks_are_taken_in_order_and_whole() {
-        let mut order = Order::default();
+        let mut order = ChunkVerifier::default();
         order.next(&chunk(0, vec![pair(0, b"a")], false)).unwrap();
         let early = order.next(&chunk(2, vec![], false)).unwrap_err();
         assert!(early.contains("chunk 2 came where 1 should"), "{early}");
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_changed_byte_and_a_strange_family_or_format_are_refused() {
-        let refused = |chunk: SnapshotChunk| Order::default().next(&chunk).unwrap_err();
+        let refused = |chunk: SnapshotChunk| ChunkVerifier::default().next(&chunk).unwrap_err();
         let mut bad = chunk(0, vec![pair(0, b"a")], true);
         bad.pairs[0].value = Bytes::from_static(b"valuf");
         assert!(refused(bad).contains("checksum"));

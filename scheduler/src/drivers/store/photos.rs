@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rebound_core::query::{FetchAudit, FetchDocument, FetchPhotos, FetchResults, TaskView};
 use rebound_core::records::table::decode;
 use rebound_core::records::{Joined, Photos, audit_key, document_key};
-use rebound_core::records::{Kept, kept_prefix, kept_task, photos_key, result_key};
+use rebound_core::records::{KeptTable, kept_prefix, kept_task, photos_key, result_key};
 use rebound_core::records::{ResultsRecord, result_of};
 use rebound_core::replica::DesiredRun;
 use rebound_core::state::audit::AuditRecord;
@@ -54,7 +54,7 @@ type Pair = (Box<[u8]>, Box<[u8]>);
 /// Reads kept records, with a small cache of photo lists.
 pub struct Reader {
     disk: Arc<Disk>,
-    lists: Mutex<Lists>,
+    lists: Mutex<ListCache>,
 }
 
 impl Reader {
@@ -63,17 +63,17 @@ impl Reader {
     pub fn new(disk: Arc<Disk>, lists_max: usize) -> Reader {
         Reader {
             disk,
-            lists: Mutex::new(Lists {
+            lists: Mutex::new(ListCache {
                 lists: BTreeMap::new(),
                 uses: 0,
-                most: lists_max,
+                max: lists_max,
             }),
         }
     }
 
     /// The URIs of the photos in a worker's run, in order.
     pub fn uris(&self, run: &DesiredRun) -> Result<Joined, ReadError> {
-        self.steady(|| {
+        self.consistent(|| {
             let (mut uris, mut task) = (Joined::default(), run.first);
             while task <= run.last {
                 let (first, photos) = self.list(run.env, run.job, task)?;
@@ -88,7 +88,7 @@ impl Reader {
 
     /// Repeats a read if a received snapshot replaced the records meanwhile: the old records are then deleted
     /// immediately, so the read may have missed some.
-    fn steady<T>(&self, read: impl Fn() -> T) -> T {
+    fn consistent<T>(&self, read: impl Fn() -> T) -> T {
         loop {
             let before = self.disk.live();
             let found = read();
@@ -105,7 +105,7 @@ impl Reader {
         read: impl Fn() -> Result<T, ReadError>,
         is_empty: impl Fn(&T) -> bool,
     ) -> Result<T, LoadError> {
-        self.steady(|| {
+        self.consistent(|| {
             let found = read();
             if found.as_ref().ok().is_none_or(&is_empty) && tasks > 0 && self.is_gone(env, job) {
                 return Err(LoadError::JobGone(job));
@@ -116,7 +116,7 @@ impl Reader {
 
     /// True if the job has no photo list on disk, which means that it was deleted after the caller's request arrived.
     fn is_gone(&self, env: EnvId, job: JobId) -> bool {
-        let prefix = kept_prefix(Kept::Photos, env, job);
+        let prefix = kept_prefix(KeptTable::Photos, env, job);
         let mode = IteratorMode::From(&prefix, Direction::Forward);
         let first = self.disk.db.iterator_cf(self.disk.kept(), mode).next();
         !matches!(first, Some(Ok((key, _))) if key.starts_with(&prefix))
@@ -149,7 +149,7 @@ impl Reader {
     fn read_list(&self, env: EnvId, job: JobId, task: u64) -> Result<List, ReadError> {
         let found = self.at_or_before(&photos_key(env, job, task));
         let (key, value) = found.ok_or_else(|| absent(job, task))?;
-        let first = kept_task(&key).filter(|_| key.starts_with(&kept_prefix(Kept::Photos, env, job)));
+        let first = kept_task(&key).filter(|_| key.starts_with(&kept_prefix(KeptTable::Photos, env, job)));
         let first = first.ok_or_else(|| absent(job, task))?;
         Ok((first, self.intact(decode(&value))))
     }
@@ -162,7 +162,7 @@ impl Reader {
             limit,
             tasks,
         } = *fetch;
-        let prefix = kept_prefix(Kept::Results, env, job);
+        let prefix = kept_prefix(KeptTable::Results, env, job);
         let seek = self.holder(env, job, first);
         let mode = IteratorMode::From(&seek, Direction::Forward);
         let (mut results, mut bytes, mut list) = (Vec::new(), 0, None);
@@ -190,7 +190,7 @@ impl Reader {
     /// tasks, so the scan may have to start at an earlier task's key.
     fn holder(&self, env: EnvId, job: JobId, task: u64) -> Vec<u8> {
         let key = result_key(env, job, task);
-        let prefix = kept_prefix(Kept::Results, env, job);
+        let prefix = kept_prefix(KeptTable::Results, env, job);
         let before = self.at_or_before(&key).map(|(before, _)| before.into_vec());
         before.filter(|before| before.starts_with(&prefix)).unwrap_or(key)
     }
@@ -242,7 +242,7 @@ impl Reader {
         let uri = self.uri(&mut None, env, job, task)?;
         let before = self.at_or_before(&result_key(env, job, task));
         let record = before.and_then(|(key, value)| self.intact(result_of(&key, &value, env, job, task)));
-        let mut prefix = kept_prefix(Kept::Attempts, env, job);
+        let mut prefix = kept_prefix(KeptTable::Attempts, env, job);
         prefix.extend_from_slice(&task.to_be_bytes());
         let mut attempts = Vec::new();
         let mode = IteratorMode::From(&prefix, Direction::Forward);
@@ -291,13 +291,13 @@ impl KeptRecords for Reader {
 
     fn audit(&self, fetch: FetchAudit) -> Result<AuditPage, LoadError> {
         let FetchAudit { span, first, limit } = fetch;
-        let records = self.steady(|| self.read_audit(first, limit));
+        let records = self.consistent(|| self.read_audit(first, limit));
         Ok(AuditPage { records, span })
     }
 
     fn document(&self, fetch: FetchDocument) -> Result<Revision, LoadError> {
         Ok(Revision {
-            content: self.steady(|| self.content(fetch.document.id, fetch.parts.clone())),
+            content: self.consistent(|| self.content(fetch.document.id, fetch.parts.clone())),
             revision: fetch.revision,
             document: *fetch.document,
         })
@@ -305,13 +305,13 @@ impl KeptRecords for Reader {
 }
 
 /// A cache of photo lists that evicts the least recently used one.
-struct Lists {
+struct ListCache {
     lists: BTreeMap<(EnvId, JobId, u64), (Photos, u64)>,
     uses: u64,
-    most: usize,
+    max: usize,
 }
 
-impl Lists {
+impl ListCache {
     fn with(&mut self, env: EnvId, job: JobId, task: u64) -> Option<List> {
         let (key, (photos, used)) = self
             .lists
@@ -324,7 +324,7 @@ impl Lists {
     }
 
     fn put(&mut self, key: (EnvId, JobId, u64), list: Photos) {
-        if self.lists.len() >= self.most
+        if self.lists.len() >= self.max
             && let Some(oldest) = self
                 .lists
                 .iter()

@@ -123,7 +123,7 @@ fn a_write_that_was_cut_off_does_not_keep_a_server_from_starting() {
 #[test]
 fn a_loss_of_power_may_take_the_note_back_or_leave_none() {
     let (_dir, path) = written();
-    let note = path.join(promised::FILE);
+    let note = path.join(sync_mark::FILE);
     let late = std::fs::read(&note).unwrap();
     assert_eq!(entries(&path).unwrap() as u64, ORDERS);
     for left in [&late[..], &[0; 16], &late[..5], &[]] {

@@ -58,7 +58,7 @@ struct Model {
 impl Model {
     fn new() -> Model {
         let mut state = State::new();
-        state.settle();
+        state.take_changes();
         Model {
             log: BTreeMap::new(),
             archived: BTreeMap::new(),
@@ -108,7 +108,7 @@ impl Model {
                 at,
                 by,
                 trace,
-                command: Command::Count,
+                command: Command::Ping,
             };
             self.state.apply(index, 1, Some(&entry)).reply.unwrap();
             let kept = (vec![2, index as u8, 1], vec![index as u8; 20]);
@@ -121,7 +121,7 @@ impl Model {
                 order.kept_gone.push((from, to));
             }
         }
-        order.state = self.state.settle();
+        order.state = self.state.take_changes();
         if self.state.applied() > 0 {
             let digest = (self.state.applied(), self.state.digest());
             self.digests.insert(digest.0, digest.1);
@@ -247,11 +247,11 @@ fn run(ops: Vec<Op>, archive: bool) {
                 // Installing a snapshot skips log entries, so this server gets no digests for them. It also empties the
                 // log, so the server keeps only the entries that it has already archived.
                 let (digests, hard) = (model.digests.clone(), model.hard_state.clone());
-                let mut aside = Aside::begin(store.disk()).expect("nothing else is there");
+                let mut snapshot = StagedSnapshot::begin(store.disk()).expect("nothing else is there");
                 for chunk in snapshot_ahead(&mut model, ahead) {
-                    aside.add(&chunk, 1 << 20).unwrap();
+                    snapshot.add(&chunk, 1 << 20).unwrap();
                 }
-                received = Some(aside);
+                received = Some(snapshot);
                 (model.digests, model.hard_state) = (digests, hard);
                 model.log.clear();
                 model.compacted = (model.state.applied(), 1);

@@ -12,9 +12,9 @@ use rebound_core::types::{PersistId, ReplicaId};
 use rebound_proto::v1::SnapshotChunk;
 use tokio::sync::{mpsc, oneshot};
 
-use super::aside::Aside;
 use super::pairs::chunks;
 use super::photos::Reader;
+use super::staging::StagedSnapshot;
 use super::{Disk, Store};
 use crate::telemetry;
 
@@ -44,7 +44,7 @@ pub enum Lane {
 /// A piece of work for the store (not a job of photos). The store does such work in the order of its queue.
 pub enum Job {
     /// Carries out an order of the replica, with the snapshot that the order installs, if any.
-    Persist(Box<Persist>, Option<Aside>),
+    Persist(Box<Persist>, Option<StagedSnapshot>),
     /// Runs a read on the thread of this lane.
     Read(Lane, Read),
     /// Sends the current live and kept records in chunks. If no thread can be started for that, the channel closes at
@@ -127,7 +127,7 @@ struct Writer {
 impl Writer {
     fn run(mut self, mut jobs: mpsc::Receiver<Queued>) {
         while let Some((since, job)) = jobs.blocking_recv() {
-            telemetry::order_waited(since.elapsed());
+            telemetry::store_job_waited(since.elapsed());
             telemetry::store_queue(jobs.len());
             match job {
                 Job::Persist(order, received) => self.persist(*order, received),
@@ -164,7 +164,7 @@ impl Writer {
         }
     }
 
-    fn persist(&mut self, mut order: Persist, received: Option<Aside>) {
+    fn persist(&mut self, mut order: Persist, received: Option<StagedSnapshot>) {
         let sends = std::mem::take(&mut order.sends_after);
         let begun = Instant::now();
         self.store.write(&order, received);

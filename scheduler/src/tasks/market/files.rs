@@ -11,8 +11,8 @@ use rebound_pricer::feed::{Parsed, parse};
 use rebound_pricer::file::{bytes, name, text};
 use rebound_pricer::on_demand::OnDemand;
 use rebound_pricer::pool::ZoneNames;
-use rebound_pricer::teller::Beforehand;
 use rebound_pricer::throughput::Throughputs;
+use rebound_pricer::tracker::MarketSetup;
 
 use crate::config::MarketConfig;
 
@@ -39,11 +39,11 @@ pub enum FilesError {
 /// # Errors
 ///
 /// The first file that cannot be used.
-pub fn load(config: &MarketConfig) -> Result<Beforehand, FilesError> {
-    let mut all = Beforehand {
+pub fn load(config: &MarketConfig) -> Result<MarketSetup, FilesError> {
+    let mut all = MarketSetup {
         pools: config.pools.clone(),
         nat: config.nat,
-        ..Beforehand::default()
+        ..MarketSetup::default()
     };
     for path in &config.files {
         let other = |why: &str| FilesError::Other {

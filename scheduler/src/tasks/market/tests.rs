@@ -4,7 +4,7 @@ use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::plan::Basis;
 use rebound_core::types::{MicroUsd, Pool};
 use rebound_ec2::region::Region;
-use rebound_pricer::health::Told;
+use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::on_demand::{Listed, OnDemand};
 use rebound_pricer::pool::{ZoneNames, on_demand, spot};
 
@@ -14,7 +14,7 @@ const MINUTE: u64 = 60 * rebound_core::types::SECOND;
 const HOUR: u64 = 60 * MINUTE;
 
 /// A cloud that returns these answers to requests for prices, one after another.
-struct Said(Mutex<Vec<Result<Vec<Told>, String>>>);
+struct Said(Mutex<Vec<Result<Vec<ReportedPrice>, String>>>);
 
 #[tonic::async_trait]
 impl Cloud for Said {
@@ -22,7 +22,7 @@ impl Cloud for Said {
         CloudOutcome::Unknown
     }
 
-    async fn prices(&self, _: Time) -> Result<Vec<Told>, String> {
+    async fn prices(&self, _: Time) -> Result<Vec<ReportedPrice>, String> {
         self.0.lock().expect("unpoisoned").remove(0)
     }
 }
@@ -31,8 +31,8 @@ fn pool() -> Pool {
     spot("m4.10xlarge", "us-east-1a", &ZoneNames::new()).expect("a pool")
 }
 
-fn told(at: u64, micros: i64) -> Told {
-    Told {
+fn told(at: u64, micros: i64) -> ReportedPrice {
+    ReportedPrice {
         pool: pool(),
         at: Time(at),
         micros,
@@ -41,23 +41,24 @@ fn told(at: u64, micros: i64) -> Told {
 }
 
 /// A market watcher that has already received all answers in `said`.
-async fn watch(said: Vec<Result<Vec<Told>, String>>) -> Watch {
+async fn watch(said: Vec<Result<Vec<ReportedPrice>, String>>) -> MarketWatcher {
     let mut listed = OnDemand::new(None);
     let price = Listed::Price(MicroUsd(2_394_000));
     listed.list("us-east-1", "m4.10xlarge", price).expect("a price");
-    let files = Beforehand {
+    let files = MarketSetup {
         on_demand: listed,
-        ..Beforehand::default()
+        ..MarketSetup::default()
     };
     let times = said.len();
     let cloud = Arc::new(Said(Mutex::new(said)));
-    let mut watch = Watch::new(cloud, Clock::start(None), files, Duration::from_secs(60)).expect("tables");
+    let mut watch =
+        MarketWatcher::new(cloud, Clock::start(None), files, Duration::from_secs(60)).expect("tables");
     for _ in 0..times {
-        watch.hear(&mut false).await;
+        watch.poll_prices(&mut false).await;
     }
     watch
-        .teller
-        .wants("noop", &rebound_core::types::Resources::default());
+        .tracker
+        .register_demand("noop", &rebound_core::types::Resources::default());
     watch
 }
 
@@ -71,14 +72,14 @@ async fn pools_have_their_prices_their_history_and_their_place() {
         told(at(MINUTE), 600_000),
     ])])
     .await;
-    let market = watch.teller.market(now);
+    let market = watch.tracker.market(now);
     assert_eq!(market.heard, now);
     let quote = &market.pools[&pool()];
     assert_eq!(
         (quote.price.0, quote.on_demand.0, quote.vcpus),
         (600_000, 2_394_000, 40)
     );
-    let prices: Vec<u64> = quote.lately.iter().map(|(_, price)| price.0).collect();
+    let prices: Vec<u64> = quote.recent.iter().map(|(_, price)| price.0).collect();
     assert_eq!(
         prices,
         [400_000, 500_000, 600_000],
@@ -90,7 +91,7 @@ async fn pools_have_their_prices_their_history_and_their_place() {
     // No speed has been measured, so the pricer assumes 2 s per photo on one vCPU; this instance type has 40 vCPUs.
     // Until there is a measurement, the cluster may have only one such machine.
     assert_eq!(speeds[&pool()].us_per_photo, 50_000);
-    assert_eq!(speeds[&pool()].most, Some(1));
+    assert_eq!(speeds[&pool()].max_machines, Some(1));
 }
 
 #[tokio::test]
@@ -98,15 +99,15 @@ async fn a_feed_that_degrades_says_so_once_each_way() {
     let now = Clock::start(None).now().wall;
     let mut watch = watch(vec![Ok(vec![told(now.0 - HOUR, 500_000)])]).await;
     let mut at = |after: u64| {
-        let health = watch.teller.health(Time(now.0 + after));
+        let health = watch.tracker.health(Time(now.0 + after));
         watch.changes(health)
     };
     assert_eq!((at(0), at(MINUTE)), (Some(true), None));
     assert_eq!((at(HOUR), at(3 * HOUR)), (Some(false), None));
     watch
-        .teller
-        .hear(&[told(now.0 + 3 * HOUR, 510_000)], Time(now.0 + 3 * HOUR));
-    let health = watch.teller.health(Time(now.0 + 3 * HOUR));
+        .tracker
+        .ingest(&[told(now.0 + 3 * HOUR, 510_000)], Time(now.0 + 3 * HOUR));
+    let health = watch.tracker.health(Time(now.0 + 3 * HOUR));
     assert_eq!(watch.changes(health), Some(true));
 }
 
@@ -118,15 +119,15 @@ async fn a_feed_that_cannot_be_believed_ages() {
     let gone = Err("no way to it".to_owned());
     let one = watch(vec![good.clone(), absurd]).await;
     let priced = |at| {
-        let quote = one.teller.market(at).pools[&pool()].clone();
+        let quote = one.tracker.market(at).pools[&pool()].clone();
         (quote.price.0, quote.basis)
     };
     assert_eq!(priced(now), (500_000, Basis::LastGood));
     let later = Time(now.0 + 3 * HOUR);
-    assert!(one.teller.market(later).heard < Time(now.0 + MINUTE));
+    assert!(one.tracker.market(later).heard < Time(now.0 + MINUTE));
     assert_eq!(priced(later), (2_394_000, Basis::OnDemand));
     let one = watch(vec![good, gone]).await;
-    let quote = one.teller.market(now).pools[&pool()].clone();
+    let quote = one.tracker.market(now).pools[&pool()].clone();
     assert_eq!(
         (quote.price.0, quote.basis),
         (500_000, Basis::Live),
@@ -134,7 +135,7 @@ async fn a_feed_that_cannot_be_believed_ages() {
     );
     let one = watch(vec![Err("never".to_owned())]).await;
     assert_eq!(
-        (one.teller.market(now).heard, one.teller.market(now).pools.len()),
+        (one.tracker.market(now).heard, one.tracker.market(now).pools.len()),
         (Time(0), 0)
     );
 }

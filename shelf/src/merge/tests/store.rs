@@ -17,7 +17,7 @@ const DISTANCE: f64 = 140.0;
 
 /// A fixture, and the random number generator for its photos.
 pub struct Store {
-    dice: SmallRng,
+    rng: SmallRng,
     products: u32,
     things: Vec<Thing>,
 }
@@ -31,7 +31,7 @@ pub struct Photo {
 /// Something on the fixture. Lengths are in cm, from the top left.
 #[derive(Clone, Copy)]
 struct Thing {
-    what: What,
+    what: ThingKind,
     row: u32,
     left: f64,
     top: f64,
@@ -40,7 +40,7 @@ struct Thing {
 }
 
 #[derive(Clone, Copy)]
-enum What {
+enum ThingKind {
     Pack(u32),
     Gap,
     Tag(u32),
@@ -61,13 +61,13 @@ impl Store {
     /// maximum number of equal packs in a group.
     pub fn new(seed: u64, [longest, products]: [u32; 2], rows: u32, width: f64) -> Store {
         let mut store = Store {
-            dice: SmallRng::seed_from_u64(seed),
+            rng: SmallRng::seed_from_u64(seed),
             products,
             things: Vec::new(),
         };
         let (mut top, mut above) = (0.0, Vec::new());
         for row in 0..rows {
-            let height = store.dice.random_range(20.0..32.0);
+            let height = store.rng.random_range(20.0..32.0);
             above = store.groups(&above, longest, width);
             for group in &above {
                 store.place(group, row, top, height);
@@ -80,19 +80,19 @@ impl Store {
     /// Generates the groups of equal packs for one row. Some repeat the group above them, as on real shelves.
     fn groups(&mut self, above: &[Group], longest: u32, width: f64) -> Vec<Group> {
         let mut groups = Vec::new();
-        let mut left = self.dice.random_range(0.0..4.0);
+        let mut left = self.rng.random_range(0.0..4.0);
         while left < width {
             let upper = above.iter().find(|group| (group.left - left).abs() < 4.0);
-            let group = match upper.filter(|_| self.dice.random_bool(0.2)) {
+            let group = match upper.filter(|_| self.rng.random_bool(0.2)) {
                 Some(upper) => Group { left, ..*upper },
                 None => Group {
-                    product: self.dice.random_range(0..self.products),
-                    count: self.dice.random_range(1..=longest),
+                    product: self.rng.random_range(0..self.products),
+                    count: self.rng.random_range(1..=longest),
                     left,
-                    step: self.dice.random_range(5.5..13.0),
+                    step: self.rng.random_range(5.5..13.0),
                 },
             };
-            left += group.step * f64::from(group.count) + self.dice.random_range(0.0..1.5);
+            left += group.step * f64::from(group.count) + self.rng.random_range(0.0..1.5);
             groups.push(group);
         }
         groups
@@ -112,16 +112,22 @@ impl Store {
             });
         };
         for place in 0..group.count {
-            let what = if self.dice.random_bool(0.04) {
-                What::Gap
+            let what = if self.rng.random_bool(0.04) {
+                ThingKind::Gap
             } else {
-                What::Pack(group.product)
+                ThingKind::Pack(group.product)
             };
             let left = group.left + group.step * f64::from(place);
             add(what, left, top + room - height, group.step * 0.96, height);
         }
         let middle = group.left + group.step * f64::from(group.count) / 2.0;
-        add(What::Tag(group.product), middle - 3.0, top + room + 0.5, 6.0, 3.0);
+        add(
+            ThingKind::Tag(group.product),
+            middle - 3.0,
+            top + room + 0.5,
+            6.0,
+            3.0,
+        );
     }
 
     /// Takes photos from left to right. `overlap` is the fraction of each photo that the next one shows too.
@@ -135,7 +141,7 @@ impl Store {
     /// Takes a photo centred near `middle`. The recogniser misses 8 % of all things, misnames 4 % of the packs, leaves
     /// 5 % of the packs unnamed, and cannot read 20 % of the prices.
     pub fn photo(&mut self, middle: [f64; 2]) -> Photo {
-        let camera = Camera::new(&mut self.dice, middle);
+        let camera = Camera::new(&mut self.rng, middle);
         let mut shelf = Shelf {
             width: PHOTO[0] as u32,
             height: PHOTO[1] as u32,
@@ -143,19 +149,19 @@ impl Store {
         };
         let mut truth = Vec::new();
         for (id, thing) in self.things.iter().enumerate() {
-            let area = camera.area(&mut self.dice, thing);
-            let Some(area) = area.filter(|_| !self.dice.random_bool(0.08)) else {
+            let area = camera.area(&mut self.rng, thing);
+            let Some(area) = area.filter(|_| !self.rng.random_bool(0.08)) else {
                 continue;
             };
             let row = thing.row;
             match thing.what {
-                What::Pack(product) => {
-                    let sku = match self.dice.random_range(0..100) {
-                        0..4 => Some(self.dice.random_range(0..self.products)),
+                ThingKind::Pack(product) => {
+                    let sku = match self.rng.random_range(0..100) {
+                        0..4 => Some(self.rng.random_range(0..self.products)),
                         4..9 => None,
                         _ => Some(product),
                     };
-                    let (sku, confidence) = (sku.map(|sku| sku.to_string()), self.dice.random_range(40..100));
+                    let (sku, confidence) = (sku.map(|sku| sku.to_string()), self.rng.random_range(40..100));
                     shelf.facings.push(Facing {
                         sku,
                         confidence,
@@ -165,15 +171,15 @@ impl Store {
                     });
                     truth.push(id);
                 }
-                What::Gap => shelf.gaps.push(Gap {
+                ThingKind::Gap => shelf.gaps.push(Gap {
                     area,
                     row,
                     tag: None,
                     duplicate_of: None,
                 }),
-                What::Tag(product) => {
+                ThingKind::Tag(product) => {
                     let price = self
-                        .dice
+                        .rng
                         .random_bool(0.8)
                         .then_some(Price(99 + product * 37 % 40 * 50));
                     shelf.tags.push(Tag {
@@ -211,8 +217,8 @@ struct Camera {
 }
 
 impl Camera {
-    fn new(dice: &mut SmallRng, [x, y]: [f64; 2]) -> Camera {
-        let mut about_zero = |most: f64| dice.random_range(-most..most);
+    fn new(rng: &mut SmallRng, [x, y]: [f64; 2]) -> Camera {
+        let mut about_zero = |max: f64| rng.random_range(-max..max);
         let at = [
             x + about_zero(2.0),
             y + about_zero(4.0),
@@ -246,7 +252,7 @@ impl Camera {
 
     /// Where a recogniser finds a thing; `None` if the photo does not show most of it. Each side is off by up to 5 % of
     /// the thing's size.
-    fn area(&self, dice: &mut SmallRng, thing: &Thing) -> Option<Area> {
+    fn area(&self, rng: &mut SmallRng, thing: &Thing) -> Option<Area> {
         let (right, bottom) = (thing.left + thing.width, thing.top + thing.height);
         let corners = [
             (thing.left, thing.top),
@@ -255,9 +261,9 @@ impl Camera {
             (thing.left, bottom),
         ];
         let whole = Area::around(&corners.map(|(x, y)| self.pixel(x, y).map(|at| at as i32)));
-        let mut side = |at: i32, size: i32, most: f64| {
-            let error = f64::from(size) * dice.random_range(-0.05..0.05);
-            (f64::from(at) + error).clamp(0.0, most) as i32
+        let mut side = |at: i32, size: i32, max: f64| {
+            let error = f64::from(size) * rng.random_range(-0.05..0.05);
+            (f64::from(at) + error).clamp(0.0, max) as i32
         };
         let area = Area {
             left: side(whole.left, whole.width(), PHOTO[0]),

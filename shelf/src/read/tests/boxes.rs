@@ -13,12 +13,12 @@ pub fn object(class: &str, area: [i32; 4]) -> Object {
 }
 
 /// The result of a recogniser that compares packs.
-pub fn compared(objects: Vec<Object>, words: Vec<Word>) -> Seen {
-    Seen {
+pub fn compared(objects: Vec<Object>, words: Vec<Word>) -> Recognised {
+    Recognised {
         objects,
         words,
         gallery: Some("ab12".into()),
-        ..Seen::default()
+        ..Recognised::default()
     }
 }
 
@@ -201,11 +201,14 @@ fn a_tag_that_was_found_twice_is_one_tag() {
 #[test]
 fn signs_beside_a_detectors_boxes_are_no_packs() {
     let words = vec![word("SPECIAL OFFER", 500, 150), word("KORVIN", 500, -400)];
-    let seen = Seen {
+    let recognised = Recognised {
         gallery: None,
         ..compared(packs(0, 3, 200, 150), words)
     };
-    assert_eq!(facings(&shelf(&seen, &index(&["Korvin / Korvin"]))), ["0 ? -"; 3]);
+    assert_eq!(
+        facings(&shelf(&recognised, &index(&["Korvin / Korvin"]))),
+        ["0 ? -"; 3]
+    );
 }
 
 #[test]
@@ -218,11 +221,11 @@ fn packs_at_the_edges_count_and_only_a_photo_that_cuts_most_is_taken_again() {
             brightness: 0.4,
             glare: 0.0,
         };
-        let seen = Seen {
+        let recognised = Recognised {
             photo: Some(photo),
             ..compared(objects, Vec::new())
         };
-        shelf(&seen, &Index::default())
+        shelf(&recognised, &Index::default())
     };
     let usual = read([packs(0, 4, 60, 60), packs(0, 4, 280, 180), packs(0, 4, 500, 180)].concat());
     let whole = usual.facings.iter().filter(|facing| !facing.is_cut).count();

@@ -31,7 +31,7 @@ fn words(tags: &[&[Line]]) -> Vec<Word> {
 }
 
 /// The prices of a shelf in a store whose price list has this price in this currency.
-fn prices(seen: &Seen, list: Option<(u32, &str)>) -> String {
+fn prices(recognised: &Recognised, list: Option<(u32, &str)>) -> String {
     let rule = |(price, currency): (u32, &str)| PriceRule {
         scope: Scope::AllStores,
         sku: "0".into(),
@@ -44,7 +44,7 @@ fn prices(seen: &Seen, list: Option<(u32, &str)>) -> String {
         prices: Vec::from_iter(list.map(rule)),
         ..Catalogue::default()
     });
-    let tags = shelf(seen, &index).tags.into_iter();
+    let tags = shelf(recognised, &index).tags.into_iter();
     let prices = tags.map(|tag| tag.price.map_or("-".into(), |price| price.to_string()));
     prices.collect::<Vec<String>>().join(" ")
 }
@@ -113,9 +113,9 @@ fn raised_cents_are_read_without_a_detector() {
     let loose = |tags: &[&[Line]]| {
         let words = words(tags);
         prices(
-            &Seen {
+            &Recognised {
                 words,
-                ..Seen::default()
+                ..Recognised::default()
             },
             Some((199, "EUR")),
         )

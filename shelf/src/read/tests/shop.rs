@@ -5,7 +5,7 @@
 use crate::catalogue::{Catalogue, Product};
 use crate::geometry::Area;
 use crate::price::Price;
-use crate::seen::{Object, Photo, Seen, Word};
+use crate::seen::{Object, Photo, Recognised, Word};
 
 const WIDTH: f64 = 1600.0;
 const HEIGHT: f64 = 1200.0;
@@ -14,9 +14,9 @@ const ROWS: usize = 4;
 const EDGE: f64 = 56.0;
 
 /// Random numbers that depend only on the seed (SplitMix64).
-pub struct Dice(pub u64);
+pub struct Rng(pub u64);
 
-impl Dice {
+impl Rng {
     pub fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -77,7 +77,7 @@ pub struct TruePack {
 /// How the packs of a group look. `brand` and `size` are distances of these texts from the pack's top, and `variety` is
 /// the distance from the brand, all as fractions of the pack's height. `text` is the fraction of the pack's width that
 /// the brand fills.
-struct Look {
+struct PackDesign {
     brand: f64,
     variety: f64,
     size: Option<f64>,
@@ -101,7 +101,7 @@ impl Shop {
             "Classic", "Crunchy", "Cocoa", "Honey", "Lemon", "Orange", "Grape", "Light", "Vanilla", "Ginger",
             "Paprika", "Zero",
         ];
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut products = Vec::new();
         for number in 0..brands {
             let part = |every: usize| (number / every) % 12;
@@ -116,12 +116,12 @@ impl Shop {
                 MIDDLES[part(16)],
                 ENDS[(part(16 * 12) + number) % 12]
             );
-            let first = dice.below(12);
+            let first = rng.below(12);
             for (at, size) in
-                (0..1 + dice.below(6)).zip(["500 g", "250 g", "1 kg", "330 ml", "0.5 l", "1.5 l"])
+                (0..1 + rng.below(6)).zip(["500 g", "250 g", "1 kg", "330 ml", "0.5 l", "1.5 l"])
             {
                 let variety = VARIETIES[(first + at) % 12];
-                let name = if at == 0 && dice.chance(25) {
+                let name = if at == 0 && rng.chance(25) {
                     brand.clone()
                 } else {
                     format!("{brand} {variety}")
@@ -145,18 +145,18 @@ impl Shop {
     }
 
     /// A photo of a shelf, as a recogniser records it, and the truth about it.
-    pub fn photo(&self, seed: u64, noise: Noise) -> (Seen, Truth) {
-        let mut dice = Dice(seed.wrapping_mul(0x1234_5678_9ABC_DEF1));
+    pub fn photo(&self, seed: u64, noise: Noise) -> (Recognised, Truth) {
+        let mut rng = Rng(seed.wrapping_mul(0x1234_5678_9ABC_DEF1));
         let camera = Camera {
-            roll: dice.real(-noise.roll, noise.roll),
-            turn: dice.real(-noise.turn, noise.turn),
-            lean: dice.real(-0.02, 0.02),
+            roll: rng.real(-noise.roll, noise.roll),
+            turn: rng.real(-noise.turn, noise.turn),
+            lean: rng.real(-0.02, 0.02),
         };
         let mut shot = Shot {
             camera,
             noise,
-            dice,
-            seen: Seen::default(),
+            dice: rng,
+            seen: Recognised::default(),
             truth: Truth::default(),
         };
         shot.seen.photo = Some(Photo {
@@ -185,13 +185,13 @@ impl Shop {
         let letters = product.brand.chars().count() as f64;
         // Letters of a brand's name are 26 to 44 pixels high and some 0.6 times as wide.
         let cap = dice.real(26.0, 44.0);
-        let look = Look {
+        let design = PackDesign {
             brand: dice.real(0.2, 0.55),
             variety: dice.real(0.16, 0.24),
             size: dice.chance(50).then_some(0.9),
             text: dice.real(0.55, 0.88),
         };
-        let width = (letters * cap * 0.6 / look.text).clamp(92.0, 260.0);
+        let width = (letters * cap * 0.6 / design.text).clamp(92.0, 260.0);
         let cap = cap.min(width * 0.88 / letters / 0.6);
         let height = (floor - top - 20.0) * dice.real(0.8, 1.0);
         let step = width + 4.0;
@@ -221,10 +221,10 @@ impl Shop {
                 area,
                 price,
             });
-            shot.print(&product.brand, (x, down(look.brand)), cap);
+            shot.print(&product.brand, (x, down(design.brand)), cap);
             let variety = product.name[product.brand.len()..].trim().to_uppercase();
-            shot.print(&variety, (x, down(look.brand + look.variety)), 16.0);
-            if let Some(size) = look.size {
+            shot.print(&variety, (x, down(design.brand + design.variety)), 16.0);
+            if let Some(size) = design.size {
                 shot.print(&product.size, (x, down(size)), 13.0);
             }
         }
@@ -250,12 +250,12 @@ impl Truth {
     /// What a detector would record, with boxes that are off by some pixels. It knows the product's number on `known`
     /// percent of the packs, and misses as many things as the noise says.
     pub fn objects(&self, seed: u64, noise: Noise, known: usize) -> Vec<Object> {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut objects = Vec::new();
-        let mut push = |class: &str, area: Area, dice: &mut Dice| {
+        let mut push = |class: &str, area: Area, rng: &mut Rng| {
             let sides =
-                <[i32; 4]>::from(area).map(|side| side + dice.real(-noise.off, noise.off).round() as i32);
-            if !dice.chance(noise.missed) {
+                <[i32; 4]>::from(area).map(|side| side + rng.real(-noise.off, noise.off).round() as i32);
+            if !rng.chance(noise.missed) {
                 objects.push(Object {
                     class: class.into(),
                     confidence: 0.9,
@@ -265,19 +265,19 @@ impl Truth {
             }
         };
         for pack in &self.packs {
-            let class = if dice.chance(known) {
+            let class = if rng.chance(known) {
                 &pack.sku
             } else {
                 Object::PRODUCT
             };
-            push(class, pack.area, &mut dice);
+            push(class, pack.area, &mut rng);
         }
         self.tags
             .iter()
-            .for_each(|(_, area)| push(Object::TAG, *area, &mut dice));
+            .for_each(|(_, area)| push(Object::TAG, *area, &mut rng));
         self.empty
             .iter()
-            .for_each(|area| push(Object::GAP, *area, &mut dice));
+            .for_each(|area| push(Object::GAP, *area, &mut rng));
         objects
     }
 }
@@ -285,8 +285,8 @@ impl Truth {
 struct Shot {
     camera: Camera,
     noise: Noise,
-    dice: Dice,
-    seen: Seen,
+    dice: Rng,
+    seen: Recognised,
     truth: Truth,
 }
 

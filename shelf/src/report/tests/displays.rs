@@ -4,8 +4,8 @@ use super::ratio;
 use super::store::{DAY, Visited, catalogue};
 use crate::catalogue::{Catalogue, DisplayRule, Period, Scope};
 use crate::report::{Report, WhyNoDisplays};
-use crate::seen::{Object, Seen};
-use crate::shelf::{Display, Fault, Place};
+use crate::seen::{Object, Recognised};
+use crate::shelf::{Display, Fault, ItemRef};
 use crate::visit::{Outcome, Verdict};
 
 fn rule(scope: Scope, brand: &str, displays: u32) -> DisplayRule {
@@ -29,10 +29,10 @@ fn agreed(mut displays: Vec<DisplayRule>) -> Catalogue {
 fn visited(catalogue: Catalogue, photos: &[&[&str]]) -> Visited {
     let mut visited = Visited::new(catalogue, &vec!["oat"; photos.len()]);
     for (photo, brands) in photos.iter().enumerate() {
-        visited.visit.photos[photo].outcome = Outcome::Seen(Seen {
+        visited.visit.photos[photo].outcome = Outcome::Seen(Recognised {
             finds_displays: true,
             objects: vec![Object::default()],
-            ..Seen::default()
+            ..Recognised::default()
         });
         visited.shelves[photo].as_mut().unwrap().displays = brands
             .iter()
@@ -87,7 +87,7 @@ fn displays_are_compared_with_what_this_store_agreed_to() {
     assert_eq!(report.figures.perfect_store, Some(0.8));
 
     // Both photos show the same display of Holmara.
-    let original = Some(Place { photo: 0, index: 0 });
+    let original = Some(ItemRef { photo: 0, index: 0 });
     visited.shelves[1].as_mut().unwrap().displays[0].duplicate_of = original;
     assert_eq!(visited.report().figures.displays, ratio(3, 5));
 
@@ -128,7 +128,7 @@ fn no_display_is_called_missing_that_may_be_there() {
 
     // Give one photo an empty result. It counts as searched for displays only if another photo of its job was searched.
     let mut elsewhere = checked.clone();
-    elsewhere.visit.photos[1].outcome = Outcome::Seen(Seen::default());
+    elsewhere.visit.photos[1].outcome = Outcome::Seen(Recognised::default());
     assert_eq!(why(&elsewhere), None, "the other photo of the job was searched");
     elsewhere.visit.photos[1].job += 1;
     assert_eq!(why(&elsewhere), Some(WhyNoDisplays::NotSought));

@@ -11,7 +11,7 @@ use crate::report::{
     Cause, DisplayCheck, Language, NotChecked, Overlap, PriceNotChecked, Problem, Report, Warning,
     WhyNoDisplays, WhyNoPrice, WhyNotChecked,
 };
-use crate::shelf::{Display, Fault, Place};
+use crate::shelf::{Display, Fault, ItemRef};
 use crate::visit::{Answer, Outcome, Verdict};
 
 /// Compares values with a schema, and notes which of its parts they use. Knows the keywords that the published schema
@@ -135,7 +135,7 @@ fn everything() -> Report {
     let photo = "oat*2=199 _*2=249 corn=179 wheat*2=99 ? ?Greniva\nrice*2=?";
     let mut visited = Visited::new(catalogue, &[photo, "oat*2=199 _*2=249 corn=179"]);
     visited.add(Outcome::Failed("no JPEG".into()), None);
-    let place = Some(Place { photo: 0, index: 0 });
+    let place = Some(ItemRef { photo: 0, index: 0 });
     let second = visited.shelves[1].as_mut().expect("it was read");
     second
         .facings

@@ -10,7 +10,7 @@ use crate::geometry::Area;
 use crate::price::Price;
 use crate::read::Index;
 use crate::report::{Basis, Language, Overlap, Report};
-use crate::seen::{Object, Seen, Word};
+use crate::seen::{Object, Recognised, Word};
 use crate::shelf::{Candidate, Facing, Gap, Shelf, Tag};
 use crate::visit::{Answer, Outcome, Photo, Verdict, Visit};
 
@@ -253,9 +253,9 @@ impl Visited {
             index: Index::new(catalogue),
         };
         for text in photos {
-            let detected = Seen {
+            let detected = Recognised {
                 objects: vec![Object::default()],
-                ..Seen::default()
+                ..Recognised::default()
             };
             visited.add(Outcome::Seen(detected), Some(shelf(text)));
         }
@@ -269,9 +269,9 @@ impl Visited {
 
     pub fn with_gallery(mut self) -> Visited {
         for photo in &mut self.visit.photos {
-            photo.outcome = Outcome::Seen(Seen {
+            photo.outcome = Outcome::Seen(Recognised {
                 gallery: Some("ab12".into()),
-                ..Seen::default()
+                ..Recognised::default()
             });
         }
         self
@@ -285,9 +285,9 @@ impl Visited {
             corners: [[10, 10], [90, 10], [90, 30], [10, 30]],
         };
         for photo in &mut self.visit.photos {
-            photo.outcome = Outcome::Seen(Seen {
+            photo.outcome = Outcome::Seen(Recognised {
                 words: vec![word.clone()],
-                ..Seen::default()
+                ..Recognised::default()
             });
         }
         self.shelves

@@ -9,7 +9,7 @@ use crate::catalogue::{Catalogue, DisplayRule, Period, Scope, Target};
 use crate::geometry::Area;
 use crate::price::Price;
 use crate::report::Report;
-use crate::shelf::{Cut, Display, Facing, Fault, Gap, Place, Shelf, Tag};
+use crate::shelf::{Cut, Display, Facing, Fault, Gap, ItemRef, Shelf, Tag};
 
 const NAMES: [&str; 7] = [
     "",
@@ -42,8 +42,8 @@ impl Dice {
         self.0.random_bool(0.5).then(|| some(self))
     }
 
-    fn place(&mut self) -> Place {
-        Place {
+    fn place(&mut self) -> ItemRef {
+        ItemRef {
             photo: self.number(),
             index: self.number(),
         }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::Sketch;
+use super::ProgramBuilder;
 use crate::bound::steps::Pool;
 
 /// True if the pool has capacity in all of these steps. `shut` has the steps in which it has none.
@@ -11,7 +11,7 @@ fn is_open(shut: &[Range<usize>], steps: &Range<usize>) -> bool {
     !shut.iter().any(touches)
 }
 
-impl Sketch<'_> {
+impl ProgramBuilder<'_> {
     /// True if the machines of the pool `other` are at least as good as those of the pool `at`, and never more
     /// expensive. Then the pool `at` needs no constraints of its own.
     pub(super) fn is_spared(&self, at: usize, other: usize) -> bool {
@@ -89,9 +89,10 @@ impl Sketch<'_> {
     /// which saves half of the constraints.
     fn least(&self, pool: &Pool) -> usize {
         let windows = self.steps.loads.iter().map(|load| load.within.len());
-        match pool.boot + windows.min().unwrap_or(0) < pool.least {
-            true => pool.least,
-            false => pool.boot,
+        if pool.boot + windows.min().unwrap_or(0) < pool.least {
+            pool.least
+        } else {
+            pool.boot
         }
     }
 

@@ -69,9 +69,10 @@ impl Plan {
     /// The period in which a machine runs, and the time from which it processes photos, in seconds.
     fn runs(&self, one: &Machine) -> (Range<u64>, u64) {
         let ready = one.starts + self.pools[one.pool].boot_us / SECOND;
-        match one.there {
-            true => (0..one.works.max(60), 0),
-            false => (one.starts..ready + one.works, ready),
+        if one.there {
+            (0..one.works.max(60), 0)
+        } else {
+            (one.starts..ready + one.works, ready)
         }
     }
 
@@ -100,9 +101,10 @@ impl Plan {
             let first = (begins + takes).saturating_sub(self.deadline);
             let is_late = first > 0 && (waves.len() + 1).is_multiple_of(self.late);
             late += u64::from(is_late) * u64::from(pool.slots);
-            let comes = match is_late {
-                true => first - 1,
-                false => first + (begins - first) * waits.next().unwrap_or(0) / 1_000,
+            let comes = if is_late {
+                first - 1
+            } else {
+                first + (begins - first) * waits.next().unwrap_or(0) / 1_000
             };
             waves.push(Wave {
                 at: at(comes),
@@ -125,7 +127,7 @@ impl Plan {
                 pool.room = vec![(at(0), self.most(|one| u32::from(one.pool == at_pool)))];
             }
         }
-        let limit = |most: u32| if self.tight { most } else { 1_000 };
+        let limit = |max: u32| if self.tight { max } else { 1_000 };
         Case {
             pools,
             waves: waves.into_iter().flatten().collect(),
@@ -151,7 +153,7 @@ impl Plan {
         let mut prices = pool.prices.clone();
         prices
             .iter_mut()
-            .for_each(|step| step.price = step.price.min(pool.most));
+            .for_each(|step| step.price = step.price.min(pool.max));
         let cost =
             |run: &Range<u64>| bill(&Terms::default(), &prices, at(run.start), at(run.end), false).total();
         let all: u64 = runs.iter().map(cost).sum();

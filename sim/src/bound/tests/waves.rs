@@ -8,9 +8,9 @@ fn greedy(case: &Case, photos: u64) -> Option<u64> {
     let alone = |pool: &PoolCase| {
         let mut alone = case.clone();
         alone.pools = vec![pool.clone()];
-        let most =
+        let max =
             (case.deadline_us - pool.boot_us.min(case.deadline_us)) * u64::from(pool.slots) / pool.photo_us;
-        let each = most.min(photos).max(1);
+        let each = max.min(photos).max(1);
         let full = exact(&alone, each, at(600), Time(at(600).0 + case.deadline_us))?;
         Some(full * photos.div_ceil(each))
     };

@@ -5,7 +5,7 @@ use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::types::Market;
 
 use super::*;
-use crate::play::{Scenario, Wave, kind, play};
+use crate::play::{Scenario, Wave, faultless_cloud, play};
 
 const HOUR: u64 = 3_600 * SECOND;
 const PRICE: MicroUsd = MicroUsd(3_060_000);
@@ -22,7 +22,7 @@ fn recordings(files: &[(&str, String)]) -> Result<Vec<Recording>, String> {
     all.map_err(|error| error.to_string())
 }
 
-fn of_zones(zones: &[&str]) -> Played {
+fn of_zones(zones: &[&str]) -> SimMarket {
     let at = begins(Era::Modern);
     let pools = zones
         .iter()
@@ -30,14 +30,14 @@ fn of_zones(zones: &[&str]) -> Played {
     let price = MicroUsd(30_000);
     let spot = pools.map(|pool| (pool, vec![Step { at, price }]));
     let spot: std::collections::BTreeMap<_, _> = spot.collect();
-    Played {
+    SimMarket {
         era: Era::Modern,
         on_demand: spot
             .keys()
             .map(|pool| (pool.clone(), MicroUsd(100_000)))
             .collect(),
         spot,
-        rooms: Default::default(),
+        capacities: Default::default(),
         terms: Terms::default(),
         span: (at, Time(at.0 + 100 * HOUR)),
     }
@@ -98,14 +98,14 @@ fn recordings_go_to_their_zones_and_then_in_order() {
         "{}",
         placed[3]
     );
-    let most = |pool: &Pool| played.rooms[pool].iter().map(|(_, room)| *room).max();
+    let most = |pool: &Pool| played.capacities[pool].iter().map(|(_, room)| *room).max();
     let rooms: Vec<Option<u32>> = placed[..3].iter().map(|one| most(&one.pool)).collect();
     assert_eq!(
         rooms,
         [Some(9), Some(9), Some(2)],
         "as many as it says, where it says more than one"
     );
-    assert!(!played.rooms.contains_key(&placed[3].pool));
+    assert!(!played.capacities.contains_key(&placed[3].pool));
 }
 
 #[test]
@@ -138,14 +138,14 @@ fn machines_are_taken_back_when_a_recording_says_so() {
             ..BuyingPolicy::default()
         },
         baseline: None,
-        nature: kind(),
+        behaviour: faultless_cloud(),
         seed: 1,
         watch: |_| {},
     };
     let outcome = play(&scenario).expect("known types");
     assert!(outcome.interruptions > 0 && outcome.unended == 0, "{outcome:?}");
     let mut calm = (*scenario.market).clone();
-    calm.rooms.clear();
+    calm.capacities.clear();
     let calm = Scenario {
         market: Arc::new(calm),
         ..scenario

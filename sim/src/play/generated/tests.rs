@@ -7,7 +7,7 @@ use crate::play::{Scenario, Wave, crossings, play};
 
 const MINUTE: u64 = 60 * SECOND;
 
-fn drawn(era: Era, seed: u64, length: u64, pools: &[&str]) -> Result<Played, String> {
+fn drawn(era: Era, seed: u64, length: u64, pools: &[&str]) -> Result<SimMarket, String> {
     let from = begins(era);
     let pools: Vec<String> = pools.iter().map(|one| (*one).to_owned()).collect();
     let known = OnDemand::of_2016().expect("built in");
@@ -15,15 +15,15 @@ fn drawn(era: Era, seed: u64, length: u64, pools: &[&str]) -> Result<Played, Str
     generated(era, seed, hours, &pools, &known).map_err(|error| error.to_string())
 }
 
-fn market(era: Era, seed: u64, hours: u64) -> Played {
+fn market(era: Era, seed: u64, hours: u64) -> SimMarket {
     drawn(era, seed, hours * HOUR, &[]).expect("a market")
 }
 
 /// The capacities of a pool during the market's period, including the one in force at its start.
-fn rooms_within(played: &Played, pool: &Pool) -> Vec<u32> {
-    let steps = &played.rooms[pool];
-    let first = steps.partition_point(|(at, _)| *at <= played.span.0);
-    let last = steps.partition_point(|(at, _)| *at <= played.span.1);
+fn rooms_within(market: &SimMarket, pool: &Pool) -> Vec<u32> {
+    let steps = &market.capacities[pool];
+    let first = steps.partition_point(|(at, _)| *at <= market.span.0);
+    let last = steps.partition_point(|(at, _)| *at <= market.span.1);
     let within = &steps[first.saturating_sub(1)..last];
     within.iter().map(|(_, room)| *room).collect()
 }
@@ -32,10 +32,10 @@ fn rooms_within(played: &Played, pool: &Pool) -> Vec<u32> {
 fn one_seed_is_one_market() {
     for era in [Era::Auction, Era::Modern] {
         let (one, again, other) = (market(era, 1, 48), market(era, 1, 48), market(era, 2, 48));
-        assert_eq!((&one.spot, &one.rooms), (&again.spot, &again.rooms));
+        assert_eq!((&one.spot, &one.capacities), (&again.spot, &again.capacities));
         assert_ne!(one.spot, other.spot);
-        assert_eq!(one.rooms.is_empty(), era == Era::Auction);
-        assert!(era == Era::Auction || one.rooms != other.rooms);
+        assert_eq!(one.capacities.is_empty(), era == Era::Auction);
+        assert!(era == Era::Auction || one.capacities != other.capacities);
     }
 }
 
@@ -71,7 +71,10 @@ fn a_part_of_a_market_is_the_same_market() {
         for (pool, steps) in &part.spot {
             assert!(whole.spot[pool].starts_with(steps), "{pool:?}");
             if era == Era::Modern {
-                assert!(whole.rooms[pool].starts_with(&part.rooms[pool]), "{pool:?}");
+                assert!(
+                    whole.capacities[pool].starts_with(&part.capacities[pool]),
+                    "{pool:?}"
+                );
             }
         }
     }
@@ -116,7 +119,7 @@ fn modern_prices_stay_below_on_demand_and_capacity_falls_out() {
                 .keys()
                 .any(|pool| rooms_within(&played, pool).len() > 1)
         );
-        assert!(played.rooms.keys().all(|pool| pool.market == Market::Spot));
+        assert!(played.capacities.keys().all(|pool| pool.market == Market::Spot));
     }
     assert!(fell_out_alone > 0, "one pool is empty while another is not");
 }

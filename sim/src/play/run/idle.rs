@@ -3,7 +3,7 @@
 use rebound_core::policy::Foresight;
 use rebound_core::types::SECOND;
 
-use super::Play;
+use super::Simulation;
 
 /// Interval between ticks while the cluster is idle, in µs. With few ticks, long simulations take less time.
 const IDLE_STEP: u64 = 15 * SECOND;
@@ -11,14 +11,14 @@ const IDLE_STEP: u64 = 15 * SECOND;
 /// forecasts.
 const WATCHFUL_STEP: u64 = 5 * SECOND;
 
-impl Play<'_> {
+impl Simulation<'_> {
     /// Whether there is no work, no machine and no pending request.
     pub(super) fn is_idle(&self) -> bool {
         let state = self.replica.state();
-        self.steered
+        self.policy_set
             && self.inputs.is_empty()
             && self.jobs.is_empty()
-            && self.asks.is_empty()
+            && self.requests.is_empty()
             && state.machines.live_count() == 0
             && state.launches.live_count() == 0
     }
@@ -30,9 +30,10 @@ impl Play<'_> {
     }
 
     pub(super) fn idle_step(&self) -> u64 {
-        match self.looks_ahead() {
-            true => WATCHFUL_STEP,
-            false => IDLE_STEP,
+        if self.looks_ahead() {
+            WATCHFUL_STEP
+        } else {
+            IDLE_STEP
         }
     }
 }

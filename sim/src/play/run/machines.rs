@@ -7,15 +7,15 @@ use rebound_core::policy::HOUR;
 use rebound_core::replica::Input;
 use rebound_core::types::*;
 
-use super::{Happening, Play};
-use crate::play::hand::Hand;
-use crate::play::played::NOTICE;
+use super::{SimEvent, Simulation};
+use crate::play::market::NOTICE;
 use crate::play::slots;
+use crate::play::worker::SimWorker;
 
-impl Play<'_> {
-    pub(super) fn called(&mut self, id: CallId, call: &CloudCall) {
+impl Simulation<'_> {
+    pub(super) fn on_call(&mut self, id: CallId, call: &CloudCall) {
         let last = self.cloud.instances.keys().next_back().cloned();
-        let outcome = match &mut self.carry {
+        let outcome = match &mut self.transport {
             Some(carry) => carry(&mut self.cloud, self.now, call),
             None => self.cloud.call(self.now, call, Time),
         };
@@ -36,22 +36,22 @@ impl Play<'_> {
             self.is_new(machine, &pool, runs);
         }
         if let CloudCall::Terminate { machines, .. } = call {
-            machines.iter().for_each(|machine| self.ended(machine));
+            machines.iter().for_each(|machine| self.on_ended(machine));
         }
         if let CloudCall::Stop { machines, .. } = call {
-            machines.iter().for_each(|machine| self.stopped(machine));
+            machines.iter().for_each(|machine| self.on_stopped(machine));
         }
         if let CloudCall::Start { machine, .. } = call {
-            self.started(machine);
+            self.on_started(machine);
         }
         if matches!(call, CloudCall::Launch { .. } | CloudCall::Start { .. }) {
-            self.counts_most();
+            self.update_peaks();
         }
-        let way = self.cloud.way();
-        self.at(self.now + way, Happening::Answered(id, Box::new(outcome)));
+        let way = self.cloud.latency();
+        self.at(self.now + way, SimEvent::Answered(id, Box::new(outcome)));
     }
 
-    fn counts_most(&mut self) {
+    fn update_peaks(&mut self) {
         let on = || self.cloud.on().map(|(_, one)| u64::from(one.vcpus));
         let (machines, vcpus) = (on().count() as u64, on().sum());
         self.outcome.machines_most = self.outcome.machines_most.max(machines);
@@ -67,12 +67,12 @@ impl Play<'_> {
             .branch(&format!("boot of {}", machine.0))
             .chance(self.scenario.die_at_boot);
         if dies {
-            self.at(boots, Happening::Dies(machine.clone()));
+            self.at(boots, SimEvent::Dies(machine.clone()));
         } else if !never {
-            self.at(boots, Happening::Boots(machine.clone()));
+            self.at(boots, SimEvent::Boots(machine.clone()));
         }
-        if let Some(at) = self.taken_by_chance(&machine, pool, runs) {
-            self.will_be_taken(machine.clone(), at);
+        if let Some(at) = self.maybe_reclaim(&machine, pool, runs) {
+            self.schedule_reclaim(machine.clone(), at);
         }
         let spot = Pool {
             market: Market::Spot,
@@ -81,12 +81,12 @@ impl Play<'_> {
         let bound = self.scenario.market.on_demand.get(&spot).copied();
         let bound = bound.unwrap_or(MicroUsd(u64::MAX));
         if let Some(at) = self.scenario.market.outbid(pool, bound, Time(runs)) {
-            self.will_be_taken(machine, at.0.max(runs));
+            self.schedule_reclaim(machine, at.0.max(runs));
         }
     }
 
     /// Draws the time at which a spot machine receives a random interruption notice, independent of the market.
-    fn taken_by_chance(&self, machine: &InstanceId, pool: &Pool, runs: u64) -> Option<u64> {
+    fn maybe_reclaim(&self, machine: &InstanceId, pool: &Pool, runs: u64) -> Option<u64> {
         let taken = self.scenario.taken;
         if taken == 0 || pool.market != Market::Spot {
             return None;
@@ -100,22 +100,22 @@ impl Play<'_> {
 
     /// Ends the worker of a machine that has stopped; its running photos are lost. If the call to stop is repeated, the
     /// worker is already gone.
-    fn stopped(&mut self, machine: &InstanceId) {
+    fn on_stopped(&mut self, machine: &InstanceId) {
         let stands = self
             .cloud
             .instances
             .get(machine)
             .is_some_and(|one| one.stopped.is_some());
-        let Some(hand) = stands.then(|| self.of_machine.remove(machine)).flatten() else {
+        let Some(worker) = stands.then(|| self.of_machine.remove(machine)).flatten() else {
             return;
         };
         self.outcome.stops += 1;
-        self.hand_leaves(hand);
+        self.remove_worker(worker);
     }
 
     /// A stopped machine starts again. Its disk is already prepared, so it boots in a third of the time that a new
     /// machine takes.
-    fn started(&mut self, machine: &InstanceId) {
+    fn on_started(&mut self, machine: &InstanceId) {
         let now = self.now;
         let one = self.cloud.instances.get(machine);
         let Some((runs, (from, to))) = one
@@ -129,22 +129,22 @@ impl Play<'_> {
         }
         self.outcome.starts += 1;
         let boots = runs + self.rng.within(from / 3, to / 3);
-        self.at(boots, Happening::Boots(machine.clone()));
+        self.at(boots, SimEvent::Boots(machine.clone()));
     }
 
     /// The machine's image shuts the machine down before the agent starts.
-    pub(super) fn dies(&mut self, machine: &InstanceId) {
-        self.cloud.breaks(self.now, machine);
-        self.ended(machine);
+    pub(super) fn on_boot_failure(&mut self, machine: &InstanceId) {
+        self.cloud.fail_machine(self.now, machine);
+        self.on_ended(machine);
     }
 
-    fn will_be_taken(&mut self, machine: InstanceId, told: u64) {
+    fn schedule_reclaim(&mut self, machine: InstanceId, told: u64) {
         let at = told + NOTICE;
-        self.at(told, Happening::Noticed(machine.clone(), at));
-        self.at(at, Happening::Taken(machine));
+        self.at(told, SimEvent::Noticed(machine.clone(), at));
+        self.at(at, SimEvent::Taken(machine));
     }
 
-    pub(super) fn boots(&mut self, machine: InstanceId) {
+    pub(super) fn on_boot(&mut self, machine: InstanceId) {
         let live = self.cloud.instances.get(&machine).filter(|one| one.is_on());
         let live = live.filter(|_| !self.of_machine.contains_key(&machine));
         let of_type = live.and_then(|one| {
@@ -152,81 +152,81 @@ impl Play<'_> {
             Some((slots(&self.catalogue, kind)?.1, self.scenario.timing(kind).photo))
         });
         let Some((slots, photo)) = of_type else { return };
-        let at = self.hands.len();
+        let at = self.workers.len();
         let rng = self.rng.branch(&machine.0);
-        self.hands
-            .push(Hand::new(machine.clone(), slots, photo, self.scenario, rng));
+        self.workers
+            .push(SimWorker::new(machine.clone(), slots, photo, self.scenario, rng));
         self.of_machine.insert(machine, at);
-        self.joins(at);
+        self.join_worker(at);
     }
 
-    pub(super) fn notices(&mut self, machine: &InstanceId, at: u64) {
+    pub(super) fn on_notice(&mut self, machine: &InstanceId, at: u64) {
         let live = self.cloud.instances.get(machine).is_some_and(|one| one.is_live());
         if live {
             self.interrupted.insert(machine.clone());
-            self.begins_notice(machine, at);
+            self.begin_notice(machine, at);
         }
-        let Some(hand) = self.of_machine.get(machine).copied().filter(|_| live) else {
+        let Some(sim_worker) = self.of_machine.get(machine).copied().filter(|_| live) else {
             return;
         };
-        let report = self.hands[hand].noticed(at, self.now);
-        if let Some(worker) = self.hands[hand].session {
-            self.inputs.push(Input::Worker { worker, report });
+        let message = self.workers[sim_worker].on_interruption_notice(at, self.now);
+        if let Some(worker) = self.workers[sim_worker].session {
+            self.inputs.push(Input::Worker { worker, message });
         }
-        self.hand_works(hand);
+        self.run_worker(sim_worker);
     }
 
-    pub(super) fn taken(&mut self, machine: &InstanceId) {
+    pub(super) fn on_reclaim(&mut self, machine: &InstanceId) {
         if self.cloud.instances.get(machine).is_some_and(|one| one.is_live()) {
             self.interrupted.insert(machine.clone());
             self.cloud.reclaim(self.now, machine);
-            self.ended(machine);
+            self.on_ended(machine);
         }
     }
 
     /// Ends the worker of a machine that has ended; its running photos are lost. Unless the cloud took the machine
     /// back, the worker reports that it leaves.
-    fn ended(&mut self, machine: &InstanceId) {
+    fn on_ended(&mut self, machine: &InstanceId) {
         let Some((_, taken)) = self.cloud.instances.get(machine).and_then(|one| one.ended) else {
             return;
         };
-        self.ends_notice(machine);
-        let Some(hand) = self.of_machine.remove(machine) else {
+        self.end_notice(machine);
+        let Some(sim_worker) = self.of_machine.remove(machine) else {
             return;
         };
         if taken {
-            self.hands[hand].cut_off(self.now);
-            if let Some(worker) = self.hands[hand].session {
+            self.workers[sim_worker].kill(self.now);
+            if let Some(worker) = self.workers[sim_worker].session {
                 self.of_worker.remove(&worker);
             }
             return;
         }
-        self.hand_leaves(hand);
+        self.remove_worker(sim_worker);
     }
 
     /// Ends a worker and reports to the cluster that it leaves.
-    fn hand_leaves(&mut self, hand: usize) {
-        self.hands[hand].cut_off(self.now);
-        if let Some(worker) = self.hands[hand].session {
+    fn remove_worker(&mut self, sim_worker: usize) {
+        self.workers[sim_worker].kill(self.now);
+        if let Some(worker) = self.workers[sim_worker].session {
             self.of_worker.remove(&worker);
-            let report = rebound_core::replica::WorkerReport::Leaving {
+            let message = rebound_core::replica::WorkerMessage::Leaving {
                 empty: true,
                 drained: false,
             };
-            self.inputs.push(Input::Worker { worker, report });
+            self.inputs.push(Input::Worker { worker, message });
         }
     }
 
     /// Sets the capacity of a pool. If the pool then has too many machines, randomly chosen ones receive an
     /// interruption notice.
-    pub(super) fn has_room(&mut self, pool: Pool, room: u32) {
-        self.cloud.rooms.insert(pool.clone(), room);
+    pub(super) fn set_capacity(&mut self, pool: Pool, room: u32) {
+        self.cloud.capacities.insert(pool.clone(), room);
         let live = self.cloud.live().filter(|(_, one)| one.pool == pool);
         let mut there: Vec<InstanceId> = live.map(|(id, _)| id.clone()).collect();
         while there.len() > room as usize {
             let at = self.rng.within(0, there.len() as u64 - 1) as usize;
             let machine = there.swap_remove(at);
-            self.will_be_taken(machine, self.now);
+            self.schedule_reclaim(machine, self.now);
         }
     }
 }

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use rebound_core::replica::Input;
 use rebound_core::types::*;
 
-use super::Play;
-use crate::play::played::NOTICE;
+use super::Simulation;
+use crate::play::market::NOTICE;
 
 /// An interruption notice: when the machine received it, when the machine will be taken back, and whether it held
 /// photos at the last check.
 struct Notice {
-    told: u64,
-    goes: u64,
+    received: u64,
+    reclaim_at: u64,
     held: bool,
 }
 
@@ -25,11 +25,11 @@ pub(super) struct Notices {
     seen: u64,
 }
 
-impl Play<'_> {
-    pub(super) fn begins_notice(&mut self, machine: &InstanceId, goes: u64) {
+impl Simulation<'_> {
+    pub(super) fn begin_notice(&mut self, machine: &InstanceId, reclaim_at: u64) {
         let notice = Notice {
-            told: self.now,
-            goes,
+            received: self.now,
+            reclaim_at,
             held: self.holds(machine),
         };
         // If a machine receives two notices, the first one counts.
@@ -37,11 +37,11 @@ impl Play<'_> {
     }
 
     /// If an agent joins only after its machine got an interruption notice, it reports this notice now.
-    pub(super) fn repeats_notice(&mut self, hand: usize, worker: WorkerId) {
-        let (now, hand) = (self.now, &mut self.hands[hand]);
-        if let Some(notice) = self.notices.of.get(&hand.machine) {
-            let report = hand.noticed(notice.goes, now);
-            self.inputs.push(Input::Worker { worker, report });
+    pub(super) fn repeat_notice(&mut self, sim_worker: usize, worker: WorkerId) {
+        let (now, sim_worker) = (self.now, &mut self.workers[sim_worker]);
+        if let Some(notice) = self.notices.of.get(&sim_worker.machine) {
+            let message = sim_worker.on_interruption_notice(notice.reclaim_at, now);
+            self.inputs.push(Input::Worker { worker, message });
         }
     }
 
@@ -53,7 +53,7 @@ impl Play<'_> {
     }
 
     /// Records the longest time for which a machine held photos after its notice, once it holds none any more.
-    pub(super) fn times_notices(&mut self) {
+    pub(super) fn time_notices(&mut self) {
         let index = self.replica.state().applied();
         if self.notices.of.is_empty() || index == self.notices.seen {
             return;
@@ -66,20 +66,20 @@ impl Play<'_> {
                 continue;
             };
             if notice.held && !holds {
-                self.outcome.notice_us = self.outcome.notice_us.max(self.now - notice.told);
+                self.outcome.notice_us = self.outcome.notice_us.max(self.now - notice.received);
             }
             notice.held = holds;
         }
     }
 
     /// Ends the measurement of how long a machine holds photos, because the machine is gone.
-    pub(super) fn ends_notice(&mut self, machine: &InstanceId) {
+    pub(super) fn end_notice(&mut self, machine: &InstanceId) {
         let Some(notice) = self.notices.of.remove(machine) else {
             return;
         };
-        if self.holds(machine) && notice.goes - notice.told >= NOTICE {
+        if self.holds(machine) && notice.reclaim_at - notice.received >= NOTICE {
             self.outcome.notices_unmet += 1;
-            self.outcome.notice_us = self.outcome.notice_us.max(self.now - notice.told);
+            self.outcome.notice_us = self.outcome.notice_us.max(self.now - notice.received);
         }
     }
 }

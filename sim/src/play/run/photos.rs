@@ -7,7 +7,7 @@ use rebound_core::limits::APPEND_PHOTOS_MAX;
 use rebound_core::replica::Request;
 use rebound_core::types::*;
 
-use super::{AGE_STEP, Asker, Happening, Play, TOLD_EVERY};
+use super::{AGE_STEP, PRICES_EVERY, Requester, SimEvent, Simulation};
 use crate::play::{RECOGNISER, Wave};
 
 /// Maximum number of photos in one submission.
@@ -46,11 +46,11 @@ impl Job {
     }
 }
 
-impl Play<'_> {
-    pub(super) fn submits(&mut self, batch: Batch, asked: Option<u64>) {
+impl Simulation<'_> {
+    pub(super) fn submit(&mut self, batch: Batch, asked: Option<u64>) {
         self.first_submit.get_or_insert(self.now);
-        if self.now > self.told_at + TOLD_EVERY {
-            self.tell_prices();
+        if self.now > self.prices_sent_at + PRICES_EVERY {
+            self.send_prices();
         }
         let asked_at = asked.unwrap_or(self.now);
         let due = Time(asked_at + self.scenario.deadline);
@@ -59,9 +59,10 @@ impl Play<'_> {
             priority: 50,
             // If a rejected batch is submitted again after its deadline, it gets no deadline. The cluster then
             // processes it after all photos that have one.
-            deadline: match due.0 > self.now {
-                true => Deadline::At(due),
-                false => Deadline::None,
+            deadline: if due.0 > self.now {
+                Deadline::At(due)
+            } else {
+                Deadline::None
             },
             spec: Spec {
                 recogniser: RECOGNISER.into(),
@@ -76,7 +77,7 @@ impl Play<'_> {
             self.outcome.photos += batch.count;
             self.outcome.jobs += batch.count.div_ceil(self.scenario.photos_per_job.max(1));
         }
-        self.ask(Asker::Submit(batch, asked_at), Request::Open(Box::new(open)));
+        self.request(Requester::Submit(batch, asked_at), Request::Open(Box::new(open)));
     }
 
     pub(super) fn recorded(&mut self, job: JobId, first: u64, count: u64) {
@@ -102,7 +103,7 @@ impl Play<'_> {
     }
 
     /// Counts photos that have no result at the end as late, whether or not the cluster accepted their batch.
-    pub(super) fn counts_unended(&mut self) {
+    pub(super) fn count_unended(&mut self) {
         let visit = self.scenario.photos_per_job.max(1);
         for job in self.jobs.values() {
             self.outcome.unended += job.left;
@@ -111,11 +112,11 @@ impl Play<'_> {
             self.outcome.late_jobs += (job.late_visits.len() as u64).max(job.left.div_ceil(visit));
         }
         let refused = self.queue.values().filter_map(|what| match what {
-            Happening::Submit(batch, Some(_)) => Some(batch),
+            SimEvent::Submit(batch, Some(_)) => Some(batch),
             _ => None,
         });
-        let unanswered = self.asks.values().filter_map(|asker| match asker {
-            Asker::Submit(batch, _) => Some(batch),
+        let unanswered = self.requests.values().filter_map(|asker| match asker {
+            Requester::Submit(batch, _) => Some(batch),
             _ => None,
         });
         for batch in refused.chain(unanswered) {
@@ -131,13 +132,13 @@ impl Play<'_> {
 /// the time and the number of photos of each batch.
 pub(super) fn batches(wave: &Wave, per_visit: u64, step: u64) -> Vec<(u64, u64)> {
     let per_visit = per_visit.clamp(1, SUBMIT_MAX);
-    let most = SUBMIT_MAX / per_visit * per_visit;
+    let max = SUBMIT_MAX / per_visit * per_visit;
     let mut all: Vec<(u64, u64)> = Vec::new();
     for first in (0..wave.photos).step_by(per_visit as usize) {
         let at = wave.at.0 + (u128::from(wave.over) * u128::from(first) / u128::from(wave.photos)) as u64;
         let count = per_visit.min(wave.photos - first);
         match all.last_mut() {
-            Some((since, photos)) if at < *since + step && *photos + count <= most => *photos += count,
+            Some((since, photos)) if at < *since + step && *photos + count <= max => *photos += count,
             _ => all.push((at, count)),
         }
     }
@@ -153,14 +154,14 @@ mod tests {
     #[test]
     fn photos_that_the_cluster_never_accepted_are_late_and_unended() {
         let scenario = scenario(market(Era::Modern), vec![wave(100, 0)]);
-        let mut play = Play::new(&scenario).expect("known types");
+        let mut simulation = Simulation::new(&scenario).expect("known types");
         let batch = Batch { wave: 0, count: 100 };
         // One batch of 100 photos was rejected and waits for its retry. A second batch is submitted but not answered
         // yet.
-        play.at(0, Happening::Submit(batch, Some(0)));
-        play.submits(batch, None);
-        play.counts_unended();
-        let outcome = &play.outcome;
+        simulation.at(0, SimEvent::Submit(batch, Some(0)));
+        simulation.submit(batch, None);
+        simulation.count_unended();
+        let outcome = &simulation.outcome;
         assert_eq!((outcome.unended, outcome.late_photos), (200, 200));
         assert_eq!((outcome.late_jobs, &outcome.late_by_wave), (18, &vec![200]));
     }

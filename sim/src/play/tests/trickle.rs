@@ -16,7 +16,7 @@ fn of_type(zone: &str, name: &str) -> Pool {
 }
 
 /// Two zones with both instance types, with spot at a fifth of on-demand.
-fn two_sizes() -> Played {
+fn two_sizes() -> SimMarket {
     let mut played = market(Era::Modern);
     let mut pools = Vec::new();
     for zone in ["use1-az1", "use1-az2"] {

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use rebound_core::types::{Index, JobId};
-use rebound_sim::model::Seen;
+use rebound_sim::model::JobState;
 
 /// What a server knew from the time `at` on: the highest committed log index, and whether it believed that it was the
 /// leader.
 #[derive(Clone, Copy, Debug)]
-struct Stand {
+struct CommitPoint {
     at: u64,
     committed: Index,
     leads: bool,
@@ -17,27 +17,27 @@ struct Stand {
 
 /// What each server knew to be committed, and when.
 #[derive(Default)]
-pub struct Fresh {
-    stands: BTreeMap<u64, Vec<Stand>>,
+pub struct FreshnessCheck {
+    points: BTreeMap<u64, Vec<CommitPoint>>,
     /// What servers answered to stale reads of jobs, by the log index that each answer stated.
-    pub told: BTreeMap<Index, Vec<(JobId, Seen)>>,
+    pub answers: BTreeMap<Index, Vec<(JobId, JobState)>>,
 }
 
-impl Fresh {
+impl FreshnessCheck {
     /// Notes what a server knows. The simulation calls this after each call of the server's replica.
-    pub fn stands(&mut self, server: u64, at: u64, committed: Index, leads: bool) {
-        let stands = self.stands.entry(server).or_default();
-        let same = |last: &Stand| (last.committed, last.leads) == (committed, leads);
+    pub fn record(&mut self, server: u64, at: u64, committed: Index, leads: bool) {
+        let stands = self.points.entry(server).or_default();
+        let same = |last: &CommitPoint| (last.committed, last.leads) == (committed, leads);
         if !stands.last().is_some_and(same) {
-            stands.push(Stand { at, committed, leads });
+            stands.push(CommitPoint { at, committed, leads });
         }
     }
 
     /// The lowest commit index that any server had between `since` and `until` while it believed that it was the
     /// leader. No leader can have announced a lower one in this period. `None` if no server believed that it was the
     /// leader.
-    pub fn least_said(&self, since: u64, until: u64) -> Option<Index> {
-        let of_one = |stands: &Vec<Stand>| {
+    pub fn min_commit(&self, since: u64, until: u64) -> Option<Index> {
+        let of_one = |stands: &Vec<CommitPoint>| {
             // What the server knew at `since`, and all that it knew later until `until`.
             let first = stands
                 .partition_point(|stand| stand.at <= since)
@@ -48,12 +48,12 @@ impl Fresh {
                 .map(|stand| stand.committed)
                 .min()
         };
-        self.stands.values().filter_map(of_one).min()
+        self.points.values().filter_map(of_one).min()
     }
 
     /// Notes an answer about a job, and the log index that the answer stated.
-    pub fn told(&mut self, index: Index, job: JobId, seen: Seen) {
-        self.told.entry(index).or_default().push((job, seen));
+    pub fn record_answer(&mut self, index: Index, job: JobId, state: JobState) {
+        self.answers.entry(index).or_default().push((job, state));
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn what_a_leader_may_have_said_is_the_least_of_the_time() {
-        let mut fresh = Fresh::default();
+        let mut fresh = FreshnessCheck::default();
         for (server, at, committed, leads) in [
             (1, 10, 5, true),
             (2, 12, 3, false),
@@ -71,17 +71,17 @@ mod tests {
             (1, 30, 9, false),
             (2, 40, 12, true),
         ] {
-            fresh.stands(server, at, committed, leads);
+            fresh.record(server, at, committed, leads);
         }
-        assert_eq!(fresh.least_said(0, 5), None, "nobody led");
-        assert_eq!(fresh.least_said(15, 18), Some(5));
+        assert_eq!(fresh.min_commit(0, 5), None, "nobody led");
+        assert_eq!(fresh.min_commit(15, 18), Some(5));
         assert_eq!(
-            fresh.least_said(15, 25),
+            fresh.min_commit(15, 25),
             Some(5),
             "it may have been said before it was more"
         );
-        assert_eq!(fresh.least_said(21, 35), Some(8));
-        assert_eq!(fresh.least_said(31, 35), None);
-        assert_eq!(fresh.least_said(31, 50), Some(12));
+        assert_eq!(fresh.min_commit(21, 35), Some(8));
+        assert_eq!(fresh.min_commit(31, 35), None);
+        assert_eq!(fresh.min_commit(31, 50), Some(12));
     }
 }

@@ -36,12 +36,12 @@ impl Leases {
 
     /// Notes that the cluster's only server is paused. This time does not count as a worker's silence, because no
     /// worker can reach the server.
-    pub fn stands_still(&mut self, from: u64, until: u64) {
+    pub fn on_pause(&mut self, from: u64, until: u64) {
         self.still.push((from, until));
     }
 
     /// Notes that the cluster's only server has crashed or stopped. If it was paused, the pause ends at `at`.
-    pub fn goes_on(&mut self, at: u64) {
+    pub fn on_stop(&mut self, at: u64) {
         self.still
             .iter_mut()
             .for_each(|(_, until)| *until = at.min(*until));
@@ -121,10 +121,10 @@ mod tests {
         let worker = WorkerId(1);
         let mut leases = Leases::new(10 * SECOND, 60 * SECOND);
         leases.heard(worker, 0);
-        leases.stands_still(SECOND, 50 * SECOND);
-        leases.stands_still(20 * SECOND, 60 * SECOND);
+        leases.on_pause(SECOND, 50 * SECOND);
+        leases.on_pause(20 * SECOND, 60 * SECOND);
         assert_eq!(leases.was_never_silent(worker, 62 * SECOND), Some(62 * SECOND));
-        leases.goes_on(30 * SECOND);
+        leases.on_stop(30 * SECOND);
         assert_eq!(leases.was_never_silent(worker, 62 * SECOND), None, "it ran again");
     }
 }

@@ -15,7 +15,7 @@ pub struct Quorums {
 impl Quorums {
     /// Notes which servers vote from the log index `changed` on. Ignores an empty list, which means that the cluster is
     /// not initialised yet.
-    pub fn note(&mut self, changed: Index, voters: &Voters) {
+    pub fn record(&mut self, changed: Index, voters: &Voters) {
         if !voters.incoming.is_empty() {
             self.seen.entry(changed).or_insert_with(|| voters.clone());
         }
@@ -74,9 +74,9 @@ mod tests {
         assert!(share(&old, &joint) && share(&joint, &new) && share(&old, &more) && share(&more, &old));
         assert!(!share(&old, &new));
         let mut quorums = Quorums::default();
-        quorums.note(1, &old);
-        quorums.note(5, &joint);
-        quorums.note(9, &new);
+        quorums.record(1, &old);
+        quorums.record(5, &joint);
+        quorums.record(9, &new);
         assert_eq!(quorums.broken(|_| false), None);
         quorums.seen.remove(&5);
         assert_eq!(

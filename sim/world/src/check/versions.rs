@@ -6,10 +6,8 @@ use rebound_core::command::{Command, Entry};
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
     match command {
-        Command::Steer { scaling, .. } if scaling.has_minutes() => 6,
-        Command::Shadow {
-            scaling: Some(scaling),
-        } if scaling.has_minutes() => 6,
+        Command::SetPolicy { policy, .. } if policy.has_minutes() => 6,
+        Command::Shadow { policy: Some(policy) } if policy.has_minutes() => 6,
         Command::Open(open) if open.spec.minute.is_some() => 7,
         Command::MemberBuild { .. } | Command::WorkerResume { .. } => 2,
         Command::UserSet { .. }
@@ -30,9 +28,9 @@ fn brought_by(command: &Command) -> u16 {
         | Command::WorkerLost { .. }
         | Command::WorkerDrain { .. }
         | Command::WorkerLeft { .. }
-        | Command::Adopt(_)
-        | Command::Ended { .. }
-        | Command::Count
+        | Command::ApplyPlan(_)
+        | Command::RecordResults { .. }
+        | Command::Ping
         | Command::Settings(_)
         | Command::AcceptClock { .. }
         | Command::Expire { .. }
@@ -44,13 +42,13 @@ fn brought_by(command: &Command) -> u16 {
         | Command::MembersSettle
         | Command::Overdue { .. }
         | Command::Restore { .. }
-        | Command::Upgrade { .. }
+        | Command::FinalizeUpgrade { .. }
         | Command::Scale(_)
         | Command::LaunchSettled(_)
-        | Command::Seen(_)
+        | Command::MachinesObserved(_)
         | Command::Prices(_)
         | Command::NeverJoined(_)
-        | Command::Steer { .. }
+        | Command::SetPolicy { .. }
         | Command::Freeze { .. }
         | Command::Thaw
         | Command::Ban { .. }
@@ -79,14 +77,15 @@ impl Versions {
         let (says, needs, runs) = (entry.version, brought_by(&entry.command), self.runs);
         match &entry.command {
             Command::Begin { cluster_version, .. } => self.runs = *cluster_version,
-            Command::Upgrade { to } => self.runs = runs.max(*to),
+            Command::FinalizeUpgrade { to } => self.runs = runs.max(*to),
             _ => {}
         }
-        match says > runs || needs > says {
-            true => Err(format!(
+        if says > runs || needs > says {
+            Err(format!(
                 "it is of version {says} and needs {needs}; the cluster ran at {runs}"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

@@ -8,7 +8,7 @@ use rebound_core::state::State;
 use rebound_core::types::{Index, Term};
 
 use super::batch::Batch;
-use super::rot::{Original, Place};
+use super::rot::{Location, Original};
 
 /// All records of a disk, or of a snapshot.
 #[derive(Clone, Default)]
@@ -20,7 +20,7 @@ pub struct Image {
     /// Kept records, which are only on disk, such as photo lists and results.
     pub kept: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Records that were damaged, with their original bytes and checksums. All other records match their checksums.
-    pub(super) damaged: BTreeMap<Place, Original>,
+    pub(super) damaged: BTreeMap<Location, Original>,
 }
 
 impl Image {
@@ -35,34 +35,34 @@ impl Image {
             self.log.split_off(first);
             self.log.extend(batch.entries.iter().cloned());
             let first = *first;
-            self.heal(|place| matches!(place, Place::Log(index) if *index >= first));
+            self.heal(|place| matches!(place, Location::Log(index) if *index >= first));
         }
         if batch.hard_state.is_some() {
             self.hard_state.clone_from(&batch.hard_state);
-            self.heal(|place| *place == Place::HardState);
+            self.heal(|place| *place == Location::HardState);
         }
         for (key, value) in &batch.state {
             match value {
                 Some(value) => self.state.insert(key.clone(), value.clone()),
                 None => self.state.remove(key),
             };
-            self.heal(|place| matches!(place, Place::State(damaged) if damaged == key));
+            self.heal(|place| matches!(place, Location::State(damaged) if damaged == key));
         }
         self.kept.extend(batch.kept.iter().cloned());
         for (from, to) in &batch.kept_gone {
             let mut rest = self.kept.split_off(from);
             self.kept.append(&mut rest.split_off(to));
-            self.heal(|place| matches!(place, Place::Kept(key) if from <= key && key < to));
+            self.heal(|place| matches!(place, Location::Kept(key) if from <= key && key < to));
         }
         if let Some((index, term)) = batch.compacted {
             self.log = self.log.split_off(&(index + 1));
             self.compacted = (index, term);
-            self.heal(|place| matches!(place, Place::Log(damaged) if *damaged <= index));
+            self.heal(|place| matches!(place, Location::Log(damaged) if *damaged <= index));
         }
     }
 
     /// Stops counting records as damaged once they are overwritten or deleted. `written` returns true for such records.
-    fn heal(&mut self, written: impl Fn(&Place) -> bool) {
+    fn heal(&mut self, written: impl Fn(&Location) -> bool) {
         if !self.damaged.is_empty() {
             self.damaged.retain(|place, _| !written(place));
         }

@@ -12,7 +12,7 @@ use super::Image;
 
 /// Where on a disk a record is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum Location {
     HardState,
     Log(Index),
     State(Vec<u8>),
@@ -28,15 +28,15 @@ pub(super) struct Original {
 
 /// A record that does not match its checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damage(pub Place);
+pub struct Damage(pub Location);
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Place::HardState => write!(f, "the hard state"),
-            Place::Log(index) => write!(f, "entry {index}"),
-            Place::State(_) => write!(f, "a record of the state"),
-            Place::Kept(_) => write!(f, "a kept record"),
+            Location::HardState => write!(f, "the hard state"),
+            Location::Log(index) => write!(f, "entry {index}"),
+            Location::State(_) => write!(f, "a record of the state"),
+            Location::Kept(_) => write!(f, "a kept record"),
         }?;
         write!(f, " does not match its checksum")
     }
@@ -45,47 +45,47 @@ impl fmt::Display for Damage {
 impl Image {
     /// Chooses a random record. Each kind of record is equally likely, but if there is none of the chosen kind, a log
     /// entry is taken. `None` if there is no log entry either.
-    pub(super) fn any_place(&self, rng: &mut Rng) -> Option<Place> {
+    pub(super) fn random_location(&self, rng: &mut Rng) -> Option<Location> {
         fn key(of: &std::collections::BTreeMap<Vec<u8>, Vec<u8>>, rng: &mut Rng) -> Option<Vec<u8>> {
             of.keys()
                 .nth(rng.within(0, (of.len() as u64).checked_sub(1)?) as usize)
                 .cloned()
         }
         let place = match rng.within(0, 3) {
-            0 => self.hard_state.as_ref().map(|_| Place::HardState),
-            1 => key(&self.state, rng).map(Place::State),
-            2 => key(&self.kept, rng).map(Place::Kept),
+            0 => self.hard_state.as_ref().map(|_| Location::HardState),
+            1 => key(&self.state, rng).map(Location::State),
+            2 => key(&self.kept, rng).map(Location::Kept),
             _ => None,
         };
         let last = self.log.len() as u64;
         let in_log = |rng: &mut Rng| {
             let at = rng.within(0, last.checked_sub(1)?) as usize;
-            self.log.keys().nth(at).map(|index| Place::Log(*index))
+            self.log.keys().nth(at).map(|index| Location::Log(*index))
         };
         place.or_else(|| in_log(rng))
     }
 
     /// The bytes of a record.
-    pub(super) fn record(&self, place: &Place) -> Option<&[u8]> {
+    pub(super) fn record(&self, place: &Location) -> Option<&[u8]> {
         match place {
-            Place::HardState => self.hard_state.as_deref(),
-            Place::Log(index) => self.log.get(index).map(|bytes| &bytes[..]),
-            Place::State(key) => self.state.get(key).map(Vec::as_slice),
-            Place::Kept(key) => self.kept.get(key).map(Vec::as_slice),
+            Location::HardState => self.hard_state.as_deref(),
+            Location::Log(index) => self.log.get(index).map(|bytes| &bytes[..]),
+            Location::State(key) => self.state.get(key).map(Vec::as_slice),
+            Location::Kept(key) => self.kept.get(key).map(Vec::as_slice),
         }
     }
 
-    fn set(&mut self, place: &Place, bytes: Vec<u8>) {
+    fn set(&mut self, place: &Location, bytes: Vec<u8>) {
         match place {
-            Place::HardState => self.hard_state = Some(Bytes::from(bytes)),
-            Place::Log(index) => drop(self.log.insert(*index, Bytes::from(bytes))),
-            Place::State(key) => drop(self.state.insert(key.clone(), bytes)),
-            Place::Kept(key) => drop(self.kept.insert(key.clone(), bytes)),
+            Location::HardState => self.hard_state = Some(Bytes::from(bytes)),
+            Location::Log(index) => drop(self.log.insert(*index, Bytes::from(bytes))),
+            Location::State(key) => drop(self.state.insert(key.clone(), bytes)),
+            Location::Kept(key) => drop(self.kept.insert(key.clone(), bytes)),
         }
     }
 
     /// Flips one bit of a record.
-    pub(super) fn damage(&mut self, place: &Place, bit: u64) {
+    pub(super) fn damage(&mut self, place: &Location, bit: u64) {
         let Some(bytes) = self
             .record(place)
             .map(<[u8]>::to_vec)
@@ -112,7 +112,7 @@ impl Image {
     }
 
     /// Reads the `wanted` records. Each must match its checksum; the error names one that does not.
-    pub fn verify(&self, wanted: impl Fn(&Place) -> bool) -> Result<(), Damage> {
+    pub fn verify(&self, wanted: impl Fn(&Location) -> bool) -> Result<(), Damage> {
         let bad = self.damaged.iter().find(|(place, original)| {
             wanted(place)
                 && self
@@ -125,7 +125,7 @@ impl Image {
     /// A log entry as it was written, even if it is damaged by now. Only checkers may use this: a server cannot know
     /// it.
     pub fn as_written(&self, index: Index) -> Option<Bytes> {
-        match self.damaged.get(&Place::Log(index)) {
+        match self.damaged.get(&Location::Log(index)) {
             Some(original) => Some(Bytes::from(original.bytes.clone())),
             None => self.log.get(&index).cloned(),
         }
@@ -139,6 +139,8 @@ impl Image {
     /// True if a starting server would read a damaged record. Only checkers may use this: a server finds damage with
     /// checksums.
     pub fn is_unfit(&self) -> bool {
-        self.damaged.keys().any(|place| !matches!(place, Place::Kept(_)))
+        self.damaged
+            .keys()
+            .any(|place| !matches!(place, Location::Kept(_)))
     }
 }

@@ -1,12 +1,12 @@
 //! The cloud of a simulation: whether the cluster buys machines, how the cloud behaves without faults, and which policy
 //! the operator wants. These choices come from a separate stream of random numbers. The cloud's faults are not chosen
-//! here: like all other faults, they are listed in [`Kind`](super::Kind).
+//! here: like all other faults, they are listed in [`FaultKind`](super::FaultKind).
 
 use std::fmt;
 
 use rebound_core::policy::cost;
 use rebound_core::types::{MILLISECOND, MicroUsd, SECOND};
-use rebound_sim::cloud::Nature;
+use rebound_sim::cloud::Behaviour;
 use rebound_sim::rng::Rng;
 
 use super::seconds;
@@ -17,11 +17,11 @@ const WITH_CLOUD: u64 = 400_000;
 const PLENTY: (u32, u32) = (1_000, 10_000);
 
 /// Hourly price of the most expensive machine, in millionths of USD.
-const DEAREST: MicroUsd = MicroUsd(170_000);
+const PRICE_MAX: MicroUsd = MicroUsd(170_000);
 
 /// Spending caps, and how much of them each machine reserves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Money {
+pub struct SpendCaps {
     /// Cap on money for one hour, in millionths of USD.
     pub hour: u64,
     /// Cap on money for one day, in millionths of USD.
@@ -31,12 +31,12 @@ pub struct Money {
     pub committed: u64,
 }
 
-impl Money {
+impl SpendCaps {
     /// Draws spending caps that pay for at least one machine, but that several machines soon use up.
-    fn draw(rng: &mut Rng) -> Money {
+    fn draw(rng: &mut Rng) -> SpendCaps {
         let committed = rng.within(100, 300) * SECOND;
-        let hour = cost(DEAREST, committed) * rng.scaled(2, 24);
-        Money {
+        let hour = cost(PRICE_MAX, committed) * rng.scaled(2, 24);
+        SpendCaps {
             hour,
             day: hour * rng.within(1, 3),
             committed,
@@ -49,7 +49,7 @@ impl Money {
 pub struct Cloud {
     /// How long new machines are missing from the cloud's lists, how many machines each pool has, and how many vCPUs
     /// the account may have.
-    pub nature: Nature,
+    pub behaviour: Behaviour,
     /// Shortest and longest time from a machine's state `running` until its agent starts.
     pub boot: (u64, u64),
     /// Time between two updates of the prices.
@@ -71,7 +71,7 @@ pub struct Cloud {
     /// The burst of photos for which the policy keeps spare machines: number of photos, and time to finish them.
     pub spares: Option<(u32, u64)>,
     /// Low spending caps for the buying policy; `None` if the simulation has none.
-    pub money: Option<Money>,
+    pub money: Option<SpendCaps>,
     /// The cluster gives up a machine that has not joined within this time.
     pub join_within: u64,
     /// Prices older than this are ignored.
@@ -92,15 +92,15 @@ impl Cloud {
                 0
             }
         };
-        let nature = Nature {
+        let behaviour = Behaviour {
             lag: some(MILLISECOND, SECOND),
-            room: some(1, 4) as u32 + 1,
+            capacity: some(1, 4) as u32 + 1,
             quota: 2 * some(4, 40) as u32 + 8,
         };
         let boot = rng.scaled(3 * SECOND, 90 * SECOND);
         let mut own = rng.branch("more");
         let mut drawn = Cloud {
-            nature,
+            behaviour,
             boot: (2 * SECOND, boot),
             prices_every: rng.scaled(SECOND, 60 * SECOND),
             photo_times: rng.scaled(16, 64),
@@ -108,26 +108,31 @@ impl Cloud {
             hurry: rng.scaled(SECOND, 60 * SECOND),
             threshold: rng.chance(500_000),
             spot: rng.chance(750_000),
-            floor: match rng.chance(600_000) {
-                true => rng.within(2, 6) as u32,
-                false => 0,
+            floor: if rng.chance(600_000) {
+                rng.within(2, 6) as u32
+            } else {
+                0
             },
-            recap: match rng.chance(500_000) {
-                true => rng.scaled(5 * SECOND, 60 * SECOND),
-                false => 0,
+            recap: if rng.chance(500_000) {
+                rng.scaled(5 * SECOND, 60 * SECOND)
+            } else {
+                0
             },
-            spares: match rng.chance(500_000) {
-                true => Some((rng.within(1, 200) as u32, rng.scaled(12 * SECOND, 30 * SECOND))),
-                false => None,
+            spares: if rng.chance(500_000) {
+                Some((rng.within(1, 200) as u32, rng.scaled(12 * SECOND, 30 * SECOND)))
+            } else {
+                None
             },
-            money: own.chance(400_000).then(|| Money::draw(&mut own)),
-            join_within: match own.chance(600_000) {
-                true => boot + own.within(30, 300) * SECOND,
-                false => 900 * SECOND,
+            money: own.chance(400_000).then(|| SpendCaps::draw(&mut own)),
+            join_within: if own.chance(600_000) {
+                boot + own.within(30, 300) * SECOND
+            } else {
+                900 * SECOND
             },
-            stale_after: match own.chance(300_000) {
-                true => own.scaled(10 * SECOND, 120 * SECOND),
-                false => 900 * SECOND,
+            stale_after: if own.chance(300_000) {
+                own.scaled(10 * SECOND, 120 * SECOND)
+            } else {
+                900 * SECOND
             },
         };
         if drawn.spares.is_some() {
@@ -140,22 +145,22 @@ impl Cloud {
 
     /// Makes the pools and the account's quota large enough for all launches.
     pub fn has_plenty(&mut self) {
-        (self.nature.room, self.nature.quota) = PLENTY;
+        (self.behaviour.capacity, self.behaviour.quota) = PLENTY;
     }
 }
 
 impl fmt::Display for Cloud {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Nature { lag, room, quota } = self.nature;
+        let Behaviour { lag, capacity, quota } = self.behaviour;
         write!(
             f,
             "photos take {} times as long; buys at most {} machines and {} vCPUs{} to be done within {}{}, {} at least by a schedule, caps halved each {}{}; \
-             pools have {room}, the account {quota} vCPUs; lists lag {}; boot to {}, given up after {}; prices each {}, old after {}",
+             pools have {capacity}, the account {quota} vCPUs; lists lag {}; boot to {}, given up after {}; prices each {}, old after {}",
             self.photo_times,
             self.caps.0,
             self.caps.1,
             match self.money {
-                Some(Money { hour, day, committed }) => format!(
+                Some(SpendCaps { hour, day, committed }) => format!(
                     " for {hour} millionths of USD an hour and {day} a day, {} ahead,",
                     seconds(committed)
                 ),

@@ -32,7 +32,7 @@ impl Extremes {
         let limits = Limits {
             propose_bytes_per_handle: pick(rng, plain.0.propose_bytes_per_handle, &[1, 4_096]),
             propose_bytes_waiting: pick(rng, plain.0.propose_bytes_waiting, &[1_024, 16_384]),
-            asks: pick(rng, plain.0.asks, &[2, 8]),
+            requests: pick(rng, plain.0.requests, &[2, 8]),
             persists_in_flight: pick(rng, plain.0.persists_in_flight, &[1, 3, 16]),
             persists_in_flight_max: pick(rng, plain.0.persists_in_flight_max, &[16, 1_000]),
             digest_every: pick(rng, plain.0.digest_every, &[1, 7]),
@@ -61,7 +61,7 @@ impl Extremes {
             run_tasks_max: pick(rng, plain.1.run_tasks_max, &[1, 7]),
             demand_max: pick(&mut more, plain.1.demand_max, &[1, 3]),
             tails_max: pick(&mut more, plain.1.tails_max, &[1, 2]),
-            regives_max: pick(&mut more, plain.1.regives_max, &[1, 2]),
+            reassignments_max: pick(&mut more, plain.1.reassignments_max, &[1, 2]),
         };
         // Whether the cluster deletes idempotency keys and ended jobs after only a minute. If so, clients stop retrying
         // within that minute. A client that gives up may leave a job open, so the cluster then closes open jobs after
@@ -82,9 +82,10 @@ impl Extremes {
             waiting_max: pick(rng, plain.2.waiting_max, &[80, 300]),
             live_jobs_max: pick(rng, plain.2.live_jobs_max, &[4, 20]),
             given_max: pick(rng, plain.2.given_max, &[10, 40]),
-            open_for: match forgets {
-                true => 10 * SECOND,
-                false => pick(rng, plain.2.open_for, &[SECOND, 10 * SECOND]),
+            open_for: if forgets {
+                10 * SECOND
+            } else {
+                pick(rng, plain.2.open_for, &[SECOND, 10 * SECOND])
             },
             ..plain.2
         };
@@ -98,9 +99,10 @@ impl Extremes {
 
 /// Picks production's value in half of the cases, an extreme one otherwise.
 fn pick<T: Copy>(rng: &mut Rng, plain: T, extreme: &[T]) -> T {
-    match rng.chance(500_000) {
-        true => plain,
-        false => *rng.pick(extreme).unwrap_or(&plain),
+    if rng.chance(500_000) {
+        plain
+    } else {
+        *rng.pick(extreme).unwrap_or(&plain)
     }
 }
 

@@ -12,7 +12,7 @@ use super::Sequential;
 
 /// What a call asks about the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum Op {
     /// Open the job: with all its photos if `whole` is true, otherwise with none.
     Open { photos: u64, whole: bool },
     /// Add `count` photos to the job, the first of them at position `offset`.
@@ -84,7 +84,7 @@ pub struct Job {
 
 impl Sequential for Job {
     type State = State;
-    type Ask = Ask;
+    type Op = Op;
     type Answer = Answer;
 
     fn begin(&self) -> State {
@@ -96,10 +96,10 @@ impl Sequential for Job {
         }
     }
 
-    fn step(&self, state: &State, ask: &Ask, answer: Option<&Answer>) -> Option<State> {
+    fn step(&self, state: &State, op: &Op, answer: Option<&Answer>) -> Option<State> {
         let mut now = *state;
-        match (ask, answer.copied()) {
-            (Ask::Open { photos, whole }, answer) => {
+        match (op, answer.copied()) {
+            (Op::Open { photos, whole }, answer) => {
                 if now.stage == Stage::Gone {
                     return answer.is_none().then_some(now);
                 }
@@ -114,15 +114,15 @@ impl Sequential for Job {
                         repeated,
                         next,
                         phase,
-                    }) => (repeated != fresh && next == now.tasks).then(|| self.see(now, phase))?,
+                    }) => (repeated != fresh && next == now.tasks).then(|| self.observe(now, phase))?,
                     Some(_) => None,
                 }
             }
             (_, Some(Answer::NotFound)) => self.not_found(now),
             _ if matches!(now.stage, Stage::Unknown | Stage::Gone) => answer.is_none().then_some(now),
-            (Ask::Append { offset, count }, answer) => self.append(now, *offset, *count, answer),
-            (Ask::Close { total }, answer) => self.close(now, *total, answer),
-            (Ask::Cancel, None | Some(Answer::Done)) => {
+            (Op::Append { offset, count }, answer) => self.append(now, *offset, *count, answer),
+            (Op::Close { total }, answer) => self.close(now, *total, answer),
+            (Op::Cancel, None | Some(Answer::Done)) => {
                 now.stage = match now.stage {
                     Stage::Open if !self.closes_itself => Stage::Cancelled,
                     Stage::Open | Stage::Closed => Stage::Over,
@@ -131,7 +131,7 @@ impl Sequential for Job {
                 Some(now)
             }
             (
-                Ask::Get,
+                Op::Get,
                 Some(Answer::View {
                     tasks,
                     ended,
@@ -144,9 +144,9 @@ impl Sequential for Job {
                     && changed >= now.changed
                     && (phase != Phase::Done || ended == tasks);
                 (now.ended, now.changed) = (ended, changed);
-                fits.then(|| self.see(now, phase))?
+                fits.then(|| self.observe(now, phase))?
             }
-            (Ask::Get, None) => Some(now),
+            (Op::Get, None) => Some(now),
             _ => None,
         }
     }
@@ -175,7 +175,7 @@ impl Job {
                 ((adds || repeated) && next == offset + count).then_some(now)
             }
             Some(Answer::NotOpen { phase }) => {
-                (!repeated && phase != Phase::Open).then(|| self.see(now, phase))?
+                (!repeated && phase != Phase::Open).then(|| self.observe(now, phase))?
             }
             None => {
                 if adds {
@@ -200,7 +200,7 @@ impl Job {
                 now.stage = closed.filter(|_| right)?;
                 Some(now)
             }
-            Some(Answer::NotOpen { phase }) => right.then(|| self.see(now, phase))?,
+            Some(Answer::NotOpen { phase }) => right.then(|| self.observe(now, phase))?,
             Some(Answer::WrongTotal { have }) => (!right && have == now.tasks).then_some(now),
             None => {
                 // If the job has ended, or is closed already, a close changes nothing.
@@ -214,7 +214,7 @@ impl Job {
     }
 
     /// Updates what the model knows after a call has shown the job's phase. `None` if the job cannot be in this phase.
-    fn see(&self, mut now: State, phase: Phase) -> Option<State> {
+    fn observe(&self, mut now: State, phase: Phase) -> Option<State> {
         use Stage::*;
         let may = match phase {
             Phase::Open => now.stage == Open,
@@ -239,7 +239,7 @@ mod tests {
     use super::super::{Call, Verdict, check};
     use super::*;
 
-    const OPEN: Ask = Ask::Open {
+    const OPEN: Op = Op::Open {
         photos: 2,
         whole: false,
     };
@@ -262,11 +262,11 @@ mod tests {
     }
 
     /// True if the model allows these calls with these answers, one after another.
-    fn one_by_one(calls: &[(Ask, Answer)]) -> bool {
-        let call = |(at, (ask, answer)): (usize, &(Ask, Answer))| Call {
+    fn one_by_one(calls: &[(Op, Answer)]) -> bool {
+        let call = |(at, (ask, answer)): (usize, &(Op, Answer))| Call {
             from: 2 * at as u64,
             end: Some((2 * at as u64 + 1, *answer)),
-            ask: *ask,
+            op: *ask,
         };
         let calls: Vec<_> = calls.iter().enumerate().map(call).collect();
         check(
@@ -278,9 +278,9 @@ mod tests {
         ) == Verdict::Linearizable
     }
 
-    fn append(offset: u64, count: u64) -> (Ask, Answer) {
+    fn append(offset: u64, count: u64) -> (Op, Answer) {
         (
-            Ask::Append { offset, count },
+            Op::Append { offset, count },
             Answer::Appended { next: offset + count },
         )
     }
@@ -291,46 +291,46 @@ mod tests {
             (OPEN, opened()),
             append(0, 2),
             append(0, 2),
-            (Ask::Get, view(2, 1, Phase::Open, 9)),
-            (Ask::Close { total: 2 }, Answer::Done),
-            (Ask::Get, view(2, 2, Phase::Done, 12)),
-            (Ask::Cancel, Answer::Done),
-            (Ask::Get, view(2, 2, Phase::Done, 12)),
+            (Op::Get, view(2, 1, Phase::Open, 9)),
+            (Op::Close { total: 2 }, Answer::Done),
+            (Op::Get, view(2, 2, Phase::Done, 12)),
+            (Op::Cancel, Answer::Done),
+            (Op::Get, view(2, 2, Phase::Done, 12)),
         ]));
     }
 
     #[test]
     fn bad_lives() {
-        let lost = [(OPEN, opened()), (Ask::Get, Answer::NotFound)];
+        let lost = [(OPEN, opened()), (Op::Get, Answer::NotFound)];
         let twice = [(OPEN, opened()), (OPEN, opened())];
         let stale = [
             (OPEN, opened()),
             append(0, 2),
-            (Ask::Get, view(0, 0, Phase::Open, 9)),
+            (Op::Get, view(0, 0, Phase::Open, 9)),
         ];
         let back = [
             (OPEN, opened()),
             append(0, 2),
-            (Ask::Get, view(2, 2, Phase::Open, 9)),
-            (Ask::Get, view(2, 1, Phase::Open, 9)),
+            (Op::Get, view(2, 2, Phase::Open, 9)),
+            (Op::Get, view(2, 1, Phase::Open, 9)),
         ];
         let older = [
             (OPEN, opened()),
-            (Ask::Get, view(0, 0, Phase::Open, 9)),
-            (Ask::Get, view(0, 0, Phase::Open, 8)),
+            (Op::Get, view(0, 0, Phase::Open, 9)),
+            (Op::Get, view(0, 0, Phase::Open, 8)),
         ];
         let reopened = [
             (OPEN, opened()),
-            (Ask::Close { total: 0 }, Answer::Done),
-            (Ask::Get, view(0, 0, Phase::Open, 9)),
+            (Op::Close { total: 0 }, Answer::Done),
+            (Op::Get, view(0, 0, Phase::Open, 9)),
         ];
-        let alive = [(OPEN, opened()), (Ask::Cancel, Answer::Done), append(0, 2)];
-        let by_nobody = [(OPEN, opened()), (Ask::Get, view(0, 0, Phase::Cancelled, 9))];
+        let alive = [(OPEN, opened()), (Op::Cancel, Answer::Done), append(0, 2)];
+        let by_nobody = [(OPEN, opened()), (Op::Get, view(0, 0, Phase::Cancelled, 9))];
         let unended = [
             (OPEN, opened()),
             append(0, 2),
-            (Ask::Close { total: 2 }, Answer::Done),
-            (Ask::Get, view(2, 1, Phase::Done, 9)),
+            (Op::Close { total: 2 }, Answer::Done),
+            (Op::Get, view(2, 1, Phase::Done, 9)),
         ];
         for bad in [
             &lost[..],
@@ -349,12 +349,12 @@ mod tests {
 
     #[test]
     fn a_cancel_nobody_knows_of_explains_a_cancelled_job() {
-        let call = |from, end: Option<(u64, Answer)>, ask| Call { from, end, ask };
+        let call = |from, end: Option<(u64, Answer)>, op| Call { from, end, op };
         let calls = [
             call(0, Some((1, opened())), OPEN),
-            call(2, None, Ask::Cancel),
-            call(3, Some((4, view(0, 0, Phase::Open, 5))), Ask::Get),
-            call(5, Some((6, view(0, 0, Phase::Cancelled, 7))), Ask::Get),
+            call(2, None, Op::Cancel),
+            call(3, Some((4, view(0, 0, Phase::Open, 5))), Op::Get),
+            call(5, Some((6, view(0, 0, Phase::Cancelled, 7))), Op::Get),
         ];
         assert_eq!(
             check(

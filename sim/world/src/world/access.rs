@@ -21,8 +21,8 @@ const LASTS: (u64, u64) = (2 * SECOND, 60 * SECOND);
 impl World {
     /// Now and then, somebody asks for a random change of users or secrets, or for a certificate. Many requests do not
     /// fit the present state and are refused.
-    pub(super) fn changes_access(&mut self) {
-        let rng = &mut self.people_rng;
+    pub(super) fn change_access(&mut self) {
+        let rng = &mut self.client_rng;
         if self.calm || !rng.chance(CHANGES_PPM) {
             return;
         }
@@ -66,6 +66,6 @@ impl World {
             },
             _ => Command::SecretUsed { hash },
         };
-        self.operator_asks(Request::command(command).expect("a client's command"));
+        self.operator_request(Request::command(command).expect("a client's command"));
     }
 }

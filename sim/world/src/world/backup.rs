@@ -2,11 +2,11 @@
 //! from the old cluster's workers, and its fences are greater than the old ones. The backup is taken while faults
 //! happen.
 
-use rebound_core::command::{Command, Entry, Join, Report};
+use rebound_core::command::{Command, Entry, Join, TaskResults};
 use rebound_core::event::Verdict;
-use rebound_core::plan::{Assign, Because, Plan};
+use rebound_core::plan::{Assign, AssignReason, Plan};
 use rebound_core::records::table::{Digest, record_hash};
-use rebound_core::records::{Packing, Row};
+use rebound_core::records::{Row, RowsBuilder};
 use rebound_core::reply::Reply;
 use rebound_core::state::Founder;
 use rebound_core::state::State;
@@ -50,7 +50,7 @@ impl Restored {
         };
         let next = self.state.applied() + 1;
         let applied = self.state.apply(next, self.term, Some(&entry));
-        self.state.settle();
+        self.state.take_changes();
         records::check(&self.state);
         applied.reply.map_err(|why| why.to_string())
     }
@@ -63,18 +63,18 @@ impl Restored {
             ended: Time(0),
             output: b"from another cluster",
         };
-        let mut rows = Packing::default();
+        let mut rows = RowsBuilder::default();
         (run.first..=key.last).for_each(|_| rows.push(row));
-        let report = Report {
+        let report = TaskResults {
             job: key.job,
             first: run.first,
-            given: run.given,
+            fence: run.fence,
             cause: None,
-            rows: rows.done(),
+            rows: rows.finish(),
         };
         let worker = run.worker;
-        let reports = vec![report];
-        match self.apply("restored", Command::Ended { worker, reports })? {
+        let results = vec![report];
+        match self.apply("restored", Command::RecordResults { worker, results })? {
             Reply::Ended { verdicts, .. } => {
                 let counts = verdicts
                     .iter()
@@ -138,7 +138,7 @@ impl World {
             .iter()
             .flat_map(|(worker, _)| state.runs.of_worker(worker))
             .collect();
-        let (waiting, given) = (state.environments.waiting(), state.environments.given());
+        let (waiting, fence) = (state.environments.waiting(), state.environments.assigned());
         let cluster = ClusterId("restored".into());
         let founders = vec![Founder::named(ReplicaId(1))];
         let mut restored = Restored { state, term };
@@ -150,7 +150,7 @@ impl World {
                 let job = key.job;
                 return Err(format!(
                     "{counted} results of job {job} by {} count again",
-                    run.given
+                    run.fence
                 ));
             }
             refused += key.last - run.first + 1;
@@ -161,14 +161,14 @@ impl World {
             return Err(format!("{live} sessions of {} go on", state.meta().cluster));
         }
         // Fewer photos may wait after the restore: it ends overdue photos if their job's spec says to drop late photos.
-        let now = (state.environments.waiting(), state.environments.given());
-        if now.0 > waiting + given || now.1 > 0 {
+        let now = (state.environments.waiting(), state.environments.assigned());
+        if now.0 > waiting + fence || now.1 > 0 {
             return Err(format!(
-                "{waiting} photos waited and {given} were given; then {now:?}"
+                "{waiting} photos waited and {fence} were given; then {now:?}"
             ));
         }
         match runs.first() {
-            Some((key, run)) => given_again(&mut restored, *key, run).map(|()| refused),
+            Some((key, run)) => reassigned(&mut restored, *key, run).map(|()| refused),
             None => Ok(refused),
         }
     }
@@ -176,7 +176,7 @@ impl World {
 
 /// Takes a photo that a worker of the old cluster held, and assigns it to a new worker. The new fence must be greater
 /// than the old one, and the old worker's result must still not count.
-fn given_again(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(), String> {
+fn reassigned(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(), String> {
     let old = restored.state.workers.get(before.worker).expect("it held a run");
     let join = Join {
         name: "restored".to_owned(),
@@ -186,7 +186,7 @@ fn given_again(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(),
     let Reply::Joined { worker } = joined else {
         return Err(format!("{joined:?}"));
     };
-    let because = Because::FreeSlot {
+    let reason = AssignReason::FreeSlot {
         rank: 0,
         candidates: 1,
     };
@@ -195,14 +195,14 @@ fn given_again(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(),
         job: key.job,
         first: before.first,
         count: 1,
-        because,
+        reason,
     };
     let plan = Plan {
         at: restored.state.applied(),
         assign: vec![assign],
         ..Plan::default()
     };
-    restored.apply("restored", Command::Adopt(plan))?;
+    restored.apply("restored", Command::ApplyPlan(plan))?;
     // The photo may still have to wait before its next attempt, or may have ended when the backup was restored.
     let Some((now_key, now)) = restored.state.runs.of_task(key.env, key.job, before.first) else {
         return Ok(());
@@ -211,11 +211,11 @@ fn given_again(restored: &mut Restored, key: RunKey, before: &Run) -> Result<(),
         last: before.first,
         ..now_key
     };
-    if now.given <= before.given || restored.reports(only, before)? > 0 {
-        let (job, task, was) = (key.job, before.first, before.given);
+    if now.fence <= before.fence || restored.reports(only, before)? > 0 {
+        let (job, task, was) = (key.job, before.first, before.fence);
         return Err(format!(
             "{job}/{task} was given by {was} and again by {}",
-            now.given
+            now.fence
         ));
     }
     match restored.reports(only, &now)? {

@@ -2,8 +2,8 @@
 
 use rebound_core::types::*;
 
-use super::{Happening, World};
-use crate::faults::Kind;
+use super::{SimEvent, World};
+use crate::faults::FaultKind;
 use crate::net::{CLIENTS, FIRST_AGENT, Node};
 
 /// When one leader after another is cut off (churn), each is cut off for at most this long, in µs. This is longer than
@@ -13,7 +13,7 @@ const CHURN_CUT: u64 = 2_500 * MILLISECOND;
 impl World {
     fn cut_for(&mut self, links: Vec<(Node, Node)>, long: u64) {
         let reason = self.net.cut(links);
-        self.after(long, Happening::Mend { reason });
+        self.schedule_after(long, SimEvent::RestoreLinks { reason });
     }
 
     fn others(&self, than: u64) -> Vec<u64> {
@@ -31,7 +31,7 @@ impl World {
 
     /// Clogs the path from one node to another: its messages arrive late and all at once.
     pub(super) fn clog(&mut self) {
-        let kind = Kind::Clog;
+        let kind = FaultKind::Clog;
         let (one, long) = (self.leader_or_any(kind), self.length(kind));
         let mut ends = self.others(one);
         ends.extend(
@@ -39,12 +39,13 @@ impl World {
                 .into_iter()
                 .filter(|node| *node != CLIENTS),
         );
-        let Some(other) = self.dice(kind).pick(&ends).copied() else {
+        let Some(other) = self.fault_rng(kind).pick(&ends).copied() else {
             return;
         };
-        let (from, to) = match self.dice(kind).chance(500_000) {
-            true => (one, other),
-            false => (other, one),
+        let (from, to) = if self.fault_rng(kind).chance(500_000) {
+            (one, other)
+        } else {
+            (other, one)
         };
         self.count(kind.name());
         let until = self.now + long;
@@ -54,14 +55,14 @@ impl World {
     /// Cuts servers off from each other, in both directions, and sometimes one of them also from some agents or from
     /// the clients.
     pub(super) fn partition(&mut self) {
-        let kind = Kind::Partition;
+        let kind = FaultKind::Partition;
         let (alone, long) = (self.leader_or_any(kind), self.length(kind));
         let others = self.others(alone);
         if others.is_empty() {
             return;
         }
         let mut pairs = Vec::new();
-        match self.dice(kind).within(0, 2) {
+        match self.fault_rng(kind).within(0, 2) {
             0 => {
                 self.count("isolated servers");
                 pairs.extend(others.iter().map(|other| (alone, *other)));
@@ -89,11 +90,13 @@ impl World {
             }
         }
         self.count(kind.name());
-        if self.dice(kind).chance(400_000) {
+        if self.fault_rng(kind).chance(400_000) {
             let some = self.agents_and_clients();
-            let some = some
-                .into_iter()
-                .filter(|_| self.dice.get_mut(&kind).is_some_and(|dice| dice.chance(500_000)));
+            let some = some.into_iter().filter(|_| {
+                self.fault_rng
+                    .get_mut(&kind)
+                    .is_some_and(|dice| dice.chance(500_000))
+            });
             let some: Vec<_> = some.map(|node| (alone, node)).collect();
             pairs.extend(some);
         }
@@ -104,13 +107,13 @@ impl World {
     /// Cuts links in one direction only. A server loses all messages that it sends to other servers, all that they send
     /// to it, or those that one of them sends to it.
     pub(super) fn one_way(&mut self) {
-        let kind = Kind::OneWay;
+        let kind = FaultKind::OneWay;
         let (alone, long) = (self.leader_or_any(kind), self.length(kind));
         let others = self.others(alone);
-        let Some(one) = self.dice(kind).pick(&others).copied() else {
+        let Some(one) = self.fault_rng(kind).pick(&others).copied() else {
             return;
         };
-        let links = match self.dice(kind).within(0, 2) {
+        let links = match self.fault_rng(kind).within(0, 2) {
             0 => others.iter().map(|other| (alone, *other)).collect(),
             1 => others.iter().map(|other| (*other, alone)).collect(),
             _ => vec![(one, alone)],
@@ -121,13 +124,13 @@ impl World {
 
     /// Cuts most agents off from the leader. They can still reach all other servers.
     pub(super) fn cut_agents(&mut self) {
-        let kind = Kind::AgentsCut;
+        let kind = FaultKind::AgentsCut;
         let (Some(leader), long) = (self.leader(), self.length(kind)) else {
             return;
         };
         let mut links = Vec::new();
         for agent in 0..self.agents.len() as u64 {
-            if self.dice(kind).chance(700_000) {
+            if self.fault_rng(kind).chance(700_000) {
                 links.extend([(FIRST_AGENT + agent, leader), (leader, FIRST_AGENT + agent)]);
             }
         }
@@ -142,34 +145,34 @@ impl World {
         if self.calm || self.now >= until {
             return;
         }
-        let kind = Kind::Churn;
+        let kind = FaultKind::Churn;
         if let Some(leader) = self.leader().filter(|_| self.present().len() > 1) {
             self.count(kind.name());
-            let long = self.dice(kind).within(MILLISECOND * 700, CHURN_CUT);
+            let long = self.fault_rng(kind).within(MILLISECOND * 700, CHURN_CUT);
             let links = self
                 .others(leader)
                 .into_iter()
                 .flat_map(|other| [(leader, other), (other, leader)]);
             self.cut_for(links.collect(), long);
         }
-        let wait = self.dice(kind).within(SECOND, 5 * SECOND);
-        self.after(wait, Happening::Churn { until });
+        let wait = self.fault_rng(kind).within(SECOND, 5 * SECOND);
+        self.schedule_after(wait, SimEvent::Churn { until });
     }
 
     /// Cuts a follower off from the other servers. If the leader compacts its log meanwhile, the follower needs a
     /// snapshot.
     pub(super) fn leave_behind(&mut self) {
-        if self.misses_all(Kind::Lag, 0) {
-            self.count(Kind::Lag.name());
+        if self.isolate_follower(FaultKind::Lag, 0) {
+            self.count(FaultKind::Lag.name());
         }
     }
 
     /// Cuts a random follower off from the other servers for at least `least` µs. False when there is no follower.
-    pub(super) fn misses_all(&mut self, kind: Kind, least: u64) -> bool {
+    pub(super) fn isolate_follower(&mut self, kind: FaultKind, least: u64) -> bool {
         let (leader, long) = (self.leader(), self.length(kind).max(least));
         let mut followers = self.present();
         followers.retain(|one| Some(*one) != leader);
-        let Some(one) = self.dice(kind).pick(&followers).copied() else {
+        let Some(one) = self.fault_rng(kind).pick(&followers).copied() else {
             return false;
         };
         self.cut_off(one, long);
@@ -187,9 +190,9 @@ impl World {
 
     pub(super) fn break_a_stream(&mut self) {
         let agents = self.agents.len() as u64;
-        let agent = self.dice(Kind::StreamBreak).within(0, agents - 1) as usize;
+        let agent = self.fault_rng(FaultKind::StreamBreak).within(0, agents - 1) as usize;
         if let Some(stream) = self.agents[agent].stream {
-            self.count(Kind::StreamBreak.name());
+            self.count(FaultKind::StreamBreak.name());
             self.broken(agent, stream);
         }
     }

@@ -10,34 +10,34 @@ use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::policy::Schedule;
 use rebound_core::policy::{BuyingPolicy, Caps, Foresight, LaunchBrakes, Mode, Spares, Threshold};
 use rebound_core::replica::{Input, Request};
-use rebound_core::state::EndWhy;
+use rebound_core::state::EndReason;
 use rebound_core::state::State;
 use rebound_core::types::*;
-use rebound_sim::cloud::{MISMATCH, SimCloud, Trouble};
+use rebound_sim::cloud::{CloudFault, MISMATCH, SimCloud};
 use rebound_sim::rng::Rng;
 
-use super::{Happening, World};
+use super::{SimEvent, World};
 use crate::agents::Agent;
-use crate::faults::Kind;
-use crate::faults::cloud::{Cloud, Money};
+use crate::crash_points::CrashPoint;
+use crate::faults::FaultKind;
+use crate::faults::cloud::{Cloud, SpendCaps};
 use crate::hosts::Clocks;
 use crate::net::FIRST_AGENT;
-use crate::points::Point;
 
 mod arrivals;
 mod checks;
+mod faults;
+mod flap_checks;
+mod interruption_checks;
 mod joins;
-mod manners;
 mod money;
 mod prices;
-mod trouble;
-mod watch;
 
 use arrivals::Arrivals;
-use manners::Manners;
-use money::Purse;
+use flap_checks::FlapChecks;
+use interruption_checks::InterruptionChecks;
+use money::TrueCosts;
 use prices::Feed;
-use watch::Watch;
 
 /// A call to the cloud that gets no answer fails after this time, in µs.
 const CALL_TIMEOUT: u64 = 10 * SECOND;
@@ -54,7 +54,7 @@ const THRESHOLD: Threshold = Threshold {
 };
 /// Spending caps so high that no simulation reaches them, in millionths of USD. The cost of running each machine for
 /// `committed` µs counts against the caps.
-const PLENTY: Money = Money {
+const PLENTY: SpendCaps = SpendCaps {
     hour: 10_000_000,
     day: 50_000_000,
     committed: 300 * SECOND,
@@ -74,7 +74,7 @@ pub(crate) enum Step {
     /// A server's call reaches the cloud, or is lost.
     Called {
         server: u64,
-        life: u64,
+        epoch: u64,
         term: Term,
         id: CallId,
         call: Box<CloudCall>,
@@ -82,7 +82,7 @@ pub(crate) enum Step {
     /// The cloud's answer to a call, or the call's failure, reaches the server.
     Answered {
         server: u64,
-        life: u64,
+        epoch: u64,
         term: Term,
         id: CallId,
         call: Box<CloudCall>,
@@ -104,12 +104,12 @@ pub(crate) enum Step {
     Bill,
     /// A periodic check. It notes which hosts are healthy, and checks that spending stays within its caps (invariant
     /// M3). It also checks that machines that the cloud takes back get no new work and give up their photos (P1).
-    Look,
+    Check,
 }
 
 impl Step {
     /// Describes the event for people.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Step::Called { server, id, call, .. } => match &**call {
                 CloudCall::Launch { launch, wanted, .. } => {
@@ -135,7 +135,7 @@ impl Step {
             Step::Taken(machine) => format!("{machine} is taken back"),
             Step::Prices => "prices".into(),
             Step::Bill => "the bill comes".into(),
-            Step::Look => "a look round".into(),
+            Step::Check => "a look round".into(),
         }
     }
 }
@@ -153,16 +153,16 @@ pub(crate) struct Buying {
     starting: BTreeMap<InstanceId, u64>,
     feed: Feed,
     heard: Time,
-    lately: Vec<(Time, u64)>,
+    recent_prices: Vec<(Time, u64)>,
     /// True if an outage begins with the next launch: the cloud then answers neither the call for this launch nor later
     /// calls for a while.
     cut_at_launch: bool,
     /// The end of the last long outage of the cloud, in µs; 0 if there was none. A long outage begins with a launch,
     /// and lasts until the cluster may no longer retry the call for that launch.
     cut_until: u64,
-    watch: Watch,
-    purse: Purse,
-    manners: Manners,
+    interruption_checks: InterruptionChecks,
+    true_costs: TrueCosts,
+    flap_checks: FlapChecks,
     arrivals: Arrivals,
     /// Machines that are idle after all jobs are done, and since when, in µs.
     idle: BTreeMap<InstanceId, u64>,
@@ -171,7 +171,7 @@ pub(crate) struct Buying {
 impl Buying {
     pub fn new(drawn: Cloud, root: &Rng) -> Buying {
         Buying {
-            cloud: SimCloud::new(drawn.nature.clone(), root.branch("cloud calls")),
+            cloud: SimCloud::new(drawn.behaviour.clone(), root.branch("cloud calls")),
             drawn,
             rng: root.branch("cloud weather"),
             agents: BTreeMap::new(),
@@ -179,12 +179,12 @@ impl Buying {
             starting: BTreeMap::new(),
             feed: Feed::default(),
             heard: Time(0),
-            lately: Vec::new(),
+            recent_prices: Vec::new(),
             cut_at_launch: false,
             cut_until: 0,
-            watch: Watch::default(),
-            purse: Purse::new(),
-            manners: Manners::default(),
+            interruption_checks: InterruptionChecks::default(),
+            true_costs: TrueCosts::new(),
+            flap_checks: FlapChecks::default(),
             arrivals: Arrivals::default(),
             idle: BTreeMap::new(),
         }
@@ -214,9 +214,10 @@ impl Buying {
             within: self.drawn.hurry,
             late_within: self.drawn.hurry,
             threshold: self.drawn.threshold.then_some(THRESHOLD),
-            schedules: match calm || self.drawn.floor == 0 {
-                true => Vec::new(),
-                false => vec![floor],
+            schedules: if calm || self.drawn.floor == 0 {
+                Vec::new()
+            } else {
+                vec![floor]
             },
             spot: self.drawn.spot,
             foresight: Foresight::Act,
@@ -281,13 +282,13 @@ impl World {
     pub(super) fn begin_buying(&mut self) {
         if self.buying.is_some() {
             self.buys(SECOND, Step::Prices);
-            self.buys(watch::LOOK, Step::Look);
+            self.buys(interruption_checks::CHECK_INTERVAL, Step::Check);
             self.begin_bills();
         }
     }
 
     fn buys(&mut self, us: u64, step: Step) {
-        self.after(us, Happening::Buying(step));
+        self.schedule_after(us, SimEvent::Buying(step));
     }
 
     pub(super) fn buys_again(&mut self, every: u64, step: Step) {
@@ -302,56 +303,56 @@ impl World {
 
     /// The operator sets the buying policy that was drawn from the seed, releases the brake, and sometimes freezes
     /// launches.
-    pub(super) fn steers(&mut self) {
+    pub(super) fn set_policy(&mut self) {
         let (calm, now) = (self.calm, self.now);
         let Some(wanted) = self.buying.as_ref().map(|buying| buying.policy(calm, now)) else {
             return;
         };
-        let in_force = self.newest_state().map(|state| state.control.get().scaling);
-        if in_force.is_some_and(|scaling| scaling != wanted) {
-            let command = Command::Steer {
-                scaling: Box::new(wanted),
+        let in_force = self.newest_state().map(|state| state.control.get().policy);
+        if in_force.is_some_and(|policy| policy != wanted) {
+            let command = Command::SetPolicy {
+                policy: Box::new(wanted),
                 check: None,
             };
-            self.operator_asks(Request::command(command).expect("a client's command"));
+            self.operator_request(Request::command(command).expect("a client's command"));
         }
         let braked = self
             .newest_state()
             .is_some_and(|state| state.control.get().brake.is_some());
         if braked {
             self.count("brakes thawed");
-            self.operator_asks(Request::command(Command::Thaw).expect("a client's command"));
+            self.operator_request(Request::command(Command::Thaw).expect("a client's command"));
         }
-        self.freezes();
+        self.maybe_freeze();
     }
 
     /// Sends a server's calls to the cloud. False when the server crashed meanwhile.
-    pub(super) fn calls_cloud(&mut self, server: u64, life: u64, calls: Vec<(CallId, CloudCall)>) -> bool {
+    pub(super) fn call_cloud(&mut self, server: u64, epoch: u64, calls: Vec<(CallId, CloudCall)>) -> bool {
         let term = self.term_of(server);
         for (id, call) in calls {
             let launches = matches!(call, CloudCall::Launch { .. });
-            if launches && self.strikes(server, Point::LaunchUncalled) {
+            if launches && self.crash_if_armed(server, CrashPoint::LaunchUncalled) {
                 return false;
             }
             // Check the call now, not when it reaches the cloud: the check needs the calling server's state, and that
             // server may have crashed by then.
             self.check_call(&call);
-            self.check_manners((server, term), &call);
+            self.check_flapping((server, term), &call);
             let Some(buying) = &mut self.buying else {
                 return true;
             };
-            let way = buying.cloud.way();
+            let way = buying.cloud.latency();
             self.buys(
                 way,
                 Step::Called {
                     server,
-                    life,
+                    epoch,
                     term,
                     id,
                     call: Box::new(call),
                 },
             );
-            if launches && self.strikes(server, Point::LaunchUnsettled) {
+            if launches && self.crash_if_armed(server, CrashPoint::LaunchUnsettled) {
                 return false;
             }
         }
@@ -362,31 +363,31 @@ impl World {
         match step {
             Step::Called {
                 server,
-                life,
+                epoch,
                 term,
                 id,
                 call,
-            } => self.called((server, life, term), id, &call),
+            } => self.on_cloud_call((server, epoch, term), id, &call),
             Step::Answered {
                 server,
-                life,
+                epoch,
                 term,
                 id,
                 call,
                 outcome,
             } => {
-                self.check_answer((server, life, term), id, &call);
+                self.check_answer((server, epoch, term), id, &call);
                 let outcome = *outcome;
-                self.input(server, life, Input::CloudDone { call: id, outcome });
+                self.input(server, epoch, Input::CloudDone { call: id, outcome });
             }
-            Step::Boots(machine) => self.boots(machine),
-            Step::Dies(machine) => self.dies(&machine),
-            Step::Reads(machine) => self.reads_notice(&machine),
-            Step::Noticed(machine, within) => self.hears_notice(&machine, within),
-            Step::Taken(machine) => self.taken(&machine),
-            Step::Prices => self.tells_prices(),
-            Step::Bill => self.tells_bill(),
-            Step::Look => self.looks_round(),
+            Step::Boots(machine) => self.on_boot(machine),
+            Step::Dies(machine) => self.on_boot_failure(&machine),
+            Step::Reads(machine) => self.read_notice(&machine),
+            Step::Noticed(machine, within) => self.on_notice(&machine, within),
+            Step::Taken(machine) => self.on_reclaim(&machine),
+            Step::Prices => self.send_prices(),
+            Step::Bill => self.send_bill(),
+            Step::Check => self.check_interruptions(),
         }
     }
 
@@ -399,19 +400,23 @@ impl World {
         all.map(|server| server.id().0).collect()
     }
 
-    fn called(&mut self, (server, life, term): (u64, u64, Term), id: CallId, call: &CloudCall) {
+    fn on_cloud_call(&mut self, (server, epoch, term): (u64, u64, Term), id: CallId, call: &CloudCall) {
         let now = self.now;
         let cut = matches!(call, CloudCall::Launch { .. }) && self.is_cut_at_launch();
         let Some(buying) = &mut self.buying else { return };
-        let (lost, way) = (buying.cloud.meets(Trouble::LostAnswer, now), buying.cloud.way());
+        let (lost, way) = (
+            buying.cloud.is_affected(CloudFault::LostAnswer, now),
+            buying.cloud.latency(),
+        );
         // The server cannot tell a call that never reached the cloud from one whose answer was lost. Simulate both:
         // half of the calls without an answer still take effect.
         let reached = !lost || cut || buying.rng.chance(500_000);
         let at_once = lost && buying.rng.chance(FAILS_AT_ONCE);
         let before: Vec<InstanceId> = buying.cloud.instances.keys().cloned().collect();
-        let outcome = match reached {
-            true => buying.cloud.call(now, call, wall),
-            false => CloudOutcome::Unknown,
+        let outcome = if reached {
+            buying.cloud.call(now, call, wall)
+        } else {
+            CloudOutcome::Unknown
         };
         let new = buying
             .cloud
@@ -428,7 +433,7 @@ impl World {
             });
         }
         for (machine, runs) in new {
-            self.was_launched(machine, runs);
+            self.on_launched(machine, runs);
         }
         if let (CloudCall::Launch { launch, .. }, CloudOutcome::Refused { why }) = (call, &outcome)
             && why == MISMATCH
@@ -437,13 +442,13 @@ impl World {
             self.checks.violated(wrong);
         }
         if let CloudCall::Terminate { machines, .. } = call {
-            machines.iter().for_each(|machine| self.machine_ends(machine));
+            machines.iter().for_each(|machine| self.on_machine_end(machine));
         }
         if let CloudCall::Stop { machines, .. } = call {
-            machines.iter().for_each(|machine| self.machine_ends(machine));
+            machines.iter().for_each(|machine| self.on_machine_end(machine));
         }
         if let CloudCall::Start { machine, .. } = call {
-            self.machine_starts(machine);
+            self.on_machine_start(machine);
         }
         self.check_machines();
         let (after, outcome) = match (lost, at_once) {
@@ -451,12 +456,12 @@ impl World {
             (true, true) => (way, CloudOutcome::Unknown),
             (false, _) => (way, outcome),
         };
-        self.note_answered((server, term), call, after);
+        self.record_call_answered((server, term), call, after);
         self.buys(
             after,
             Step::Answered {
                 server,
-                life,
+                epoch,
                 term,
                 id,
                 call: Box::new(call.clone()),

@@ -8,15 +8,15 @@ use rebound_core::replica::{changes_members, decode_entry, parse_log_entry};
 use rebound_core::state::Phase;
 use rebound_core::state::Settings;
 use rebound_core::state::State;
-use rebound_core::state::{Allotment, Counts};
+use rebound_core::state::{Counts, Quota};
 use rebound_core::types::*;
 use rebound_sim::model::Model;
 
-use super::{Counters, Happening, World};
+use super::{Counters, SimEvent, World};
 use crate::agents::answer;
 use crate::check::records;
 use crate::check::versions::Versions;
-use crate::faults::Kind;
+use crate::faults::FaultKind;
 
 const MINUTE: u64 = 60 * SECOND;
 /// How long one photo keeps a slot busy, in µs: a generous average.
@@ -29,7 +29,7 @@ pub struct Outcome {
     /// The load and the faults that were drawn from the seed, in words.
     pub faults: String,
     /// Kinds of faults that were drawn from the seed.
-    pub kinds: BTreeSet<Kind>,
+    pub kinds: BTreeSet<FaultKind>,
     /// Hash of all events of the run, in order.
     pub trace: u64,
     /// How long the run took in virtual time, in µs.
@@ -45,7 +45,7 @@ pub struct Outcome {
 impl World {
     /// Called once a second after faults have stopped: ends the run when everything has converged, or when that takes
     /// too long.
-    pub(super) fn look(&mut self) {
+    pub(super) fn finish_if_converged(&mut self) {
         let photos_within = self.faults.load.storm + self.converge_within() + self.left_open();
         self.check_rest();
         if self.converged() {
@@ -54,13 +54,13 @@ impl World {
             let within = (self.now - self.faults.load.storm) / SECOND;
             self.checks
                 .violated(format!("P2: photos wait {within} s after the faults stopped"));
-        } else if self.now > photos_within + self.buying_takes() {
+        } else if self.now > photos_within + self.buying_allowance() {
             let (why, within) = (self.unfinished(), (self.now - self.faults.load.storm) / SECOND);
             self.checks.violated(format!(
                 "J7: not converged {within} s after the faults stopped: {why}"
             ));
         } else {
-            self.after(SECOND, Happening::Look);
+            self.schedule_after(SECOND, SimEvent::CheckConverged);
         }
     }
 
@@ -79,13 +79,13 @@ impl World {
         let slots = self.faults.load.agents * u64::from(self.faults.load.slots);
         // A limit caps the number of photos that are assigned at once. In the worst case, a few workers hold all these
         // photos: up to `credit` for each slot. The other slots then have no work.
-        let credit = self.servers[0].config.policy.credit_per_slot;
-        let wants = || self.faults.load.tenants.iter().map(|tenant| tenant.wants);
-        let least = |own: fn(&Allotment) -> u64, setting: u64| {
-            let or = |one: Allotment| if own(&one) == 0 { setting } else { own(&one) };
+        let credit = self.servers[0].config.placement.credit_per_slot;
+        let wants = || self.faults.load.tenants.iter().map(|tenant| tenant.quota);
+        let least = |own: fn(&Quota) -> u64, setting: u64| {
+            let or = |one: Quota| if own(&one) == 0 { setting } else { own(&one) };
             wants().map(or).min().unwrap_or(setting)
         };
-        let given_max = least(|one| one.given, settings.given_max);
+        let given_max = least(|one| one.assigned, settings.given_max);
         let slots = slots.min(given_max / u64::from(credit)).max(1);
         // In the worst case, each photo that the queue announced has a job of its own.
         let turns =
@@ -120,14 +120,15 @@ impl World {
                     .is_some_and(|(_, job)| job.close_at > state.now())
             })
         });
-        match waits && self.clients_done() {
-            true => Settings::default().open_for,
-            false => 0,
+        if waits && self.clients_done() {
+            Settings::default().open_for
+        } else {
+            0
         }
     }
 
     fn photos_wait(&self) -> bool {
-        let waits = |state: &State| state.environments.waiting() + state.environments.given() > 0;
+        let waits = |state: &State| state.environments.waiting() + state.environments.assigned() > 0;
         self.newest_state().is_some_and(waits)
     }
 
@@ -172,7 +173,7 @@ impl World {
                 .fold((0, 0), |(waiting, given), (_, environment)| {
                     (
                         waiting + environment.counts.waiting,
-                        given + environment.counts.given,
+                        given + environment.counts.assigned,
                     )
                 });
             if counts != (0, 0) || state.jobs.open_count() > 0 {
@@ -199,7 +200,7 @@ impl World {
         let cancels = self.checks.cancels_with_runs;
         *self.counters.entry("cancels with runs out").or_default() += cancels;
         self.count_cloud();
-        self.count_books();
+        self.count_billing();
         Outcome {
             seed: self.seed,
             faults: self.faults.to_string(),
@@ -267,7 +268,7 @@ impl World {
 
     /// Checks invariant J6: the photo counts of each environment at a log index equal what the model, a second
     /// implementation of the state machine, computes from the log up to that index.
-    fn check_books(&mut self, index: Index, model: &Model) {
+    fn check_counts(&mut self, index: Index, model: &Model) {
         let Some(booked) = self.checks.booked.remove(&index) else {
             return;
         };
@@ -280,7 +281,7 @@ impl World {
         }
         for wrong in booked
             .iter()
-            .filter_map(|(name, counts)| model.misbooked(name, counts))
+            .filter_map(|(name, counts)| model.count_mismatch(name, counts))
         {
             self.checks.violated(format!("J6: at {index} {wrong}"));
         }
@@ -288,9 +289,9 @@ impl World {
 
     /// Checks invariant C5: what a server answered about a job as of a log index equals what the model, a second
     /// implementation of the state machine, computes from the log up to that index.
-    fn check_told(&mut self, index: Index, model: &Model) {
-        for (job, seen) in self.checks.fresh.told.remove(&index).unwrap_or_default() {
-            let right = model.seen(job);
+    fn check_answers(&mut self, index: Index, model: &Model) {
+        for (job, seen) in self.checks.fresh.answers.remove(&index).unwrap_or_default() {
+            let right = model.job_state(job);
             if right != Some(seen) {
                 let violation = format!("C5: job {job} was told to be {seen:?} at {index}; it was {right:?}");
                 self.checks.violated(violation);
@@ -336,10 +337,10 @@ impl World {
                 }
                 model.apply(*index, &entry);
             }
-            self.check_books(*index, &model);
-            self.check_told(*index, &model);
+            self.check_counts(*index, &model);
+            self.check_answers(*index, &model);
         }
-        if let Some(wrong) = self.newest_state().and_then(|state| model.misheld(state)) {
+        if let Some(wrong) = self.newest_state().and_then(|state| model.access_mismatch(state)) {
             self.checks.violated(format!("T2: {wrong}"));
         }
         let allowed: BTreeSet<_> = model.allowed.iter().copied().collect();

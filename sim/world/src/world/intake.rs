@@ -10,20 +10,20 @@ use rebound_core::query::FetchPhotos;
 use rebound_core::records::Photos;
 use rebound_core::records::table::decode;
 use rebound_core::records::{is_photo_list, kept_task, photos_key};
-use rebound_core::replica::{Answer, Input, Output, Question, Request};
-use rebound_core::reply::Refused;
+use rebound_core::replica::{Answer, ClientRequest, Input, Output, Request};
+use rebound_core::reply::RequestError;
 use rebound_core::types::*;
-use rebound_intake::gather::{Ask, Rules, Told};
+use rebound_intake::batcher::{JobReply, JobRequest, Rules};
 use rebound_intake::machine::{HIDDEN, Machine};
 use rebound_sim::rng::Rng;
 
-use super::{Asker, Happening, World};
-use crate::faults::Kind;
+use super::{Requester, SimEvent, World};
+use crate::faults::FaultKind;
 use crate::faults::visits::Visits;
 use crate::queue::Queue;
 
 /// Time between two moments at which readers ask the queue for messages, in µs.
-const LOOK_EVERY: u64 = 100 * MILLISECOND;
+const POLL_INTERVAL: u64 = 100 * MILLISECOND;
 /// Longest time that a reader's call to delete or hide a message takes to reach the queue, in µs.
 const CALL_MAX: u64 = 50 * MILLISECOND;
 /// Share of announced photos that are overwritten by another version, in ppm.
@@ -38,12 +38,12 @@ pub(crate) enum Step {
     /// A message with this body arrives in the queue.
     Comes(String),
     /// Readers ask the queue for messages.
-    Look,
+    Poll,
     /// The cluster's answer to a request reaches the reader.
-    Told {
+    Reply {
         server: u64,
-        ask: AskId,
-        told: Box<Result<Told, Refused>>,
+        ask: RequestId,
+        reply: Box<Result<JobReply, RequestError>>,
     },
     /// A reader's call to delete a message reaches the queue.
     Delete(String),
@@ -53,11 +53,11 @@ pub(crate) enum Step {
 
 impl Step {
     /// Describes the event for people.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self {
             Step::Comes(_) => "a message comes".to_owned(),
-            Step::Look => "readers look".to_owned(),
-            Step::Told { server, ask, told } => format!("s{server} is told of {ask:?}: {told:?}"),
+            Step::Poll => "readers look".to_owned(),
+            Step::Reply { server, ask, reply } => format!("s{server} is told of {ask:?}: {reply:?}"),
             Step::Delete(receipt) => format!("{receipt} is deleted"),
             Step::Hide(receipt) => format!("{receipt} stays hidden"),
         }
@@ -74,7 +74,7 @@ pub(crate) struct Intake {
     readers: BTreeMap<u64, Reader>,
     next_reader: u64,
     /// Open requests of readers: the reader's number, and the visit that the request is about.
-    asked: BTreeMap<AskId, (u64, String)>,
+    asked: BTreeMap<RequestId, (u64, String)>,
     /// The announced versions of each photo, by its URI.
     announced: BTreeMap<String, BTreeSet<String>>,
     /// All photo lists of jobs that were ever committed, by the key of their record.
@@ -84,7 +84,7 @@ pub(crate) struct Intake {
 
 struct Reader {
     number: u64,
-    life: u64,
+    epoch: u64,
     machine: Machine,
 }
 
@@ -94,9 +94,10 @@ impl Intake {
         let rules = Rules {
             idle: visits.idle,
             priority: rng.within(0, 100) as u8,
-            deadline: match rng.chance(500_000) {
-                true => Deadline::In(60 * SECOND),
-                false => Deadline::None,
+            deadline: if rng.chance(500_000) {
+                Deadline::In(60 * SECOND)
+            } else {
+                Deadline::None
             },
             spec: Spec {
                 recogniser: "noop".into(),
@@ -174,7 +175,7 @@ impl Intake {
     }
 
     /// Records the photo lists that a server has applied: these are committed.
-    pub(super) fn note(&mut self, out: &Output) {
+    pub(super) fn record(&mut self, out: &Output) {
         let kept = out.persist.iter().flat_map(|persist| &persist.kept);
         for (key, value) in kept.filter(|(key, _)| is_photo_list(key)) {
             if let Ok(photos) = decode(value) {
@@ -186,7 +187,7 @@ impl Intake {
     /// Checks invariant J8 at the end of a run, and returns up to five violations. Each announced version of a photo
     /// must be in a job. If `remembers` is true, the cluster keeps idempotency keys long enough, and no version may be
     /// in more than one job.
-    fn wrong(&self, remembers: bool) -> Vec<String> {
+    fn violations(&self, remembers: bool) -> Vec<String> {
         let mut inside: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         let objects = self.lists.values().flat_map(Photos::iter);
         for uri in objects.filter(|uri| uri.starts_with("s3:")) {
@@ -207,9 +208,9 @@ impl World {
     pub(super) fn begin_intake(&mut self) {
         let Some(intake) = &mut self.intake else { return };
         for (at, body) in std::mem::take(&mut intake.messages) {
-            self.at(at, Happening::Intake(Step::Comes(body)));
+            self.schedule_at(at, SimEvent::Intake(Step::Comes(body)));
         }
-        self.after(LOOK_EVERY, Happening::Intake(Step::Look));
+        self.schedule_after(POLL_INTERVAL, SimEvent::Intake(Step::Poll));
     }
 
     pub(super) fn intake_step(&mut self, step: Step) {
@@ -224,56 +225,56 @@ impl World {
                 }
                 intake.queue.send(body);
             }
-            Step::Look => {
+            Step::Poll => {
                 for server in 1..=self.count_servers() {
-                    self.reads_queue(server);
+                    self.read_queue(server);
                 }
-                self.after(LOOK_EVERY, Happening::Intake(Step::Look));
+                self.schedule_after(POLL_INTERVAL, SimEvent::Intake(Step::Poll));
             }
-            Step::Told { server, ask, told } => self.reader_told(server, ask, *told),
+            Step::Reply { server, ask, reply } => self.on_reader_reply(server, ask, *reply),
             Step::Delete(receipt) => intake.queue.delete(&receipt),
             Step::Hide(receipt) => intake.queue.hide(now, &receipt),
         }
     }
 
     /// Hands the cluster's answer to the reader that asked, if it still exists.
-    fn reader_told(&mut self, server: u64, ask: AskId, told: Result<Told, Refused>) {
+    fn on_reader_reply(&mut self, server: u64, ask: RequestId, told: Result<JobReply, RequestError>) {
         let (host, now) = (self.host(server), self.now);
-        let life = host.replica.as_ref().map(|_| host.life);
+        let epoch = host.replica.as_ref().map(|_| host.epoch);
         let Some(intake) = &mut self.intake else { return };
         let Some((number, visit)) = intake.asked.remove(&ask) else {
             return;
         };
-        let is_there = |reader: &&mut Reader| reader.number == number && Some(reader.life) == life;
+        let is_there = |reader: &&mut Reader| reader.number == number && Some(reader.epoch) == epoch;
         if let Some(reader) = intake.readers.get_mut(&server).filter(is_there) {
-            reader.machine.told(now, &visit, told);
-            self.reader_goes_on(server);
+            reader.machine.on_reply(now, &visit, told);
+            self.advance_reader(server);
         }
     }
 
     /// True when the queue misbehaves this time, in a rare but allowed way.
     fn queue_fails(&mut self) -> bool {
-        let ppm = self.faults.ppm(Kind::Queue);
-        let fails = !self.calm && self.dice(Kind::Queue).chance(ppm);
+        let ppm = self.faults.ppm(FaultKind::Queue);
+        let fails = !self.calm && self.fault_rng(FaultKind::Queue).chance(ppm);
         if fails {
-            self.count(Kind::Queue.name());
+            self.count(FaultKind::Queue.name());
         }
         fails
     }
 
     /// Gives a leading server a reader of the queue and lets it read. Any other server loses its reader, unless it is
     /// paused.
-    fn reads_queue(&mut self, server: u64) {
+    fn read_queue(&mut self, server: u64) {
         let (host, now) = (self.host(server), self.now);
-        let (life, stands_still) = (host.life, host.paused_until > now);
+        let (epoch, stands_still) = (host.epoch, host.paused_until > now);
         let leads = host
             .replica
             .as_ref()
             .is_some_and(|replica| replica.status().ready);
         let Some(intake) = &mut self.intake else { return };
-        let known = intake.readers.get(&server).filter(|reader| reader.life == life);
+        let known = intake.readers.get(&server).filter(|reader| reader.epoch == epoch);
         match (leads, known.map(|reader| reader.number)) {
-            (_, Some(number)) if stands_still => return intake.queue.may_lose_all(number),
+            (_, Some(number)) if stands_still => return intake.queue.allow_loss_of_all(number),
             (true, None) if !stands_still => {
                 let number = intake.next_reader;
                 intake.next_reader += 1;
@@ -282,7 +283,7 @@ impl World {
                     server,
                     Reader {
                         number,
-                        life,
+                        epoch,
                         machine,
                     },
                 );
@@ -297,19 +298,19 @@ impl World {
             }
         }
         // Like the real driver, call the reader's state machine when there are messages or when its timer expires.
-        let heard = self.takes_messages(server);
+        let heard = self.receive_messages(server);
         let reader = self
             .intake
             .as_ref()
             .and_then(|intake| intake.readers.get(&server));
         let wake = reader.and_then(|reader| reader.machine.wake_at());
         if heard || wake.is_some_and(|at| at <= now) {
-            self.reader_goes_on(server);
+            self.advance_reader(server);
         }
     }
 
     /// Hands new messages from the queue to a server's reader. True when there were any.
-    fn takes_messages(&mut self, server: u64) -> bool {
+    fn receive_messages(&mut self, server: u64) -> bool {
         let (finds_nothing, again) = (self.queue_fails(), self.queue_fails());
         let now = self.now;
         let Some(intake) = self.intake.as_mut().filter(|_| !finds_nothing) else {
@@ -330,7 +331,7 @@ impl World {
             if taken.was_with.is_some_and(|reader| current.contains(&reader)) {
                 lost.push(taken.message.receipt.clone());
             }
-            if let Err(misfit) = reader.machine.hear(now, &taken.message, false) {
+            if let Err(misfit) = reader.machine.ingest(now, &taken.message, false) {
                 lost.push(misfit.why);
             }
         }
@@ -343,7 +344,7 @@ impl World {
     }
 
     /// Advances the state machine of a server's reader, and sends its resulting calls to the queue and to the cluster.
-    fn reader_goes_on(&mut self, server: u64) {
+    fn advance_reader(&mut self, server: u64) {
         let now = self.now;
         let Some(intake) = &mut self.intake else { return };
         let Some(reader) = intake.readers.get_mut(&server) else {
@@ -351,87 +352,100 @@ impl World {
         };
         let (number, todo) = (reader.number, reader.machine.next(now));
         for receipt in todo.delete {
-            self.calls_queue(receipt, Step::Delete);
+            self.call_queue(receipt, Step::Delete);
         }
         for receipt in todo.hide {
-            self.calls_queue(receipt, Step::Hide);
+            self.call_queue(receipt, Step::Hide);
         }
-        for (visit, ask) in todo.asks {
-            self.asks_for_visit(server, number, visit, ask);
+        for (visit, ask) in todo.requests {
+            self.send_visit_request(server, number, visit, ask);
         }
     }
 
-    fn calls_queue(&mut self, receipt: String, call: fn(String) -> Step) {
+    fn call_queue(&mut self, receipt: String, call: fn(String) -> Step) {
         let fails = self.queue_fails();
         let Some(intake) = &mut self.intake else { return };
         let step = call(receipt.clone());
         match &step {
-            Step::Delete(_) => intake.queue.may_lose(&receipt),
+            Step::Delete(_) => intake.queue.allow_loss(&receipt),
             _ if fails => intake.queue.fails_to_hide(&receipt),
             _ => {}
         }
         let way = intake.rng.within(MILLISECOND, CALL_MAX);
         if !fails {
-            self.after(way, Happening::Intake(step));
+            self.schedule_after(way, SimEvent::Intake(step));
         }
     }
 
-    fn asks_for_visit(&mut self, server: u64, reader: u64, visit: String, asked: Ask) {
-        let ask = AskId(self.next_ask);
-        self.next_ask += 1;
+    fn send_visit_request(&mut self, server: u64, reader: u64, visit: String, asked: JobRequest) {
+        let id = RequestId(self.next_request);
+        self.next_request += 1;
         let request = Request::from(asked);
         if matches!(request, Request::Query { .. }) {
-            self.reads.insert((server, ask), self.checks.committed);
+            self.reads.insert((server, id), self.checks.committed);
         }
-        self.asks.insert((server, ask), Asker::Announced { ask });
+        self.requests
+            .insert((server, id), Requester::Announced { ask: id });
         if let Some(intake) = &mut self.intake {
-            intake.asked.insert(ask, (reader, visit));
+            intake.asked.insert(id, (reader, visit));
         }
         let by = Caller {
             environment: "default".into(),
             actor: "queue".into(),
             from: String::new(),
         };
-        let question = Question {
+        let client_request = ClientRequest {
             is_tenant: false,
-            ask,
+            id,
             by,
             trace: TraceId::default(),
             timeout: None,
             request,
         };
-        self.inputs(server, vec![Input::Client(Box::new(question))]);
+        self.inputs(server, vec![Input::Client(Box::new(client_request))]);
     }
 
     /// Passes the cluster's answer on to the reader that asked. If the answer only refers to a list of photos on the
     /// server's disk, this function reads that list and passes it on instead.
-    pub(super) fn visit_answered(&mut self, server: u64, ask: AskId, answer: Result<Answer, Refused>) {
+    pub(super) fn visit_answered(
+        &mut self,
+        server: u64,
+        ask: RequestId,
+        answer: Result<Answer, RequestError>,
+    ) {
         let told = match answer {
-            Ok(Answer::Applied { reply, .. }) => Ok(Told::Applied(reply)),
+            Ok(Answer::Applied { reply, .. }) => Ok(JobReply::Applied(reply)),
             Ok(answer) => {
                 let &FetchPhotos { env, job, task, .. } = answer.output().expect("photos were read");
                 // A server that reads a damaged record stops, so the reader gets no answer.
                 let image = Some(self.host(server).disk.image()).filter(|image| !image.is_damaged());
                 let list = image.and_then(|image| image.at_or_before(&photos_key(env, job, task)));
                 let listed = list.and_then(|(key, value)| {
-                    Some(Told::Listed {
+                    Some(JobReply::Listed {
                         first: kept_task(key)?,
                         photos: decode(value).ok()?,
                     })
                 });
-                listed.ok_or(Refused::Unknown)
+                listed.ok_or(RequestError::Unknown)
             }
             Err(refused) => Err(refused),
         };
         let told = Box::new(told);
-        self.after(0, Happening::Intake(Step::Told { server, ask, told }));
+        self.schedule_after(
+            0,
+            SimEvent::Intake(Step::Reply {
+                server,
+                ask,
+                reply: told,
+            }),
+        );
     }
 
     /// Checks invariant J8 at the end of the run: each announced photo is in a job, and only once if the cluster
     /// remembers keys long enough.
     pub(super) fn check_announced(&mut self) {
         let remembers = self.faults.settings().key_for >= REMEMBERED;
-        let wrong = self.intake.as_ref().map(|intake| intake.wrong(remembers));
+        let wrong = self.intake.as_ref().map(|intake| intake.violations(remembers));
         for violation in wrong.into_iter().flatten() {
             self.checks.violated(violation);
         }

@@ -5,7 +5,7 @@ use rebound_core::types::*;
 use rebound_proto::v1::{self, agent_message};
 
 use super::World;
-use crate::faults::Kind;
+use crate::faults::FaultKind;
 
 /// How many recently reported results are kept, so that a lying agent can copy or alter them.
 const REPORTED_KEPT: usize = 64;
@@ -21,7 +21,7 @@ impl World {
         let Some(stream) = self.agents[agent].stream else {
             return;
         };
-        let lies = self.faults.of(Kind::Liar).filter(|_| !self.calm);
+        let lies = self.faults.of(FaultKind::Liar).filter(|_| !self.calm);
         let mut forged = None;
         match &mut message.body {
             Some(agent_message::Body::Hello(hello)) if lies.is_some() => {
@@ -43,17 +43,20 @@ impl World {
             }
             _ => {}
         }
-        self.agent_says(agent, stream, message);
+        self.send_to_server(agent, stream, message);
         if let Some(forged) = forged {
-            self.count(Kind::Liar.name());
-            self.agent_says(agent, stream, forged);
+            self.count(FaultKind::Liar.name());
+            self.send_to_server(agent, stream, forged);
         }
     }
 
     /// Sometimes forges a result. It is one of three: a made-up result for another worker's attempt, a result for an
     /// attempt that does not exist, or a copy of a true result.
     fn forge(&mut self, agent: usize, ppm: u64) -> Option<v1::AgentMessage> {
-        let dice = self.dice.get_mut(&Kind::Liar).expect("each kind has its own");
+        let dice = self
+            .fault_rng
+            .get_mut(&FaultKind::Liar)
+            .expect("each kind has its own");
         if !dice.chance(ppm) {
             return None;
         }
@@ -93,9 +96,12 @@ impl World {
     /// Sometimes falsifies a heartbeat. The lie concerns the worker's progress (on its own runs, on other workers' runs
     /// or on invented runs), its speed, or the number of photos and results that it holds.
     fn lies_in(&mut self, agent: usize, heartbeat: &mut v1::Heartbeat) {
-        let ppm = self.faults.ppm(Kind::Liar);
+        let ppm = self.faults.ppm(FaultKind::Liar);
         let session = self.session_of(agent);
-        let dice = self.dice.get_mut(&Kind::Liar).expect("each kind has its own");
+        let dice = self
+            .fault_rng
+            .get_mut(&FaultKind::Liar)
+            .expect("each kind has its own");
         if !dice.chance(ppm) {
             return;
         }
@@ -112,11 +118,11 @@ impl World {
                 }
                 let which = dice.any();
                 let others = session.and_then(|worker| self.checks.held_by_other(worker, which));
-                let (job, task, given) = others.unwrap_or((JobId(any(dice)), any(dice), Given(any(dice))));
+                let (job, task, fence) = others.unwrap_or((JobId(any(dice)), any(dice), Fence(any(dice))));
                 heartbeat.started.push(v1::Started {
                     job: job.0,
                     first: task,
-                    given: given.0,
+                    given: fence.0,
                     next: any(dice),
                 });
                 self.count("lies about how far a worker is");
@@ -156,7 +162,10 @@ impl World {
             .filter(|(_, worker)| worker.join.name != hello.name)
             .map(|(id, _)| id.0)
             .collect();
-        let dice = self.dice.get_mut(&Kind::Liar).expect("each kind has its own");
+        let dice = self
+            .fault_rng
+            .get_mut(&FaultKind::Liar)
+            .expect("each kind has its own");
         if let Some(other) = dice.pick(&others).copied().filter(|_| dice.chance(CLAIMS_PPM)) {
             (hello.cluster, hello.worker) = ("sim".into(), other);
             self.count("sessions of others claimed");

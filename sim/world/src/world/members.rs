@@ -6,22 +6,22 @@ use std::collections::BTreeSet;
 use rebound_core::records::table::decode;
 use rebound_core::replica::changes_members;
 use rebound_core::replica::{Answer, Request};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::State;
 use rebound_core::state::{Founder, Member, Role};
 use rebound_core::types::*;
 
 use super::backup::Backup;
 use super::reports::Uploads;
-use super::{Asker, Happening, World};
+use super::{Requester, SimEvent, World};
 use crate::disk::Disk;
-use crate::faults::Kind;
+use crate::faults::FaultKind;
 use crate::hosts::Server;
 
 /// Time between two actions of the operator, in µs.
-const LOOKS: u64 = 2 * SECOND;
+const POLL_INTERVAL: u64 = 2 * SECOND;
 /// If a change of members has not begun within this time, in µs, the operator gives it up.
-const PATIENCE: u64 = 60 * SECOND;
+const TIMEOUT: u64 = 60 * SECOND;
 /// Each time the operator acts while a change is under way: the chance that somebody asks for another change, in ppm.
 const SECOND_PPM: u64 = 500_000;
 /// Maximum number of voters at the same time.
@@ -34,7 +34,7 @@ const ANOTHER_DISK: u64 = 1_000;
 
 /// The change of members that the operator wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Aim {
+enum MemberChange {
     Add { new: u64, replaces: Option<u64> },
     Remove { server: u64, led: bool },
 }
@@ -42,7 +42,7 @@ enum Aim {
 /// What the operator remembers.
 #[derive(Default)]
 pub(super) struct Operator {
-    aim: Option<(Aim, u64)>,
+    change: Option<(MemberChange, u64)>,
     /// The server that the operator asked last.
     asks: u64,
     /// Every server that the operator ever asked to add, each paired with the server that it should replace, if any.
@@ -99,25 +99,25 @@ impl World {
     /// and finalizes the upgrade.
     pub(super) fn operate(&mut self) {
         self.start_added();
-        self.judge_aim();
-        if self.operator.aim.is_none()
+        self.check_member_change();
+        if self.operator.change.is_none()
             && let Some(old) = self.lost_member()
             && self.role_of(old) == Some(Role::Voter)
         {
-            self.aim_to_add(Some(old));
+            self.plan_addition(Some(old));
         }
-        self.allots();
-        self.keeps_catalogue();
+        self.set_quotas();
+        self.maybe_write_catalogue();
         self.keeps_visits();
-        self.changes_access();
-        self.steers();
+        self.change_access();
+        self.set_policy();
         self.back_up();
         self.second_operator();
-        match self.operator.aim {
-            Some(_) => self.ask_for_aim(),
+        match self.operator.change {
+            Some(_) => self.request_member_change(),
             None => self.finalize(),
         }
-        self.after(LOOKS, Happening::Operate);
+        self.schedule_after(POLL_INTERVAL, SimEvent::Operate);
     }
 
     /// Starts new servers once the member list shows them.
@@ -132,12 +132,12 @@ impl World {
 
     /// Checks the progress of the change of members that the operator wants. The operator stops asking for a change
     /// once it is complete, or if it has not begun in time.
-    fn judge_aim(&mut self) {
-        let Some((aim, since)) = self.operator.aim else {
+    fn check_member_change(&mut self) {
+        let Some((aim, since)) = self.operator.change else {
             return;
         };
         let (done, begun, what) = match aim {
-            Aim::Add { new, replaces } => {
+            MemberChange::Add { new, replaces } => {
                 let votes = self.role_of(new) == Some(Role::Voter);
                 let gone = replaces.is_none_or(|old| self.was_removed(old));
                 let lost = replaces.is_some_and(|old| self.host(old).lost.is_some());
@@ -148,7 +148,7 @@ impl World {
                 };
                 (votes && gone, self.role_of(new).is_some(), what)
             }
-            Aim::Remove { server, led } => {
+            MemberChange::Remove { server, led } => {
                 let what = if led { "leaders removed" } else { "servers removed" };
                 let begun = self.role_of(server) == Some(Role::Leaving);
                 (self.was_removed(server), begun, what)
@@ -156,9 +156,9 @@ impl World {
         };
         if done {
             self.count(what);
-            self.count(Kind::Members.name());
+            self.count(FaultKind::Members.name());
         }
-        if let Aim::Add {
+        if let MemberChange::Add {
             new,
             replaces: Some(old),
         } = aim
@@ -174,8 +174,8 @@ impl World {
                 self.checks.violated(violation);
             }
             self.count("servers added that were to replace");
-            self.operator.aim = Some((
-                Aim::Remove {
+            self.operator.change = Some((
+                MemberChange::Remove {
                     server: old,
                     led: false,
                 },
@@ -183,70 +183,74 @@ impl World {
             ));
             return;
         }
-        if done || !begun && self.now - since > PATIENCE {
-            self.operator.aim = None;
+        if done || !begun && self.now - since > TIMEOUT {
+            self.operator.change = None;
         }
     }
 
-    fn ask_for_aim(&mut self) {
-        let Some((aim, _)) = self.operator.aim else {
+    fn request_member_change(&mut self) {
+        let Some((aim, _)) = self.operator.change else {
             return;
         };
-        if let Aim::Add { new, replaces } = aim {
+        if let MemberChange::Add { new, replaces } = aim {
             self.operator.added.insert((new, replaces));
         }
         let request = match aim {
-            Aim::Add { new, replaces } => Request::AddMember {
+            MemberChange::Add { new, replaces } => Request::AddMember {
                 new: Founder::named(ReplicaId(new)),
                 replaces: replaces.map(ReplicaId),
             },
-            Aim::Remove { server, .. } => Request::RemoveMember(ReplicaId(server)),
+            MemberChange::Remove { server, .. } => Request::RemoveMember(ReplicaId(server)),
         };
-        self.operator_asks(request);
+        self.operator_request(request);
     }
 
     /// While a change of members is under way, somebody sometimes asks to remove a random voter.
     fn second_operator(&mut self) {
-        let kind = Kind::Members;
-        let under_way = |state: &State| state.members.under_way().is_some();
+        let kind = FaultKind::Members;
+        let under_way = |state: &State| state.members.change_in_progress().is_some();
         let voters = self.voters();
         let may = self.faults.of(kind).is_some() && !self.calm && voters.len() > self.least_voters();
         if may
             && self.newest_state().is_some_and(under_way)
-            && self.dice(kind).chance(SECOND_PPM)
-            && let Some(id) = self.dice(kind).pick(&voters).copied()
+            && self.fault_rng(kind).chance(SECOND_PPM)
+            && let Some(id) = self.fault_rng(kind).pick(&voters).copied()
         {
-            self.operator_asks(Request::RemoveMember(ReplicaId(id)));
+            self.operator_request(Request::RemoveMember(ReplicaId(id)));
         }
     }
 
     /// Minimum number of voters that must remain. It is three if servers may lose their disks, so that a majority
     /// survives the loss of one disk.
     fn least_voters(&self) -> usize {
-        match self.faults.of(Kind::LostDisk).is_some() {
-            true => 3,
-            false => 1,
+        if self.faults.of(FaultKind::LostDisk).is_some() {
+            3
+        } else {
+            1
         }
     }
 
-    pub(super) fn operator_asks(&mut self, request: Request) {
+    pub(super) fn operator_request(&mut self, request: Request) {
         let server = self
             .leader()
             .unwrap_or_else(|| self.next_server(self.operator.asks));
         self.operator.asks = server;
-        self.trace
-            .operator(self.now, "asks", &(server, self.operator.aim.map(|(aim, _)| aim)));
-        self.question(server, Asker::Operator, 0, LOOKS, request);
+        self.trace.operator(
+            self.now,
+            "asks",
+            &(server, self.operator.change.map(|(aim, _)| aim)),
+        );
+        self.send_request(server, Requester::Operator, 0, POLL_INTERVAL, request);
     }
 
     /// Handles an answer to the operator: counts refusals, and continues the upload of a catalogue. The operator needs
     /// no other answers, because it reads the cluster's state again before it acts.
-    pub(super) fn operator_hears(&mut self, answer: &Result<Answer, Refused>) {
+    pub(super) fn on_operator_reply(&mut self, answer: &Result<Answer, RequestError>) {
         self.trace.operator(self.now, "is told", answer);
         if let Ok(answer) = answer {
             self.part_written(answer);
         }
-        if let Err(Refused::Rejected(why)) = answer {
+        if let Err(RequestError::Rejected(why)) = answer {
             let why = why.to_string();
             if why.contains("upgrade it first") {
                 self.count("upgrades refused: an older build is there");
@@ -258,7 +262,7 @@ impl World {
         }
     }
 
-    fn aim_to_add(&mut self, replaces: Option<u64>) {
+    fn plan_addition(&mut self, replaces: Option<u64>) {
         let last = self.newest_state().map_or(0, |state| state.meta().last_member.0);
         let new = last + 1;
         if new as usize > EVER_MAX || last < self.faults.load.servers {
@@ -268,7 +272,7 @@ impl World {
             let next = self.newcomer();
             self.servers.push(next);
         }
-        self.operator.aim = Some((Aim::Add { new, replaces }, self.now));
+        self.operator.change = Some((MemberChange::Add { new, replaces }, self.now));
     }
 
     /// A new server's configuration: like the first server's, but without a list of founders, because the new server
@@ -282,7 +286,7 @@ impl World {
         let mut server = Server::new(config, self.servers[0].clocks);
         server.clocks.ahead = 0;
         server.absent = true;
-        self.draws_build(&mut server);
+        self.draw_build(&mut server);
         server
     }
 
@@ -291,35 +295,38 @@ impl World {
         let lost = self
             .lost_member()
             .map(|id| format!("server {id} lost its disk and is not replaced"));
-        lost.or_else(|| self.newest_state()?.members.under_way())
+        lost.or_else(|| self.newest_state()?.members.change_in_progress())
     }
 
     /// Lets the operator ask to add, remove or replace a server, often the leader. If servers may lose their disks, the
     /// operator keeps enough voters that a majority survives the loss of one disk.
     pub(super) fn change_members(&mut self) {
-        let kind = Kind::Members;
-        if self.operator.aim.is_some() || self.lost_member().is_some() {
+        let kind = FaultKind::Members;
+        if self.operator.change.is_some() || self.lost_member().is_some() {
             return;
         }
         let voters = self.voters();
         let least = self.least_voters();
-        let one = self.dice(kind).pick(&voters).copied();
+        let one = self.fault_rng(kind).pick(&voters).copied();
         let leader = self.leader().filter(|leader| voters.contains(leader));
-        let server = match self.dice(kind).chance(400_000) {
-            true => leader.or(one),
-            false => one,
+        let server = if self.fault_rng(kind).chance(400_000) {
+            leader.or(one)
+        } else {
+            one
         };
         let Some(server) = server else { return };
         let led = leader == Some(server);
-        match self.dice(kind).within(0, 2) {
-            0 if voters.len() > least => self.operator.aim = Some((Aim::Remove { server, led }, self.now)),
+        match self.fault_rng(kind).within(0, 2) {
+            0 if voters.len() > least => {
+                self.operator.change = Some((MemberChange::Remove { server, led }, self.now))
+            }
             // Do not replace the only server: it would have no other server to hand leadership over to.
-            1 if voters.len() > 1 => self.aim_to_add(Some(server)),
-            _ if voters.len() < VOTERS_MAX => self.aim_to_add(None),
+            1 if voters.len() > 1 => self.plan_addition(Some(server)),
+            _ if voters.len() < VOTERS_MAX => self.plan_addition(None),
             _ => {}
         }
-        if self.operator.aim.is_some() {
-            self.ask_for_aim();
+        if self.operator.change.is_some() {
+            self.request_member_change();
         }
     }
 
@@ -327,14 +334,14 @@ impl World {
     /// can then replace that server. So no change of members may be under way. Also, all other servers must have
     /// recorded the incarnation of the old disk, so that they refuse the server when it returns with a new one.
     pub(super) fn lose_disk(&mut self) {
-        let kind = Kind::LostDisk;
+        let kind = FaultKind::LostDisk;
         let (id, down) = (self.leader_or_any(kind), self.length(kind));
         if !self.may_lose(id) {
             return;
         }
         self.count(kind.name());
         let last = self.host(id).disk.durable().last_index();
-        self.end(id, kind, down);
+        self.crash(id, kind, down);
         let server = self.server(id);
         server.disk = Disk::default();
         server.lost = Some(last);
@@ -357,7 +364,7 @@ impl World {
         let Some(state) = self.newest_state() else {
             return false;
         };
-        let rests = state.members.under_way().is_none() && self.lost_member().is_none();
+        let rests = state.members.change_in_progress().is_none() && self.lost_member().is_none();
         let later = |server: &Server| {
             let log = server.disk.image().entries_after(state.applied());
             log.into_iter().any(|bytes| changes_members(&bytes))

@@ -10,25 +10,26 @@ use rebound_core::replica::{Input, Persist};
 use rebound_core::types::*;
 use rebound_proto::v1::server_message::Body;
 
-use super::{Happening, World};
-use crate::disk::{Image, Place};
-use crate::faults::Kind;
-use crate::points::Point;
+use super::{SimEvent, World};
+use crate::crash_points::CrashPoint;
+use crate::disk::{Image, Location};
+use crate::faults::FaultKind;
 
 /// An installed snapshot takes this many times as long to sync as a few entries.
 const INSTALL_SLOWER: u64 = 20;
 
 impl World {
     /// Writes to a server's disk what its replica wants to persist. False when the server crashed meanwhile.
-    pub(super) fn persist(&mut self, id: u64, life: u64, mut persist: Persist) -> bool {
+    pub(super) fn persist(&mut self, id: u64, epoch: u64, mut persist: Persist) -> bool {
         let installs = persist.install.is_some();
-        let first = match installs {
-            true => Point::SnapshotTaken,
-            false => Point::BeforeWrite,
+        let first = if installs {
+            CrashPoint::SnapshotTaken
+        } else {
+            CrashPoint::BeforeWrite
         };
         let applied = !persist.state.is_empty() && !installs;
-        if self.strikes(id, first)
-            || applied && self.strikes(id, Point::AppliedUnwritten)
+        if self.crash_if_armed(id, first)
+            || applied && self.crash_if_armed(id, CrashPoint::AppliedUnwritten)
             || !self.disk_takes(id)
         {
             return false;
@@ -39,27 +40,29 @@ impl World {
             .install
             .and_then(|(index, _)| server.received.remove(&index));
         let order = server.disk.write_first(&mut persist, received);
-        if installs && self.strikes(id, Point::SnapshotWritten)
-            || applied && self.strikes(id, Point::MidWrite)
+        if installs && self.crash_if_armed(id, CrashPoint::SnapshotWritten)
+            || applied && self.crash_if_armed(id, CrashPoint::MidWrite)
         {
             return false;
         }
         self.server(id).disk.write_second(&mut persist);
-        if cuts && self.strikes(id, Point::CutUnsynced) || self.strikes(id, Point::BeforeSync) {
+        if cuts && self.crash_if_armed(id, CrashPoint::CutUnsynced)
+            || self.crash_if_armed(id, CrashPoint::BeforeSync)
+        {
             return false;
         }
         let done = self.disk_done(id, persist.sync, installs);
         if persist.id != PersistId(0) {
             let sends = std::mem::take(&mut persist.sends_after);
-            let happening = Happening::Synced {
+            let event = SimEvent::Synced {
                 server: id,
-                life,
+                epoch,
                 order,
                 id: persist.id,
                 installs,
                 sends,
             };
-            self.at(done, happening);
+            self.schedule_at(done, event);
         }
         true
     }
@@ -76,8 +79,12 @@ impl World {
             self.count("full disks met");
         }
         if broken || full {
-            let kind = if broken { Kind::WriteError } else { Kind::Full };
-            self.end(id, kind, SECOND);
+            let kind = if broken {
+                FaultKind::WriteError
+            } else {
+                FaultKind::Full
+            };
+            self.crash(id, kind, SECOND);
         }
         !broken && !full
     }
@@ -111,30 +118,32 @@ impl World {
     pub(super) fn synced(
         &mut self,
         server: u64,
-        life: u64,
+        epoch: u64,
         order: u64,
         id: PersistId,
         installs: bool,
         sends: Vec<(ReplicaId, Bytes)>,
     ) {
-        if self.server(server).life != life {
+        if self.server(server).epoch != epoch {
             return;
         }
         if self.server(server).unsyncable_until > self.now {
             self.count("sync errors met");
-            return self.end(server, Kind::WriteError, SECOND);
+            return self.crash(server, FaultKind::WriteError, SECOND);
         }
         self.server(server).disk.synced(order);
-        let point = match installs {
-            true => Point::SnapshotSynced,
-            false => Point::AfterSync,
+        let point = if installs {
+            CrashPoint::SnapshotSynced
+        } else {
+            CrashPoint::AfterSync
         };
-        if self.strikes(server, point) || self.sends_half(server, &sends, Point::MidPromises) {
+        if self.crash_if_armed(server, point) || self.crash_mid_send(server, &sends, CrashPoint::MidPromises)
+        {
             return;
         }
         self.send(server, sends);
-        if !self.strikes(server, Point::BeforeTold) {
-            self.input(server, life, Input::Persisted(id));
+        if !self.crash_if_armed(server, CrashPoint::BeforeTold) {
+            self.input(server, epoch, Input::Persisted(id));
         }
     }
 
@@ -145,17 +154,17 @@ impl World {
             return true;
         };
         let image = self.servers[server as usize - 1].disk.image();
-        let reads_photos = |place: &Place| matches!(place, Place::Kept(_));
+        let reads_photos = |place: &Location| matches!(place, Location::Kept(_));
         if !desired.runs.is_empty() && image.is_damaged() && image.verify(reads_photos).is_err() {
             self.count("rot found by a read");
-            self.end(server, Kind::Rot, SECOND);
+            self.crash(server, FaultKind::Rot, SECOND);
             self.shelve(server);
             return false;
         }
-        let known = self.said.entry(stream.number).or_default();
+        let known = self.sent.entry(stream.number).or_default();
         let cluster = ClusterId("sim".into());
         let wire = codec::desired(&cluster, desired, |run| uris(image, run), known);
-        self.say(server, worker, Body::Desired(wire));
+        self.send_to_worker(server, worker, Body::Desired(wire));
         true
     }
 }

@@ -3,12 +3,12 @@
 
 use rebound_core::query::{GetJob, JobView};
 use rebound_core::replica::{Answer, Request};
-use rebound_core::reply::{Refused, Rejected, Reply};
+use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::types::*;
 
 use super::tenants::STRANGERS_PPM;
-use super::{Asker, Calls, Happening, World};
-use crate::history::job::{self, Ask};
+use super::{Calls, Requester, SimEvent, World};
+use crate::history::job::{self, Op};
 use crate::history::{Call, Verdict, check};
 use crate::hosts::EPOCH;
 
@@ -24,9 +24,9 @@ impl World {
         self.moment
     }
 
-    fn begin_call(&mut self, client: usize, ask: Ask) -> usize {
+    fn begin_call(&mut self, client: usize, op: Op) -> usize {
         let from = self.moment();
-        self.calls[client].push(Call { from, end: None, ask });
+        self.calls[client].push(Call { from, end: None, op });
         self.calls[client].len() - 1
     }
 
@@ -34,7 +34,7 @@ impl World {
     /// them together count as one more call with an unknown outcome. One call is enough, because a request takes effect
     /// only once, however often it is sent.
     pub(super) fn client_calls(&mut self, client: usize) {
-        let Some(ask) = self.clients[client].ask() else {
+        let Some(ask) = self.clients[client].history_op() else {
             return;
         };
         let one = &self.clients[client];
@@ -58,32 +58,32 @@ impl World {
 
     /// Notes that the client's last try had no effect. An earlier try that got no answer stays in the history as a call
     /// of its own.
-    pub(super) fn client_call_was_nothing(&mut self, client: usize) {
+    pub(super) fn discard_client_call(&mut self, client: usize) {
         if self.clients[client].tried {
             return;
         }
         if let Some(call) = self.clients[client].call.take() {
-            self.nothing_happened(client, call);
+            self.discard_call(client, call);
             self.count("tries that promised to have no effect");
         }
     }
 
     /// Sends a duplicate of the client's current request to a random server.
-    pub(super) fn asks_twice(&mut self, client: usize) {
+    pub(super) fn duplicate_request(&mut self, client: usize) {
         let one = &self.clients[client];
-        let (Some(request), Some(ask)) = (one.request(), one.ask()) else {
+        let (Some(request), Some(ask)) = (one.request(), one.history_op()) else {
             return;
         };
         self.count("questions asked twice at once");
         self.call(client, ask, request, 600 * MILLISECOND);
     }
 
-    fn call(&mut self, client: usize, ask: Ask, request: Request, timeout: u64) {
+    fn call(&mut self, client: usize, op: Op, request: Request, timeout: u64) {
         let present = self.present();
-        let server = self.people_rng.pick(&present).copied().unwrap_or(1);
-        let call = self.begin_call(client, ask);
-        let asker = Asker::Call { client, call };
-        if !self.question(server, asker, client, timeout, request) {
+        let server = self.client_rng.pick(&present).copied().unwrap_or(1);
+        let call = self.begin_call(client, op);
+        let requester = Requester::Call { client, call };
+        if !self.send_request(server, requester, client, timeout, request) {
             self.calls[client].pop();
         }
     }
@@ -95,45 +95,45 @@ impl World {
         let mut known: Vec<usize> = (0..self.clients.len()).filter(known).collect();
         known.sort_by_key(|client| std::cmp::Reverse(self.clients[*client].job));
         let last = (known.len() as u64).checked_sub(1)?;
-        let client = known[self.people_rng.within(0, last.min(ABOUT)) as usize];
+        let client = known[self.client_rng.within(0, last.min(ABOUT)) as usize];
         Some((client, self.clients[client].job?))
     }
 
     /// Somebody reads a job from any server, and sometimes waits until it changes.
     pub(super) fn read(&mut self) {
         if let Some((client, job)) = self.some_job() {
-            if self.people_rng.chance(STRANGERS_PPM) {
-                self.stranger_asks(client, job);
+            if self.client_rng.chance(STRANGERS_PPM) {
+                self.other_tenant_request(client, job);
             }
-            self.looks(client, job);
-            let watch = self.people_rng.chance(200_000);
+            self.maybe_extra_read(client, job);
+            let watch = self.client_rng.chance(200_000);
             let seen = if watch { Index::MAX } else { 0 };
             let request = Request::read(GetJob { job, seen });
-            let timeout = self.people_rng.within(200, 3_000) * MILLISECOND;
-            self.call(client, Ask::Get, request, timeout);
+            let timeout = self.client_rng.within(200, 3_000) * MILLISECOND;
+            self.call(client, Op::Get, request, timeout);
         }
         if !self.calm {
             let every = self.faults.load.read_every;
-            let wait = self.people_rng.within(every / 2, every * 3 / 2);
-            self.after(wait, Happening::Read);
+            let wait = self.client_rng.within(every / 2, every * 3 / 2);
+            self.schedule_after(wait, SimEvent::Read);
         }
     }
 
     /// Somebody other than the client cancels a job, and does not repeat the request.
-    pub(super) fn meddle(&mut self) {
+    pub(super) fn foreign_cancel(&mut self) {
         if self.calm {
             return;
         }
         if let Some((client, job)) = self.some_job() {
             self.clients[client].cancels = true;
-            self.call(client, Ask::Cancel, Request::Cancel { job }, 600 * MILLISECOND);
+            self.call(client, Op::Cancel, Request::Cancel { job }, 600 * MILLISECOND);
         }
         let every = self.faults.load.cancel_every;
-        let wait = self.people_rng.within(every / 2, every * 3 / 2);
-        self.after(wait, Happening::Meddle);
+        let wait = self.client_rng.within(every / 2, every * 3 / 2);
+        self.schedule_after(wait, SimEvent::ForeignCancel);
     }
 
-    pub(super) fn call_answered(&mut self, client: usize, call: usize, answer: Result<Answer, Refused>) {
+    pub(super) fn call_answered(&mut self, client: usize, call: usize, answer: Result<Answer, RequestError>) {
         let until = self.moment();
         let answer = match answer {
             Ok(Answer::Applied { reply, .. }) => of_reply(&reply),
@@ -146,19 +146,19 @@ impl World {
                     changed: view.job.changed,
                 })
             }
-            Err(Refused::Rejected(why)) => of_rejection(&why),
+            Err(RequestError::Rejected(why)) => of_rejection(&why),
             // The call may still take effect at any later time.
-            Err(Refused::Unknown) => None,
+            Err(RequestError::Unknown) => None,
             // The call had no effect and will have none.
-            _ => return self.nothing_happened(client, call),
+            _ => return self.discard_call(client, call),
         };
         self.calls[client][call].end = answer.map(|answer| (until, answer));
     }
 
     /// Removes a call that had no effect from the linearizability check. To do so, turns it into a read without an
     /// answer, which that check ignores.
-    fn nothing_happened(&mut self, client: usize, call: usize) {
-        self.calls[client][call].ask = Ask::Get;
+    fn discard_call(&mut self, client: usize, call: usize) {
+        self.calls[client][call].op = Op::Get;
         self.calls[client][call].end = None;
     }
 
@@ -176,7 +176,7 @@ impl World {
             // A read without an answer says nothing about the job.
             let calls: Vec<_> = calls
                 .iter()
-                .filter(|call| call.end.is_some() || call.ask != Ask::Get)
+                .filter(|call| call.end.is_some() || call.op != Op::Get)
                 .cloned()
                 .collect();
             let Some(violation) = broken(client, check(&model, &calls), &calls) else {
@@ -223,11 +223,11 @@ pub(super) fn of_reply(reply: &Reply) -> Option<job::Answer> {
 }
 
 /// Converts a server's rejection to an answer in a job's history.
-pub(super) fn of_rejection(why: &Rejected) -> Option<job::Answer> {
+pub(super) fn of_rejection(why: &CommandError) -> Option<job::Answer> {
     match why {
-        Rejected::NotFound { .. } => Some(job::Answer::NotFound),
-        Rejected::NotOpen { phase, .. } => Some(job::Answer::NotOpen { phase: *phase }),
-        Rejected::WrongTotal { have, .. } => Some(job::Answer::WrongTotal { have: *have }),
+        CommandError::NotFound { .. } => Some(job::Answer::NotFound),
+        CommandError::NotOpen { phase, .. } => Some(job::Answer::NotOpen { phase: *phase }),
+        CommandError::WrongTotal { have, .. } => Some(job::Answer::WrongTotal { have: *have }),
         _ => None,
     }
 }

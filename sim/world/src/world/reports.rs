@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use rebound_core::command::{Command, Finish, Part, Sent};
-use rebound_core::replica::{Answer, Order, Request};
+use rebound_core::replica::{Answer, DocumentTask, Request};
 use rebound_core::reply::Reply;
 use rebound_core::state::State;
 use rebound_core::state::visits::{CATALOGUE, REPORT, Summary, VisitCommand};
@@ -15,7 +15,7 @@ use rebound_core::version::{DOCUMENTS, VISITS};
 use rebound_core::write::Write;
 
 use super::visits::bad_order;
-use super::{Asker, Happening, World};
+use super::{Requester, SimEvent, World};
 
 /// Each time the operator acts after the first upload of a catalogue: the chance that it uploads a new one, in ppm.
 const CATALOGUE_PPM: u64 = 5_000;
@@ -45,7 +45,7 @@ const RESEND_AFTER: u64 = 2 * SECOND;
 /// A report that a server has sent and will send again, unless the log says by then that it was sent.
 pub(crate) struct Resend {
     pub server: u64,
-    life: u64,
+    epoch: u64,
     environment: String,
     pub name: String,
     pub revision: u64,
@@ -57,9 +57,9 @@ pub(super) struct Received(BTreeMap<(String, u64), EntryId>);
 
 impl World {
     /// Now and then, the operator writes a new catalogue, in one part or two: see [`Uploads`].
-    pub(super) fn keeps_catalogue(&mut self) {
+    pub(super) fn maybe_write_catalogue(&mut self) {
         if let Some(last) = self.operator.uploads.to_send.pop() {
-            return self.writes_part(last);
+            return self.write_part(last);
         }
         let Some(state) = self.newest_state().filter(|state| state.version() >= DOCUMENTS) else {
             return;
@@ -67,11 +67,11 @@ impl World {
         let env = state.environments.find("default");
         let newest = env.and_then(|env| state.documents.newest(env, CATALOGUE));
         let after = newest.map_or(0, |(revision, _)| revision);
-        if after > 0 && (self.calm || !self.people_rng.chance(CATALOGUE_PPM)) {
+        if after > 0 && (self.calm || !self.client_rng.chance(CATALOGUE_PPM)) {
             return;
         }
-        let is_whole = self.calm || !self.people_rng.chance(TWO_PARTS_PPM);
-        self.writes_part(Part {
+        let is_whole = self.calm || !self.client_rng.chance(TWO_PARTS_PPM);
+        self.write_part(Part {
             name: CATALOGUE.to_owned(),
             after,
             upload: 0,
@@ -81,8 +81,10 @@ impl World {
         });
     }
 
-    fn writes_part(&mut self, part: Part) {
-        self.operator_asks(Request::command(Command::Document(Box::new(part))).expect("a client's command"));
+    fn write_part(&mut self, part: Part) {
+        self.operator_request(
+            Request::command(Command::Document(Box::new(part))).expect("a client's command"),
+        );
     }
 
     /// Handles the answer that a part of a catalogue was written. If it was a first part, the operator will send the
@@ -116,7 +118,7 @@ impl World {
     /// Decides whether and how often the operator sends the last part of this upload, whose first part was just
     /// written.
     fn continues(&mut self, upload: EntryId) {
-        if self.people_rng.chance(ABANDONED_PPM) {
+        if self.client_rng.chance(ABANDONED_PPM) {
             return;
         }
         let newest = self.newest_state().and_then(|state| {
@@ -132,7 +134,7 @@ impl World {
             content: format!("the rest of catalogue {after}").into(),
             finish: Some(Finish::default()),
         };
-        let times = if self.people_rng.chance(AGAIN_PPM) { 2 } else { 1 };
+        let times = if self.client_rng.chance(AGAIN_PPM) { 2 } else { 1 };
         let uploads = &mut self.operator.uploads;
         uploads.to_send = vec![last; times];
         uploads.became.insert(upload, 0);
@@ -140,23 +142,25 @@ impl World {
 
     /// Carries out a replica's orders to make and send reports. As in a real server, a lost answer does no harm: the
     /// order to make a report comes again, and a report is resent until the log records it as sent.
-    pub(super) fn carries_out(&mut self, server: u64, orders: Vec<Order>) {
+    pub(super) fn run_document_tasks(&mut self, server: u64, orders: Vec<DocumentTask>) {
         for order in orders {
             match order {
-                Order::Report { environment, visit } => self.reports(server, &environment, visit),
-                Order::Send {
+                DocumentTask::Report { environment, visit } => self.reports(server, &environment, visit),
+                DocumentTask::Send {
                     environment,
                     name,
                     revision,
-                } if self.server(server).replica.is_some() => self.sends(server, environment, name, revision),
-                Order::Send { .. } => {}
+                } if self.server(server).replica.is_some() => {
+                    self.send_report(server, environment, name, revision)
+                }
+                DocumentTask::Send { .. } => {}
             }
         }
     }
 
     /// Writes the next report of a visit and its summary, or only the summary if the newest report lacks that.
     fn reports(&mut self, server: u64, environment: &str, id: String) {
-        let send = self.people_rng.chance(SENT_PPM);
+        let send = self.client_rng.chance(SENT_PPM);
         let Some(state) = self
             .server(server)
             .replica
@@ -203,41 +207,41 @@ impl World {
             self.checks.violated(violation);
         }
         for request in requests {
-            self.question(server, Asker::Reporter, 0, SECOND, request);
+            self.send_request(server, Requester::Reporter, 0, SECOND, request);
         }
     }
 
     /// Sends a report to its receiver, and asks the cluster to record the delivery in the log. If the log has not
     /// recorded it after a pause, the server sends the report again.
-    fn sends(&mut self, server: u64, environment: String, name: String, revision: u64) {
-        self.receives(server, &environment, &name, revision);
+    fn send_report(&mut self, server: u64, environment: String, name: String, revision: u64) {
+        self.deliver_report(server, &environment, &name, revision);
         let command = Command::DocumentSent {
             environment: environment.clone(),
             name: name.clone(),
             revision,
             sent: Sent::Delivered,
         };
-        self.question(
+        self.send_request(
             server,
-            Asker::Reporter,
+            Requester::Reporter,
             0,
             SECOND,
             Request::command(command).expect("a client's command"),
         );
         let again = Resend {
             server,
-            life: self.server(server).life,
+            epoch: self.server(server).epoch,
             environment,
             name,
             revision,
         };
-        self.after(RESEND_AFTER, Happening::Resend(again));
+        self.schedule_after(RESEND_AFTER, SimEvent::Resend(again));
     }
 
-    pub(super) fn resends(&mut self, report: Resend) {
+    pub(super) fn resend_report(&mut self, report: Resend) {
         let Resend {
             server,
-            life,
+            epoch,
             environment,
             name,
             revision,
@@ -247,7 +251,7 @@ impl World {
         let Some(replica) = host
             .replica
             .as_ref()
-            .filter(|_| host.life == life && host.leads())
+            .filter(|_| host.epoch == epoch && host.leads())
         else {
             return;
         };
@@ -255,13 +259,13 @@ impl World {
         let env = state.environments.find(&environment);
         let key = env.map(|env| (env, name.clone(), revision));
         if key.is_some_and(|key| state.documents.is_unsent(&key)) {
-            self.sends(server, environment, name, revision);
+            self.send_report(server, environment, name, revision);
         }
     }
 
     /// Delivers a revision of a report to its receiver. Checks invariant V1: if the receiver got this revision before,
     /// the content must be the same.
-    fn receives(&mut self, server: u64, environment: &str, name: &str, revision: u64) {
+    fn deliver_report(&mut self, server: u64, environment: &str, name: &str, revision: u64) {
         let replica = self.server(server).replica.as_ref();
         let state = replica.expect("it has just ordered this").state();
         let env = state.environments.find(environment);

@@ -4,18 +4,18 @@ use bytes::Bytes;
 use rebound_core::codec::agent as codec;
 use rebound_core::plan::plan;
 use rebound_core::replica::{Answer, Input, Output, RaftRole};
-use rebound_core::reply::Refused;
+use rebound_core::reply::RequestError;
 use rebound_core::state::Voters;
 use rebound_core::types::*;
 use rebound_proto::v1::server_message::Body;
 
-use super::{Happening, World, lookers};
+use super::{SimEvent, World, extra_reads};
 use crate::agents::Stream;
 use crate::check::records;
-use crate::faults::Kind;
-use crate::hosts::Unfit;
-use crate::net::Ways;
-use crate::points::Point;
+use crate::crash_points::CrashPoint;
+use crate::faults::FaultKind;
+use crate::hosts::StartError;
+use crate::net::Delays;
 
 /// A full check of the state takes time in proportion to its number of records, *n*. So it runs only once in *n* /
 /// `RECORDS_PER_CHECK` replica calls that report events. The checks then cost about as much as the calls themselves.
@@ -23,7 +23,7 @@ const RECORDS_PER_CHECK: u64 = 8;
 
 /// Who waits for a server's answer to a question.
 #[derive(Clone, Copy)]
-pub(crate) enum Asker {
+pub(crate) enum Requester {
     Client {
         client: usize,
         tries: u64,
@@ -38,18 +38,18 @@ pub(crate) enum Asker {
     },
     Operator,
     Transfer,
-    Looker {
+    ExtraRead {
         client: usize,
-        look: lookers::Look,
+        read: extra_reads::ExtraRead,
     },
     /// A reader of the queue that announces photos.
     Announced {
-        ask: AskId,
+        ask: RequestId,
     },
     /// The part of the server that makes reports.
     Reporter,
     /// A caller from another environment, who asks about this client's job.
-    Stranger {
+    OtherTenant {
         client: usize,
     },
 }
@@ -64,21 +64,21 @@ impl World {
         }
         let blocked = server.broken_until.max(server.shelved_until);
         if blocked > at {
-            return self.at(blocked.min(at + SECOND), Happening::Start { server: id });
+            return self.schedule_at(blocked.min(at + SECOND), SimEvent::Start { server: id });
         }
         let unfit = server.disk.image().is_unfit();
-        self.swaps_build(id);
+        self.maybe_swap_build(id);
         match self.server(id).start(at) {
             Ok(()) => {
                 if unfit {
                     self.checks
                         .violated(format!("C3: server {id} started from a damaged disk"));
                 }
-                let life = self.server(id).life;
-                self.at(at, Happening::Wake { server: id, life });
+                let epoch = self.server(id).epoch;
+                self.schedule_at(at, SimEvent::Wake { server: id, epoch });
             }
-            Err(Unfit::Outgrown) => self.outgrown(id, "older builds refused at their start"),
-            Err(Unfit::Damage(damage)) => {
+            Err(StartError::Outgrown) => self.outgrown(id, "older builds refused at their start"),
+            Err(StartError::Damage(damage)) => {
                 self.count("rot found by a start");
                 if self.trace.is_on() {
                     self.trace
@@ -89,17 +89,17 @@ impl World {
         }
     }
 
-    pub(super) fn wake(&mut self, server: u64, life: u64) {
+    pub(super) fn wake(&mut self, server: u64, epoch: u64) {
         if self.server(server).wake_at <= self.now {
             self.server(server).wake_at = u64::MAX;
         }
-        self.input(server, life, Input::Tick);
+        self.input(server, epoch, Input::Tick);
     }
 
-    /// Hands an input to a server. Drops the input if `life` is out of date: the server has crashed or stopped since
+    /// Hands an input to a server. Drops the input if `epoch` is out of date: the server has crashed or stopped since
     /// the input was scheduled.
-    pub(super) fn input(&mut self, server: u64, life: u64, input: Input) {
-        if self.server(server).life == life {
+    pub(super) fn input(&mut self, server: u64, epoch: u64, input: Input) {
+        if self.server(server).epoch == epoch {
             self.inputs(server, vec![input]);
         }
     }
@@ -112,18 +112,18 @@ impl World {
         }
         let first = self.server(id).inbox.is_empty();
         self.server(id).inbox.extend(inputs);
-        let life = self.server(id).life;
+        let epoch = self.server(id).epoch;
         let gather_max = self.faults.load.gather_max;
         if gather_max == 0 {
-            self.gathered(id, life);
+            self.gathered(id, epoch);
         } else if first {
             let wait = self.sync_rng.within(0, gather_max);
-            self.after(wait, Happening::Gathered { server: id, life });
+            self.schedule_after(wait, SimEvent::Gathered { server: id, epoch });
         }
     }
 
-    pub(super) fn gathered(&mut self, id: u64, life: u64) {
-        if self.server(id).life != life || self.strikes(id, Point::BeforeCall) {
+    pub(super) fn gathered(&mut self, id: u64, epoch: u64) {
+        if self.server(id).epoch != epoch || self.crash_if_armed(id, CrashPoint::BeforeCall) {
             return;
         }
         let at = self.now;
@@ -134,7 +134,7 @@ impl World {
     }
 
     pub(super) fn peer(&mut self, from: u64, to: u64, bytes: Bytes) {
-        if self.net.open(from, to) && self.greets(from, to) {
+        if self.net.open(from, to) && self.accepts_peer(from, to) {
             self.check_heard(from, &bytes);
             self.mix(&[bytes.len() as u64, xxhash_rust::xxh3::xxh3_64(&bytes)]);
             self.inputs(to, vec![Input::Peer(bytes)]);
@@ -147,40 +147,40 @@ impl World {
             return self.outgrown(id, "older builds stopped by an entry");
         }
         self.check_after(id, &out);
-        let life = self.server(id).life;
-        if self.strikes(id, Point::BeforeSend) {
+        let epoch = self.server(id).epoch;
+        if self.crash_if_armed(id, CrashPoint::BeforeSend) {
             return;
         }
         let sends = std::mem::take(&mut out.send);
-        if self.sends_half(id, &sends, Point::MidSend) {
+        if self.crash_mid_send(id, &sends, CrashPoint::MidSend) {
             return;
         }
         self.send(id, sends);
         if let Some(persist) = out.persist.take()
-            && !self.persist(id, life, persist)
+            && !self.persist(id, epoch, persist)
         {
             return;
         }
-        if !self.tell(id, out, life) || self.strikes(id, Point::AfterCall) {
+        if !self.deliver_output(id, out, epoch) || self.crash_if_armed(id, CrashPoint::AfterCall) {
             return;
         }
         self.notice_removal(id);
-        self.wake_in_time(id, life);
+        self.wake_in_time(id, epoch);
     }
 
     /// Carries out these parts of a replica's output: answers, messages to workers, plans, orders, calls to the cloud
     /// and snapshots. They may be sent as soon as the output's data is written to disk, synced or not. False if the
     /// server crashed meanwhile.
-    fn tell(&mut self, id: u64, out: Output, life: u64) -> bool {
-        if !out.replies.is_empty() && self.strikes(id, Point::BeforeReplies) {
+    fn deliver_output(&mut self, id: u64, out: Output, epoch: u64) -> bool {
+        if !out.replies.is_empty() && self.crash_if_armed(id, CrashPoint::BeforeReplies) {
             return false;
         }
         let half = out.replies.len() / 2;
         for (at, (ask, answer)) in out.replies.into_iter().enumerate() {
-            if at == half && at > 0 && self.strikes(id, Point::MidReplies) {
+            if at == half && at > 0 && self.crash_if_armed(id, CrashPoint::MidReplies) {
                 return false;
             }
-            self.replied(id, ask, answer);
+            self.on_reply(id, ask, answer);
         }
         for (worker, desired) in out.desired {
             if !self.desired(id, worker, &desired) {
@@ -188,54 +188,56 @@ impl World {
             }
         }
         for (worker, judged) in out.verdicts {
-            self.say(id, worker, Body::Answers(codec::answers(&judged)));
+            self.send_to_worker(id, worker, Body::Answers(codec::verdicts(&judged)));
         }
-        for worker in out.hang_up {
-            self.hang_up(id, worker);
+        for worker in out.disconnect {
+            self.disconnect_worker(id, worker);
         }
-        if out.hang_up_all {
+        if out.disconnect_all {
             let all = self.streams.keys().filter(|(server, _)| *server == id);
             let workers: Vec<WorkerId> = all.map(|(_, worker)| *worker).collect();
-            workers.into_iter().for_each(|worker| self.hang_up(id, worker));
+            workers
+                .into_iter()
+                .for_each(|worker| self.disconnect_worker(id, worker));
         }
         if let Some(seen) = out.plan {
-            self.note_shares(&seen);
-            let plan = plan(&self.server(id).config.policy, &seen);
+            self.count_shares(&seen);
+            let plan = plan(&self.server(id).config.placement, &seen);
             if let Some(fleet) = &seen.fleet {
-                self.judges_plan(seen.now, fleet, &plan.scale);
+                self.check_scale_plan(seen.now, fleet, &plan.scale);
             }
-            let most = if self.calm {
+            let max = if self.calm {
                 3 * MILLISECOND
             } else {
                 self.faults.load.plan_max
             };
-            let took = self.people_rng.within(100, most.max(100));
-            self.after(
+            let took = self.client_rng.within(100, max.max(100));
+            self.schedule_after(
                 took,
-                Happening::Planned {
+                SimEvent::Planned {
                     server: id,
-                    life,
+                    epoch,
                     plan,
                 },
             );
         }
-        self.carries_out(id, out.orders);
-        if !self.calls_cloud(id, life, out.calls) {
+        self.run_document_tasks(id, out.document_tasks);
+        if !self.call_cloud(id, epoch, out.calls) {
             return false;
         }
         out.snapshots
             .into_iter()
-            .all(|order| self.send_snapshot(id, life, order))
+            .all(|order| self.send_snapshot(id, epoch, order))
     }
 
-    fn wake_in_time(&mut self, id: u64, life: u64) {
+    fn wake_in_time(&mut self, id: u64, epoch: u64) {
         let now = self.now;
         let server = self.server(id);
         let Some(replica) = &server.replica else { return };
         let at = server.clocks.when(replica.wake_at()).max(now);
         if at < server.wake_at {
             server.wake_at = at;
-            self.at(at, Happening::Wake { server: id, life });
+            self.schedule_at(at, SimEvent::Wake { server: id, epoch });
         }
     }
 
@@ -249,20 +251,20 @@ impl World {
         for (index, digest) in out.persist.iter().flat_map(|persist| &persist.digests) {
             self.checks.same_state(ReplicaId(id), *index, *digest);
         }
-        self.checks.see(ReplicaId(id), self.now, &status, &out.events);
+        self.checks.observe(ReplicaId(id), self.now, &status, &out.events);
         self.checks.log(disk, &status);
         let leads = status.role == RaftRole::Leader;
-        self.checks.fresh.stands(id, self.now, status.committed, leads);
+        self.checks.fresh.record(id, self.now, status.committed, leads);
         if !out.events.is_empty() {
             self.unchecked += 1;
             if self.unchecked * RECORDS_PER_CHECK >= disk.image().records() {
                 self.unchecked = 0;
                 records::check(replica.state());
-                self.checks.note_books(replica.state());
+                self.checks.save_counts(replica.state());
             }
         }
         for (_, environment) in replica.state().environments.iter() {
-            self.checks.books(environment);
+            self.checks.check_quotas(environment);
         }
         let (environments, jobs) = (&replica.state().environments, &replica.state().jobs);
         self.checks.cluster(environments.waiting(), jobs.live_bytes());
@@ -277,12 +279,12 @@ impl World {
             (digest >> 64) as u64,
         ]);
         if status.role == RaftRole::Leader {
-            self.note_leader(status.term, out);
+            self.count_leader_event(status.term, out);
         }
-        self.judges_facts(&out.events);
-        self.note_output(id, out);
+        self.check_fleet_facts(&out.events);
+        self.count_output(id, out);
         if let Some(intake) = &mut self.intake {
-            intake.note(out);
+            intake.record(out);
         }
     }
 
@@ -318,7 +320,7 @@ impl World {
         let changed = state.meta().members_changed;
         if changed != server.voters.0 {
             server.voters = (changed, state.members.voters());
-            self.checks.quorums.note(changed, &server.voters.1);
+            self.checks.quorums.record(changed, &server.voters.1);
         }
     }
 
@@ -331,20 +333,20 @@ impl World {
     pub(super) fn send(&mut self, from: u64, messages: Vec<(ReplicaId, Bytes)>) {
         for (to, bytes) in messages {
             self.check_promise(from, &bytes);
-            let Ways { first, copy } = self.net.ways();
+            let Delays { first, copy } = self.net.delays();
             if first.is_none() {
-                self.count(Kind::Loss.name());
+                self.count(FaultKind::Loss.name());
             }
             if copy.is_some() {
-                self.count(Kind::Copies.name());
+                self.count(FaultKind::Copies.name());
             }
             for way in first.into_iter().chain(copy) {
                 if way >= 5 * MILLISECOND && !self.calm {
-                    self.count(Kind::Delay.name());
+                    self.count(FaultKind::Delay.name());
                 }
                 let at = self.net.through(from, to.0, self.now + way);
                 let (to, bytes) = (to.0, bytes.clone());
-                self.at(at, Happening::Peer { from, to, bytes });
+                self.schedule_at(at, SimEvent::Peer { from, to, bytes });
             }
         }
     }
@@ -362,31 +364,41 @@ impl World {
 
     /// Simulates a crash in the middle of sending. If a crash is planned for this server at `point`, and there are at
     /// least two messages, sends half of them, crashes the server and returns true.
-    pub(super) fn sends_half(&mut self, id: u64, messages: &[(ReplicaId, Bytes)], point: Point) -> bool {
+    pub(super) fn crash_mid_send(
+        &mut self,
+        id: u64,
+        messages: &[(ReplicaId, Bytes)],
+        point: CrashPoint,
+    ) -> bool {
         if messages.len() < 2 || !self.is_armed(id, point) {
             return false;
         }
         self.send(id, messages[..messages.len() / 2].to_vec());
-        self.strikes(id, point)
+        self.crash_if_armed(id, point)
     }
 
     /// Checks invariant O5: a server refuses a job because of its deadline only if other work is pending. Such work is
     /// an unfinished photo, or an entry that is in the log or on its way there. Work also counts if it was pending just
     /// before this call of the replica: the call first answers requests and then applies entries, which may finish that
     /// work.
-    fn check_refusal(&mut self, server: u64, ask: AskId, answer: &Result<Answer, Refused>) {
-        let Err(Refused::Overloaded { what, .. }) = answer else {
+    fn check_refusal(&mut self, server: u64, ask: RequestId, answer: &Result<Answer, RequestError>) {
+        let Err(RequestError::Overloaded { what, .. }) = answer else {
             return;
         };
         if !what.contains("deadline") {
             return;
         }
         self.count("submits refused for their deadline");
-        let of_server = (server, AskId(0))..=(server, AskId(u64::MAX));
-        let mut others = self.asks.range(of_server).filter(|((_, other), _)| *other != ask);
-        let asked = others.any(|(_, asker)| matches!(asker, Asker::Client { .. } | Asker::Announced { .. }));
+        let of_server = (server, RequestId(0))..=(server, RequestId(u64::MAX));
+        let mut others = self
+            .requests
+            .range(of_server)
+            .filter(|((_, other), _)| *other != ask);
+        let asked = others.any(|(_, requester)| {
+            matches!(requester, Requester::Client { .. } | Requester::Announced { .. })
+        });
         let host = self.server(server);
-        if host.replica.is_some() && !asked && host.waited + host.waits() == 0 {
+        if host.replica.is_some() && !asked && host.waited + host.backlog() == 0 {
             let violation =
                 format!("O5: server {server} refused a submit for its deadline, and nothing waits");
             self.checks.violated(violation);
@@ -395,7 +407,7 @@ impl World {
 
     /// Checks invariant C5: the answer to a read includes every entry that any server knew to be committed when the
     /// question was asked.
-    fn check_read(&mut self, server: u64, ask: AskId, answer: &Result<Answer, Refused>) {
+    fn check_read(&mut self, server: u64, ask: RequestId, answer: &Result<Answer, RequestError>) {
         let Some(committed) = self.reads.remove(&(server, ask)).filter(|_| answer.is_ok()) else {
             return;
         };
@@ -410,36 +422,38 @@ impl World {
         }
     }
 
-    fn replied(&mut self, server: u64, ask: AskId, answer: Result<Answer, Refused>) {
-        self.note_reply(&answer);
+    fn on_reply(&mut self, server: u64, ask: RequestId, answer: Result<Answer, RequestError>) {
+        self.count_reply(&answer);
         self.check_refusal(server, ask, &answer);
         self.check_outlook(server, &answer);
         self.check_read(server, ask, &answer);
         let answer = Box::new(answer);
-        match self.asks.remove(&(server, ask)) {
-            Some(Asker::Client { client, tries }) => {
-                if let Some(way) = self.net.ways().first {
-                    let happening = Happening::Answered {
+        match self.requests.remove(&(server, ask)) {
+            Some(Requester::Client { client, tries }) => {
+                if let Some(way) = self.net.delays().first {
+                    let event = SimEvent::Answered {
                         client,
                         tries,
                         answer,
                     };
-                    self.after(way, happening);
+                    self.schedule_after(way, event);
                 }
             }
-            Some(Asker::Call { client, call }) => {
-                if let Some(way) = self.net.ways().first {
-                    let happening = Happening::CallAnswered { client, call, answer };
-                    self.after(way, happening);
+            Some(Requester::Call { client, call }) => {
+                if let Some(way) = self.net.delays().first {
+                    let event = SimEvent::CallAnswered { client, call, answer };
+                    self.schedule_after(way, event);
                 }
             }
-            Some(Asker::Agent { agent, stream }) => self.hello_answered(agent, stream, *answer),
-            Some(Asker::Looker { client, look }) => self.looker_told(server, client, look, &answer),
-            Some(Asker::Stranger { client }) => self.stranger_answered(client, &answer),
-            Some(Asker::Announced { ask }) => self.visit_answered(server, ask, *answer),
-            Some(Asker::Transfer) => self.transfer_answered(server, &answer),
-            Some(Asker::Operator) => self.operator_hears(&answer),
-            Some(Asker::Reporter) | None => {}
+            Some(Requester::Agent { agent, stream }) => self.hello_answered(agent, stream, *answer),
+            Some(Requester::ExtraRead { client, read }) => {
+                self.on_extra_read_reply(server, client, read, &answer)
+            }
+            Some(Requester::OtherTenant { client }) => self.check_other_tenant_reply(client, &answer),
+            Some(Requester::Announced { ask }) => self.visit_answered(server, ask, *answer),
+            Some(Requester::Transfer) => self.transfer_answered(server, &answer),
+            Some(Requester::Operator) => self.on_operator_reply(&answer),
+            Some(Requester::Reporter) | None => {}
         }
     }
 }

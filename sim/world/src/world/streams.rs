@@ -2,12 +2,12 @@
 
 use rebound_agent::machine::Input as AgentInput;
 use rebound_core::codec::agent as codec;
-use rebound_core::replica::{Answer, Input, Question, Request, WorkerReport};
-use rebound_core::reply::Refused;
+use rebound_core::replica::{Answer, ClientRequest, Input, Request, WorkerMessage};
+use rebound_core::reply::RequestError;
 use rebound_core::types::*;
 use rebound_proto::v1::{self, agent_message, server_message::Body};
 
-use super::{Asker, Happening, World};
+use super::{Requester, SimEvent, World};
 use crate::agents::Stream;
 
 /// While its stream is relayed, an agent tries to reach the leader directly at this interval, in µs.
@@ -18,9 +18,9 @@ const WORKER_SIGN: u64 = SECOND;
 impl World {
     /// Connects an agent to the next server. If this server is down or cut off, or cannot reach the leader to which it
     /// would relay, the agent tries another server after 100 ms.
-    pub(super) fn connect(&mut self, agent: usize, life: u64) {
+    pub(super) fn connect(&mut self, agent: usize, epoch: u64) {
         let host = &self.agents[agent];
-        if host.life != life || host.machine.is_none() || host.stream.is_some() {
+        if host.epoch != epoch || host.machine.is_none() || host.stream.is_some() {
             return;
         }
         let (node, server, unreached) = (host.node, host.next_server, host.unreached);
@@ -36,20 +36,20 @@ impl World {
                 self.agents[agent].unreached = Some(server);
             }
             self.agents[agent].next_server = self.next_server(server);
-            self.after(100 * MILLISECOND, Happening::Connect { agent, life });
+            self.schedule_after(100 * MILLISECOND, SimEvent::Connect { agent, epoch });
             return;
         }
         let end = relays.unwrap_or(server);
         let stream = Stream {
             number: self.next_stream,
             server: end,
-            life: self.server(end).life,
-            via: relays.map(|_| (server, self.host(server).life)),
+            epoch: self.server(end).epoch,
+            via: relays.map(|_| (server, self.host(server).epoch)),
         };
         self.next_stream += 1;
         if stream.via.is_some() {
             self.count("streams relayed");
-            self.after(DIRECT_AFTER, Happening::TryDirect { agent, stream });
+            self.schedule_after(DIRECT_AFTER, SimEvent::TryDirect { agent, stream });
         }
         self.agents[agent].stream = Some(stream);
         self.agent_input(agent, AgentInput::Connected);
@@ -78,28 +78,28 @@ impl World {
             self.agents[agent].unreached = None;
             return self.broken(agent, stream);
         }
-        self.after(DIRECT_AFTER, Happening::TryDirect { agent, stream });
+        self.schedule_after(DIRECT_AFTER, SimEvent::TryDirect { agent, stream });
     }
 
     /// True while both ends of a stream and the path between them are up.
-    fn stands(&mut self, agent: usize, stream: Stream) -> bool {
+    fn stream_is_alive(&mut self, agent: usize, stream: Stream) -> bool {
         let node = self.agents[agent].node;
         let server = self.server(stream.server);
-        let up = server.replica.is_some() && server.life == stream.life;
+        let up = server.replica.is_some() && server.epoch == stream.epoch;
         up && !self.torn.contains(&stream.number)
             && self.agents[agent].stream == Some(stream)
-            && self.way_stands(node, stream)
+            && self.path_is_up(node, stream)
     }
 
     /// True while the network path between an agent and the server at the end of its stream is up. If another server
     /// relays the stream, that relay must also still regard the server at the end as its leader.
-    fn way_stands(&mut self, node: u64, stream: Stream) -> bool {
-        let Some((via, life)) = stream.via else {
+    fn path_is_up(&mut self, node: u64, stream: Stream) -> bool {
+        let Some((via, epoch)) = stream.via else {
             return self.net.linked(node, stream.server);
         };
         self.net.linked(node, via)
             && self.net.linked(via, stream.server)
-            && self.server(via).life == life
+            && self.server(via).epoch == epoch
             && self.relays_to(via) == Some(stream.server)
     }
 
@@ -107,21 +107,21 @@ impl World {
     fn tear(&mut self, agent: usize, stream: Stream) {
         if self.torn.insert(stream.number) {
             self.streams.retain(|_, (_, one)| *one != stream);
-            let wait = self.people_rng.within(100, 3_000) * MILLISECOND;
-            self.after(wait, Happening::Broken { agent, stream });
+            let wait = self.client_rng.within(100, 3_000) * MILLISECOND;
+            self.schedule_after(wait, SimEvent::Broken { agent, stream });
         }
     }
 
     pub(super) fn arrives_at_server(&mut self, agent: usize, stream: Stream, message: v1::AgentMessage) {
-        if !self.stands(agent, stream) {
+        if !self.stream_is_alive(agent, stream) {
             return self.tear(agent, stream);
         }
         if let Some(agent_message::Body::Hello(hello)) = &message.body {
             let (join, session) = codec::hello(hello).expect("agents of this world speak well");
-            let ask = AskId(self.next_ask);
-            self.next_ask += 1;
-            self.asks
-                .insert((stream.server, ask), Asker::Agent { agent, stream });
+            let id = RequestId(self.next_request);
+            self.next_request += 1;
+            self.requests
+                .insert((stream.server, id), Requester::Agent { agent, stream });
             let by = Caller {
                 environment: "workers".into(),
                 actor: join.name.clone(),
@@ -131,24 +131,24 @@ impl World {
                 join: Box::new(join),
                 session,
             };
-            let question = Question {
+            let client_request = ClientRequest {
                 is_tenant: false,
-                ask,
+                id,
                 by,
                 trace: TraceId::default(),
                 timeout: None,
                 request,
             };
-            return self.inputs(stream.server, vec![Input::Client(Box::new(question))]);
+            return self.inputs(stream.server, vec![Input::Client(Box::new(client_request))]);
         }
         let worker = self
             .streams
             .iter()
             .find(|(_, (_, one))| *one == stream)
             .map(|((_, worker), _)| *worker);
-        let report = codec::report(message).expect("agents of this world speak well");
+        let report = codec::worker_message(message).expect("agents of this world speak well");
         if let (Some(worker), Some(report)) = (worker, report) {
-            if let WorkerReport::Heartbeat { spool_full: true, .. } = report {
+            if let WorkerMessage::Heartbeat { spool_full: true, .. } = report {
                 self.count("heartbeats with a full spool");
             }
             // Do not count this message for the lease check if it waited for a paused server and another server has
@@ -158,14 +158,25 @@ impl World {
             if host.leads() && !(waited && self.checks.is_followed(ReplicaId(stream.server))) {
                 self.checks.heard(worker, self.now);
             }
-            if stream.via.is_some() && matches!(report, WorkerReport::Results { .. }) {
+            if stream.via.is_some() && matches!(report, WorkerMessage::Results { .. }) {
                 self.count("worked through a relay");
             }
-            self.inputs(stream.server, vec![Input::Worker { worker, report }]);
+            self.inputs(
+                stream.server,
+                vec![Input::Worker {
+                    worker,
+                    message: report,
+                }],
+            );
         }
     }
 
-    pub(super) fn hello_answered(&mut self, agent: usize, stream: Stream, answer: Result<Answer, Refused>) {
+    pub(super) fn hello_answered(
+        &mut self,
+        agent: usize,
+        stream: Stream,
+        answer: Result<Answer, RequestError>,
+    ) {
         if self.agents[agent].stream != Some(stream) {
             return;
         }
@@ -183,14 +194,14 @@ impl World {
                 self.check_welcome(stream.server, agent, worker);
                 self.streams.insert((stream.server, worker), (agent, stream));
                 self.checks.heard(worker, self.now);
-                self.say_on(
+                self.send_on_stream(
                     agent,
                     stream,
                     Body::Welcome(codec::welcome(&cluster, worker, term, now, orphan_for)),
                 );
-                self.after(
+                self.schedule_after(
                     WORKER_SIGN,
-                    Happening::KeepAlive {
+                    SimEvent::KeepAlive {
                         agent,
                         stream,
                         worker,
@@ -199,8 +210,8 @@ impl World {
             }
             other => {
                 let hint = match other {
-                    Err(Refused::NotLeader { leader }) => leader.map(|id| id.0),
-                    Err(Refused::Rejected(_)) => {
+                    Err(RequestError::NotLeader { leader }) => leader.map(|id| id.0),
+                    Err(RequestError::Rejected(_)) => {
                         self.count("twins turned away");
                         None
                     }
@@ -208,19 +219,19 @@ impl World {
                 };
                 let next = self.next_server(stream.server);
                 self.agents[agent].next_server = hint.unwrap_or(next);
-                let way = self.net.way();
-                self.after(way, Happening::Broken { agent, stream });
+                let way = self.net.delay();
+                self.schedule_after(way, SimEvent::Broken { agent, stream });
             }
         }
     }
 
     pub(super) fn keep_alive(&mut self, agent: usize, stream: Stream, worker: WorkerId) {
         let standing = self.streams.get(&(stream.server, worker)) == Some(&(agent, stream));
-        if standing && self.server(stream.server).life == stream.life {
-            self.say_on(agent, stream, Body::Answers(v1::Answers::default()));
-            self.after(
+        if standing && self.server(stream.server).epoch == stream.epoch {
+            self.send_on_stream(agent, stream, Body::Answers(v1::Answers::default()));
+            self.schedule_after(
                 WORKER_SIGN,
-                Happening::KeepAlive {
+                SimEvent::KeepAlive {
                     agent,
                     stream,
                     worker,
@@ -230,9 +241,10 @@ impl World {
     }
 
     pub(super) fn arrives_at_agent(&mut self, agent: usize, stream: Stream, message: v1::ServerMessage) {
-        match self.stands(agent, stream) {
-            true => self.agent_input(agent, AgentInput::Server(message)),
-            false => self.tear(agent, stream),
+        if self.stream_is_alive(agent, stream) {
+            self.agent_input(agent, AgentInput::Server(message));
+        } else {
+            self.tear(agent, stream);
         }
     }
 
@@ -243,18 +255,18 @@ impl World {
         }
         self.agents[agent].stream = None;
         self.streams.retain(|_, (_, one)| *one != stream);
-        self.said.remove(&stream.number);
+        self.sent.remove(&stream.number);
         self.agent_input(agent, AgentInput::Disconnected);
-        let life = self.agents[agent].life;
-        let wait = self.people_rng.within(20, 300) * MILLISECOND;
-        self.after(wait, Happening::Connect { agent, life });
+        let epoch = self.agents[agent].epoch;
+        let wait = self.client_rng.within(20, 300) * MILLISECOND;
+        self.schedule_after(wait, SimEvent::Connect { agent, epoch });
     }
 
     /// The server closes a worker's stream.
-    pub(super) fn hang_up(&mut self, server: u64, worker: WorkerId) {
+    pub(super) fn disconnect_worker(&mut self, server: u64, worker: WorkerId) {
         if let Some((agent, stream)) = self.streams.remove(&(server, worker)) {
-            let way = self.net.way();
-            self.after(way, Happening::Broken { agent, stream });
+            let way = self.net.delay();
+            self.schedule_after(way, SimEvent::Broken { agent, stream });
         }
     }
 
@@ -266,39 +278,39 @@ impl World {
                 |stream: &Stream| stream.server == server || stream.via.is_some_and(|(via, _)| via == server);
             if let Some(stream) = self.agents[agent].stream.filter(of_it) {
                 self.streams.retain(|_, (_, one)| *one != stream);
-                let wait = self.people_rng.within(1, 500) * MILLISECOND;
-                self.after(wait, Happening::Broken { agent, stream });
+                let wait = self.client_rng.within(1, 500) * MILLISECOND;
+                self.schedule_after(wait, SimEvent::Broken { agent, stream });
             }
         }
     }
 
     /// Sends a server's message to a worker.
-    pub(super) fn say(&mut self, server: u64, worker: WorkerId, body: Body) {
+    pub(super) fn send_to_worker(&mut self, server: u64, worker: WorkerId, body: Body) {
         if let Some((agent, stream)) = self.streams.get(&(server, worker)).copied() {
-            self.say_on(agent, stream, body);
+            self.send_on_stream(agent, stream, body);
         }
     }
 
-    fn say_on(&mut self, agent: usize, stream: Stream, body: Body) {
+    fn send_on_stream(&mut self, agent: usize, stream: Stream, body: Body) {
         let at = self.stream_time(agent, stream, true);
         let message = Box::new(v1::ServerMessage { body: Some(body) });
-        let happening = Happening::ToAgent {
+        let event = SimEvent::ToAgent {
             agent,
             stream,
             message,
         };
-        self.at(at, happening);
+        self.schedule_at(at, event);
     }
 
     /// Sends an agent's message to the server at the end of its stream.
-    pub(super) fn agent_says(&mut self, agent: usize, stream: Stream, message: v1::AgentMessage) {
+    pub(super) fn send_to_server(&mut self, agent: usize, stream: Stream, message: v1::AgentMessage) {
         let at = self.stream_time(agent, stream, false);
-        let happening = Happening::ToServer {
+        let event = SimEvent::ToServer {
             agent,
             stream,
             message: Box::new(message),
         };
-        self.at(at, happening);
+        self.schedule_at(at, event);
     }
 
     /// The arrival time, in µs, of a message that is sent on this stream now. Messages of one stream keep their order.
@@ -311,7 +323,7 @@ impl World {
         }
         let mut at = self.now;
         for hop in hops.windows(2) {
-            let way = self.net.way();
+            let way = self.net.delay();
             at = self.net.through(hop[0], hop[1], at + way);
         }
         let busy = self.busy.entry((stream.number, to_agent)).or_default();

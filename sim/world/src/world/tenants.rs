@@ -5,11 +5,11 @@
 use rebound_core::plan::Observation;
 use rebound_core::query::{GetJob, GetResults, JobView};
 use rebound_core::replica::{Answer, Request};
-use rebound_core::reply::{Refused, Rejected, Reply};
+use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::state::Environment;
 use rebound_core::types::*;
 
-use super::{Asker, World};
+use super::{Requester, World};
 
 /// Each time the operator acts: the chance that it changes an environment's quotas, in ppm.
 const CHANGES_PPM: u64 = 40_000;
@@ -31,51 +31,51 @@ impl World {
     }
 
     /// The name of the environment in which somebody asks.
-    pub(super) fn environment_of(&self, asker: Asker) -> &'static str {
-        match asker {
-            Asker::Client { client, .. } | Asker::Call { client, .. } | Asker::Looker { client, .. } => {
-                self.tenant_of(client)
-            }
-            Asker::Stranger { client } => self.another_than(client),
+    pub(super) fn environment_of(&self, requester: Requester) -> &'static str {
+        match requester {
+            Requester::Client { client, .. }
+            | Requester::Call { client, .. }
+            | Requester::ExtraRead { client, .. } => self.tenant_of(client),
+            Requester::OtherTenant { client } => self.another_than(client),
             _ => "default",
         }
     }
 
     /// True if the caller sees only its own environment. Every third client is an admin, who sees all environments.
-    pub(super) fn is_tenant(asker: Asker) -> bool {
-        match asker {
-            Asker::Client { client, .. } | Asker::Call { client, .. } | Asker::Looker { client, .. } => {
-                client % 3 != 0
-            }
-            Asker::Stranger { .. } => true,
+    pub(super) fn is_tenant(requester: Requester) -> bool {
+        match requester {
+            Requester::Client { client, .. }
+            | Requester::Call { client, .. }
+            | Requester::ExtraRead { client, .. } => client % 3 != 0,
+            Requester::OtherTenant { .. } => true,
             _ => false,
         }
     }
 
     /// The operator puts the wanted quotas of environments in force, and sometimes changes them.
-    pub(super) fn allots(&mut self) {
-        if !self.calm && self.people_rng.chance(CHANGES_PPM) {
+    pub(super) fn set_quotas(&mut self) {
+        if !self.calm && self.client_rng.chance(CHANGES_PPM) {
             let which = self
-                .people_rng
+                .client_rng
                 .within(0, self.faults.load.tenants.len() as u64 - 1);
-            self.faults.load.tenants[which as usize].changes(&mut self.people_rng);
+            self.faults.load.tenants[which as usize].changes(&mut self.client_rng);
         }
         let Some(state) = self.newest_state() else { return };
         let has = |name: &str| Some(state.environments.get(state.environments.find(name)?)?.own);
         let wanting = self.faults.load.tenants.iter();
         let wanting: Vec<_> = wanting
-            .filter(|tenant| has(tenant.name) != Some(tenant.wants))
+            .filter(|tenant| has(tenant.name) != Some(tenant.quota))
             .copied()
             .collect();
         for tenant in wanting {
-            self.checks.may_have(tenant.name, tenant.wants);
-            self.operator_asks(Request::Environment(Box::new(tenant.allot())));
+            self.checks.allow_quota(tenant.name, tenant.quota);
+            self.operator_request(Request::Environment(Box::new(tenant.set_quota())));
         }
     }
 
     /// Somebody from another environment reads a job or tries to change it.
-    pub(super) fn stranger_asks(&mut self, client: usize, job: JobId) {
-        let request = match self.people_rng.within(0, 4) {
+    pub(super) fn other_tenant_request(&mut self, client: usize, job: JobId) {
+        let request = match self.client_rng.within(0, 4) {
             0 => Request::Cancel { job },
             1 => Request::Close { job, total: 1 },
             2 => Request::read(GetResults {
@@ -87,15 +87,15 @@ impl World {
             _ => Request::read(GetJob { job, seen: 0 }),
         };
         let present = self.present();
-        let server = self.people_rng.pick(&present).copied().unwrap_or(1);
-        self.question(server, Asker::Stranger { client }, client, SECOND, request);
+        let server = self.client_rng.pick(&present).copied().unwrap_or(1);
+        self.send_request(server, Requester::OtherTenant { client }, client, SECOND, request);
     }
 
     /// Checks invariant T1: to a caller from another environment, a job looks as if it did not exist.
-    pub(super) fn stranger_answered(&mut self, client: usize, answer: &Result<Answer, Refused>) {
+    pub(super) fn check_other_tenant_reply(&mut self, client: usize, answer: &Result<Answer, RequestError>) {
         match answer {
-            Err(Refused::Rejected(Rejected::NotFound { .. })) => self.count("strangers turned away"),
-            Ok(_) | Err(Refused::Rejected(_)) => {
+            Err(RequestError::Rejected(CommandError::NotFound { .. })) => self.count("strangers turned away"),
+            Ok(_) | Err(RequestError::Rejected(_)) => {
                 let name = self.another_than(client);
                 let violation = format!("T1: {name} was told of client {client}'s job: {answer:?}");
                 self.checks.violated(violation);
@@ -106,7 +106,7 @@ impl World {
 
     /// Checks invariant O4: when a server says how many photos are queued ahead of a job, it counts only photos of the
     /// job's own environment. So that number never exceeds the total that this environment has submitted.
-    pub(super) fn check_outlook(&mut self, server: u64, answer: &Result<Answer, Refused>) {
+    pub(super) fn check_outlook(&mut self, server: u64, answer: &Result<Answer, RequestError>) {
         let (job, outlook) = match answer {
             Ok(Answer::Applied {
                 reply: Reply::Opened { job, .. },
@@ -126,7 +126,7 @@ impl World {
         let Some((env, _)) = state.jobs.get(job) else {
             return;
         };
-        let busy = |(_, one): &(EnvId, &Environment)| one.counts.waiting + one.counts.given > 0;
+        let busy = |(_, one): &(EnvId, &Environment)| one.counts.waiting + one.counts.assigned > 0;
         let several = state.environments.iter().filter(busy).count() > 1;
         let own = state.environments.get(env).map_or(0, |one| one.counts.submitted);
         if outlook.ahead > own {
@@ -143,11 +143,11 @@ impl World {
 
     /// Counts how often the policy saw several environments share the workers, and how often an environment held the
     /// maximum number of photos that it may hold.
-    pub(super) fn note_shares(&mut self, seen: &Observation) {
+    pub(super) fn count_shares(&mut self, seen: &Observation) {
         if seen.shares.len() > 1 {
             self.count("environments that shared the workers");
         }
-        if seen.shares.values().any(|share| share.held >= share.most) {
+        if seen.shares.values().any(|share| share.held >= share.max) {
             self.count("environments that held as many as they may");
         }
     }

@@ -7,7 +7,7 @@ use rebound_core::version::{Build, FIRST, Versions};
 use rebound_sim::rng::Rng;
 
 use super::World;
-use crate::faults::Kind;
+use crate::faults::FaultKind;
 use crate::hosts::Server;
 
 /// The newest cluster version that the newer build knows.
@@ -60,9 +60,9 @@ impl World {
     }
 
     /// Draws the build of a server that is added.
-    pub(super) fn draws_build(&mut self, server: &mut Server) {
-        if self.faults.of(Kind::Versions).is_some() {
-            let ahead = self.dice(Kind::Versions).chance(500_000);
+    pub(super) fn draw_build(&mut self, server: &mut Server) {
+        if self.faults.of(FaultKind::Versions).is_some() {
+            let ahead = self.fault_rng(FaultKind::Versions).chance(500_000);
             server.config.build = build(if ahead { NEWER } else { FIRST });
         }
     }
@@ -70,23 +70,24 @@ impl World {
     /// Draws the build that a server starts with next, and returns the newest cluster version that this build knows.
     /// Even after the upgrade it may draw the older build. That simulates an operator's mistake, and the cluster must
     /// refuse the server.
-    fn draws_version(&mut self) -> u16 {
+    fn draw_version(&mut self) -> u16 {
         let ahead = match (self.is_finalized(), self.is_upgrading()) {
             (true, _) => 700_000,
             (false, true) => 850_000,
             (false, false) => 500_000,
         };
-        match self.dice(Kind::Versions).chance(ahead) {
-            true => NEWER,
-            false => FIRST,
+        if self.fault_rng(FaultKind::Versions).chance(ahead) {
+            NEWER
+        } else {
+            FIRST
         }
     }
 
     /// Sometimes gives a server another build before it starts.
-    pub(super) fn swaps_build(&mut self, id: u64) {
-        let kind = Kind::Versions;
-        if self.faults.of(kind).is_some() && !self.calm && self.dice(kind).chance(SWAPS_PPM) {
-            let to = self.draws_version();
+    pub(super) fn maybe_swap_build(&mut self, id: u64) {
+        let kind = FaultKind::Versions;
+        if self.faults.of(kind).is_some() && !self.calm && self.fault_rng(kind).chance(SWAPS_PPM) {
+            let to = self.draw_version();
             self.swap(id, to);
         }
     }
@@ -97,10 +98,11 @@ impl World {
             return;
         }
         self.server(id).config.build = build(to);
-        self.count(Kind::Versions.name());
-        self.count(match to > before {
-            true => "builds swapped for newer ones",
-            false => "builds swapped for older ones",
+        self.count(FaultKind::Versions.name());
+        self.count(if to > before {
+            "builds swapped for newer ones"
+        } else {
+            "builds swapped for older ones"
         });
     }
 
@@ -108,31 +110,31 @@ impl World {
     pub(super) fn finalize(&mut self) {
         let present = self.present();
         let all = present.iter().all(|id| self.newest_of(*id) == NEWER);
-        let wanted = self.faults.of(Kind::Versions).is_some() && self.is_upgrading();
+        let wanted = self.faults.of(FaultKind::Versions).is_some() && self.is_upgrading();
         if wanted && all && !self.is_finalized() {
-            self.operator_asks(Request::Upgrade(None));
-            self.swaps_late();
+            self.operator_request(Request::FinalizeUpgrade(None));
+            self.maybe_roll_back();
         }
     }
 
     /// Sometimes rolls a follower back to the older build just as the upgrade is finalized. The leader still believes
     /// that this follower runs the newer build. The follower learns of the new version only from the upgrade's log
     /// entry.
-    fn swaps_late(&mut self) {
-        let kind = Kind::Versions;
-        let (id, late) = (self.any_server(kind), self.dice(kind).chance(LATE_PPM));
-        let down = self.dice(kind).scaled(MILLISECOND, LATE_DOWN);
+    fn maybe_roll_back(&mut self) {
+        let kind = FaultKind::Versions;
+        let (id, late) = (self.any_server(kind), self.fault_rng(kind).chance(LATE_PPM));
+        let down = self.fault_rng(kind).scaled(MILLISECOND, LATE_DOWN);
         let leader = self.leader();
         if late && leader != Some(id) && self.host(id).replica.is_some() {
-            self.leaves_alone(id, leader);
-            self.end(id, kind, down);
+            self.make_indispensable(id, leader);
+            self.crash(id, kind, down);
             self.swap(id, FIRST);
         }
     }
 
     /// Stops enough other servers to make server `id` necessary for any commit. Otherwise the others would finish the
     /// upgrade while `id` is down, and would then refuse `id` before it receives the upgrade's log entry.
-    fn leaves_alone(&mut self, id: u64, leader: Option<u64>) {
+    fn make_indispensable(&mut self, id: u64, leader: Option<u64>) {
         let present = self.present();
         let spare = (present.len() - 1) / 2;
         let others = present
@@ -140,8 +142,8 @@ impl World {
             .filter(|other| *other != id && Some(*other) != leader);
         for other in others.take(spare).collect::<Vec<u64>>() {
             if self.host(other).replica.is_some() {
-                let long = self.length(Kind::Versions);
-                self.end(other, Kind::Versions, long);
+                let long = self.length(FaultKind::Versions);
+                self.crash(other, FaultKind::Versions, long);
             }
         }
     }
@@ -149,19 +151,19 @@ impl World {
     /// Stops a server to change its build. Sometimes the operator asks to finalize the upgrade instead, even if some
     /// servers still have the older build.
     pub(super) fn roll(&mut self) {
-        let kind = Kind::Versions;
+        let kind = FaultKind::Versions;
         let present = self.present();
         let old = present.iter().find(|id| self.newest_of(**id) < NEWER).copied();
         let finalizes = self.is_upgrading() && !self.is_finalized();
-        if self.dice(kind).chance(TRIES_PPM) {
-            return self.operator_asks(Request::Upgrade(None));
+        if self.fault_rng(kind).chance(TRIES_PPM) {
+            return self.operator_request(Request::FinalizeUpgrade(None));
         }
         let (any, down) = (self.leader_or_any(kind), self.length(kind));
         let (id, to) = match old.filter(|_| finalizes) {
             Some(old) => (old, NEWER),
-            None => (any, self.draws_version()),
+            None => (any, self.draw_version()),
         };
-        self.end(id, kind, down);
+        self.crash(id, kind, down);
         self.swap(id, to);
     }
 
@@ -169,7 +171,7 @@ impl World {
     /// build.
     pub(super) fn outgrown(&mut self, id: u64, how: &'static str) {
         self.count(how);
-        if self.faults.of(Kind::Versions).is_none() || self.newest_of(id) == NEWER {
+        if self.faults.of(FaultKind::Versions).is_none() || self.newest_of(id) == NEWER {
             let build = self.host(id).config.build.clone();
             self.checks
                 .violated(format!("O1: server {id} was refused with {build}"));
@@ -177,9 +179,9 @@ impl World {
         }
         self.server(id).config.build = build(NEWER);
         if self.host(id).replica.is_some() {
-            self.end(id, Kind::Versions, REPLACED_AFTER);
+            self.crash(id, FaultKind::Versions, REPLACED_AFTER);
         } else {
-            self.after(REPLACED_AFTER, super::Happening::Start { server: id });
+            self.schedule_after(REPLACED_AFTER, super::SimEvent::Start { server: id });
         }
     }
 

@@ -47,20 +47,20 @@ impl World {
         for violation in violations {
             self.checks.violated(violation);
         }
-        if !self.calm && self.people_rng.chance(OPEN_PPM) {
-            let (name, store) = visit_of(self.people_rng.within(0, 99));
+        if !self.calm && self.client_rng.chance(OPEN_PPM) {
+            let (name, store) = visit_of(self.client_rng.within(0, 99));
             let open = OpenVisit {
                 name,
                 store,
-                idle: self.people_rng.within(1, IDLE_MAX) * SECOND,
+                idle: self.client_rng.within(1, IDLE_MAX) * SECOND,
                 ..OpenVisit::default()
             };
-            self.operator_asks(VisitCommand::Open(open).into_request());
+            self.operator_request(VisitCommand::Open(open).into_request());
         }
-        if self.people_rng.chance(CLOSE_PPM)
-            && let Some(id) = self.people_rng.pick(&open).cloned()
+        if self.client_rng.chance(CLOSE_PPM)
+            && let Some(id) = self.client_rng.pick(&open).cloned()
         {
-            self.operator_asks(VisitCommand::Close { id }.into_request());
+            self.operator_request(VisitCommand::Close { id }.into_request());
         }
     }
 

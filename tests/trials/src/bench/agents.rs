@@ -9,17 +9,17 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
 use rebound_core::limits::WORKERS_MAX;
-use rebound_dev::local::{DataDir, House, Layout, Quantiles, asked, round};
+use rebound_dev::local::{DataDir, Layout, LocalCluster, Quantiles, call_failed, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::TlsMode;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::figures::Machine;
+use super::baseline::ms;
 use super::fill::submit_small;
 use super::load::{JobPart, Photos};
+use super::resources::Machine;
 use super::scrape::Scrape;
-use super::yardstick::ms;
 use super::{QUIET_WITHIN, or_logs};
 
 /// Interval for polling the servers' numbers of streams and connections.
@@ -68,9 +68,9 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
         tls: TlsMode::Required,
         ..Layout::default()
     };
-    let mut house = House::start(&layout, dir.path()).await?;
-    let measured = measure(&mut house, &args).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
+    let measured = measure(&mut cluster, &args).await;
+    cluster.stop().await;
     let (first_photo_ms, reconnected_ms) = or_logs(ctx, dir, measured)?;
     let figures = Figures {
         bench: "agents",
@@ -95,54 +95,54 @@ pub async fn run(ctx: &mut Context, args: AgentsArgs) -> Result<Exit, Failure> {
 }
 
 /// Returns [`Figures::first_photo_ms`] and [`Figures::reconnected_ms`].
-async fn measure(house: &mut House, args: &AgentsArgs) -> Result<(f64, Vec<f64>), Failure> {
-    house.leader(QUIET_WITHIN).await?;
-    house.invite_workers().await?;
-    let first_photo = first_photo(house).await?;
+async fn measure(cluster: &mut LocalCluster, args: &AgentsArgs) -> Result<(f64, Vec<f64>), Failure> {
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.invite_workers().await?;
+    let first_photo = first_photo(cluster).await?;
     for at in 1..args.workers as usize {
-        house.start_agent(at)?;
+        cluster.start_agent(at)?;
         if at % STARTS_AT_ONCE == 0 {
-            all_connected(house, at as u64 + 1).await?;
+            all_connected(cluster, at as u64 + 1).await?;
         }
     }
     let mut reconnected = Vec::new();
     for _ in 0..args.kills {
-        house.quiet(QUIET_WITHIN).await?;
-        all_stand_by(house, args.workers).await?;
-        let leader = all_connected(house, args.workers).await?;
+        cluster.await_idle(QUIET_WITHIN).await?;
+        all_stand_by(cluster, args.workers).await?;
+        let leader = all_connected(cluster, args.workers).await?;
         let killed = Instant::now();
-        house.kill_server(leader);
-        all_connected(house, args.workers).await?;
+        cluster.kill_server(leader);
+        all_connected(cluster, args.workers).await?;
         reconnected.push(round(ms(killed.elapsed()), 1));
-        house.all_up()?;
+        cluster.restart_killed()?;
     }
     Ok((round(first_photo, 1), reconnected))
 }
 
 /// Submits one photo, and starts the first agent. Returns the time from that start until the job is done, in ms.
-async fn first_photo(house: &mut House) -> Result<f64, Failure> {
-    let client = house.client();
+async fn first_photo(cluster: &mut LocalCluster) -> Result<f64, Failure> {
+    let client = cluster.client();
     let spec = JobSpec {
         recogniser: "noop".into(),
         ..JobSpec::default()
     };
     let job = submit_small(&client, &Photos::Numbered, JobPart { first: 0, count: 1 }, &spec)
         .await
-        .map_err(asked("submit"))?;
+        .map_err(call_failed("submit"))?;
     let started = Instant::now();
-    house.start_agent(0)?;
+    cluster.start_agent(0)?;
     let done = tokio::time::timeout(QUIET_WITHIN, client.wait_for(job)).await;
     done.map_err(|_| Failure::timeout("the first photo was not done in time"))?
-        .map_err(asked("watch"))?;
+        .map_err(call_failed("watch"))?;
     Ok(ms(started.elapsed()))
 }
 
 /// Waits until there is a leader to which this number of agents have a stream. Returns the leader's index.
-async fn all_connected(house: &mut House, agents: u64) -> Result<usize, Failure> {
+async fn all_connected(cluster: &mut LocalCluster, agents: u64) -> Result<usize, Failure> {
     let until = Instant::now() + QUIET_WITHIN;
     loop {
-        let (leader, _) = house.leader(QUIET_WITHIN).await?;
-        let streams = Scrape::of(house.http(leader)).await?.count("rebound_streams");
+        let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
+        let streams = Scrape::of(cluster.http(leader)).await?.count("rebound_streams");
         if streams >= agents {
             return Ok(leader);
         }
@@ -156,10 +156,10 @@ async fn all_connected(house: &mut House, agents: u64) -> Result<usize, Failure>
 }
 
 /// Waits until this number of agents have a connection to each server, as in a cluster that has run for a while.
-async fn all_stand_by(house: &House, agents: u64) -> Result<(), Failure> {
+async fn all_stand_by(cluster: &LocalCluster, agents: u64) -> Result<(), Failure> {
     let until = Instant::now() + QUIET_WITHIN;
     for server in 0..SERVERS {
-        while Scrape::of(house.http(server))
+        while Scrape::of(cluster.http(server))
             .await?
             .count("rebound_agent_connections")
             < agents

@@ -7,16 +7,16 @@ use std::time::Duration;
 use rebound_client::Client;
 use rebound_console::exit::Failure;
 use rebound_core::limits::{LIST_MAX, RESULTS_PAGE_MAX};
-use rebound_dev::local::asked;
+use rebound_dev::local::call_failed;
 use rebound_proto::v1::{JobState, Outcome, TaskResult};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use super::fill::Taken;
+use super::fill::AcceptedJob;
 use super::load::{Answers, Photos};
 
 /// Time between two checks whether unfinished jobs are done.
-const LOOK: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Maximum number of small jobs that are checked at once: the oldest unfinished ones.
 const WINDOW: usize = 256;
 /// Number of small jobs whose results are read at the same time.
@@ -36,7 +36,7 @@ pub struct Expected {
 impl Expected {
     /// Compares consecutive results of a job with the expected ones. `results[0]` must belong to the task with index
     /// `first`. On a mismatch, the error shows the earliest wrong result.
-    pub fn compare(&self, job: Taken, first: u64, results: &[TaskResult]) -> Result<(), Failure> {
+    pub fn compare(&self, job: AcceptedJob, first: u64, results: &[TaskResult]) -> Result<(), Failure> {
         for (task, result) in (first..).zip(results) {
             let uri = self.photos.uri(job.part.first + task);
             let is_right = result.task == task
@@ -64,9 +64,9 @@ impl Expected {
 pub async fn small_jobs(
     client: Client,
     expected: Expected,
-    mut told: mpsc::UnboundedReceiver<Taken>,
+    mut told: mpsc::UnboundedReceiver<AcceptedJob>,
 ) -> Result<u64, Failure> {
-    let mut waiting: BTreeMap<u64, Taken> = BTreeMap::new();
+    let mut waiting: BTreeMap<u64, AcceptedJob> = BTreeMap::new();
     let room = Arc::new(Semaphore::new(READS_AT_ONCE));
     let mut reads = JoinSet::new();
     let (mut more, mut compared) = (true, 0);
@@ -99,7 +99,7 @@ pub async fn small_jobs(
             compared += ended(read)?;
         }
         if !was_quick {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     while let Some(read) = reads.join_next().await {
@@ -113,7 +113,7 @@ fn ended<T>(task: Result<Result<T, Failure>, tokio::task::JoinError>) -> Result<
 }
 
 /// Ids of the jobs that are done, among the oldest waiting ones.
-async fn done_jobs(client: &Client, waiting: &BTreeMap<u64, Taken>) -> Result<Vec<u64>, Failure> {
+async fn done_jobs(client: &Client, waiting: &BTreeMap<u64, AcceptedJob>) -> Result<Vec<u64>, Failure> {
     let window: Vec<u64> = waiting.keys().take(WINDOW).copied().collect();
     let (Some(oldest), Some(newest)) = (window.first(), window.last()) else {
         return Ok(Vec::new());
@@ -121,7 +121,7 @@ async fn done_jobs(client: &Client, waiting: &BTreeMap<u64, Taken>) -> Result<Ve
     let (mut done, mut before) = (Vec::new(), newest + 1);
     loop {
         let limit = (window.len() as u32 * 2).min(LIST_MAX);
-        let page = client.list(before, limit).await.map_err(asked("list"))?;
+        let page = client.list(before, limit).await.map_err(call_failed("list"))?;
         for job in &page.jobs {
             match job.state() {
                 JobState::Done if waiting.contains_key(&job.id) => done.push(job.id),
@@ -141,11 +141,11 @@ async fn done_jobs(client: &Client, waiting: &BTreeMap<u64, Taken>) -> Result<Ve
     }
 }
 
-async fn small_job(client: &Client, expected: &Expected, job: Taken) -> Result<u64, Failure> {
+async fn small_job(client: &Client, expected: &Expected, job: AcceptedJob) -> Result<u64, Failure> {
     let page = client
         .results(job.id, 0, RESULTS_PAGE_MAX)
         .await
-        .map_err(asked("results"))?;
+        .map_err(call_failed("results"))?;
     let read = page.results.len() as u64;
     if read != job.part.count || page.next != 0 {
         return Err(Failure::failed(format!(
@@ -162,7 +162,7 @@ async fn small_job(client: &Client, expected: &Expected, job: Taken) -> Result<u
 pub async fn large_jobs(
     client: Client,
     expected: Expected,
-    mut told: mpsc::UnboundedReceiver<Taken>,
+    mut told: mpsc::UnboundedReceiver<AcceptedJob>,
 ) -> Result<u64, Failure> {
     let mut readers = JoinSet::new();
     while let Some(job) = told.recv().await {
@@ -176,14 +176,14 @@ pub async fn large_jobs(
 }
 
 /// Reads a job's results in the order of its tasks, as they are recorded, and compares them.
-async fn large_job(client: Client, expected: Expected, job: Taken) -> Result<u64, Failure> {
+async fn large_job(client: Client, expected: Expected, job: AcceptedJob) -> Result<u64, Failure> {
     let (mut next, mut pages) = (0, 1);
     while next < job.part.count {
         let firsts = (0..pages).map(|page| next + page * u64::from(RESULTS_PAGE_MAX));
         let reads = firsts.map(|first| client.results(job.id, first, RESULTS_PAGE_MAX));
         let mut all_full = true;
         for page in futures_util::future::join_all(reads).await {
-            let page = page.map_err(asked("results"))?;
+            let page = page.map_err(call_failed("results"))?;
             let front = (next..).zip(&page.results);
             let front = front.take_while(|(task, result)| result.task == *task).count();
             expected.compare(job, next, &page.results[..front])?;
@@ -193,12 +193,13 @@ async fn large_job(client: Client, expected: Expected, job: Taken) -> Result<u64
                 break;
             }
         }
-        pages = match all_full {
-            true => (pages * 2).min(PAGES_AT_ONCE),
-            false => 1,
+        pages = if all_full {
+            (pages * 2).min(PAGES_AT_ONCE)
+        } else {
+            1
         };
         if !all_full && next < job.part.count {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(next)

@@ -9,14 +9,14 @@ use rebound_client::file_uri;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{House, Layout, round};
+use rebound_dev::local::{Layout, LocalCluster, round};
 use rebound_proto::v1::JobSpec;
 use serde::Serialize;
 
-use super::figures::{Machine, cores, seconds};
+use super::baseline::{spawns_per_s, true_program};
 use super::load::{Answers, Load, Photos};
+use super::resources::{Machine, cores, seconds};
 use super::throughput::{ThroughputArgs, through};
-use super::yardstick::{spawns_per_s, true_program};
 use super::{QUIET_WITHIN, or_logs, tls_mode};
 
 /// Number of tasks in a round, if the command line gives none.
@@ -87,9 +87,9 @@ async fn round_of(args: &ThroughputArgs, dir: &Path, slots: u32) -> Result<Round
     std::fs::write(folder.join("manifest.toml"), manifest).map_err(failed)?;
     let photo = dir.join("photo.jpg");
     std::fs::write(&photo, b"no program looks at it").map_err(failed)?;
-    let mut house = House::start(&layout(args, dir, slots), dir).await?;
-    let round = measured(&mut house, args, slots, &program, file_uri(&photo)).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout(args, dir, slots), dir).await?;
+    let round = measured(&mut cluster, args, slots, &program, file_uri(&photo)).await;
+    cluster.stop().await;
     round
 }
 
@@ -106,14 +106,14 @@ fn layout(args: &ThroughputArgs, dir: &Path, slots: u32) -> Layout {
 }
 
 async fn measured(
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &ThroughputArgs,
     slots: u32,
     program: &Path,
     uri: String,
 ) -> Result<Round, Failure> {
-    house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
     let spec = JobSpec {
         recogniser: NAME.into(),
         ..JobSpec::default()
@@ -121,10 +121,10 @@ async fn measured(
     // Recognisers start on first use, so warm them up before the measurement.
     let all = |tasks| Arc::new(Load::halves(tasks, Photos::Same(uri.clone())));
     let warm_up = all(u64::from(slots) * 4);
-    through(house, warm_up, spec.clone(), Answers::Null, args.at_once).await?;
+    through(cluster, warm_up, spec.clone(), Answers::Null, args.at_once).await?;
     let before = own_rate(program).await?;
     let tasks = args.tasks.unwrap_or(TASKS);
-    let times = through(house, all(tasks), spec, Answers::Null, args.at_once).await?;
+    let times = through(cluster, all(tasks), spec, Answers::Null, args.at_once).await?;
     let after = own_rate(program).await?;
     let tasks_per_s = tasks as f64 / times.wall.as_secs_f64();
     Ok(Round {

@@ -11,17 +11,17 @@ use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_dev::command::audit::{Audit, audit};
 use rebound_dev::command::burst::Acknowledged;
 use rebound_dev::command::probe;
-use rebound_dev::local::{House, asked};
+use rebound_dev::local::{LocalCluster, call_failed};
 use rebound_proto::v1::JobSpec;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::QUIET_WITHIN;
+use super::baseline::ms;
 use super::collect::Expected;
-use super::fill::{Taken, submit_small};
+use super::fill::{AcceptedJob, submit_small};
 use super::load::{Answers, JobPart, Photos, SMALL_TASKS};
-use super::yardstick::ms;
 
 /// Maximum number of jobs that a load submits per second.
 const RATE_MAX: u64 = 10_000;
@@ -33,16 +33,17 @@ const READS_AT_ONCE: usize = 32;
 
 /// Checks that `--rate`, in jobs a second, is within the allowed range.
 pub fn check_rate(rate: u64) -> Result<(), Failure> {
-    match (1..=RATE_MAX).contains(&rate) {
-        true => Ok(()),
-        false => Err(Failure::usage(format!("must be 1 to {RATE_MAX}")).at("--rate")),
+    if (1..=RATE_MAX).contains(&rate) {
+        Ok(())
+    } else {
+        Err(Failure::usage(format!("must be 1 to {RATE_MAX}")).at("--rate"))
     }
 }
 
 /// A cluster under a steady load and a probe.
 pub struct Drill<'a> {
     /// The cluster that the drill loads.
-    pub house: &'a mut House,
+    pub cluster: &'a mut LocalCluster,
     load: Load,
     stop_probe: watch::Sender<bool>,
     probe: JoinHandle<probe::Answers>,
@@ -50,11 +51,11 @@ pub struct Drill<'a> {
 }
 
 /// The results of a drill: see [`Drill::end`].
-pub struct Ended<T> {
+pub struct DrillResult<T> {
     /// What the caller passed to [`Drill::end`]: the result of its own work on the cluster.
     pub done: T,
     /// The results of the steady load.
-    pub load: Steady,
+    pub load: LoadResult,
     /// The answers that the probe got.
     pub answers: probe::Answers,
     /// Time from the start of the load until the cluster was quiet again.
@@ -67,16 +68,16 @@ pub struct Ended<T> {
 
 impl<'a> Drill<'a> {
     /// Waits for a leader, starts the agents, the load and the probe.
-    pub async fn start(house: &'a mut House, rate: u64) -> Result<Drill<'a>, Failure> {
-        house.leader(QUIET_WITHIN).await?;
-        house.start_workers().await?;
+    pub async fn start(cluster: &'a mut LocalCluster, rate: u64) -> Result<Drill<'a>, Failure> {
+        cluster.leader(QUIET_WITHIN).await?;
+        cluster.start_workers().await?;
         let (stop_probe, stopped) = watch::channel(false);
         // The probe waits until a given number of results are recorded. Pass 0, so that it starts at once.
         let (_kept, always) = watch::channel(0);
-        let probe = tokio::spawn(probe::run(house.client(), always, 0, stopped));
-        let load = Load::start(house.client(), rate);
+        let probe = tokio::spawn(probe::run(cluster.client(), always, 0, stopped));
+        let load = Load::start(cluster.client(), rate);
         Ok(Drill {
-            house,
+            cluster,
             load,
             stop_probe,
             probe,
@@ -86,14 +87,14 @@ impl<'a> Drill<'a> {
 
     /// Number of jobs acknowledged so far, and the greatest of their ids.
     pub fn acknowledged(&self) -> (u64, u64) {
-        let ids = self.load.seen.ids();
+        let ids = self.load.acknowledged.ids();
         (ids.len() as u64, ids.iter().copied().max().unwrap_or(0))
     }
 
     /// Ids of the acknowledged jobs that are greater than `id`.
     pub fn acknowledged_after(&self, id: u64) -> Vec<u64> {
         self.load
-            .seen
+            .acknowledged
             .ids()
             .iter()
             .copied()
@@ -102,22 +103,22 @@ impl<'a> Drill<'a> {
     }
 
     /// Stops the load, waits until the cluster is quiet, reads all results back, stops the cluster and audits its data.
-    pub async fn end<T>(self, done: Result<T, Failure>) -> Result<Ended<T>, Failure> {
+    pub async fn end<T>(self, done: Result<T, Failure>) -> Result<DrillResult<T>, Failure> {
         self.stop_probe.send_replace(true);
         let load = self.load.stop().await?;
         let answers = joined(self.probe).await?;
-        let (done, house) = (done?, self.house);
-        house.quiet(QUIET_WITHIN).await?;
+        let (done, cluster) = (done?, self.cluster);
+        cluster.await_idle(QUIET_WITHIN).await?;
         let wall = self.begun.elapsed();
-        let acked = read_back(&house.client(), &load.taken).await?;
+        let acked = read_back(&cluster.client(), &load.taken).await?;
         let results_compared = acked.iter().map(|job| job.results.len() as u64).sum();
         // Agents that leave add entries to the cluster's log. All servers must have these entries before they stop.
-        house.stop_agents().await;
-        house.quiet(QUIET_WITHIN).await?;
-        house.stop().await;
-        let dirs = house.data_dirs();
+        cluster.stop_agents().await;
+        cluster.await_idle(QUIET_WITHIN).await?;
+        cluster.stop().await;
+        let dirs = cluster.data_dirs();
         let audit = joined(tokio::task::spawn_blocking(move || audit(&dirs, &acked))).await??;
-        Ok(Ended {
+        Ok(DrillResult {
             done,
             load,
             answers,
@@ -137,15 +138,15 @@ pub async fn joined<T>(task: JoinHandle<T>) -> Result<T, Failure> {
 /// A steady load of small jobs.
 pub struct Load {
     stop: watch::Sender<bool>,
-    task: JoinHandle<Steady>,
-    seen: Arc<Seen>,
+    task: JoinHandle<LoadResult>,
+    acknowledged: Arc<AcknowledgedIds>,
 }
 
 /// Ids of the jobs acknowledged so far.
 #[derive(Default)]
-struct Seen(Mutex<Vec<u64>>);
+struct AcknowledgedIds(Mutex<Vec<u64>>);
 
-impl Seen {
+impl AcknowledgedIds {
     fn ids(&self) -> MutexGuard<'_, Vec<u64>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -155,22 +156,26 @@ impl Load {
     /// Submits this many small jobs a second until it is stopped.
     pub fn start(client: Client, rate: u64) -> Load {
         let (stop, stopped) = watch::channel(false);
-        let seen = Arc::<Seen>::default();
-        let task = tokio::spawn(steady(client, rate, stopped, seen.clone()));
-        Load { stop, task, seen }
+        let acknowledged = Arc::<AcknowledgedIds>::default();
+        let task = tokio::spawn(steady(client, rate, stopped, acknowledged.clone()));
+        Load {
+            stop,
+            task,
+            acknowledged,
+        }
     }
 
     /// Stops submitting, and waits for submits that are under way.
-    pub async fn stop(self) -> Result<Steady, Failure> {
+    pub async fn stop(self) -> Result<LoadResult, Failure> {
         self.stop.send_replace(true);
         joined(self.task).await
     }
 }
 
 /// The results of a steady load of small jobs.
-pub struct Steady {
+pub struct LoadResult {
     /// Jobs that the cluster acknowledged.
-    pub taken: Vec<Taken>,
+    pub taken: Vec<AcceptedJob>,
     /// For each acknowledged job, the time from when its submit was due to the acknowledgement, in ms.
     pub acknowledged_ms: Vec<f64>,
     /// Number of submits that were not acknowledged.
@@ -179,12 +184,17 @@ pub struct Steady {
     pub lag_ms: f64,
 }
 
-async fn steady(client: Client, rate: u64, mut stop: watch::Receiver<bool>, seen: Arc<Seen>) -> Steady {
+async fn steady(
+    client: Client,
+    rate: u64,
+    mut stop: watch::Receiver<bool>,
+    seen: Arc<AcknowledgedIds>,
+) -> LoadResult {
     let mut ticks = interval(Duration::from_secs(1) / rate as u32);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let room = Arc::new(Semaphore::new(UNDER_WAY));
     let mut submits = JoinSet::new();
-    let mut load = Steady {
+    let mut load = LoadResult {
         taken: Vec::new(),
         acknowledged_ms: Vec::new(),
         unanswered: 0,
@@ -214,22 +224,22 @@ async fn steady(client: Client, rate: u64, mut stop: watch::Receiver<bool>, seen
             if let Ok(id) = &id {
                 seen.ids().push(*id);
             }
-            (id.map(|id| Taken { id, part }), ms(due.elapsed()))
+            (id.map(|id| AcceptedJob { id, part }), ms(due.elapsed()))
         });
         while let Some(submit) = submits.try_join_next() {
-            load.note(submit);
+            load.record(submit);
         }
     }
     while let Some(submit) = submits.join_next().await {
-        load.note(submit);
+        load.record(submit);
     }
     load
 }
 
-type Submit = Result<(Result<Taken, rebound_client::ClientError>, f64), tokio::task::JoinError>;
+type Submit = Result<(Result<AcceptedJob, rebound_client::ClientError>, f64), tokio::task::JoinError>;
 
-impl Steady {
-    fn note(&mut self, submit: Submit) {
+impl LoadResult {
+    fn record(&mut self, submit: Submit) {
         match submit {
             Ok((Ok(taken), ms)) => {
                 self.taken.push(taken);
@@ -241,7 +251,7 @@ impl Steady {
 }
 
 /// Reads all results of acknowledged jobs, and compares them with the expected ones.
-pub async fn read_back(client: &Client, taken: &[Taken]) -> Result<Vec<Acknowledged>, Failure> {
+pub async fn read_back(client: &Client, taken: &[AcceptedJob]) -> Result<Vec<Acknowledged>, Failure> {
     let room = Arc::new(Semaphore::new(READS_AT_ONCE));
     let mut reads = JoinSet::new();
     for job in taken.iter().copied() {
@@ -250,7 +260,7 @@ pub async fn read_back(client: &Client, taken: &[Taken]) -> Result<Vec<Acknowled
         reads.spawn(async move {
             let page = client.results(job.id, 0, RESULTS_PAGE_MAX).await;
             drop(permit);
-            let results = page.map_err(asked("results"))?.results;
+            let results = page.map_err(call_failed("results"))?.results;
             let expected = Expected {
                 photos: Photos::Numbered,
                 answers: Answers::Noop(64),

@@ -9,16 +9,16 @@ use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
 use rebound_core::limits::{ELECTION_TICKS_MAX, TICK};
 use rebound_dev::command::audit::Audit;
-use rebound_dev::local::{House, Layout, Quantiles, round};
+use rebound_dev::local::{Layout, LocalCluster, Quantiles, round};
 use rebound_scheduler::config::LogConfig;
 use rebound_sim::rng::Rng;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::baseline::ms;
 use super::cluster::ClusterArgs;
 use super::drill::{Drill, check_rate};
-use super::figures::{Machine, seconds};
-use super::yardstick::ms;
+use super::resources::{Machine, seconds};
 
 /// Maximum number of kills in one run of the benchmark.
 const KILLS_MAX: usize = 10_000;
@@ -130,9 +130,9 @@ pub async fn run(ctx: &mut Context, args: FailoverArgs) -> Result<Exit, Failure>
         ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
-    let mut house = House::start(&layout, dir.path()).await?;
-    let figures = measured(ctx, &mut house, &args, machine).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
+    let figures = measured(ctx, &mut cluster, &args, machine).await;
+    cluster.stop().await;
     let is_good = figures
         .as_ref()
         .is_ok_and(|figures| figures.is_good(args.judge_gaps));
@@ -146,11 +146,11 @@ pub async fn run(ctx: &mut Context, args: FailoverArgs) -> Result<Exit, Failure>
 
 async fn measured(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &FailoverArgs,
     machine: Machine,
 ) -> Result<Figures, Failure> {
-    let mut drill = Drill::start(house, args.rate).await?;
+    let mut drill = Drill::start(cluster, args.rate).await?;
     let killed = kill(ctx, &mut drill, args).await;
     let ended = drill.end(killed).await?;
     let (killed, audit, load) = (ended.done, ended.audit, ended.load);
@@ -193,17 +193,17 @@ async fn kill(ctx: &mut Context, drill: &mut Drill<'_>, args: &FailoverArgs) -> 
     let kills = args.kills;
     for number in 1..=kills {
         tokio::time::sleep(REST).await;
-        let house = &mut *drill.house;
-        let (leader, _) = house.leader(WITHIN).await?;
+        let cluster = &mut *drill.cluster;
+        let (leader, _) = cluster.leader(WITHIN).await?;
         let victim = match args.victim {
             Victim::Leader => leader,
             Victim::Any => rng.within(0, args.cluster.servers.count - 1) as usize,
         };
         let (at, led) = (Instant::now(), victim == leader);
-        house.kill_server(victim);
-        house.leader(WITHIN).await?;
-        house.start_server(victim, false)?;
-        house.caught_up(victim, WITHIN).await?;
+        cluster.kill_server(victim);
+        cluster.leader(WITHIN).await?;
+        cluster.start_server(victim, false)?;
+        cluster.await_caught_up(victim, WITHIN).await?;
         let back = at.elapsed();
         let role = if led { "the leader" } else { "a follower" };
         ctx.out.note(&format!(

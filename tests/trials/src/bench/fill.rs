@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rebound_client::{Client, ClientError};
 use rebound_client::{random_key, random_trace_id};
 use rebound_console::exit::Failure;
-use rebound_dev::local::asked;
+use rebound_dev::local::call_failed;
 use rebound_proto::v1::{AppendRequest, JobSpec, OpenRequest};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -19,7 +19,7 @@ const LARGE_AT_ONCE: usize = 3;
 
 /// A job that the cluster has accepted, or that is being filled.
 #[derive(Clone, Copy, Debug)]
-pub struct Taken {
+pub struct AcceptedJob {
     /// The job's id.
     pub id: u64,
     /// The job's tasks.
@@ -34,8 +34,8 @@ pub async fn fill(
     load: Arc<Load>,
     spec: JobSpec,
     at_once: usize,
-    small: mpsc::UnboundedSender<Taken>,
-    large: mpsc::UnboundedSender<Taken>,
+    small: mpsc::UnboundedSender<AcceptedJob>,
+    large: mpsc::UnboundedSender<AcceptedJob>,
 ) -> Result<(), Failure> {
     let next = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let clients: Arc<[Client]> = clients.into();
@@ -46,7 +46,7 @@ pub async fn fill(
         lanes.spawn(async move {
             while let Some((client, part)) = turn(&next, &clients, &load.small) {
                 let id = submit_small(client, &load.photos, part, &spec).await?;
-                let _ = told.send(Taken { id, part });
+                let _ = told.send(AcceptedJob { id, part });
             }
             Ok(())
         });
@@ -65,7 +65,7 @@ pub async fn fill(
     while let Some(lane) = lanes.join_next().await {
         let lane: Result<(), ClientError> =
             lane.map_err(|error| Failure::failed(format!("a submitter ended early: {error}")))?;
-        lane.map_err(asked("submit"))?;
+        lane.map_err(call_failed("submit"))?;
     }
     Ok(())
 }
@@ -107,10 +107,10 @@ async fn submit_large(
     load: &Load,
     part: JobPart,
     spec: &JobSpec,
-    told: &mpsc::UnboundedSender<Taken>,
+    told: &mpsc::UnboundedSender<AcceptedJob>,
 ) -> Result<(), ClientError> {
     let id = client.open(open(spec)).await?.job;
-    let _ = told.send(Taken { id, part });
+    let _ = told.send(AcceptedJob { id, part });
     let mut offset = 0;
     while offset < part.count {
         let photos = load.photos.piece(part, offset);

@@ -9,19 +9,19 @@ use rebound_client::Client;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{House, Layout, Quantiles, asked, round};
+use rebound_dev::local::{Layout, LocalCluster, Quantiles, call_failed, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LoggingConfig;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::baseline::{Syncs, blocking, measured_syncs, ms, round_trips};
 use super::cluster::ClusterArgs;
 use super::collect::Expected;
-use super::figures::Machine;
-use super::fill::{Taken, submit_small};
+use super::fill::{AcceptedJob, submit_small};
 use super::load::{Answers, JobPart, Photos, SMALL_TASKS};
-use super::trace::{Moment, Trace};
-use super::yardstick::{Syncs, aside, measured_syncs, ms, round_trips};
+use super::resources::Machine;
+use super::trace::{Step, Trace};
 use super::{QUIET_WITHIN, or_logs, tls_mode};
 
 /// Maximum number of jobs in one run of the benchmark.
@@ -74,7 +74,7 @@ struct Figures {
     /// Time that 128 bytes take over loopback to another thread and back, before and after the run, in milliseconds.
     round_trip_ms: [Quantiles; 2],
     /// The steps of one job. It is the job with the median latency among 21 extra jobs, run with debug logging.
-    trace: Vec<Moment>,
+    trace: Vec<Step>,
 }
 
 #[derive(Debug, Serialize)]
@@ -114,18 +114,18 @@ async fn both(args: &LatencyArgs, dir: &Path) -> Result<Figures, Failure> {
         tls: tls_mode(args.tls),
         ..args.cluster.layout()
     };
-    let mut house = House::start(&layout, &place(dir, "timed")?).await?;
-    let timed = timed(&mut house, args.jobs).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, &place(dir, "timed")?).await?;
+    let timed = timed(&mut cluster, args.jobs).await;
+    cluster.stop().await;
     let Timed { commits, jobs } = timed?;
     layout.logging = LoggingConfig {
         filter: TRACE_FILTER.into(),
         ..LoggingConfig::default()
     };
-    let mut house = House::start(&layout, &place(dir, "traced")?).await?;
-    let trace = traced(&mut house).await;
-    house.stop().await;
-    let of = |time: fn(&OneJob) -> f64| Quantiles::of(jobs.iter().map(time).collect(), 3);
+    let mut cluster = LocalCluster::start(&layout, &place(dir, "traced")?).await?;
+    let trace = traced(&mut cluster).await;
+    cluster.stop().await;
+    let of = |time: fn(&JobTimes) -> f64| Quantiles::of(jobs.iter().map(time).collect(), 3);
     let commit_ms = Quantiles::of(commits, 3);
     let (started_ms, readable_ms) = (of(|job| job.started), of(|job| job.readable));
     Ok(Figures {
@@ -154,16 +154,16 @@ fn place(dir: &Path, name: &str) -> Result<PathBuf, Failure> {
 }
 
 async fn measured_round_trips() -> Result<Quantiles, Failure> {
-    aside(round_trips).await
+    blocking(round_trips).await
 }
 
 struct Timed {
     commits: Vec<f64>,
-    jobs: Vec<OneJob>,
+    jobs: Vec<JobTimes>,
 }
 
 /// The times of one job, in milliseconds from its submit.
-struct OneJob {
+struct JobTimes {
     id: u64,
     /// Time of the job's submit, in µs since 1970.
     asked_us: u64,
@@ -175,10 +175,10 @@ struct OneJob {
     readable: f64,
 }
 
-async fn timed(house: &mut House, count: u64) -> Result<Timed, Failure> {
-    house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
-    let client = house.client();
+async fn timed(cluster: &mut LocalCluster, count: u64) -> Result<Timed, Failure> {
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
+    let client = cluster.client();
     for number in 0..WARM_UP {
         one_job(&client, number).await?;
     }
@@ -189,16 +189,16 @@ async fn timed(house: &mut House, count: u64) -> Result<Timed, Failure> {
     for number in WARM_UP..WARM_UP + count {
         tokio::time::sleep(PAUSE).await;
         let begun = Instant::now();
-        client.ping().await.map_err(asked("ping"))?;
+        client.ping().await.map_err(call_failed("ping"))?;
         found.commits.push(ms(begun.elapsed()));
         tokio::time::sleep(PAUSE).await;
         found.jobs.push(one_job(&client, number).await?);
     }
-    house.check_alive()?;
+    cluster.check_alive()?;
     Ok(found)
 }
 
-async fn one_job(client: &Client, number: u64) -> Result<OneJob, Failure> {
+async fn one_job(client: &Client, number: u64) -> Result<JobTimes, Failure> {
     let part = JobPart {
         first: number * SMALL_TASKS,
         count: SMALL_TASKS,
@@ -211,14 +211,14 @@ async fn one_job(client: &Client, number: u64) -> Result<OneJob, Failure> {
     let (asked_us, begun) = (wall_us(), Instant::now());
     let id = submit_small(client, &photos, part, &spec)
         .await
-        .map_err(asked("submit"))?;
+        .map_err(call_failed("submit"))?;
     let acknowledged = ms(begun.elapsed());
-    client.wait_for(id).await.map_err(asked("watch"))?;
+    client.wait_for(id).await.map_err(call_failed("watch"))?;
     let known = ms(begun.elapsed());
     let page = client
         .results(id, 0, SMALL_TASKS as u32)
         .await
-        .map_err(asked("results"))?;
+        .map_err(call_failed("results"))?;
     let readable = ms(begun.elapsed());
     let expected = Expected {
         photos,
@@ -230,10 +230,10 @@ async fn one_job(client: &Client, number: u64) -> Result<OneJob, Failure> {
             page.results.len()
         )));
     }
-    expected.compare(Taken { id, part }, 0, &page.results)?;
+    expected.compare(AcceptedJob { id, part }, 0, &page.results)?;
     let after = |time: u64| (time as f64 - asked_us as f64) / 1e3;
     let results = &page.results;
-    Ok(OneJob {
+    Ok(JobTimes {
         id,
         asked_us,
         acknowledged,
@@ -250,13 +250,13 @@ fn wall_us() -> u64 {
     since.map_or(0, |since| since.as_micros() as u64)
 }
 
-async fn traced(house: &mut House) -> Result<Vec<Moment>, Failure> {
-    let Timed { mut jobs, .. } = timed(house, TRACED).await?;
-    let (leader, _) = house.leader(QUIET_WITHIN).await?;
+async fn traced(cluster: &mut LocalCluster) -> Result<Vec<Step>, Failure> {
+    let Timed { mut jobs, .. } = timed(cluster, TRACED).await?;
+    let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
     jobs.sort_by(|one, other| one.readable.total_cmp(&other.readable));
     let job = &jobs[jobs.len() / 2];
-    let log = std::fs::read_to_string(house.log(leader))
-        .map_err(|error| Failure::failed(format!("{}: {error}", house.log(leader).display())))?;
+    let log = std::fs::read_to_string(cluster.log(leader))
+        .map_err(|error| Failure::failed(format!("{}: {error}", cluster.log(leader).display())))?;
     let mut trace = Trace::of_log(&log, job.id, job.asked_us);
     for (what, at) in [
         ("client: the submit is acknowledged", job.acknowledged),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rebound_client::Client;
 use rebound_console::exit::Failure;
-use rebound_dev::local::{House, asked, round};
+use rebound_dev::local::{LocalCluster, call_failed, round};
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -24,7 +24,7 @@ const LISTS: (usize, usize) = (2_000, 8);
 /// Maximum number of jobs on a page of the job list.
 const LIST_PAGE: u32 = 20;
 /// Time between two checks of the number of assigned tasks.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Rates per second: tasks submitted, pages of the job list read, and tasks assigned.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -55,8 +55,8 @@ pub struct Level {
 /// Measures the rates at the queue's current length. Each round submits a batch of tasks with a higher priority than
 /// all queued ones, and then lets agents take as many tasks. If they take more, the queue is refilled before the next
 /// round. `tasks` is the size of the whole benchmark; a batch is at most a quarter of it.
-pub async fn level(house: &mut House, clients: &[Client], tasks: u64) -> Result<Level, Failure> {
-    let queued = waiting(house).await?;
+pub async fn level(cluster: &mut LocalCluster, clients: &[Client], tasks: u64) -> Result<Level, Failure> {
+    let queued = waiting(cluster).await?;
     let tasks = PROBE.min(tasks / 4);
     // Tasks of small jobs cost several times as much as tasks of large jobs. So give every environment the same share
     // of both kinds. The tasks that are assigned first then have the same mix of kinds at any queue length.
@@ -64,18 +64,18 @@ pub async fn level(house: &mut House, clients: &[Client], tasks: u64) -> Result<
     let probe = Load::of(tasks, large, Photos::Numbered);
     let mut rounds = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {
-        let missing = queued.saturating_sub(waiting(house).await?);
+        let missing = queued.saturating_sub(waiting(cluster).await?);
         submit(clients, missing).await?;
         let begun = Instant::now();
         submit_load(clients, probe.clone(), 1).await?;
         rounds.push(Rates {
             submitted_tasks: round(tasks as f64 / begun.elapsed().as_secs_f64(), 0),
             listed_pages: round(lists(clients).await?, 0),
-            given_tasks: round(given(house, tasks).await?, 0),
+            given_tasks: round(assigned(cluster, tasks).await?, 0),
         });
     }
-    let (leader, _) = house.leader(QUIET_WITHIN).await?;
-    let scrape = Scrape::of(house.http(leader)).await?;
+    let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
+    let scrape = Scrape::of(cluster.http(leader)).await?;
     let longest = |name: &str| round(scrape.value(name).unwrap_or(0.0) * 1e3, 2);
     Ok(Level {
         queued,
@@ -117,19 +117,19 @@ async fn lists(clients: &[Client]) -> Result<f64, Failure> {
     }
     while let Some(reader) = readers.join_next().await {
         let reader = reader.map_err(|error| Failure::failed(format!("a reader ended early: {error}")))?;
-        reader.map_err(asked("list"))?;
+        reader.map_err(call_failed("list"))?;
     }
     Ok(pages as f64 / begun.elapsed().as_secs_f64())
 }
 
 /// Starts all agents, which execute tasks, and waits until `wanted` more tasks are assigned. Returns the tasks assigned
 /// per second. The rate excludes the agents' start-up time, unless the queue empties before `wanted` is reached.
-async fn given(house: &mut House, wanted: u64) -> Result<f64, Failure> {
-    let (leader, _) = house.leader(QUIET_WITHIN).await?;
-    let http = house.http(leader).to_owned();
+async fn assigned(cluster: &mut LocalCluster, wanted: u64) -> Result<f64, Failure> {
+    let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
+    let http = cluster.http(leader).to_owned();
     let count = async || Ok::<_, Failure>(Scrape::of(&http).await?.count("rebound_tasks_given_total"));
     let (zero, started) = (count().await?, Instant::now());
-    house.start_workers().await?;
+    cluster.start_workers().await?;
     let (first, begun) = (count().await?, Instant::now());
     let rate = loop {
         let now = count().await?;
@@ -137,15 +137,15 @@ async fn given(house: &mut House, wanted: u64) -> Result<f64, Failure> {
         if more >= wanted {
             break more as f64 / begun.elapsed().as_secs_f64();
         }
-        if waiting(house).await? == 0 {
+        if waiting(cluster).await? == 0 {
             break (now - zero) as f64 / started.elapsed().as_secs_f64();
         }
         if begun.elapsed() > WITHIN {
             return Err(Failure::timeout(format!("{more} tasks were given in {WITHIN:?}")));
         }
-        house.check_alive()?;
-        tokio::time::sleep(LOOK).await;
+        cluster.check_alive()?;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
-    house.stop_agents().await;
+    cluster.stop_agents().await;
     Ok(rate)
 }

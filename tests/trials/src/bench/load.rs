@@ -67,12 +67,12 @@ impl Load {
     }
 }
 
-fn parts(from: u64, to: u64, most: u64) -> Vec<JobPart> {
+fn parts(from: u64, to: u64, max: u64) -> Vec<JobPart> {
     (from..to)
-        .step_by(most as usize)
+        .step_by(max as usize)
         .map(|first| JobPart {
             first,
-            count: most.min(to - first),
+            count: max.min(to - first),
         })
         .collect()
 }

@@ -2,31 +2,31 @@
 //! each figure means.
 
 pub mod agents;
+mod baseline;
 pub mod cluster;
 pub mod collect;
 mod command;
 pub mod drill;
 pub mod failover;
-pub mod figures;
 pub mod fill;
 pub mod latency;
 mod level;
 pub mod load;
 pub mod queue;
 pub mod reports;
+pub mod resources;
 pub mod scrape;
 pub mod throughput;
 mod trace;
-mod yardstick;
 
 use std::time::Duration;
 
 use rebound_console::context::Context;
 use rebound_console::exit::Failure;
-use rebound_dev::local::{DataDir, House, Layout};
+use rebound_dev::local::{DataDir, Layout, LocalCluster};
 use rebound_scheduler::config::TlsMode;
 
-use yardstick::{WithSyncs, measured_syncs};
+use baseline::{WithSyncs, measured_syncs};
 
 /// How long the cluster may take to elect a leader, or to finish all its work and become idle.
 pub const QUIET_WITHIN: Duration = Duration::from_secs(120);
@@ -47,10 +47,7 @@ pub fn check_cluster(servers: u64, workers: u64, slots: u32) -> Result<(), Failu
 
 /// The TLS mode of a benchmark's processes: required if the option `--tls` is set, else off.
 fn tls_mode(tls: bool) -> TlsMode {
-    match tls {
-        true => TlsMode::Required,
-        false => TlsMode::Off,
-    }
+    if tls { TlsMode::Required } else { TlsMode::Off }
 }
 
 /// Measures a new cluster in `dir`. Also measures the speed of the disk alone, before the cluster starts and after it
@@ -59,12 +56,12 @@ async fn with_syncs<F>(
     ctx: &mut Context,
     layout: &Layout,
     dir: DataDir,
-    measure: impl AsyncFnOnce(&mut Context, &mut House) -> Result<F, Failure>,
+    measure: impl AsyncFnOnce(&mut Context, &mut LocalCluster) -> Result<F, Failure>,
 ) -> Result<WithSyncs<F>, Failure> {
     let before = measured_syncs(dir.path()).await?;
-    let mut house = House::start(layout, dir.path()).await?;
-    let figures = measure(ctx, &mut house).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(layout, dir.path()).await?;
+    let figures = measure(ctx, &mut cluster).await;
+    cluster.stop().await;
     let raw_syncs = [before, measured_syncs(dir.path()).await?];
     let figures = or_logs(ctx, dir, figures)?;
     Ok(WithSyncs { figures, raw_syncs })

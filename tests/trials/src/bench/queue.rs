@@ -9,7 +9,7 @@ use rebound_client::{Client, ClientError};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{House, Layout, asked, round};
+use rebound_dev::local::{Layout, LocalCluster, call_failed, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LimitsConfig;
 use serde::Serialize;
@@ -17,13 +17,13 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::baseline::{WithSyncs, brief};
 use super::cluster::ClusterArgs;
-use super::figures::{Machine, mib, seconds};
 use super::fill::fill;
 use super::level::{Level, OneRate, Rates, level};
 use super::load::{Load, Photos};
+use super::resources::{Machine, mib, seconds};
 use super::scrape::Scrape;
-use super::yardstick::{WithSyncs, brief};
 use super::{QUIET_WITHIN, with_syncs};
 
 /// Maximum number of tasks in one run of the benchmark.
@@ -117,7 +117,8 @@ pub async fn run(ctx: &mut Context, args: QueueArgs) -> Result<Exit, Failure> {
         ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
-    let measure = async |ctx: &mut Context, house: &mut House| measured(ctx, house, &args, machine).await;
+    let measure =
+        async |ctx: &mut Context, cluster: &mut LocalCluster| measured(ctx, cluster, &args, machine).await;
     let figures = with_syncs(ctx, &layout, dir, measure).await?;
     show(ctx, &figures)?;
     Ok(Exit::Ok)
@@ -125,20 +126,20 @@ pub async fn run(ctx: &mut Context, args: QueueArgs) -> Result<Exit, Failure> {
 
 async fn measured(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &QueueArgs,
     machine: Machine,
 ) -> Result<Figures, Failure> {
-    let (_, first) = house.leader(QUIET_WITHIN).await?;
-    let client = house.client();
+    let (_, first) = cluster.leader(QUIET_WITHIN).await?;
+    let client = cluster.client();
     let clients: Vec<Client> = (1..=args.environments)
         .map(|number| client.in_environment(&format!("bench-{number:03}")))
         .collect::<Result<_, _>>()?;
     submit(&clients, SHORT.min(args.tasks / 10)).await?;
-    let short = level(house, &clients, args.tasks).await?;
+    let short = level(cluster, &clients, args.tasks).await?;
     ctx.out
         .note(&format!("measured with {} tasks queued", short.queued));
-    let missing = args.tasks.saturating_sub(waiting(house).await?);
+    let missing = args.tasks.saturating_sub(waiting(cluster).await?);
     let begun = Instant::now();
     submit(&clients, missing).await?;
     let fill_time = begun.elapsed();
@@ -147,19 +148,19 @@ async fn measured(
         fill_time.as_secs_f64()
     ));
     tokio::time::sleep(SETTLE).await;
-    let memory = memory(house, args.tasks).await?;
-    let long = level(house, &clients, args.tasks).await?;
+    let memory = memory(cluster, args.tasks).await?;
+    let long = level(cluster, &clients, args.tasks).await?;
     ctx.out
         .note(&format!("measured with {} tasks queued", long.queued));
-    let (_, last) = house.leader(QUIET_WITHIN).await?;
+    let (_, last) = cluster.leader(QUIET_WITHIN).await?;
     let (restart_follower_s, snapshot_s) = match args.cluster.servers.count {
         1 => (None, None),
         _ => (
-            Some(restart_follower(house).await?),
-            told(ctx, snapshot(house, &client).await),
+            Some(restart_follower(cluster).await?),
+            told(ctx, snapshot(cluster, &client).await),
         ),
     };
-    let restart_all_s = restart_all(house).await?;
+    let restart_all_s = restart_all(cluster).await?;
     let per_s = [short.per_s, long.per_s];
     let ratio = |of: OneRate| round(of(&per_s[1]) / of(&per_s[0]).max(1e-9), 3);
     Ok(Figures {
@@ -201,21 +202,21 @@ pub(super) async fn submit_load(clients: &[Client], load: Load, priority: u32) -
     fill(clients, Arc::new(load), spec, AT_ONCE, small, large).await
 }
 
-pub(super) async fn waiting(house: &mut House) -> Result<u64, Failure> {
-    Ok(house.leader(QUIET_WITHIN).await?.1.tasks_waiting)
+pub(super) async fn waiting(cluster: &mut LocalCluster) -> Result<u64, Failure> {
+    Ok(cluster.leader(QUIET_WITHIN).await?.1.tasks_waiting)
 }
 
-async fn memory(house: &mut House, tasks: u64) -> Result<Memory, Failure> {
-    let (leader, _) = house.leader(QUIET_WITHIN).await?;
+async fn memory(cluster: &mut LocalCluster, tasks: u64) -> Result<Memory, Failure> {
+    let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
     let name = format!("server {}", leader + 1);
-    let process = house
+    let process = cluster
         .pids()
         .into_iter()
         .find_map(|(one, id)| (one == name).then_some(id));
     let usage = process
         .and_then(Usage::of)
         .ok_or_else(|| Failure::failed(format!("{name} is gone")))?;
-    let scrape = Scrape::of(house.http(leader)).await?;
+    let scrape = Scrape::of(cluster.http(leader)).await?;
     let of = |name: &str| scrape.count(&format!("rebound_store_memory_bytes{{of=\"{name}\"}}"));
     let (cache, memtables, readers) = (of("block_cache"), of("memtables"), of("table_readers"));
     let rest = usage.rss.saturating_sub(cache + memtables + readers);
@@ -230,28 +231,28 @@ async fn memory(house: &mut House, tasks: u64) -> Result<Memory, Failure> {
 }
 
 /// The index of a follower in the list of servers.
-async fn a_follower(house: &mut House) -> Result<usize, Failure> {
-    let (leader, _) = house.leader(QUIET_WITHIN).await?;
-    Ok((leader + 1) % house.addresses().len())
+async fn a_follower(cluster: &mut LocalCluster) -> Result<usize, Failure> {
+    let (leader, _) = cluster.leader(QUIET_WITHIN).await?;
+    Ok((leader + 1) % cluster.addresses().len())
 }
 
-async fn restart_follower(house: &mut House) -> Result<f64, Failure> {
-    let at = a_follower(house).await?;
-    house.kill_server(at);
+async fn restart_follower(cluster: &mut LocalCluster) -> Result<f64, Failure> {
+    let at = a_follower(cluster).await?;
+    cluster.kill_server(at);
     let begun = Instant::now();
-    house.start_server(at, false)?;
-    house.caught_up(at, WITHIN).await?;
+    cluster.start_server(at, false)?;
+    cluster.await_caught_up(at, WITHIN).await?;
     Ok(seconds(begun.elapsed()))
 }
 
-async fn restart_all(house: &mut House) -> Result<f64, Failure> {
-    let servers = house.addresses().len();
-    (0..servers).for_each(|at| house.kill_server(at));
+async fn restart_all(cluster: &mut LocalCluster) -> Result<f64, Failure> {
+    let servers = cluster.addresses().len();
+    (0..servers).for_each(|at| cluster.kill_server(at));
     let begun = Instant::now();
     for at in 0..servers {
-        house.start_server(at, false)?;
+        cluster.start_server(at, false)?;
     }
-    house.leader(WITHIN).await?;
+    cluster.leader(WITHIN).await?;
     Ok(seconds(begun.elapsed()))
 }
 
@@ -268,12 +269,12 @@ fn told(ctx: &mut Context, measured: Result<f64, Failure>) -> Option<f64> {
 
 /// Kills a follower, waits until the leader has compacted its log past the follower's last entry, and restarts the
 /// follower. Returns how long it then takes to catch up, in seconds.
-async fn snapshot(house: &mut House, client: &Client) -> Result<f64, Failure> {
-    let at = a_follower(house).await?;
-    let (_, had) = house.leader(QUIET_WITHIN).await?;
-    house.kill_server(at);
+async fn snapshot(cluster: &mut LocalCluster, client: &Client) -> Result<f64, Failure> {
+    let at = a_follower(cluster).await?;
+    let (_, had) = cluster.leader(QUIET_WITHIN).await?;
+    cluster.kill_server(at);
     let until = Instant::now() + WITHIN;
-    while house.leader(QUIET_WITHIN).await?.1.first_index <= had.applied + 1 {
+    while cluster.leader(QUIET_WITHIN).await?.1.first_index <= had.applied + 1 {
         if Instant::now() > until {
             return Err(Failure::timeout("the log was not cut while a follower was down"));
         }
@@ -293,12 +294,12 @@ async fn snapshot(house: &mut House, client: &Client) -> Result<f64, Failure> {
         }
         while let Some(lane) = lanes.join_next().await {
             let lane = lane.map_err(|error| Failure::failed(format!("a lane ended early: {error}")))?;
-            lane.map_err(asked("ping"))?;
+            lane.map_err(call_failed("ping"))?;
         }
     }
     let begun = Instant::now();
-    house.start_server(at, false)?;
-    house.caught_up(at, WITHIN).await?;
+    cluster.start_server(at, false)?;
+    cluster.await_caught_up(at, WITHIN).await?;
     Ok(seconds(begun.elapsed()))
 }
 

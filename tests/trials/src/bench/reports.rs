@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use futures_util::stream::{StreamExt as _, TryStreamExt as _};
-use rebound_client::{Client, Order, file_uri, random_trace_id, submit};
+use rebound_client::{Client, Submission, file_uri, random_trace_id, submit};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table};
-use rebound_dev::local::{House, Layout, Quantiles, asked, round};
+use rebound_dev::local::{Layout, LocalCluster, Quantiles, call_failed, round};
 use rebound_dev::photos::fonts::Fonts;
 use rebound_dev::photos::reader::Reader;
 use rebound_dev::photos::visit::Visit;
@@ -26,9 +26,9 @@ use rebound_shelf::visit::Outcome;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::baseline::ms;
 use super::cluster::ServerArgs;
-use super::figures::Machine;
-use super::yardstick::ms;
+use super::resources::Machine;
 use super::{QUIET_WITHIN, check_cluster, or_logs};
 
 /// Maximum number of visits in one run.
@@ -40,7 +40,7 @@ const ALONE: u32 = 20;
 /// How many jobs are submitted at once.
 const SUBMITS_AT_ONCE: usize = 32;
 /// Pause between two polls of the list of visits.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The recogniser's name.
 const CAT: &str = "cat";
 /// The width and height of the simulated photos, in pixels.
@@ -110,11 +110,11 @@ async fn measure(args: &ReportsArgs, dir: &Path) -> Result<Figures, Failure> {
         recogniser: Some((recogniser(dir)?, CAT.to_owned())),
         ..Layout::default()
     };
-    let mut house = House::start(&layout, dir).await?;
-    house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
-    let figures = timed(&house.client(), args, &photos, catalogue).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, dir).await?;
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
+    let figures = timed(&cluster.client(), args, &photos, catalogue).await;
+    cluster.stop().await;
     let (all_s, alone_ms) = figures?;
     Ok(Figures {
         bench: "reports",
@@ -148,16 +148,16 @@ async fn timed(
         done(client, job).await?;
     }
     let written = client.write_catalogue(0, catalogue.into(), "{}").await;
-    written.map_err(asked("catalogue"))?;
+    written.map_err(call_failed("catalogue"))?;
     let begun = Instant::now();
     // Reports finish in any order. `last` is a cursor: all visits up to and including it have their reports.
     let mut last = String::new();
     while last != name(args.visits - 1) {
-        let page = client.visits(&last, 0).await.map_err(asked("visits"))?;
+        let page = client.visits(&last, 0).await.map_err(call_failed("visits"))?;
         let there = page.iter().take_while(|visit| visit.report > 0).last();
         match there {
             Some(visit) => last.clone_from(&visit.visit),
-            None => tokio::time::sleep(LOOK_EVERY).await,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
     let all = begun.elapsed().as_secs_f64();
@@ -166,7 +166,10 @@ async fn timed(
         let job = submit_visit(client, name(visit), photos).await?;
         done(client, job).await?;
         let begun = Instant::now();
-        let report = client.report(&name(visit), 0).await.map_err(asked("report"))?;
+        let report = client
+            .report(&name(visit), 0)
+            .await
+            .map_err(call_failed("report"))?;
         if report.revision == 0 {
             return Err(Failure::failed(format!(
                 "the report of {} is preliminary",
@@ -179,7 +182,7 @@ async fn timed(
 }
 
 async fn submit_visit(client: &Client, visit: String, photos: &[String]) -> Result<u64, Failure> {
-    let order = Order {
+    let order = Submission {
         spec: JobSpec {
             name: visit.clone(),
             recogniser: CAT.to_owned(),
@@ -193,11 +196,11 @@ async fn submit_visit(client: &Client, visit: String, photos: &[String]) -> Resu
         key: Bytes::from(visit),
         trace_id: random_trace_id(),
     };
-    Ok(submit(client, &order).await.map_err(asked("submit"))?.job)
+    Ok(submit(client, &order).await.map_err(call_failed("submit"))?.job)
 }
 
 async fn done(client: &Client, job: u64) -> Result<(), Failure> {
-    let ended = client.wait_for(job).await.map_err(asked("watch"))?;
+    let ended = client.wait_for(job).await.map_err(call_failed("watch"))?;
     match (ended.state(), ended.failed) {
         (JobState::Done, 0) => Ok(()),
         (_, failed) => Err(Failure::failed(format!(

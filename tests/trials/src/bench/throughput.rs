@@ -9,7 +9,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
 use rebound_core::limits::RESULT_BYTES_BEFORE;
-use rebound_dev::local::{House, Layout, round};
+use rebound_dev::local::{Layout, LocalCluster, round};
 use rebound_proto::v1::JobSpec;
 use rebound_scheduler::config::LimitsConfig;
 use serde::Serialize;
@@ -17,12 +17,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::baseline::{WithSyncs, brief};
 use super::cluster::ClusterArgs;
 use super::collect::{Expected, large_jobs, small_jobs};
-use super::figures::{Machine, PerTask, ProcessFigures, Reading, cores, per_task, process_table, seconds};
 use super::fill::fill;
 use super::load::{Answers, Load, Photos};
-use super::yardstick::{WithSyncs, brief};
+use super::resources::{Machine, PerTask, ProcessFigures, Reading, cores, per_task, process_table, seconds};
 use super::{QUIET_WITHIN, command, tls_mode, with_syncs};
 
 /// Number of tasks in a run, if the command line gives none.
@@ -91,9 +91,10 @@ pub async fn run(ctx: &mut Context, args: ThroughputArgs) -> Result<Exit, Failur
     let layout = Layout {
         agent_flags: vec!["--noop-bytes".into(), args.result_bytes.to_string()],
         limits: LimitsConfig {
-            run_photos: match args.no_ranges {
-                true => 1,
-                false => LimitsConfig::default().run_photos,
+            run_photos: if args.no_ranges {
+                1
+            } else {
+                LimitsConfig::default().run_photos
             },
             ..LimitsConfig::default()
         },
@@ -101,7 +102,8 @@ pub async fn run(ctx: &mut Context, args: ThroughputArgs) -> Result<Exit, Failur
         ..args.cluster.layout()
     };
     let machine = Machine::here(dir.path());
-    let measure = async |ctx: &mut Context, house: &mut House| measured(ctx, house, &args, machine).await;
+    let measure =
+        async |ctx: &mut Context, cluster: &mut LocalCluster| measured(ctx, cluster, &args, machine).await;
     let figures = with_syncs(ctx, &layout, dir, measure).await?;
     show(ctx, &figures)?;
     Ok(Exit::Ok)
@@ -123,13 +125,13 @@ fn check(args: &ThroughputArgs) -> Result<(), Failure> {
 
 async fn measured(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &ThroughputArgs,
     machine: Machine,
 ) -> Result<Figures, Failure> {
     let tasks = args.tasks.unwrap_or(TASKS);
-    let (_, begun) = house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
+    let (_, begun) = cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
     ctx.out.note(&format!(
         "{} servers and {} agents are up; {} tasks",
         args.cluster.servers.count, args.cluster.workers, tasks
@@ -139,17 +141,17 @@ async fn measured(
         recogniser: "noop".into(),
         ..JobSpec::default()
     };
-    let before = Reading::now(house).await?;
+    let before = Reading::now(cluster).await?;
     let times = through(
-        house,
+        cluster,
         load.clone(),
         spec,
         Answers::Noop(args.result_bytes),
         args.at_once,
     )
     .await?;
-    let after = Reading::now(house).await?;
-    let (leader, ended) = house.leader(QUIET_WITHIN).await?;
+    let after = Reading::now(cluster).await?;
+    let (leader, ended) = cluster.leader(QUIET_WITHIN).await?;
     let processes = after.since(&before, leader);
     let cpu_us_per_task = per_task(&processes, tasks);
     let wall_s = times.wall.as_secs_f64();
@@ -189,13 +191,13 @@ pub struct Times {
 
 /// Submits a load and reads its results back at the same time. Fails if a result is missing or wrong.
 pub async fn through(
-    house: &mut House,
+    cluster: &mut LocalCluster,
     load: Arc<Load>,
     spec: JobSpec,
     answers: Answers,
     at_once: usize,
 ) -> Result<Times, Failure> {
-    let client = house.client();
+    let client = cluster.client();
     let (small, small_told) = mpsc::unbounded_channel();
     let (large, large_told) = mpsc::unbounded_channel();
     let expected = Expected {
@@ -217,7 +219,7 @@ pub async fn through(
     let wall = begun.elapsed();
     // Report a failed submit only after the readers of results have ended, because their errors explain more.
     filled?;
-    house.check_alive()?;
+    cluster.check_alive()?;
     if compared != tasks {
         return Err(Failure::failed(format!(
             "{compared} results were compared of {tasks}"

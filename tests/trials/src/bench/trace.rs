@@ -4,7 +4,7 @@ use serde::Serialize;
 
 /// One step of a job.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Moment {
+pub struct Step {
     /// Time since the job's submit, in milliseconds.
     pub at_ms: f64,
     /// What happened in this step.
@@ -13,7 +13,7 @@ pub struct Moment {
 
 /// The steps of one job so far.
 pub struct Trace {
-    moments: Vec<Moment>,
+    moments: Vec<Step>,
 }
 
 impl Trace {
@@ -34,12 +34,11 @@ impl Trace {
         }
         for (kind, first, last) in seen {
             let what = format!("leader: applied {kind}");
-            match first == last {
-                true => trace.add(first, &what),
-                false => {
-                    trace.add(first, &format!("{what}, the first"));
-                    trace.add(last, &format!("{what}, the last"));
-                }
+            if first == last {
+                trace.add(first, &what);
+            } else {
+                trace.add(first, &format!("{what}, the first"));
+                trace.add(last, &format!("{what}, the last"));
             }
         }
         trace
@@ -47,14 +46,14 @@ impl Trace {
 
     /// Adds a step to the trace.
     pub fn add(&mut self, at_ms: f64, what: &str) {
-        self.moments.push(Moment {
+        self.moments.push(Step {
             at_ms,
             what: what.to_owned(),
         });
     }
 
     /// All steps of the job, in order of time.
-    pub fn in_order(mut self) -> Vec<Moment> {
+    pub fn in_order(mut self) -> Vec<Step> {
         self.moments
             .sort_by(|one, other| one.at_ms.total_cmp(&other.at_ms));
         self.moments

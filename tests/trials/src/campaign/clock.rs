@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_dev::local::{Layout, Place};
+use rebound_dev::local::{Host, Layout};
 use serde::Serialize;
 
 use super::{Common, REST, Stage, WITHIN, campaign, in_ms, lead, normal, skipped};
@@ -71,9 +71,9 @@ pub async fn run(ctx: &mut Context, args: ClockArgs) -> Result<Exit, Failure> {
             ("FAKETIME_CACHE_DURATION", "1".to_owned()),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
         ];
-        layout.places = vec![Place {
+        layout.server_hosts = vec![Host {
             env: env.map(|(name, value)| (name.to_owned(), value)).into(),
-            ..Place::default()
+            ..Host::default()
         }];
         Ok(clock)
     };
@@ -114,15 +114,15 @@ async fn one(
     jump_s: i64,
     seconds: u64,
 ) -> Result<Jump, Failure> {
-    let house = &mut *stage.drill.house;
-    let leader = lead(house, VICTIM, leads).await?;
+    let cluster = &mut *stage.drill.cluster;
+    let leader = lead(cluster, VICTIM, leads).await?;
     set(stage.with, jump_s)?;
     tokio::time::sleep(Duration::from_secs(seconds)).await;
-    let (now, status) = house.leader(WITHIN).await?;
+    let (now, status) = cluster.leader(WITHIN).await?;
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let off_us = status.now_us as i64 - wall.as_micros() as i64;
     set(stage.with, 0)?;
-    let back = normal(house).await?;
+    let back = normal(cluster).await?;
     let jump = Jump {
         led: leads,
         jump_s,
@@ -132,14 +132,14 @@ async fn one(
         back_ms: in_ms(back),
     };
     let record = &mut *stage.record;
-    record.must(off_us.abs() < OFF_MAX_US, || {
+    record.require(off_us.abs() < OFF_MAX_US, || {
         format!("{jump:?}: the cluster's clock followed")
     });
-    record.must(!jump.lead_lost, || {
+    record.require(!jump.lead_lost, || {
         format!("{jump:?}: leadership changed because of a wall clock")
     });
     let seen = (status.clock_off_us - jump_s * 1_000_000).abs() < SEEN_WITHIN_US;
-    record.must(!leads || seen, || {
+    record.require(!leads || seen, || {
         format!("{jump:?}: the leader does not say that its clock is off")
     });
     Ok(jump)

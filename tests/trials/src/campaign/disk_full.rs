@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_dev::local::{Layout, Place};
+use rebound_dev::local::{Host, Layout};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -67,9 +67,9 @@ pub async fn run(ctx: &mut Context, args: DiskFullArgs) -> Result<Exit, Failure>
     }
     let place = |dir: &Path, layout: &mut Layout| {
         let disk = LoopDisk::make(&dir.join("disk.img"), args.mib, &dir.join("disk"))?;
-        layout.places = vec![Place {
+        layout.server_hosts = vec![Host {
             data: Some(disk.at().join("data")),
-            ..Place::default()
+            ..Host::default()
         }];
         // RocksDB reserves room for its write-ahead log. Keep that small, so that a full disk has an effect soon.
         layout.store.write_buffer_mib = WRITE_BUFFER_MIB;
@@ -98,35 +98,35 @@ async fn fills(mut stage: Stage<'_, '_, Full, LoopDisk>, times: u64) -> Result<(
 }
 
 async fn fill(stage: &mut Stage<'_, '_, Full, LoopDisk>, number: u64) -> Result<Full, Failure> {
-    let house = &mut *stage.drill.house;
+    let cluster = &mut *stage.drill.cluster;
     // The server with the small disk is the leader in even rounds, and a follower in odd ones.
     let leads = number.is_multiple_of(2);
-    lead(house, VICTIM, leads).await?;
+    lead(cluster, VICTIM, leads).await?;
     let filler = stage.with.at().join("filler");
     fill_up(&filler)?;
     let begun = Instant::now();
-    let ended = house.ends(VICTIM, END_WITHIN).await;
+    let ended = cluster.await_exit(VICTIM, END_WITHIN).await;
     let ended_ms = in_ms(begun.elapsed());
     let Some((status, words)) = ended else {
         return Err(Failure::failed("a server whose disk is full goes on and on"));
     };
-    stage.record.must(words.contains("data_dir"), || {
+    stage.record.require(words.contains("data_dir"), || {
         format!("full disk {number}: the server does not say which directory is full: {words}")
     });
     let ended = format!("{status}: {}", words.lines().last().unwrap_or_default());
     // The other servers must have a leader while this one is down.
-    house.leader(WITHIN).await?;
-    house.start_server(VICTIM, false)?;
-    let refused = house.ends(VICTIM, REFUSE_WITHIN).await;
+    cluster.leader(WITHIN).await?;
+    cluster.start_server(VICTIM, false)?;
+    let refused = cluster.await_exit(VICTIM, REFUSE_WITHIN).await;
     std::fs::remove_file(&filler)
         .map_err(|error| Failure::failed(format!("{}: {error}", filler.display())))?;
     let room = Instant::now();
-    if refused.is_some() || house.ends(VICTIM, Duration::ZERO).await.is_some() {
-        house.start_server(VICTIM, false)?;
+    if refused.is_some() || cluster.await_exit(VICTIM, Duration::ZERO).await.is_some() {
+        cluster.start_server(VICTIM, false)?;
     }
-    house.caught_up(VICTIM, WITHIN).await?;
+    cluster.await_caught_up(VICTIM, WITHIN).await?;
     let back_ms = in_ms(room.elapsed());
-    normal(house).await?;
+    normal(cluster).await?;
     Ok(Full {
         server: VICTIM as u64 + 1,
         led: leads,

@@ -26,7 +26,7 @@ use rebound_console::output::Table;
 use rebound_console::plant::PlantArgs;
 use rebound_core::limits::PRIORITY_MAX;
 use rebound_dev::command::audit::Audit;
-use rebound_dev::local::{DataDir, House, Layout, Quantiles, asked, root, round};
+use rebound_dev::local::{DataDir, Layout, LocalCluster, Quantiles, call_failed, root, round};
 use rebound_proto::v1::{JobSpec, JobState};
 use rebound_scheduler::config::LogConfig;
 use rebound_sim::rng::Rng;
@@ -35,9 +35,9 @@ use tokio::time::Instant;
 
 use crate::bench::check_cluster;
 use crate::bench::drill::{Drill, check_rate};
-use crate::bench::figures::seconds;
 use crate::bench::fill::submit_small;
 use crate::bench::load::{JobPart, Photos};
+use crate::bench::resources::seconds;
 
 /// Number of servers in a campaign's cluster.
 const SERVERS: u64 = 3;
@@ -46,7 +46,7 @@ const REST: Duration = Duration::from_millis(500);
 /// How long the election of a new leader, or the return of a server, may take.
 const WITHIN: Duration = Duration::from_secs(60);
 /// Time between two checks of something that must be polled.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Upper limit for command-line options that take a count.
 const COUNT_MAX: u64 = 10_000;
 
@@ -96,9 +96,10 @@ impl Common {
 
 /// Checks a count from the command line.
 fn check_count(count: u64, least: u64, flag: &str) -> Result<(), Failure> {
-    match (least..=COUNT_MAX).contains(&count) {
-        true => Ok(()),
-        false => Err(Failure::usage(format!("{flag} must be {least} to {COUNT_MAX}")).at(flag)),
+    if (least..=COUNT_MAX).contains(&count) {
+        Ok(())
+    } else {
+        Err(Failure::usage(format!("{flag} must be {least} to {COUNT_MAX}")).at(flag))
     }
 }
 
@@ -113,7 +114,7 @@ struct Record<C> {
 
 impl<C> Record<C> {
     /// Checks a condition. If it does not hold, records the message that `otherwise` returns.
-    fn must(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
+    fn require(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
         if !holds {
             self.broken.push(otherwise());
         }
@@ -121,7 +122,7 @@ impl<C> Record<C> {
 }
 
 #[derive(Debug, Serialize)]
-struct Report<C> {
+struct CampaignReport<C> {
     campaign: &'static str,
     /// True if all conditions hold and the audit is clean.
     held: bool,
@@ -159,13 +160,13 @@ async fn campaign<C: Serialize, R>(
     let dir = DataDir::open(common.data_dir.as_ref(), "rebound-campaign-")?;
     let mut layout = common.layout();
     let mut with = place(dir.path(), &mut layout)?;
-    let mut house = House::start(&layout, dir.path()).await?;
+    let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
     let mut record = Record {
         cases: Vec::new(),
         broken: Vec::new(),
     };
     let ended = async {
-        let mut drill = Drill::start(&mut house, common.rate).await?;
+        let mut drill = Drill::start(&mut cluster, common.rate).await?;
         let stage = Stage {
             ctx,
             drill: &mut drill,
@@ -177,7 +178,7 @@ async fn campaign<C: Serialize, R>(
         drill.end(done).await
     };
     let ended = ended.await;
-    house.stop().await;
+    cluster.stop().await;
     // Unmount disks before their folder is deleted.
     drop(with);
     let held = record.broken.is_empty() && ended.as_ref().is_ok_and(|ended| ended.audit.is_clean());
@@ -191,7 +192,7 @@ async fn campaign<C: Serialize, R>(
             .for_each(|what| ctx.out.note(&format!("broken: {what}")));
     }
     let ended = ended?;
-    let report = Report {
+    let report = CampaignReport {
         campaign: name,
         held,
         wall_s: seconds(ended.wall),
@@ -248,9 +249,9 @@ fn skipped(ctx: &mut Context, name: &'static str, why: &str) -> Result<Exit, Fai
 
 /// Submits a job with the highest priority, and waits until it is done and all servers have caught up. Returns how long
 /// that took.
-async fn normal(house: &mut House) -> Result<Duration, Failure> {
+async fn normal(cluster: &mut LocalCluster) -> Result<Duration, Failure> {
     let begun = Instant::now();
-    let client = house.client();
+    let client = cluster.client();
     let spec = JobSpec {
         recogniser: "noop".into(),
         priority: PRIORITY_MAX,
@@ -259,15 +260,15 @@ async fn normal(house: &mut House) -> Result<Duration, Failure> {
     let part = JobPart { first: 0, count: 12 };
     let id = submit_small(&client, &Photos::Numbered, part, &spec)
         .await
-        .map_err(asked("submit"))?;
-    while client.get(id).await.map_err(asked("get"))?.state() != JobState::Done {
+        .map_err(call_failed("submit"))?;
+    while client.get(id).await.map_err(call_failed("get"))?.state() != JobState::Done {
         if begun.elapsed() > WITHIN {
             return Err(Failure::timeout("a job submitted after the fault is not done"));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     for at in 0..SERVERS as usize {
-        house.caught_up(at, WITHIN).await?;
+        cluster.await_caught_up(at, WITHIN).await?;
     }
     Ok(begun.elapsed())
 }
@@ -278,10 +279,10 @@ fn in_ms(time: Duration) -> f64 {
 
 /// Transfers leadership to a server, or away from it if `leads` is false. Returns the new leader's index in the list of
 /// servers.
-async fn lead(house: &mut House, server: usize, leads: bool) -> Result<usize, Failure> {
+async fn lead(cluster: &mut LocalCluster, server: usize, leads: bool) -> Result<usize, Failure> {
     let until = Instant::now() + WITHIN;
     loop {
-        let (leader, _) = house.leader(WITHIN).await?;
+        let (leader, _) = cluster.leader(WITHIN).await?;
         if (leader == server) == leads {
             return Ok(leader);
         }
@@ -291,7 +292,7 @@ async fn lead(house: &mut House, server: usize, leads: bool) -> Result<usize, Fa
         let another = (server as u64 + 1) % SERVERS;
         let to = if leads { server as u64 } else { another };
         // The transfer may be refused while the other server lags. The loop then tries again.
-        let _ = house.client().transfer_leader(to + 1).await;
-        tokio::time::sleep(LOOK).await;
+        let _ = cluster.client().transfer_leader(to + 1).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

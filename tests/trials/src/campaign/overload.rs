@@ -17,18 +17,18 @@ use rebound_client::Client;
 use rebound_client::file_uri;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_dev::local::{DataDir, House, Layout, asked, round};
+use rebound_dev::local::{DataDir, Layout, LocalCluster, call_failed, round};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use self::generator::Generator;
-use self::report::{Done, Peak, Process, show};
+use self::report::{Measurements, Peak, Process, show};
 use super::pin::Core;
 use super::recogniser::shell;
 use super::{SERVERS, WITHIN, skipped};
 use crate::bench::check_cluster;
-use crate::bench::figures::{Machine, cores};
 use crate::bench::load::{Photos, SMALL_TASKS};
+use crate::bench::resources::{Machine, cores};
 
 /// The greatest value that an option in seconds accepts.
 const SECONDS_MAX: u64 = 3_600;
@@ -44,7 +44,7 @@ const HELPS: f64 = 1.03;
 /// misses its deadline.
 const BACKLOG_MAX: Duration = Duration::from_secs(1);
 /// Time between two checks of how many photos wait.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Warm-up time in each step of the search for the peak rate. The rate is measured only afterwards.
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long the cluster may take to become quiet again.
@@ -110,14 +110,14 @@ pub async fn run(ctx: &mut Context, args: OverloadArgs) -> Result<Exit, Failure>
     let (theirs, own) = (Core::take(0, "cluster"), Core::take(1, "generator"));
     own.enter()?;
     let machine = Machine::here(dir.path());
-    let (mut layout, photos) = house_of(&args, dir.path())?;
-    (layout.places, layout.agents_at) = (
-        vec![theirs.place(); SERVERS as usize],
-        vec![theirs.place(); layout.workers as usize],
+    let (mut layout, photos) = cluster_layout(&args, dir.path())?;
+    (layout.server_hosts, layout.agent_hosts) = (
+        vec![theirs.host(); SERVERS as usize],
+        vec![theirs.host(); layout.workers as usize],
     );
-    let mut house = House::start(&layout, dir.path()).await?;
-    let done = phases(ctx, &mut house, &args, photos).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
+    let done = phases(ctx, &mut cluster, &args, photos).await;
+    cluster.stop().await;
     let report = done.map(|done| done.report(&args, machine, theirs.how()));
     drop((theirs, own));
     let held = report.as_ref().is_ok_and(|report| report.held);
@@ -155,7 +155,7 @@ fn check(args: &OverloadArgs) -> Result<(), Failure> {
 }
 
 /// The layout of the cluster, and the photos to submit.
-fn house_of(args: &OverloadArgs, dir: &Path) -> Result<(Layout, Photos), Failure> {
+fn cluster_layout(args: &OverloadArgs, dir: &Path) -> Result<(Layout, Photos), Failure> {
     let failed = |error: std::io::Error| Failure::failed(format!("{}: {error}", dir.display()));
     let layout = Layout {
         cluster: "campaign".into(),
@@ -191,18 +191,18 @@ fn house_of(args: &OverloadArgs, dir: &Path) -> Result<(Layout, Photos), Failure
 
 async fn phases(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     args: &OverloadArgs,
     photos: Photos,
-) -> Result<Done, Failure> {
-    house.leader(WITHIN).await?;
-    house.start_workers().await?;
+) -> Result<Measurements, Failure> {
+    cluster.leader(WITHIN).await?;
+    cluster.start_workers().await?;
     let deadline = Duration::from_secs(args.deadline);
-    let generator = Generator::new(house.addresses(), photos, &args.recogniser, deadline)?;
+    let generator = Generator::new(cluster.addresses(), photos, &args.recogniser, deadline)?;
     let generator = Arc::new(generator);
     let step = Duration::from_secs(args.step);
-    let peak = peak(ctx, house, &generator, step).await?;
-    house.quiet(QUIET_WITHIN).await?;
+    let peak = peak(ctx, cluster, &generator, step).await?;
+    cluster.await_idle(QUIET_WITHIN).await?;
     let modest = peak.photos_per_s * MODEST / SMALL_TASKS as f64;
     let flood = peak.photos_per_s * args.times as f64 / SMALL_TASKS as f64;
     let before = generator.phase(modest, Duration::from_secs(args.before)).await;
@@ -210,24 +210,24 @@ async fn phases(
         "overload: {flood:.1} jobs a second for {} s",
         args.seconds
     ));
-    let used = usage(house);
+    let used = usage(cluster);
     let flood = generator.phase(flood, Duration::from_secs(args.seconds)).await;
-    let processes = processes(house, &used, args.seconds);
+    let processes = processes(cluster, &used, args.seconds);
     let after = generator.phase(modest, Duration::from_secs(args.after)).await;
     let mut phases = Vec::new();
     for mut phase in [before, flood, after] {
         phase.settle().await;
         phases.push(phase);
     }
-    let drained = house.quiet(QUIET_WITHIN).await.is_ok();
+    let drained = cluster.await_idle(QUIET_WITHIN).await.is_ok();
     ctx.out.note("reading everything back");
-    let client = house.client();
+    let client = cluster.client();
     let mut read = Vec::new();
     for phase in phases {
         let photos = records::read(&client, &phase.taken).await?;
         read.push((phase, photos));
     }
-    Ok(Done {
+    Ok(Measurements {
         peak,
         phases: read,
         processes,
@@ -239,12 +239,12 @@ async fn phases(
 /// or photos would wait longer than [`BACKLOG_MAX`].
 async fn peak(
     ctx: &mut Context,
-    house: &mut House,
+    cluster: &mut LocalCluster,
     generator: &Arc<Generator>,
     step: Duration,
 ) -> Result<Peak, Failure> {
-    let (leader, _) = house.leader(WITHIN).await?;
-    let (client, leader) = (house.client(), house.addresses().swap_remove(leader));
+    let (leader, _) = cluster.leader(WITHIN).await?;
+    let (client, leader) = (cluster.client(), cluster.addresses().swap_remove(leader));
     let mut best = Peak::default();
     let mut backlog = BACKLOG;
     loop {
@@ -267,9 +267,10 @@ async fn peak(
             break;
         }
     }
-    match best.photos_per_s > 0.0 {
-        true => Ok(best),
-        false => Err(Failure::failed("no photo was done while the peak was looked for")),
+    if best.photos_per_s > 0.0 {
+        Ok(best)
+    } else {
+        Err(Failure::failed("no photo was done while the peak was looked for"))
     }
 }
 
@@ -284,14 +285,14 @@ async fn fed(
     let until = Instant::now() + length;
     let mut submits = JoinSet::new();
     while Instant::now() < until {
-        let status = client.status_of(leader).await.map_err(asked("status"))?;
+        let status = client.status_of(leader).await.map_err(call_failed("status"))?;
         while submits.try_join_next().is_some() {}
         let there = status.tasks_waiting + status.tasks_given + submits.len() as u64 * SMALL_TASKS;
         for _ in 0..backlog.saturating_sub(there).div_ceil(SMALL_TASKS) {
             let generator = generator.clone();
             submits.spawn(async move { generator.one().await });
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     while submits.join_next().await.is_some() {}
     Ok(())
@@ -299,17 +300,17 @@ async fn fed(
 
 /// Number of photos that have succeeded so far.
 async fn ended(client: &Client) -> Result<u64, Failure> {
-    let all = client.environments().await.map_err(asked("environments"))?;
+    let all = client.environments().await.map_err(call_failed("environments"))?;
     Ok(all.iter().map(|one| one.succeeded).sum())
 }
 
-fn usage(house: &House) -> Vec<(String, Usage)> {
+fn usage(cluster: &LocalCluster) -> Vec<(String, Usage)> {
     let of = |(name, id)| Some((name, Usage::of(id)?));
-    house.pids().into_iter().filter_map(of).collect()
+    cluster.pids().into_iter().filter_map(of).collect()
 }
 
-fn processes(house: &House, before: &[(String, Usage)], seconds: u64) -> Vec<Process> {
-    let now = usage(house).into_iter().zip(before);
+fn processes(cluster: &LocalCluster, before: &[(String, Usage)], seconds: u64) -> Vec<Process> {
+    let now = usage(cluster).into_iter().zip(before);
     let process = |((name, now), (_, before)): ((String, Usage), &(String, Usage))| {
         let used = now.since(before);
         Process {

@@ -91,13 +91,14 @@ pub async fn run(ctx: &mut Context, args: NetworkArgs) -> Result<Exit, Failure> 
         let network = Network::make(SERVERS as u8, layout.workers as u8)?;
         // Servers accept connections from other hosts only with TLS.
         layout.tls = TlsMode::Required;
-        layout.places = network.servers_at();
-        layout.agents_at = network.agents_at();
+        layout.server_hosts = network.servers_at();
+        layout.agent_hosts = network.agents_at();
         Ok(network)
     };
-    let breaks = match args.breaks.is_empty() {
-        true => Break::value_variants().to_vec(),
-        false => args.breaks,
+    let breaks = if args.breaks.is_empty() {
+        Break::value_variants().to_vec()
+    } else {
+        args.breaks
     };
     let lasts = Duration::from_secs(args.seconds);
     let work = async |stage: Stage<'_, '_, Broken, Network>| all(stage, &breaks, lasts).await;
@@ -131,10 +132,10 @@ async fn all(
 /// Checks that the network was really broken, and that everything was normal soon after it healed.
 fn judge(record: &mut Record<Broken>, broken: &Broken) {
     let (kind, back_s) = (broken.kind, broken.back_ms / 1e3);
-    record.must(broken.back_ms <= in_ms(NORMAL_WITHIN), || {
+    record.require(broken.back_ms <= in_ms(NORMAL_WITHIN), || {
         format!("{kind:?}: normal only {back_s:.1} s after healing")
     });
-    record.must(!broken.rules.is_empty(), || {
+    record.require(!broken.rules.is_empty(), || {
         format!("{kind:?}: there were no rules")
     });
     // With `Break::Flap`, the leader may be reconnected before every server has sent a packet, so some rules may drop
@@ -146,13 +147,13 @@ fn judge(record: &mut Record<Broken>, broken: &Broken) {
     for rule in &broken.rules {
         let same = broken.rules.iter().filter(|one| is_one(one, rule));
         let dropped: u64 = same.map(|one| one.dropped).sum();
-        record.must(dropped > 0, || {
+        record.require(dropped > 0, || {
             format!("{kind:?}: a rule dropped nothing: {rule:?}")
         });
     }
     let percent = broken.dropped_percent;
     let off = (percent - f64::from(LOSS_PERCENT)).abs();
-    record.must(kind != Break::Loss || off <= LOSS_WITHIN, || {
+    record.require(kind != Break::Loss || off <= LOSS_WITHIN, || {
         format!("{kind:?}: {percent} of a hundred packets were lost, not {LOSS_PERCENT}")
     });
 }
@@ -178,7 +179,7 @@ async fn one(
     kind: Break,
     lasts: Duration,
 ) -> Result<Broken, Failure> {
-    let (leader, _) = stage.drill.house.leader(WITHIN).await?;
+    let (leader, _) = stage.drill.cluster.leader(WITHIN).await?;
     let (before, _) = stage.drill.acknowledged();
     let begun = Instant::now();
     let network = &*stage.with;
@@ -199,9 +200,9 @@ async fn one(
         }
     }
     let (after, _) = stage.drill.acknowledged();
-    let now = stage.drill.house.leader(WITHIN).await.map(|(now, _)| now);
+    let now = stage.drill.cluster.leader(WITHIN).await.map(|(now, _)| now);
     add(&mut rules, network.heal()?);
-    let back = normal(stage.drill.house).await?;
+    let back = normal(stage.drill.cluster).await?;
     let count = |of: fn(&Rule) -> u64| rules.iter().map(of).sum::<u64>() as f64;
     let (came, dropped) = (count(|rule| rule.came), count(|rule| rule.dropped));
     Ok(Broken {

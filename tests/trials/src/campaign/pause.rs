@@ -83,28 +83,28 @@ pub async fn run(ctx: &mut Context, args: PauseArgs) -> Result<Exit, Failure> {
 async fn servers(stage: &mut Stage<'_, '_, Case, Photos>, args: &PauseArgs) -> Result<(), Failure> {
     for number in 1..=args.pauses {
         tokio::time::sleep(REST).await;
-        let house = &mut *stage.drill.house;
-        let (leader, _) = house.leader(WITHIN).await?;
+        let cluster = &mut *stage.drill.cluster;
+        let (leader, _) = cluster.leader(WITHIN).await?;
         let victim = match number % 2 {
             1 => leader,
             _ => stage.rng.within(0, SERVERS - 1) as usize,
         };
         let length = Duration::from_millis(stage.rng.scaled(SHORTEST_MS, args.longest * 1_000));
         let begun = Instant::now();
-        house.pause(victim).await?;
+        cluster.pause(victim).await?;
         tokio::time::sleep(length.saturating_sub(begun.elapsed())).await;
         let paused = begun.elapsed();
         if paused > election_timeouts(4) {
             // The pause was longer than four election timeouts, so another server must lead.
-            let led = house.leader(WITHIN).await?.0;
+            let led = cluster.leader(WITHIN).await?.0;
             stage
                 .record
-                .must(led != victim, || format!("pause {number}: nobody else leads"));
+                .require(led != victim, || format!("pause {number}: nobody else leads"));
         }
-        let house = &mut *stage.drill.house;
-        house.go_on(victim);
+        let cluster = &mut *stage.drill.cluster;
+        cluster.resume(victim);
         let woken = Instant::now();
-        house.caught_up(victim, WITHIN).await?;
+        cluster.await_caught_up(victim, WITHIN).await?;
         let pause = Pause {
             server: victim as u64 + 1,
             led: victim == leader,

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use rebound_console::exit::Failure;
-use rebound_dev::local::{Place, bind_thread};
+use rebound_dev::local::{Host, bind_thread};
 
 /// Where cgroups are mounted.
 const ROOT: &str = "/sys/fs/cgroup";
@@ -33,11 +33,11 @@ impl Core {
     }
 
     /// The settings that start a new process on this core, and in its cgroup if there is one.
-    pub fn place(&self) -> Place {
-        Place {
+    pub fn host(&self) -> Host {
+        Host {
             group: self.group.as_ref().map(|group| group.join("cgroup.procs")),
             core: Some(self.number),
-            ..Place::default()
+            ..Host::default()
         }
     }
 

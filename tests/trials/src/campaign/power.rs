@@ -10,7 +10,7 @@ use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_core::replica::{decode_entry, parse_log_entry};
-use rebound_dev::local::{Layout, Place, asked};
+use rebound_dev::local::{Host, Layout, call_failed};
 use rebound_scheduler::drivers::store::offline::OfflineStore;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -48,7 +48,7 @@ struct Cut {
     led: bool,
     /// Number of attempts that it took to get a consistent copy of each disk, summed over the disks.
     copies: u32,
-    images: Vec<ImageSeen>,
+    images: Vec<ImageContents>,
     /// The id of the newest job that was acknowledged before the cut. A job has the id of the log entry that opened it.
     acknowledged: u64,
     /// Number of jobs that were acknowledged before the power cut but are on none of the copied disks. Counted only if
@@ -60,7 +60,7 @@ struct Cut {
 
 /// What a copied disk contained.
 #[derive(Clone, Debug, Serialize)]
-struct ImageSeen {
+struct ImageContents {
     server: u64,
     /// The last entry that the server had confirmed to be on its disk, as the leader reported it before the cut.
     promised: u64,
@@ -101,12 +101,12 @@ impl Disks {
             .join(format!("disk-{}.{}.img", server + 1, generation % 2))
     }
 
-    fn places(&self, preload: Option<&Path>) -> Vec<Place> {
+    fn hosts(&self, preload: Option<&Path>) -> Vec<Host> {
         let preload = preload.map(|file| ("LD_PRELOAD".to_owned(), file.display().to_string()));
-        let place = |disk: &LoopDisk| Place {
+        let place = |disk: &LoopDisk| Host {
             data: Some(disk.at().join("data")),
             env: preload.iter().cloned().collect(),
-            ..Place::default()
+            ..Host::default()
         };
         self.disks
             .iter()
@@ -144,7 +144,7 @@ pub async fn run(ctx: &mut Context, args: PowerArgs) -> Result<Exit, Failure> {
     }
     let place = |dir: &Path, layout: &mut Layout| {
         let disks = Disks::make(dir)?;
-        layout.places = disks.places(args.preload.as_deref());
+        layout.server_hosts = disks.hosts(args.preload.as_deref());
         Ok(disks)
     };
     let work = async |stage: Stage<'_, '_, Cut, Disks>| cuts(stage, &args).await;
@@ -160,9 +160,10 @@ async fn cuts(mut stage: Stage<'_, '_, Cut, Disks>, args: &PowerArgs) -> Result<
     for number in 1..=args.images + args.all {
         let moment = Duration::from_millis(stage.rng.within(0, MOMENT_MS));
         tokio::time::sleep(REST + moment).await;
-        let victims = match number <= args.images {
-            true => vec![stage.rng.within(0, SERVERS - 1) as usize],
-            false => (0..SERVERS as usize).collect(),
+        let victims = if number <= args.images {
+            vec![stage.rng.within(0, SERVERS - 1) as usize]
+        } else {
+            (0..SERVERS as usize).collect()
         };
         let cut = cut(&mut stage, number, &victims).await?;
         let (who, copies, back) = (&cut.servers, cut.copies, cut.back_ms / 1e3);
@@ -177,22 +178,22 @@ async fn cuts(mut stage: Stage<'_, '_, Cut, Disks>, args: &PowerArgs) -> Result<
 }
 
 async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usize]) -> Result<Cut, Failure> {
-    let (leader, _) = stage.drill.house.leader(WITHIN).await?;
+    let (leader, _) = stage.drill.cluster.leader(WITHIN).await?;
     let members = stage
         .drill
-        .house
+        .cluster
         .client()
         .members()
         .await
-        .map_err(asked("members"))?;
+        .map_err(call_failed("members"))?;
     // Only jobs acknowledged by now must be on the copied disks. The servers still run, and may acknowledge more jobs
     // before they are paused.
     let (_, acknowledged) = stage.drill.acknowledged();
     let before = stage.drill.acknowledged_after(0);
     let begun = Instant::now();
-    let house = &mut *stage.drill.house;
+    let cluster = &mut *stage.drill.cluster;
     for at in victims {
-        house.pause(*at).await?;
+        cluster.pause(*at).await?;
     }
     let mut copies = 0;
     for at in victims {
@@ -200,29 +201,35 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
     }
     let mut images = Vec::new();
     for at in victims {
-        house.kill_server(*at);
+        cluster.kill_server(*at);
         stage.with.swap(*at)?;
         let server = *at as u64 + 1;
         let promised = members.members.iter().find(|member| member.server == server);
         let promised = promised.map_or(0, |member| member.matched);
-        let dir = house.data_dirs()[*at].clone();
-        images.push(joined(tokio::task::spawn_blocking(move || look(&dir, server, promised))).await??);
+        let dir = cluster.data_dirs()[*at].clone();
+        images.push(
+            joined(tokio::task::spawn_blocking(move || {
+                inspect(&dir, server, promised)
+            }))
+            .await??,
+        );
     }
     // Check the copied disks before the servers restart. A server whose disk lacks entries that it had acknowledged
     // would exit at once, with a less helpful message than this check gives.
-    let gone = match victims.len() < SERVERS as usize {
-        true => 0,
-        false => gone(&images, &before),
+    let gone = if victims.len() < SERVERS as usize {
+        0
+    } else {
+        gone(&images, &before)
     };
-    judge(stage.record, number, &images, acknowledged, gone);
+    check_images(stage.record, number, &images, acknowledged, gone);
     if let Some(what) = stage.record.broken.first() {
         return Err(Failure::failed(what.clone()));
     }
     for at in victims {
-        house.start_server(*at, false)?;
+        cluster.start_server(*at, false)?;
     }
     for at in victims {
-        house.caught_up(*at, WITHIN).await?;
+        cluster.await_caught_up(*at, WITHIN).await?;
     }
     Ok(Cut {
         servers: victims.iter().map(|at| *at as u64 + 1).collect(),
@@ -236,7 +243,7 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
 }
 
 /// Reads the contents of a copied disk, before its server starts.
-fn look(dir: &Path, server: u64, promised: u64) -> Result<ImageSeen, Failure> {
+fn inspect(dir: &Path, server: u64, promised: u64) -> Result<ImageContents, Failure> {
     let failed = |error: &dyn std::fmt::Display| Failure::failed(format!("server {server}'s image: {error}"));
     let store = OfflineStore::open(dir).map_err(|error| failed(&error))?;
     let state = store.state().map_err(|error| failed(&error))?;
@@ -250,7 +257,7 @@ fn look(dir: &Path, server: u64, promised: u64) -> Result<ImageSeen, Failure> {
             last_id = last_id.max(state.id_of(index, entry.at));
         }
     }
-    Ok(ImageSeen {
+    Ok(ImageContents {
         server,
         promised,
         last,
@@ -261,29 +268,35 @@ fn look(dir: &Path, server: u64, promised: u64) -> Result<ImageSeen, Failure> {
 
 /// How many of these jobs are on none of the copied disks. Job ids ascend with the log, which has no gaps, so a job is
 /// missing exactly if its id is above the last entry id of every disk.
-fn gone(images: &[ImageSeen], jobs: &[u64]) -> u64 {
+fn gone(images: &[ImageContents], jobs: &[u64]) -> u64 {
     let longest = images.iter().map(|image| image.last_id).max().unwrap_or(0);
     jobs.iter().filter(|job| **job > longest).count() as u64
 }
 
 /// Checks that each copied disk contains all entries that its server had confirmed as synced. If all servers lost
 /// power, also checks that each acknowledged job is on a majority of the disks.
-fn judge(record: &mut Record<Cut>, number: u64, images: &[ImageSeen], acknowledged: u64, gone: u64) {
-    record.must(gone == 0, || {
+fn check_images(
+    record: &mut Record<Cut>,
+    number: u64,
+    images: &[ImageContents],
+    acknowledged: u64,
+    gone: u64,
+) {
+    record.require(gone == 0, || {
         format!("loss {number}: {gone} acknowledged jobs are gone, up to job {acknowledged}: no disk's log reaches them")
     });
     for image in images {
-        let ImageSeen {
+        let ImageContents {
             server,
             promised,
             last,
             applied,
             ..
         } = image.clone();
-        record.must(last >= promised, || {
+        record.require(last >= promised, || {
             format!("loss {number}: server {server} had promised its log up to {promised}; its disk has it up to {last}")
         });
-        record.must(applied <= last, || {
+        record.require(applied <= last, || {
             format!("loss {number}: server {server}'s state is of entry {applied}, its log ends at {last}")
         });
     }
@@ -292,7 +305,7 @@ fn judge(record: &mut Record<Cut>, number: u64, images: &[ImageSeen], acknowledg
         .filter(|image| image.last_id >= acknowledged)
         .count();
     let majority = SERVERS as usize / 2 + 1;
-    record.must(images.len() < SERVERS as usize || holders >= majority, || {
+    record.require(images.len() < SERVERS as usize || holders >= majority, || {
         format!(
             "loss {number}: job {acknowledged} was acknowledged, and the logs of {holders} disks reach it"
         )
@@ -303,8 +316,8 @@ fn judge(record: &mut Record<Cut>, number: u64, images: &[ImageSeen], acknowledg
 mod tests {
     use super::*;
 
-    fn image(server: u64, promised: u64, last: u64) -> ImageSeen {
-        ImageSeen {
+    fn image(server: u64, promised: u64, last: u64) -> ImageContents {
+        ImageContents {
             server,
             promised,
             last,
@@ -313,13 +326,13 @@ mod tests {
         }
     }
 
-    fn judged(images: &[ImageSeen], jobs: &[u64]) -> Vec<String> {
+    fn judged(images: &[ImageContents], jobs: &[u64]) -> Vec<String> {
         let mut record = Record {
             cases: Vec::new(),
             broken: Vec::new(),
         };
         let newest = jobs.iter().copied().max().unwrap_or(0);
-        judge(&mut record, 1, images, newest, gone(images, jobs));
+        check_images(&mut record, 1, images, newest, gone(images, jobs));
         record.broken
     }
 

@@ -11,7 +11,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::Table;
 use rebound_core::types::SECOND;
-use rebound_dev::local::{DataDir, House, asked, round};
+use rebound_dev::local::{DataDir, LocalCluster, call_failed, round};
 use rebound_proto::v1::SettingChange;
 use rebound_scheduler::config::LogConfig;
 use serde::Serialize;
@@ -19,8 +19,8 @@ use serde::Serialize;
 use super::Common;
 use crate::bench::QUIET_WITHIN;
 use crate::bench::drill::{Load, read_back};
-use crate::bench::figures::seconds;
-use crate::bench::fill::Taken;
+use crate::bench::fill::AcceptedJob;
+use crate::bench::resources::seconds;
 use crate::bench::scrape::Scrape;
 
 /// How long ended jobs are kept, in µs. A round must be shorter, since its results are read back at its end.
@@ -63,13 +63,13 @@ pub struct SoakArgs {
 struct Sample {
     minute: f64,
     jobs: u64,
-    processes: Vec<ProcessSeen>,
+    processes: Vec<ProcessSample>,
     disk_mib: Vec<f64>,
     digests_equal: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
-struct ProcessSeen {
+struct ProcessSample {
     name: String,
     rss_mib: f64,
     /// The part of `rss_mib` that is a server's block cache. The cache fills for hours, up to its limit; that is no
@@ -106,9 +106,9 @@ pub async fn run(ctx: &mut Context, args: SoakArgs) -> Result<Exit, Failure> {
         keep: LOG_KEEP,
         archive: false,
     };
-    let mut house = House::start(&layout, dir.path()).await?;
-    let soaked = soak(ctx, &mut house, &args).await;
-    house.stop().await;
+    let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
+    let soaked = soak(ctx, &mut cluster, &args).await;
+    cluster.stop().await;
     let held = soaked.as_ref().is_ok_and(|soak| soak.held);
     if !held {
         ctx.out
@@ -136,19 +136,19 @@ pub async fn run(ctx: &mut Context, args: SoakArgs) -> Result<Exit, Failure> {
     Ok(if held { Exit::Ok } else { Exit::Failed })
 }
 
-async fn soak(ctx: &mut Context, house: &mut House, args: &SoakArgs) -> Result<Soak, Failure> {
-    house.leader(QUIET_WITHIN).await?;
-    house.start_workers().await?;
+async fn soak(ctx: &mut Context, cluster: &mut LocalCluster, args: &SoakArgs) -> Result<Soak, Failure> {
+    cluster.leader(QUIET_WITHIN).await?;
+    cluster.start_workers().await?;
     let change = |name: &str| SettingChange {
         name: name.to_owned(),
         value: KEEP_US,
     };
     let changes = vec![change("key_for"), change("retention")];
-    house
+    cluster
         .client()
         .change_settings(changes)
         .await
-        .map_err(asked("settings"))?;
+        .map_err(call_failed("settings"))?;
     let begun = tokio::time::Instant::now();
     let mut soak = Soak {
         campaign: "soak",
@@ -162,11 +162,11 @@ async fn soak(ctx: &mut Context, house: &mut House, args: &SoakArgs) -> Result<S
         samples: Vec::new(),
     };
     for number in 1..=args.rounds {
-        let load = Load::start(house.client(), args.common.rate);
+        let load = Load::start(cluster.client(), args.common.rate);
         tokio::time::sleep(Duration::from_secs(args.round)).await;
         let load = load.stop().await?;
-        house.quiet(QUIET_WITHIN).await?;
-        let read = read_back(&house.client(), &load.taken).await?;
+        cluster.await_idle(QUIET_WITHIN).await?;
+        let read = read_back(&cluster.client(), &load.taken).await?;
         soak.jobs += load.taken.len() as u64;
         soak.unanswered += load.unanswered;
         let results: u64 = read.iter().map(|job| job.results.len() as u64).sum();
@@ -174,7 +174,7 @@ async fn soak(ctx: &mut Context, house: &mut House, args: &SoakArgs) -> Result<S
         let lacks = lacking(&load.taken, results);
         soak.broken
             .extend(lacks.map(|lacks| format!("round {number}: {lacks}")));
-        let sample = look(house, seconds(begun.elapsed()) / 60.0, soak.jobs).await?;
+        let sample = sample(cluster, seconds(begun.elapsed()) / 60.0, soak.jobs).await?;
         let mib = |of: &[f64]| {
             of.iter()
                 .map(|mib| format!("{mib:.0}"))
@@ -198,29 +198,33 @@ async fn soak(ctx: &mut Context, house: &mut House, args: &SoakArgs) -> Result<S
 }
 
 /// Returns an error message if the number of results differs from the number of tasks in these finished jobs.
-fn lacking(taken: &[Taken], results: u64) -> Option<String> {
+fn lacking(taken: &[AcceptedJob], results: u64) -> Option<String> {
     let tasks: u64 = taken.iter().map(|job| job.part.count).sum();
     (results != tasks).then(|| format!("{results} results of {tasks} tasks were read back"))
 }
 
-async fn look(house: &mut House, minute: f64, jobs: u64) -> Result<Sample, Failure> {
+async fn sample(cluster: &mut LocalCluster, minute: f64, jobs: u64) -> Result<Sample, Failure> {
     let mut processes = Vec::new();
-    for (at, (name, id)) in house.pids().into_iter().enumerate() {
+    for (at, (name, id)) in cluster.pids().into_iter().enumerate() {
         // Only servers have a block cache, and they come first in the list of processes.
-        let cache = match at < house.addresses().len() {
-            true => Scrape::of(house.http(at)).await?.value(CACHE).unwrap_or_default(),
-            false => 0.0,
+        let cache = if at < cluster.addresses().len() {
+            Scrape::of(cluster.http(at))
+                .await?
+                .value(CACHE)
+                .unwrap_or_default()
+        } else {
+            0.0
         };
         let usage = Usage::of(id).ok_or_else(|| Failure::failed(format!("{name} has gone")))?;
         let files = std::fs::read_dir(format!("/proc/{id}/fd")).map_or(0, Iterator::count) as u64;
-        processes.push(ProcessSeen {
+        processes.push(ProcessSample {
             name,
             rss_mib: round(usage.rss as f64 / (1 << 20) as f64, 1),
             cache_mib: round(cache / (1 << 20) as f64, 1),
             files,
         });
     }
-    let disk = house.data_dirs();
+    let disk = cluster.data_dirs();
     let disk_mib = disk
         .iter()
         .map(|dir| round(size(dir) as f64 / (1 << 20) as f64, 1));
@@ -229,16 +233,16 @@ async fn look(house: &mut House, minute: f64, jobs: u64) -> Result<Sample, Failu
         jobs,
         processes,
         disk_mib: disk_mib.collect(),
-        digests_equal: digests_equal(house).await?,
+        digests_equal: digests_equal(cluster).await?,
     })
 }
 
 /// Compares the servers' digests once all servers have applied the same entry.
-async fn digests_equal(house: &mut House) -> Result<bool, Failure> {
-    let servers = house.addresses().len();
+async fn digests_equal(cluster: &mut LocalCluster) -> Result<bool, Failure> {
+    let servers = cluster.addresses().len();
     let until = tokio::time::Instant::now() + QUIET_WITHIN;
     loop {
-        let statuses = house.statuses().await;
+        let statuses = cluster.statuses().await;
         if let [(_, first), others @ ..] = &statuses[..]
             && statuses.len() == servers
             && others.iter().all(|(_, other)| other.applied == first.applied)
@@ -248,7 +252,7 @@ async fn digests_equal(house: &mut House) -> Result<bool, Failure> {
         if tokio::time::Instant::now() > until {
             return Err(Failure::timeout("the servers never were at one entry"));
         }
-        tokio::time::sleep(super::LOOK).await;
+        tokio::time::sleep(super::POLL_INTERVAL).await;
     }
 }
 
@@ -274,16 +278,16 @@ fn judge(soak: &mut Soak) {
     for (at, process) in first.processes.iter().enumerate() {
         let of = |sample: &Sample| sample.processes[at].clone();
         let files: Vec<u64> = warm.iter().map(|sample| of(sample).files).collect();
-        let (least, most) = (files.iter().min().copied(), files.iter().max().copied());
-        if most > least.map(|least| least + FILES_SPREAD) {
-            broken.push(format!("{}: open files {least:?} to {most:?}", process.name));
+        let (least, max) = (files.iter().min().copied(), files.iter().max().copied());
+        if max > least.map(|least| least + FILES_SPREAD) {
+            broken.push(format!("{}: open files {least:?} to {max:?}", process.name));
         }
-        let most = samples
+        let max = samples
             .iter()
             .map(|sample| of(sample).rss_mib)
             .fold(0.0, f64::max);
-        if most > RSS_MAX_MIB {
-            broken.push(format!("{}: it held {most} MiB of memory", process.name));
+        if max > RSS_MAX_MIB {
+            broken.push(format!("{}: it held {max} MiB of memory", process.name));
         }
         let points: Vec<(f64, f64)> = warm
             .iter()
@@ -339,7 +343,7 @@ mod tests {
         Sample {
             minute,
             jobs: 1,
-            processes: vec![ProcessSeen {
+            processes: vec![ProcessSample {
                 name: "server 1".into(),
                 rss_mib,
                 cache_mib: 0.0,
@@ -369,7 +373,7 @@ mod tests {
     #[test]
     fn a_result_that_is_missing_is_found() {
         let part = JobPart { first: 0, count: 12 };
-        let taken = [Taken { id: 1, part }, Taken { id: 2, part }];
+        let taken = [AcceptedJob { id: 1, part }, AcceptedJob { id: 2, part }];
         assert_eq!(lacking(&taken, 24), None);
         assert!(lacking(&taken, 23).is_some_and(|why| why.contains("23 results of 24 tasks")));
     }

@@ -8,12 +8,12 @@ use clap::Args;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::version::VERSION;
-use rebound_dev::local::{House, asked};
+use rebound_dev::local::{LocalCluster, call_failed};
 use rebound_proto::v1::MembersReply;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::{Common, LOOK, REST, SERVERS, Stage, WITHIN, campaign, in_ms, lead};
+use super::{Common, POLL_INTERVAL, REST, SERVERS, Stage, WITHIN, campaign, in_ms, lead};
 
 /// How long a server whose build is too old may take to report that and end.
 const REFUSED_WITHIN: Duration = Duration::from_secs(30);
@@ -63,7 +63,7 @@ pub async fn run(ctx: &mut Context, args: UpgradeArgs) -> Result<Exit, Failure> 
 async fn upgrade(mut stage: Stage<'_, '_, Step, ()>, args: &UpgradeArgs) -> Result<(), Failure> {
     let next = Some(args.next.as_path());
     tokio::time::sleep(REST).await;
-    let before = members(stage.drill.house).await?.version;
+    let before = members(stage.drill.cluster).await?.version;
     for _ in 0..args.rollbacks {
         roll(&mut stage, next).await?;
         roll(&mut stage, None).await?;
@@ -72,33 +72,33 @@ async fn upgrade(mut stage: Stage<'_, '_, Step, ()>, args: &UpgradeArgs) -> Resu
     let begun = Instant::now();
     stage
         .drill
-        .house
+        .cluster
         .client()
         .finalize(0)
         .await
-        .map_err(asked("finalize"))?;
-    let after = members(stage.drill.house).await?;
-    stage.record.must(after.version > before, || {
+        .map_err(call_failed("finalize"))?;
+    let after = members(stage.drill.cluster).await?;
+    stage.record.require(after.version > before, || {
         format!("the cluster ran at {before} and runs at {}", after.version)
     });
-    stage.note(
+    stage.record_step(
         "finalized",
         "cluster".to_owned(),
         &format!("version {}", after.version),
         begun,
     );
     refused(&mut stage, next).await?;
-    let built = recorded(stage.drill.house).await?;
+    let built = recorded(stage.drill.cluster).await?;
     let complete = built.len() as u64 == SERVERS && built.iter().all(|build| build.contains("+next"));
     stage
         .record
-        .must(complete, || format!("the members' builds are shown as {built:?}"));
+        .require(complete, || format!("the members' builds are shown as {built:?}"));
     tokio::time::sleep(REST).await;
     Ok(())
 }
 
 impl Stage<'_, '_, Step, ()> {
-    fn note(&mut self, what: &'static str, who: String, build: &str, begun: Instant) {
+    fn record_step(&mut self, what: &'static str, who: String, build: &str, begun: Instant) {
         let step = Step {
             what,
             who,
@@ -124,41 +124,41 @@ async fn roll(stage: &mut Stage<'_, '_, Step, ()>, build: Option<&Path>) -> Resu
     } else {
         "rolled back"
     };
-    let (leader, _) = stage.drill.house.leader(WITHIN).await?;
+    let (leader, _) = stage.drill.cluster.leader(WITHIN).await?;
     let mut order: Vec<usize> = (0..SERVERS as usize).filter(|at| *at != leader).collect();
     order.push(leader);
     for (number, at) in order.into_iter().enumerate() {
         if at == leader {
-            lead(stage.drill.house, at, false).await?;
+            lead(stage.drill.cluster, at, false).await?;
         }
         let begun = Instant::now();
-        let house = &mut *stage.drill.house;
-        house.swap_server(at, build).await?;
-        house.caught_up(at, WITHIN).await?;
-        let (_, status) = said_by(house, at).await?;
+        let cluster = &mut *stage.drill.cluster;
+        cluster.swap_server(at, build).await?;
+        cluster.await_caught_up(at, WITHIN).await?;
+        let (_, status) = version_of(cluster, at).await?;
         let is_next = status != VERSION;
         let right = is_next == build.is_some();
-        stage.record.must(right, || {
+        stage.record.require(right, || {
             format!("server {} runs {status} after it was {what}", at + 1)
         });
-        stage.note(what, format!("server {}", at + 1), &status, begun);
+        stage.record_step(what, format!("server {}", at + 1), &status, begun);
         if number == 0 {
             too_early(stage).await?;
         }
     }
-    for at in 0..stage.drill.house.count_agents() {
+    for at in 0..stage.drill.cluster.count_agents() {
         let begun = Instant::now();
-        stage.drill.house.swap_agent(at, build).await?;
-        joined(stage.drill.house).await?;
+        stage.drill.cluster.swap_agent(at, build).await?;
+        joined(stage.drill.cluster).await?;
         let name = build.map_or("this build", |_| "the newer build");
-        stage.note(what, format!("worker {}", at + 1), name, begun);
+        stage.record_step(what, format!("worker {}", at + 1), name, begun);
     }
     tokio::time::sleep(REST).await;
     Ok(())
 }
 
-async fn said_by(house: &mut House, at: usize) -> Result<(usize, String), Failure> {
-    let statuses = house.statuses().await;
+async fn version_of(cluster: &mut LocalCluster, at: usize) -> Result<(usize, String), Failure> {
+    let statuses = cluster.statuses().await;
     let own = statuses.into_iter().find(|(one, _)| *one == at);
     own.map(|(at, status)| (at, status.version))
         .ok_or_else(|| Failure::failed(format!("server {} says nothing", at + 1)))
@@ -167,55 +167,55 @@ async fn said_by(house: &mut House, at: usize) -> Result<(usize, String), Failur
 /// Tries to finalize the upgrade while servers run different builds. The cluster must refuse, and say why.
 async fn too_early(stage: &mut Stage<'_, '_, Step, ()>) -> Result<(), Failure> {
     let begun = Instant::now();
-    let answer = stage.drill.house.client().finalize(0).await;
+    let answer = stage.drill.cluster.client().finalize(0).await;
     let why = answer.err().map(|error| error.to_string()).unwrap_or_default();
-    stage.record.must(
+    stage.record.require(
         why.contains("upgrade it first") || why.contains("is silent"),
         || format!("with two builds mixed, finalize was answered with {why:?}"),
     );
-    stage.note("refused", "finalize".to_owned(), "too early", begun);
+    stage.record_step("refused", "finalize".to_owned(), "too early", begun);
     Ok(())
 }
 
 /// Waits until all agents have joined the cluster.
-async fn joined(house: &mut House) -> Result<(), Failure> {
-    let (agents, until) = (house.count_agents(), Instant::now() + WITHIN);
+async fn joined(cluster: &mut LocalCluster) -> Result<(), Failure> {
+    let (agents, until) = (cluster.count_agents(), Instant::now() + WITHIN);
     loop {
-        let workers = house.client().workers().await.map_err(asked("workers"))?;
+        let workers = cluster.client().workers().await.map_err(call_failed("workers"))?;
         if workers.iter().filter(|worker| worker.state == "active").count() == agents {
             return Ok(());
         }
-        house.check_alive()?;
+        cluster.check_alive()?;
         if Instant::now() > until {
             return Err(Failure::timeout("an agent that was replaced did not join"));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn members(house: &House) -> Result<MembersReply, Failure> {
-    house.client().members().await.map_err(asked("members"))
+async fn members(cluster: &LocalCluster) -> Result<MembersReply, Failure> {
+    cluster.client().members().await.map_err(call_failed("members"))
 }
 
 /// The builds of all servers as the leader shows them.
-async fn recorded(house: &mut House) -> Result<Vec<String>, Failure> {
-    let members = members(house).await?.members;
+async fn recorded(cluster: &mut LocalCluster) -> Result<Vec<String>, Failure> {
+    let members = members(cluster).await?.members;
     Ok(members.into_iter().map(|member| member.build).collect())
 }
 
 /// Restarts a follower with the old build after the upgrade is finalized. The server must report that its build is too
 /// old for its data, and exit with `Exit::OtherVersion`.
 async fn refused(stage: &mut Stage<'_, '_, Step, ()>, next: Option<&Path>) -> Result<(), Failure> {
-    let (leader, _) = stage.drill.house.leader(WITHIN).await?;
+    let (leader, _) = stage.drill.cluster.leader(WITHIN).await?;
     let at = (leader + 1) % SERVERS as usize;
     // Once the server has applied the entry that finalizes the upgrade, its own data contains the new version.
-    stage.drill.house.caught_up(at, WITHIN).await?;
+    stage.drill.cluster.await_caught_up(at, WITHIN).await?;
     let begun = Instant::now();
-    let house = &mut *stage.drill.house;
-    house.swap_server(at, None).await?;
-    let ended = house.ends(at, REFUSED_WITHIN).await;
+    let cluster = &mut *stage.drill.cluster;
+    cluster.swap_server(at, None).await?;
+    let ended = cluster.await_exit(at, REFUSED_WITHIN).await;
     let (code, words) = ended.map_or((None, String::new()), |(status, words)| (status.code(), words));
-    stage.record.must(code == Some(Exit::OtherVersion as i32), || {
+    stage.record.require(code == Some(Exit::OtherVersion as i32), || {
         format!(
             "an older build ended with {code:?} and not with {}",
             Exit::OtherVersion as u8
@@ -223,16 +223,16 @@ async fn refused(stage: &mut Stage<'_, '_, Step, ()>, next: Option<&Path>) -> Re
     });
     stage
         .record
-        .must(words.contains("it is too old. Start a build that knows"), || {
+        .require(words.contains("it is too old. Start a build that knows"), || {
             format!("an older build did not say why it ended: {words}")
         });
-    stage.note(
+    stage.record_step(
         "refused",
         format!("server {}", at + 1),
         "this build, which ended with code 11",
         begun,
     );
-    let house = &mut *stage.drill.house;
-    house.swap_server(at, next).await?;
-    house.caught_up(at, WITHIN).await
+    let cluster = &mut *stage.drill.cluster;
+    cluster.swap_server(at, next).await?;
+    cluster.await_caught_up(at, WITHIN).await
 }

@@ -4,7 +4,7 @@
 //! These become 1 × 1 convolutions. The 4 × 4 output pixels of each input pixel are kept as 16 channels, until a final
 //! `DepthToSpace` operation puts them in place.
 
-use super::{Attribute, Node, Tensor, Work};
+use super::{Attribute, GraphRewriter, Node, Tensor};
 
 /// Two transposed convolutions that each double a picture's width and height, and the operations between them.
 struct Doublings {
@@ -21,7 +21,7 @@ struct Doublings {
     offset: f32,
 }
 
-impl Work {
+impl GraphRewriter {
     /// Finds two consecutive transposed convolutions that each double the picture's size, and replaces them by 1 × 1
     /// convolutions. Between the two there must be a bias, a batch normalisation and a ReLU.
     pub(super) fn join_doublings(&mut self) {

@@ -5,11 +5,11 @@
 //! sum is the sum of the convolutions, so each picture can be read at its own size:
 //!
 //! - If a picture was enlarged to twice its size, each 3 × 3 window covers only 2 × 2 pixels of the small picture. So
-//!   four 2 × 2 convolutions of the small picture give the same result; see [`Work::read_doubled`].
+//!   four 2 × 2 convolutions of the small picture give the same result; see [`GraphRewriter::read_doubled`].
 //! - If a 1 × 1 convolution computed a picture's many channels from a few channels, the 3 × 3 convolution reads those
-//!   few channels directly; see [`Work::split_sum`].
+//!   few channels directly; see [`GraphRewriter::split_sum`].
 
-use super::{Attribute, Node, Tensor, Work};
+use super::{Attribute, GraphRewriter, Node, Tensor};
 
 /// ONNX's default for `epsilon`, which a batch normalisation adds to the variance.
 const EPSILON: f32 = 1e-5;
@@ -22,7 +22,7 @@ struct Enlarged {
     by: f32,
 }
 
-impl Work {
+impl GraphRewriter {
     /// Rewrites each convolution whose input is a concatenation or sum that includes enlarged pictures, so that it
     /// reads those pictures at a smaller size.
     pub(super) fn read_small_pictures(&mut self) {

@@ -13,24 +13,24 @@ const CALL: u64 = 1_000;
 
 /// A token bucket that limits one kind of call to the cloud in one region. EC2 throttles each kind separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Budget {
+pub(crate) struct RateLimiter {
     /// Number of tokens added each second.
     rate: u64,
     /// Number of tokens available now.
     tokens: u64,
     /// Maximum number of tokens that can be saved up.
-    most: u64,
+    burst: u64,
     /// Time up to which tokens were added, in µs as `Replica::elapsed_by_clock` counts them.
     at: u64,
 }
 
-impl Budget {
+impl RateLimiter {
     /// A full token bucket at the time `elapsed`. It allows a burst of `ahead` calls, then `rate` calls per 1000 s.
-    pub fn new(elapsed: u64, (ahead, rate): (u64, u64)) -> Budget {
-        Budget {
+    pub fn new(elapsed: u64, (ahead, rate): (u64, u64)) -> RateLimiter {
+        RateLimiter {
             rate,
             tokens: ahead * CALL,
-            most: ahead * CALL,
+            burst: ahead * CALL,
             at: elapsed,
         }
     }
@@ -40,7 +40,7 @@ impl Budget {
         let came = elapsed.saturating_sub(self.at).saturating_mul(self.rate) / SECOND;
         // Keep the remainder: time that has not yielded a whole token counts next time.
         self.at = elapsed.min(self.at + came.saturating_mul(SECOND).div_ceil(self.rate));
-        self.tokens = self.tokens.saturating_add(came).min(self.most);
+        self.tokens = self.tokens.saturating_add(came).min(self.burst);
         let may = self.tokens >= CALL;
         self.tokens -= if may { CALL } else { 0 };
         may
@@ -54,12 +54,12 @@ impl Budget {
     }
 
     /// Notes that the cloud did not throttle a call: the rate rises.
-    pub fn taken(&mut self) {
+    pub fn on_accepted(&mut self) {
         self.rate = (self.rate + CALLS_RATE_STEP).min(CALLS_RATE_MAX);
     }
 
     /// Notes that the cloud throttled a call: the rate halves, and the saved-up tokens are lost.
-    pub fn throttled(&mut self) {
+    pub fn on_throttled(&mut self) {
         self.rate = (self.rate / 2).max(CALLS_RATE_MIN);
         self.tokens = 0;
     }
@@ -73,26 +73,26 @@ mod tests {
 
     #[test]
     fn it_halves_when_throttled_and_comes_back_little_by_little() {
-        let mut budget = Budget::new(0, LAUNCH_CALLS);
-        let burst = (0..100).filter(|_| budget.spend(0)).count() as u64;
+        let mut limiter = RateLimiter::new(0, LAUNCH_CALLS);
+        let burst = (0..100).filter(|_| limiter.spend(0)).count() as u64;
         assert_eq!(burst, LAUNCH_CALLS.0);
-        let next = budget.wait();
-        assert!(!budget.spend(next - 1) && budget.spend(next + SECOND / LAUNCH_CALLS.1));
+        let next = limiter.wait();
+        assert!(!limiter.spend(next - 1) && limiter.spend(next + SECOND / LAUNCH_CALLS.1));
         for _ in 0..20 {
-            budget.throttled();
+            limiter.on_throttled();
         }
-        assert_eq!(budget.rate, CALLS_RATE_MIN);
+        assert_eq!(limiter.rate, CALLS_RATE_MIN);
         let begun = 100 * SECOND;
-        let mut slow = budget;
+        let mut slow = limiter;
         slow.at = begun;
         let calls = (0..60)
             .filter(|second| slow.spend(begun + second * SECOND))
             .count() as u64;
         assert_eq!(calls, 59 * CALLS_RATE_MIN / CALL, "as slow as it gets");
         for _ in 0..CALLS_RATE_MAX / CALLS_RATE_STEP {
-            budget.taken();
+            limiter.on_accepted();
         }
-        assert_eq!(budget.rate, CALLS_RATE_MAX);
+        assert_eq!(limiter.rate, CALLS_RATE_MAX);
     }
 
     proptest! {
@@ -100,13 +100,13 @@ mod tests {
         /// begin eventually.
         #[test]
         fn it_is_never_exceeded_and_never_stops(steps in prop::collection::vec((0u64..3_000_000, 0u8..8), 1..200)) {
-            let mut budget = Budget::new(0, LAUNCH_CALLS);
+            let mut budget = RateLimiter::new(0, LAUNCH_CALLS);
             let (mut now, mut begun) = (0, 0);
             for (gap, what) in steps {
                 now += gap;
                 match what {
-                    0 => budget.throttled(),
-                    1 => budget.taken(),
+                    0 => budget.on_throttled(),
+                    1 => budget.on_accepted(),
                     _ => begun += u64::from(budget.spend(now)),
                 }
                 prop_assert!(begun * CALL <= LAUNCH_CALLS.0 * CALL + now * CALLS_RATE_MAX / SECOND);

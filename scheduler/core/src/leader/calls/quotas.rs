@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::plan::fleet::Fleet;
 use crate::policy::BuyingPolicy;
 use crate::state::fleet::buying::Started;
-use crate::state::fleet::launches::{Lack, Wanted};
+use crate::state::fleet::launches::{ClosureReason, LaunchSpec};
 use crate::types::{Market, Pool, Time};
 
 /// A region, a market and the first letters of instance types, such as `c` for `c7g.large`.
@@ -18,7 +18,7 @@ type Group = (String, Market, String);
 
 /// The closure of a group of pools: nothing is bought there before `until`.
 #[derive(Clone, Copy, Debug, Default)]
-struct Bar {
+struct Closure {
     until: Time,
     /// Number of closures in a row. Each is twice as long as the one before, up to the policy's `probe_max`.
     times: u32,
@@ -26,7 +26,7 @@ struct Bar {
 
 /// The groups of pools that were closed because of a used-up quota or a refused launch.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas(BTreeMap<Group, Bar>);
+pub(crate) struct Quotas(BTreeMap<Group, Closure>);
 
 fn group(region: &str, market: Market, instance_type: &str) -> Group {
     let letters = instance_type.split(|c: char| !c.is_ascii_alphabetic()).next();
@@ -36,13 +36,13 @@ fn group(region: &str, market: Market, instance_type: &str) -> Group {
 impl Quotas {
     /// Notes the cloud's answer to a launch. A machine that started reopens its group of pools; a used-up quota or a
     /// refusal closes the group.
-    pub fn note(
+    pub fn record(
         &mut self,
         now: Time,
         policy: &BuyingPolicy,
-        wanted: &Wanted,
+        wanted: &LaunchSpec,
         started: &[Started],
-        lacked: &[(String, String, Lack)],
+        lacked: &[(String, String, ClosureReason)],
     ) {
         let of = |instance_type: &str| group(&wanted.region, wanted.market, instance_type);
         for one in started {
@@ -50,7 +50,7 @@ impl Quotas {
         }
         let met = lacked
             .iter()
-            .filter(|(_, _, lack)| matches!(lack, Lack::Quota | Lack::Refused));
+            .filter(|(_, _, lack)| matches!(lack, ClosureReason::Quota | ClosureReason::Refused));
         for (_, instance_type, _) in met {
             let bar = self.0.entry(of(instance_type)).or_default();
             if now >= bar.until {
@@ -127,21 +127,21 @@ mod tests {
     #[test]
     fn a_quota_closes_the_whole_family_for_longer_and_longer_until_a_machine_starts() {
         let policy = BuyingPolicy::default();
-        let wanted = Wanted {
+        let wanted = LaunchSpec {
             region: "eu-west-1".to_owned(),
             market: Market::Spot,
             choices: Vec::new(),
             count: 1,
             template: 1,
         };
-        let met = [("euw1-az1".to_owned(), "c5.large".to_owned(), Lack::Quota)];
+        let met = [("euw1-az1".to_owned(), "c5.large".to_owned(), ClosureReason::Quota)];
         let mut quotas = Quotas::default();
         let first = 100 * SECOND;
-        quotas.note(Time(first), &policy, &wanted, &[], &met);
+        quotas.record(Time(first), &policy, &wanted, &[], &met);
         assert_eq!(closed(&quotas, first), ["c5.large", "c7g.xlarge"]);
         let second = first + policy.probe_first;
         assert_eq!(closed(&quotas, second), [""; 0]);
-        quotas.note(Time(second), &policy, &wanted, &[], &met);
+        quotas.record(Time(second), &policy, &wanted, &[], &met);
         assert_eq!(closed(&quotas, second + 2 * policy.probe_first - 1).len(), 2);
         assert_eq!(closed(&quotas, second + 2 * policy.probe_first).len(), 0);
         let started = [Started {
@@ -149,10 +149,14 @@ mod tests {
             zone_id: "euw1-az1".to_owned(),
             instance_type: "c7g.xlarge".to_owned(),
         }];
-        quotas.note(Time(second), &policy, &wanted, &started, &[]);
+        quotas.record(Time(second), &policy, &wanted, &started, &[]);
         assert_eq!(closed(&quotas, second), [""; 0]);
-        let scarce = [("euw1-az1".to_owned(), "c5.large".to_owned(), Lack::Capacity)];
-        quotas.note(Time(second), &policy, &wanted, &[], &scarce);
+        let scarce = [(
+            "euw1-az1".to_owned(),
+            "c5.large".to_owned(),
+            ClosureReason::Capacity,
+        )];
+        quotas.record(Time(second), &policy, &wanted, &[], &scarce);
         assert_eq!(closed(&quotas, second), [""; 0], "other pools may have machines");
     }
 }

@@ -11,9 +11,9 @@ use crate::policy::schedule::quarter_of;
 use crate::policy::{BuyingPolicy, Foresight, Mode};
 use crate::state::State;
 use crate::state::fleet::control::Control;
-use crate::state::fleet::machines::{EndWhy, Machine, Spare};
+use crate::state::fleet::machines::{EndReason, Machine, Spare};
 use crate::state::fleet::pools::PoolRecord;
-use crate::state::work::workers::Standing;
+use crate::state::work::workers::SessionState;
 use crate::types::{EnvId, InstanceId, MicroUsd, Pool, SpecId, Time, WorkerId};
 
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
@@ -26,11 +26,11 @@ pub fn fleet<'a>(
     now: Time,
     market: &Arc<MarketView>,
     clock_rate: u64,
-    done: Vec<Done>,
+    done: Vec<MinuteCounts>,
     pace: impl Fn(WorkerId) -> Option<&'a Pace>,
 ) -> Option<Fleet> {
-    let control = state.control.known()?.clone();
-    if control.scaling.mode == Mode::Off {
+    let control = state.control.stored()?.clone();
+    if control.policy.mode == Mode::Off {
         return None;
     }
     let needs = needs(state);
@@ -39,7 +39,7 @@ pub fn fleet<'a>(
     units.extend(coming(state, now, market, &needs, &control));
     Some(Fleet {
         market: market.clone(),
-        resting: resting(state),
+        stopped: stopped_spares(state),
         pools: state
             .pools
             .iter()
@@ -48,11 +48,11 @@ pub fn fleet<'a>(
         committed: state.committed(),
         spent: state.spent(now),
         last_launch: state.launches.iter().next_back().map(|(_, launch)| launch.at),
-        last_work: state.environments.fed(),
+        last_work: state.environments.last_submit(),
         done,
-        foreseen: foreseen(state, now, &control),
+        forecasts: forecasts(state, now, &control),
         left: left(state, now, &needs),
-        haste: Haste {
+        urgency: Urgency {
             minutes: minutes(state, &needs),
             asked: asked(state, &needs),
             soon: BTreeMap::new(),
@@ -64,7 +64,7 @@ pub fn fleet<'a>(
     })
 }
 
-/// Computes [`Haste::fell_short`]. The last purchase consists of all launches with the same timestamp as the newest.
+/// Computes [`Urgency::fell_short`]. The last purchase consists of all launches with the same timestamp as the newest.
 fn fell_short(state: &State, now: Time) -> bool {
     let newest_first = || state.launches.iter().rev().map(|(_, launch)| launch);
     let last = newest_first().next().map(|launch| launch.at);
@@ -84,10 +84,10 @@ fn fell_short(state: &State, now: Time) -> bool {
 
 /// The rate that each recogniser will need. It is the higher of two forecasts: for the current quarter hour, and for
 /// the quarter hour in which a machine bought now will be ready. Empty if no policy acts on forecasts.
-fn foreseen(state: &State, now: Time, control: &Control) -> Vec<Foreseen> {
-    let acts = |scaling: &BuyingPolicy| scaling.foresight == Foresight::Act;
-    let tried = control.shadow.as_ref().is_some_and(|trial| acts(&trial.scaling));
-    if !acts(&control.scaling) && !tried {
+fn forecasts(state: &State, now: Time, control: &Control) -> Vec<Forecast> {
+    let acts = |policy: &BuyingPolicy| policy.foresight == Foresight::Act;
+    let tried = control.shadow.as_ref().is_some_and(|trial| acts(&trial.policy));
+    if !acts(&control.policy) && !tried {
         return Vec::new();
     }
     let slowest = state
@@ -96,36 +96,36 @@ fn foreseen(state: &State, now: Time, control: &Control) -> Vec<Foreseen> {
         .filter_map(|(_, record)| record.ready_p90())
         .max();
     let ahead = slowest
-        .unwrap_or(control.scaling.ready)
+        .unwrap_or(control.policy.ready)
         .saturating_add(PROFILE_MARGIN);
-    let zone = &control.scaling.week_zone;
+    let zone = &control.policy.week_zone;
     let mut quarters = vec![
         quarter_of(now, zone),
         quarter_of(Time(now.0.saturating_add(ahead)), zone),
     ];
     quarters.dedup();
-    let mut most: BTreeMap<String, Foreseen> = BTreeMap::new();
+    let mut max: BTreeMap<String, Forecast> = BTreeMap::new();
     for quarter in quarters {
         for (name, record) in state.profile.of(quarter) {
             let Some(rate) = record.forecast() else { continue };
-            let one = Foreseen {
+            let one = Forecast {
                 recogniser: name.to_owned(),
                 quarter,
                 rate,
             };
-            let before = most.entry(name.to_owned()).or_insert_with(|| one.clone());
+            let before = max.entry(name.to_owned()).or_insert_with(|| one.clone());
             if before.rate < rate {
                 *before = one;
             }
         }
     }
-    most.into_values().collect()
+    max.into_values().collect()
 }
 
 /// For each environment that has work and a daily limit on money: the millionths of USD that are left for further
 /// machines today.
 fn left(state: &State, now: Time, needs: &[Need]) -> BTreeMap<EnvId, u64> {
-    let left = |need: &Need| Some((need.env, state.left_of(need.env, now)?));
+    let left = |need: &Need| Some((need.env, state.budget_left(need.env, now)?));
     needs.iter().filter_map(left).collect()
 }
 
@@ -145,15 +145,15 @@ fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
 /// Specs that the current machine image cannot run: a machine was recently bought for them, and its agent joined
 /// without the recogniser or the resources. Another such machine would not help.
 fn unfit(state: &State) -> BTreeSet<SpecId> {
-    let template = state.control.get().scaling.template;
+    let template = state.control.get().policy.template;
     let since = Time(state.now().0.saturating_sub(UNFIT_FOR));
     let machines = state.machines.live().chain(state.machines.ended_since(since));
     let of = |(_, machine): (&InstanceId, &Machine)| {
         let launch = state.launches.get(machine.launch)?;
         let worker = state.workers.get(machine.joined?.0)?;
-        let spec = state.specs.get(launch.because.spec)?;
+        let spec = state.specs.get(launch.reason.spec)?;
         let unfit = launch.wanted.template == template && !worker.join.could_run(spec);
-        unfit.then_some(launch.because.spec)
+        unfit.then_some(launch.reason.spec)
     };
     machines.filter_map(of).collect()
 }
@@ -170,7 +170,7 @@ fn needs(state: &State) -> Vec<Need> {
         needs.push(Need {
             spec,
             env,
-            place: Place {
+            locality: Locality {
                 home: record.region.clone(),
                 regions: state.rule(env).map_or_else(Vec::new, |rule| rule.regions.clone()),
             },
@@ -218,9 +218,9 @@ fn workers<'a>(
             slots: worker.join.slots,
             held,
             idle: (held == 0).then_some(worker.idle),
-            leaves: leaves || worker.standing != Standing::Active,
-            over: (worker.standing == Standing::Draining && held == 0)
-                .then_some(EndWhy::Drained)
+            leaves: leaves || worker.state != SessionState::Active,
+            over: (worker.state == SessionState::Draining && held == 0)
+                .then_some(EndReason::Drained)
                 .filter(|_| bought.is_some_and(|(_, machine)| machine.may_end(&terms, now))),
             // The cloud's clock may be far ahead. So the minimum billed time ends at most [`BILLED_MIN`] after the
             // worker joined.
@@ -245,7 +245,7 @@ pub fn ready_at(
     wanted: Time,
 ) -> Time {
     let record = pools.get(pool).and_then(PoolRecord::ready_p90);
-    Time(wanted.0.saturating_add(record.unwrap_or(control.scaling.ready)))
+    Time(wanted.0.saturating_add(record.unwrap_or(control.policy.ready)))
 }
 
 /// When an existing machine is ready, counted from its request or its last restart; see [`ready_at`].
@@ -254,12 +254,12 @@ fn machine_ready_at(pools: &crate::state::fleet::pools::Pools, control: &Control
         return ready_at(pools, control, &machine.pool, machine.wanted);
     };
     let measured = pools.get(&machine.pool).and_then(PoolRecord::restart_p90);
-    Time(since.0.saturating_add(control.scaling.restart(measured)))
+    Time(since.0.saturating_add(control.policy.restart(measured)))
 }
 
 /// Machines without a live worker: their agents have not joined yet, or are gone.
 fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], control: &Control) -> Vec<Unit> {
-    let works = state.machines.live().filter(|(_, machine)| !machine.rests());
+    let works = state.machines.live().filter(|(_, machine)| !machine.is_parked());
     let waits = works.filter(|(_, machine)| {
         let session = machine.joined.map(|(worker, _)| worker);
         session.is_none_or(|worker| state.workers.live(worker).is_none())
@@ -278,12 +278,12 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
     waits.map(unit).collect()
 }
 
-fn resting(state: &State) -> Vec<Resting> {
+fn stopped_spares(state: &State) -> Vec<StoppedSpare> {
     let rests = state
         .machines
         .live()
-        .filter(|(_, one)| one.rests() && one.ending.is_none());
-    let resting = |(id, one): (&InstanceId, &Machine)| Resting {
+        .filter(|(_, one)| one.is_parked() && one.ending.is_none());
+    let resting = |(id, one): (&InstanceId, &Machine)| StoppedSpare {
         machine: id.clone(),
         pool: one.pool.clone(),
         stopped: one.is_stopped(),
@@ -298,14 +298,14 @@ fn resting(state: &State) -> Vec<Resting> {
 
 /// Why a machine whose agent has joined and is gone should end; `None` if it should not end yet, or if no agent has
 /// joined.
-fn over(state: &State, now: Time, control: &Control, machine: &Machine) -> Option<EndWhy> {
-    let may_end = machine.may_end(&control.scaling.billing, now);
+fn over(state: &State, now: Time, control: &Control, machine: &Machine) -> Option<EndReason> {
+    let may_end = machine.may_end(&control.policy.billing, now);
     let (worker, joined) = machine.joined.filter(|_| may_end)?;
     let session = state.workers.get(worker);
     let gone = session.and_then(|worker| worker.ended).unwrap_or(joined);
-    match session.map(|worker| worker.standing) {
-        Some(Standing::Left) => Some(EndWhy::Left),
-        _ if now.0.saturating_sub(gone.0) > control.scaling.brakes.join_within => Some(EndWhy::Silent),
+    match session.map(|worker| worker.state) {
+        Some(SessionState::Left) => Some(EndReason::Left),
+        _ if now.0.saturating_sub(gone.0) > control.policy.brakes.join_within => Some(EndReason::Silent),
         _ => None,
     }
 }
@@ -315,7 +315,7 @@ fn coming(state: &State, now: Time, market: &MarketView, needs: &[Need], control
     let mut units = Vec::new();
     for (_, launch) in state.launches.live() {
         let choices = launch.wanted.choices.iter().cycle();
-        for choice in choices.take(launch.coming() as usize) {
+        for choice in choices.take(launch.machines_expected() as usize) {
             let pool = launch.wanted.pool(choice);
             let ready = ready_at(&state.pools, control, &pool, launch.at).max(now);
             units.push(Unit::coming(market, needs, &pool, ready, choice.price));

@@ -3,62 +3,62 @@
 
 use std::collections::BTreeMap;
 
-use super::Known;
-use crate::leader::brake::FailedPhotos;
+use super::WorkerInfo;
+use crate::leader::failing_workers::FailedPhotos;
 use crate::leader::pace::Pace;
 use crate::limits::TAILS_PER_WORKER_MAX;
 use crate::plan::observation::{Observation, Tail};
 use crate::state::State;
 use crate::state::work::runs::{Run, RunKey};
 use crate::state::work::worker_load::in_order;
-use crate::types::{Given, JobId, WorkerId};
+use crate::types::{Fence, JobId, WorkerId};
 
 /// How far a worker is in its runs, by its last report on its current stream. For each run: the first task that had not
 /// started then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cursors(BTreeMap<(JobId, Given), u64>);
+pub struct Cursors(BTreeMap<(JobId, Fence), u64>);
 
 impl Cursors {
     /// Notes that the tasks of a run before `next` may have started. If a run has several parts, the furthest position
     /// counts.
-    pub fn note(&mut self, job: JobId, given: Given, next: u64) {
-        let at = self.0.entry((job, given)).or_default();
+    pub fn record(&mut self, job: JobId, fence: Fence, next: u64) {
+        let at = self.0.entry((job, fence)).or_default();
         *at = next.max(*at);
     }
 
     /// The first task of a run that had not started by the last report.
-    fn of(&self, job: JobId, given: Given) -> u64 {
-        self.0.get(&(job, given)).copied().unwrap_or(0)
+    fn of(&self, job: JobId, fence: Fence) -> u64 {
+        self.0.get(&(job, fence)).copied().unwrap_or(0)
     }
 }
 
 /// A worker that holds more tasks than it has slots.
-pub(super) struct Loaded<'a> {
+pub(super) struct LoadedWorker<'a> {
     pub id: WorkerId,
     pub slots: u32,
-    pub known: Known<'a>,
+    pub info: WorkerInfo<'a>,
 }
 
-/// Adds to `seen` the tails of workers that hold more tasks than slots, up to `most` tails in total. Skips workers that
+/// Adds to `seen` the tails of workers that hold more tasks than slots, up to `max` tails in total. Skips workers that
 /// have not reported their progress. Three kinds of task never move: photos whose recogniser crashed or timed out
 /// (suspects), photos that failed on another worker, and tasks that have been moved as often as allowed. The tasks
 /// before them in their run do not move either.
 pub(super) fn tails(
     state: &State,
-    most: usize,
-    loaded: &[Loaded],
+    max: usize,
+    loaded: &[LoadedWorker],
     failed: &FailedPhotos,
     seen: &mut Observation,
 ) {
     for worker in loaded {
-        let (Some(cursors), Some(pace)) = (worker.known.cursors, worker.known.pace) else {
+        let (Some(cursors), Some(pace)) = (worker.info.cursors, worker.info.pace) else {
             continue;
         };
         let mut found = of_worker(state, worker, cursors, pace, failed);
         // Keep the tails that the worker would process last, because they wait longest.
-        let most = TAILS_PER_WORKER_MAX.min(most - seen.tails.len());
-        if found.len() > most {
-            found.drain(..found.len() - most);
+        let max = TAILS_PER_WORKER_MAX.min(max - seen.tails.len());
+        if found.len() > max {
+            found.drain(..found.len() - max);
             seen.more_tails = true;
         }
         seen.tails.extend(found);
@@ -67,7 +67,7 @@ pub(super) fn tails(
 
 fn of_worker(
     state: &State,
-    worker: &Loaded,
+    worker: &LoadedWorker,
     cursors: &Cursors,
     pace: &Pace,
     failed: &FailedPhotos,
@@ -78,7 +78,7 @@ fn of_worker(
         let count = key.last - run.first + 1;
         // A worker whose time for such photos was never measured cannot be called slow, so its tasks stay.
         let service = pace.at_least(run.spec).unwrap_or(0);
-        let from = cursors.of(key.job, run.given).max(run.first);
+        let from = cursors.of(key.job, run.fence).max(run.first);
         let from = from.max(behind_fixed(state, &key, &run, failed));
         if from <= key.last && service > 0 {
             let skipped = from - run.first;
@@ -87,7 +87,7 @@ fn of_worker(
                 job: key.job,
                 spec: run.spec,
                 worker: worker.id,
-                given: run.given,
+                fence: run.fence,
                 first: from,
                 last: key.last,
                 before: before + skipped,
@@ -107,7 +107,9 @@ fn of_worker(
 fn behind_fixed(state: &State, key: &RunKey, run: &Run, failed: &FailedPhotos) -> u64 {
     let stays = state
         .retries
-        .last_with(key.env, key.job, run.first..=key.last, |retry| state.stays(retry));
+        .last_with(key.env, key.job, run.first..=key.last, |retry| {
+            state.is_pinned(retry)
+        });
     let stays = stays.max(failed.last_of(key.job, run.first..=key.last));
     stays.map_or(run.first, |task| task + 1)
 }

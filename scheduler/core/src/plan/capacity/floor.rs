@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::size::RATE;
-use super::{Ahead, Capped};
-use crate::plan::fleet::{Fleet, Foreseen, Unit};
+use super::shortfall::RATE;
+use super::{AheadReason, Capped};
+use crate::plan::fleet::{Fleet, Forecast, Unit};
 use crate::plan::market::Speed;
 use crate::policy::Foresight;
 use crate::types::{InstanceId, Market, MicroUsd, Pool, Time};
@@ -21,9 +21,9 @@ pub fn allows(types: &Types, pool: &Pool) -> bool {
 /// The instance types that the schedules in force now want for a recogniser, all schedules together; empty if any type
 /// will do.
 pub fn types(now: Time, fleet: &Fleet, recogniser: &str) -> Types {
-    let schedules = fleet.control.scaling.schedules.iter();
+    let schedules = fleet.control.policy.schedules.iter();
     let wants = schedules.filter(|one| !one.types.is_empty() && one.recogniser == recogniser);
-    let in_force = wants.filter(|one| one.holds(now, 0));
+    let in_force = wants.filter(|one| one.is_active(now, 0));
     in_force.flat_map(|one| one.types.iter().cloned()).collect()
 }
 
@@ -43,29 +43,29 @@ pub struct Floor {
     /// True if stopped machines count too.
     pub resting: bool,
     /// Why the minimum exists.
-    pub because: Ahead,
+    pub reason: AheadReason,
 }
 
 impl Floor {
     /// True if machines of this pool count towards the minimum.
-    pub fn takes(&self, pool: &Pool) -> bool {
+    pub fn accepts(&self, pool: &Pool) -> bool {
         allows(&self.types, pool) && (!self.on_demand || pool.market == Market::OnDemand)
     }
 }
 
 /// How many µs before a schedule begins its machines are bought. This is the time that machines of the slowest pool
 /// take to become ready (90th percentile), or the policy's `ready` if no such time was measured.
-fn ahead(fleet: &Fleet) -> u64 {
+fn lead_time(fleet: &Fleet) -> u64 {
     let measured = fleet.pools.values().filter_map(|record| record.ready_p90()).max();
-    measured.unwrap_or(fleet.control.scaling.ready)
+    measured.unwrap_or(fleet.control.policy.ready)
 }
 
 /// The floors (minimums of machines) that apply now, or that will apply before a machine bought now is ready: those of
 /// schedules, and those of the forecast if the policy acts on it.
 pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
-    let ahead = ahead(fleet);
-    let schedules = fleet.control.scaling.schedules.iter();
-    let scheduled = schedules.filter(|one| one.at_least > 0 && one.holds(now, ahead));
+    let ahead = lead_time(fleet);
+    let schedules = fleet.control.policy.schedules.iter();
+    let scheduled = schedules.filter(|one| one.at_least > 0 && one.is_active(now, ahead));
     let scheduled = scheduled.map(|one| Floor {
         recogniser: one.recogniser.clone(),
         machines: one.at_least,
@@ -73,27 +73,27 @@ pub fn floors(now: Time, fleet: &Fleet) -> Vec<Floor> {
         types: one.types.iter().cloned().collect(),
         on_demand: false,
         resting: false,
-        because: Ahead::Schedule {
+        reason: AheadReason::Schedule {
             name: one.name.clone(),
         },
     });
-    let acts = fleet.control.scaling.foresight == Foresight::Act;
+    let acts = fleet.control.policy.foresight == Foresight::Act;
     let foreseen = fleet
-        .foreseen
+        .forecasts
         .iter()
-        .filter(|one| acts && one.quarter != Foreseen::NOW);
+        .filter(|one| acts && one.quarter != Forecast::NOW);
     scheduled.chain(foreseen.map(expected)).collect()
 }
 
 /// The floors (minimums of machines) for a steady stream of photos. They keep a few machines for the next photos while
 /// no photo waits.
 pub fn steady(fleet: &Fleet) -> Vec<Floor> {
-    let lately = fleet.foreseen.iter().filter(|one| one.quarter == Foreseen::NOW);
+    let lately = fleet.forecasts.iter().filter(|one| one.quarter == Forecast::NOW);
     lately.map(expected).collect()
 }
 
 /// The floor (a minimum of machines) that can process the expected rate of photos.
-fn expected(one: &Foreseen) -> Floor {
+fn expected(one: &Forecast) -> Floor {
     Floor {
         recogniser: one.recogniser.clone(),
         machines: 0,
@@ -101,7 +101,7 @@ fn expected(one: &Foreseen) -> Floor {
         types: Types::new(),
         on_demand: false,
         resting: false,
-        because: Ahead::Week {
+        reason: AheadReason::Week {
             quarter: one.quarter,
             rate: one.rate,
         },
@@ -110,17 +110,17 @@ fn expected(one: &Foreseen) -> Floor {
 
 /// The maximum number of machines that schedules and caps allow now, and which of them sets this limit.
 pub fn instances_max(now: Time, fleet: &Fleet) -> (u32, Capped) {
-    let caps = &fleet.control.scaling.caps;
+    let caps = &fleet.control.policy.caps;
     let scheduled = fleet
         .control
-        .scaling
+        .policy
         .schedules
         .iter()
-        .filter(|one| one.holds(now, 0))
+        .filter(|one| one.is_active(now, 0))
         .filter_map(|one| one.at_most)
         .min();
     match scheduled {
-        Some(most) if most < caps.instances => (most, Capped::Schedule),
+        Some(max) if max < caps.instances => (max, Capped::Schedule),
         _ => (caps.instances, Capped::Instances),
     }
 }
@@ -128,7 +128,7 @@ pub fn instances_max(now: Time, fleet: &Fleet) -> (u32, Capped) {
 /// The photos per 10^12 µs that one machine of this pool adds towards a floor (a minimum of machines); `None` if the
 /// machine does not count for it.
 fn counts(fleet: &Fleet, floor: &Floor, pool: &Pool) -> Option<u128> {
-    if !floor.takes(pool) {
+    if !floor.accepts(pool) {
         return None;
     }
     let speeds = fleet.market.speeds.get(&floor.recogniser)?;
@@ -141,7 +141,7 @@ fn counts(fleet: &Fleet, floor: &Floor, pool: &Pool) -> Option<u128> {
 pub fn have<'a>(fleet: &Fleet, floor: &Floor, units: impl Iterator<Item = &'a Unit>) -> (u32, u128) {
     let running = units.filter(|unit| !unit.leaves).map(|unit| &unit.pool);
     let resting = fleet
-        .resting
+        .stopped
         .iter()
         .filter(|_| floor.resting)
         .map(|one| &one.pool);
@@ -152,23 +152,23 @@ pub fn have<'a>(fleet: &Fleet, floor: &Floor, units: impl Iterator<Item = &'a Un
 }
 
 /// True if present and coming machines are enough for a floor (a minimum of machines).
-pub fn holds(fleet: &Fleet, floor: &Floor) -> bool {
+pub fn is_met(fleet: &Fleet, floor: &Floor) -> bool {
     let (machines, rate) = have(fleet, floor, fleet.units.iter());
     machines >= floor.machines && rate >= floor.rate
 }
 
 /// Sort key that decides which machines a schedule keeps: the cheapest come first.
-type Order<'a> = (MicroUsd, Option<&'a InstanceId>);
+type KeepRank<'a> = (MicroUsd, Option<&'a InstanceId>);
 
-fn order(unit: &Unit) -> Order<'_> {
+fn keep_rank(unit: &Unit) -> KeepRank<'_> {
     (unit.price, unit.machine.as_ref())
 }
 
 /// A schedule keeps the cheapest working machines. Returns the sort key of the last machine that it keeps; `None` if
 /// fewer machines work than the schedule asks for, or if the floor is not from a schedule. Without this order, a large
 /// machine from a burst could stay while a small one that was bought for the schedule is released.
-fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<Order<'a>> {
-    let is_scheduled = matches!(floor.because, Ahead::Schedule { .. });
+fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<KeepRank<'a>> {
+    let is_scheduled = matches!(floor.reason, AheadReason::Schedule { .. });
     let last = (floor.machines as usize)
         .checked_sub(1)
         .filter(|_| is_scheduled)?;
@@ -177,27 +177,27 @@ fn last_to_stay<'a>(fleet: &'a Fleet, floor: &Floor) -> Option<Order<'a>> {
         .iter()
         .filter(|unit| unit.worker.is_some() && !unit.leaves);
     let counted = working.filter(|unit| counts(fleet, floor, &unit.pool).is_some());
-    let mut all: Vec<Order> = counted.map(order).collect();
+    let mut all: Vec<KeepRank> = counted.map(keep_rank).collect();
     all.sort_unstable();
     all.get(last).copied()
 }
 
 /// Checks that all floors (minimums of machines) are still met when working machines are released. Each check takes the
 /// earlier releases into account.
-pub struct Held<'a> {
+pub struct FloorGuard<'a> {
     fleet: &'a Fleet,
     floors: Vec<&'a Floor>,
     /// One entry for each floor (a minimum of machines). It has the number of machines that count for the floor, and
     /// their total throughput. For a schedule, it also has the sort key of the most expensive machine that the schedule
     /// keeps. Computed on first use, since most plans release nothing.
-    have: Option<Vec<(u32, u128, Option<Order<'a>>)>>,
+    have: Option<Vec<(u32, u128, Option<KeepRank<'a>>)>>,
 }
 
-impl<'a> Held<'a> {
+impl<'a> FloorGuard<'a> {
     /// Starts a check in which no machine is released yet. Requested machines that have not joined do not count towards
     /// the minimums, since they may never join.
-    pub fn new(fleet: &'a Fleet, floors: impl Iterator<Item = &'a Floor>) -> Held<'a> {
-        Held {
+    pub fn new(fleet: &'a Fleet, floors: impl Iterator<Item = &'a Floor>) -> FloorGuard<'a> {
+        FloorGuard {
             fleet,
             floors: floors.collect(),
             have: None,
@@ -207,8 +207,8 @@ impl<'a> Held<'a> {
     /// True if all floors (minimums of machines) are still met without this machine, and it is not among the cheapest
     /// machines that a schedule keeps. The remaining machines must provide each floor's rate plus the reserve that the
     /// policy's setting `spare` asks for.
-    pub fn without(&mut self, unit: &Unit) -> bool {
-        let Held { fleet, floors, have } = self;
+    pub fn holds_without(&mut self, unit: &Unit) -> bool {
+        let FloorGuard { fleet, floors, have } = self;
         let works = |unit: &&Unit| unit.worker.is_some();
         let fleet = *fleet;
         let count = |floor: &&Floor| {
@@ -216,17 +216,17 @@ impl<'a> Held<'a> {
             (machines, rate, last_to_stay(fleet, floor))
         };
         let have = have.get_or_insert_with(|| floors.iter().map(count).collect());
-        let spare = |rate| fleet.control.scaling.with_spare(rate);
+        let spare = |rate| fleet.control.policy.with_spare(rate);
         floors.iter().zip(have).all(|(floor, (machines, rate, last))| {
             let own = counts(fleet, floor, &unit.pool);
-            let stays = last.is_some_and(|last| order(unit) <= last);
+            let stays = last.is_some_and(|last| keep_rank(unit) <= last);
             own.is_none_or(|own| !stays && *machines > floor.machines && *rate >= spare(floor.rate) + own)
         })
     }
 
     /// Counts a machine as released, and returns true, if all floors are still met without it.
-    pub fn lose(&mut self, unit: &Unit) -> bool {
-        let may = self.without(unit);
+    pub fn try_release(&mut self, unit: &Unit) -> bool {
+        let may = self.holds_without(unit);
         if may && unit.worker.is_some() && !unit.leaves {
             for (floor, (machines, rate, _)) in self.floors.iter().zip(self.have.iter_mut().flatten()) {
                 if let Some(own) = counts(self.fleet, floor, &unit.pool) {

@@ -2,14 +2,14 @@
 //! thousand photos, transfer included. Machines that are paid for in any case (commitments) come first. A pool outside
 //! the photos' region must be cheaper by the policy's `away_saving`. If nothing may be bought in the best pool, the
 //! policy's escape order says which difference from that pool to accept first, such as another zone or size. Start with
-//! [`rows`].
+//! [`ranked_offers`].
 
 use std::collections::BTreeSet;
 
 use super::NotChosen;
 use super::floor::{self, Types};
-use super::size::{RATE, last_photo};
-use crate::plan::fleet::{Fleet, Place, Unit};
+use super::shortfall::{RATE, last_photo};
+use crate::plan::fleet::{Fleet, Locality, Unit};
 use crate::plan::market::{Quote, Speed};
 use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
@@ -20,12 +20,12 @@ use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, Time};
 const DOUBTED: u64 = 60 * SECOND;
 
 /// A pool in which machines may be bought.
-pub(super) struct Row<'a> {
+pub(super) struct Offer<'a> {
     pub pool: &'a Pool,
     pub quote: &'a Quote,
     pub speed: &'a Speed,
     /// Maximum number of further machines that may be bought in the pool.
-    pub most: u32,
+    pub max: u32,
     /// Maximum number of further machines of the pool's instance type in all pools together; `None` if the type's speed
     /// was measured, because then there is no such limit.
     pub of_type: Option<u32>,
@@ -47,88 +47,91 @@ pub(super) struct Row<'a> {
     pub step: usize,
 }
 
-impl Row<'_> {
+impl Offer<'_> {
     pub fn rate(&self) -> u128 {
         RATE / u128::from(self.speed.us_per_photo.max(1))
     }
 
     /// True if only a limited number of machines may be bought in the pool. Such a pool gets a launch of its own.
     pub fn is_limited(&self) -> bool {
-        self.most < u32::MAX || self.of_type.is_some()
+        self.max < u32::MAX || self.of_type.is_some()
     }
 
     /// Maximum number of machines that may be bought in the pool: the lower of the pool's limit and its instance
     /// type's.
-    pub fn may_have(&self) -> u32 {
-        self.most.min(self.of_type.unwrap_or(u32::MAX))
+    pub fn max_machines(&self) -> u32 {
+        self.max.min(self.of_type.unwrap_or(u32::MAX))
     }
 
     /// Time in µs for which the slowest photo is assumed to occupy a slot on a machine of the pool.
-    pub fn last(&self) -> u64 {
+    pub fn slowest_photo(&self) -> u64 {
         last_photo(self.speed.us_per_photo, self.speed.slots)
     }
 
     /// Price of a machine at present, in millionths of USD an hour; 0 if a commitment pays for it.
     pub fn price(&self) -> MicroUsd {
-        match self.committed {
-            true => MicroUsd(0),
-            false => self.quote.price.min(self.quote.on_demand),
+        if self.committed {
+            MicroUsd(0)
+        } else {
+            self.quote.price.min(self.quote.on_demand)
         }
     }
 
     /// The value to rank pools by: the cost of a thousand photos, with a penalty if the pool is in another region than
     /// the photos.
-    pub fn rank(&self, scaling: &BuyingPolicy) -> u64 {
-        ranked(self.total, self.away, scaling)
+    pub fn rank(&self, policy: &BuyingPolicy) -> u64 {
+        ranked(self.total, self.away, policy)
     }
 }
 
-fn ranked(total: u64, away: bool, scaling: &BuyingPolicy) -> u64 {
-    match away {
-        true => {
-            total.saturating_mul(u64::from(WHOLE))
-                / u64::from(WHOLE.saturating_sub(scaling.away_saving).max(1))
-        }
-        false => total,
+fn ranked(total: u64, away: bool, policy: &BuyingPolicy) -> u64 {
+    if away {
+        total.saturating_mul(u64::from(WHOLE)) / u64::from(WHOLE.saturating_sub(policy.away_saving).max(1))
+    } else {
+        total
     }
 }
 
 /// A pool that is not chosen, the cost of a thousand photos there, and the reason.
-pub(super) type Other = (Pool, MicroUsd, NotChosen);
+pub(super) type RejectedPool = (Pool, MicroUsd, NotChosen);
 
 /// Splits the pools that can run the recogniser into two lists: those in which machines may be bought, best first, and
 /// the others, cheapest first.
-pub(super) fn rows<'a>(
+pub(super) fn ranked_offers<'a>(
     now: Time,
     fleet: &'a Fleet,
     recogniser: &str,
-    place: &Place,
-) -> (Vec<Row<'a>>, Vec<Other>) {
-    let scaling = &fleet.control.scaling;
-    let (mut rows, mut others) = (Vec::new(), Vec::new());
+    place: &Locality,
+) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
+    let policy = &fleet.control.policy;
+    let (mut offers, mut others) = (Vec::new(), Vec::new());
     let types = floor::types(now, fleet, recogniser);
     let speeds = fleet.market.speeds.get(recogniser).into_iter().flatten();
     for (pool, speed) in speeds {
         let Some(quote) = fleet.market.pools.get(pool).filter(|quote| quote.on_demand.0 > 0) else {
             continue;
         };
-        let way = fleet.market.way(&place.home, &pool.region, scaling.photo_kb);
+        let way = fleet
+            .market
+            .transfer_cost(&place.home, &pool.region, policy.photo_kb);
         let total = speed.total().0.saturating_add(way.unwrap_or_default().0);
-        let may = match () {
-            () if !place.allows(&pool.region) => Err(NotChosen::Region),
-            () if way.is_none() => Err(NotChosen::Way),
-            () => may_buy(now, fleet, &types, pool, speed),
+        let may = if !place.allows(&pool.region) {
+            Err(NotChosen::Region)
+        } else if way.is_none() {
+            Err(NotChosen::Way)
+        } else {
+            may_buy(now, fleet, &types, pool, speed)
         };
         let kept = match may {
             Err(NotChosen::Closed) => reserved(now, fleet, pool),
             _ => None,
         };
-        match kept.map_or(may, |most| Ok((most, None))) {
-            Ok((most, of_type)) => rows.push(Row {
+        match kept.map_or(may, |max| Ok((max, None))) {
+            Ok((max, of_type)) => offers.push(Offer {
                 pool,
                 quote,
                 speed,
-                most,
+                max,
                 of_type,
                 ready: ready_in(fleet, pool),
                 total,
@@ -142,17 +145,17 @@ pub(super) fn rows<'a>(
         }
     }
     others.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
-    escape(scaling, place, &mut rows, &others);
-    rows.sort_by_key(|row| (row.step, row.rank(scaling), row.pool));
-    let mut paid = committed(fleet, &rows);
-    rows.retain(|row| !row.reserved);
-    paid.append(&mut rows);
+    escape(policy, place, &mut offers, &others);
+    offers.sort_by_key(|offer| (offer.step, offer.rank(policy), offer.pool));
+    let mut paid = committed(fleet, &offers);
+    offers.retain(|offer| !offer.reserved);
+    paid.append(&mut offers);
     (paid, others)
 }
 
 /// If nothing may be bought in the best pool, records in each row how the row's pool differs from the best one. Of
 /// several differences, it records the one that comes last in the policy's ordered list of fallbacks (`escape`).
-fn escape(scaling: &BuyingPolicy, place: &Place, rows: &mut [Row], others: &[Other]) {
+fn escape(policy: &BuyingPolicy, place: &Locality, offers: &mut [Offer], others: &[RejectedPool]) {
     let away = |pool: &Pool| !place.home.is_empty() && place.home != pool.region;
     let not_now = |why: NotChosen| {
         matches!(
@@ -163,22 +166,22 @@ fn escape(scaling: &BuyingPolicy, place: &Place, rows: &mut [Row], others: &[Oth
     let wanted = others
         .iter()
         .filter(|(_, _, why)| not_now(*why))
-        .min_by_key(|(pool, total, _)| ranked(total.0, away(pool), scaling));
+        .min_by_key(|(pool, total, _)| ranked(total.0, away(pool), policy));
     let Some((best, total, _)) = wanted else { return };
-    let cheapest = rows.iter().map(|row| row.rank(scaling)).min();
-    if cheapest.is_none_or(|cheapest| cheapest < ranked(total.0, away(best), scaling)) {
+    let cheapest = offers.iter().map(|offer| offer.rank(policy)).min();
+    if cheapest.is_none_or(|cheapest| cheapest < ranked(total.0, away(best), policy)) {
         return;
     }
-    for row in rows {
-        let furthest = differences(best, row.pool)
+    for offer in offers {
+        let furthest = differences(best, offer.pool)
             .into_iter()
             .map(|one| {
-                let place = scaling.escape.iter().position(|step| *step == one);
-                (place.unwrap_or(scaling.escape.len()), one)
+                let place = policy.escape.iter().position(|step| *step == one);
+                (place.unwrap_or(policy.escape.len()), one)
             })
             .max();
-        row.step = furthest.map_or(0, |(step, _)| step);
-        row.escape = furthest.map(|(_, one)| one);
+        offer.step = furthest.map_or(0, |(step, _)| step);
+        offer.escape = furthest.map(|(_, one)| one);
     }
 }
 
@@ -210,7 +213,7 @@ fn differences(one: &Pool, other: &Pool) -> Vec<Escape> {
 /// it pays for, those with the lowest ids count as paid.
 pub(super) fn paid_for(fleet: &Fleet) -> BTreeSet<&InstanceId> {
     let mut paid = BTreeSet::new();
-    for one in &fleet.control.scaling.commitments {
+    for one in &fleet.control.policy.commitments {
         let of = fleet
             .units
             .iter()
@@ -233,31 +236,31 @@ fn left(fleet: &Fleet, one: &Commitment) -> u32 {
 /// How many machines a capacity reservation still has for this cluster in a pool, even if EC2 has no other machines
 /// there. `None` if it has none, or if the pool is banned.
 fn reserved(now: Time, fleet: &Fleet, pool: &Pool) -> Option<u32> {
-    let all = fleet.control.scaling.commitments.iter();
+    let all = fleet.control.policy.commitments.iter();
     let here = all.filter(|one| !one.zone_id.is_empty() && one.covers(pool));
-    let most = here.map(|one| left(fleet, one)).max()?;
+    let max = here.map(|one| left(fleet, one)).max()?;
     let banned = fleet.pools.get(pool).is_some_and(|record| record.is_banned(now));
-    (most > 0 && !banned).then_some(most)
+    (max > 0 && !banned).then_some(max)
 }
 
 /// For each commitment (machines paid for in advance) that is not used up, a row for the best pool that it covers. The
 /// row's cost includes only the transfer of photos, since the machines are already paid for.
-fn committed<'a>(fleet: &Fleet, rows: &[Row<'a>]) -> Vec<Row<'a>> {
+fn committed<'a>(fleet: &Fleet, offers: &[Offer<'a>]) -> Vec<Offer<'a>> {
     let mut paid = Vec::new();
-    for one in &fleet.control.scaling.commitments {
+    for one in &fleet.control.policy.commitments {
         let left = left(fleet, one);
-        let first = rows.iter().find(|row| one.covers(row.pool));
-        if let Some(row) = first.filter(|_| left > 0) {
-            let spent = row.speed.machine.0.saturating_add(row.speed.risk.0);
-            paid.push(Row {
-                most: left.min(row.most),
-                total: row.total.saturating_sub(spent),
+        let first = offers.iter().find(|offer| one.covers(offer.pool));
+        if let Some(offer) = first.filter(|_| left > 0) {
+            let spent = offer.speed.machine.0.saturating_add(offer.speed.risk.0);
+            paid.push(Offer {
+                max: left.min(offer.max),
+                total: offer.total.saturating_sub(spent),
                 committed: true,
-                ..*row
+                ..*offer
             });
         }
     }
-    paid.sort_by_key(|row| (row.away, row.total, row.pool));
+    paid.sort_by_key(|offer| (offer.away, offer.total, offer.pool));
     paid
 }
 
@@ -265,7 +268,7 @@ fn committed<'a>(fleet: &Fleet, rows: &[Row<'a>]) -> Vec<Row<'a>> {
 /// policy's `ready` if none was measured.
 pub(super) fn ready_in(fleet: &Fleet, pool: &Pool) -> u64 {
     let measured = fleet.pools.get(pool).and_then(|record| record.ready_p90());
-    measured.unwrap_or(fleet.control.scaling.ready)
+    measured.unwrap_or(fleet.control.policy.ready)
 }
 
 /// True if spot costs more than on demand. The cluster bids at most the on-demand price, so it would get no machine.
@@ -283,26 +286,31 @@ pub(super) fn may_buy(
     pool: &Pool,
     speed: &Speed,
 ) -> Result<(u32, Option<u32>), NotChosen> {
-    let scaling = &fleet.control.scaling;
+    let policy = &fleet.control.policy;
     let record = fleet.pools.get(pool);
     let allowed = match pool.market {
-        Market::Spot => scaling.spot,
-        Market::OnDemand => scaling.on_demand,
+        Market::Spot => policy.spot,
+        Market::OnDemand => policy.on_demand,
         Market::None => false,
     };
-    match () {
-        () if !allowed => return Err(NotChosen::NotAllowed),
-        () if !floor::allows(types, pool) => return Err(NotChosen::Schedule),
-        () if record.is_some_and(|record| record.is_banned(now)) => return Err(NotChosen::Banned),
-        () if record.is_some_and(|record| record.is_closed(now)) => return Err(NotChosen::Closed),
-        () if super::rebound::is_dear(fleet, pool) => return Err(NotChosen::AboveThreshold),
-        () if fleet.prices_are_old(now) && pool.market == Market::Spot => return Err(NotChosen::PriceOld),
-        () if is_outbid(fleet, pool) => return Err(NotChosen::Dearer),
-        () => {}
+    if !allowed {
+        return Err(NotChosen::NotAllowed);
+    } else if !floor::allows(types, pool) {
+        return Err(NotChosen::Schedule);
+    } else if record.is_some_and(|record| record.is_banned(now)) {
+        return Err(NotChosen::Banned);
+    } else if record.is_some_and(|record| record.is_closed(now)) {
+        return Err(NotChosen::Closed);
+    } else if super::overpriced::is_overpriced(fleet, pool) {
+        return Err(NotChosen::AboveThreshold);
+    } else if fleet.prices_are_old(now) && pool.market == Market::Spot {
+        return Err(NotChosen::PriceOld);
+    } else if is_outbid(fleet, pool) {
+        return Err(NotChosen::Dearer);
     }
-    let of_type = speed.most.map(|most| {
+    let of_type = speed.max_machines.map(|max| {
         let same = |unit: &&Unit| unit.pool.instance_type == pool.instance_type && !unit.leaves;
-        most.saturating_sub(fleet.units.iter().filter(same).count() as u32)
+        max.saturating_sub(fleet.units.iter().filter(same).count() as u32)
     });
     if of_type == Some(0) {
         return Err(NotChosen::Unmeasured);
@@ -317,8 +325,9 @@ pub(super) fn may_buy(
         return Ok((u32::MAX, of_type));
     }
     let comes = |unit: &Unit| unit.pool == *pool && unit.worker.is_none() && !unit.leaves;
-    match fleet.units.iter().any(comes) {
-        true => Err(NotChosen::Closed),
-        false => Ok((1, of_type)),
+    if fleet.units.iter().any(comes) {
+        Err(NotChosen::Closed)
+    } else {
+        Ok((1, of_type))
     }
 }

@@ -5,47 +5,47 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::floor::Floor;
-use super::offers::{Other, Row, rows};
-use super::places::leave_small;
-use super::size::{self, but_the_last};
-use super::spread::{Asked, Near, Want, spread};
-use super::{Buy, Capped, Gap, NotChosen, Sizing, worth};
+use super::min_size::drop_small;
+use super::offers::{Offer, RejectedPool, ranked_offers};
+use super::shortfall::{self, but_the_last};
+use super::spread::{CostLimit, Requested, Want, spread};
+use super::{Buy, Capped, NotChosen, Shortfall, Sizing, worth};
 use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX, MACHINES_PER_LAUNCH_MAX};
-use crate::plan::fleet::{Fleet, Place, Unit};
+use crate::plan::fleet::{Fleet, Locality, Unit};
 use crate::policy::bill::cost;
 use crate::policy::schedule::QUARTER;
 use crate::policy::{BuyingPolicy, Escape};
 use crate::state::fleet::buying::Committed;
-use crate::state::fleet::launches::{Choice, Wanted};
+use crate::state::fleet::launches::{Choice, LaunchSpec};
 use crate::types::{EnvId, Market, MicroUsd, Time};
 
 /// How many machines the caps still allow while a plan is made.
-pub(super) struct Room<'a> {
+pub(super) struct Headroom<'a> {
     fleet: &'a Fleet,
     used: Committed,
     canary: u64,
     instances: (u32, Capped),
     /// Each environment's remaining budget ([`Fleet::left`]), minus the cost of what this plan buys.
     left: BTreeMap<EnvId, u64>,
-    asked: Asked,
+    requested: Requested,
 }
 
-impl Room<'_> {
-    pub fn new(now: Time, fleet: &Fleet) -> Room<'_> {
+impl Headroom<'_> {
+    pub fn new(now: Time, fleet: &Fleet) -> Headroom<'_> {
         let unproven = fleet
             .units
             .iter()
             .filter(|unit| unit.worker.is_none() && !unit.leaves)
             .count() as u64;
-        let proven = fleet.control.proven >= fleet.control.scaling.template;
-        let canary = u64::from(fleet.control.scaling.brakes.canary).saturating_sub(unproven);
-        Room {
+        let proven = fleet.control.proven >= fleet.control.policy.template;
+        let canary = u64::from(fleet.control.policy.brakes.canary).saturating_sub(unproven);
+        Headroom {
             fleet,
             used: fleet.committed,
             canary: if proven { u64::MAX } else { canary },
             instances: super::floor::instances_max(now, fleet),
             left: fleet.left.clone(),
-            asked: Asked::default(),
+            requested: Requested::default(),
         }
     }
 
@@ -55,31 +55,37 @@ impl Room<'_> {
     }
 
     /// The cap that a launch for an environment would exceed, if any.
-    fn breaks(&self, env: EnvId, wanted: &Wanted) -> Option<Capped> {
-        let caps = &self.fleet.control.scaling.caps;
-        let (burn, vcpus) = wanted.dearest(&self.fleet.control.scaling.billing);
+    fn exceeded_cap(&self, env: EnvId, wanted: &LaunchSpec) -> Option<Capped> {
+        let caps = &self.fleet.control.policy.caps;
+        let (burn, vcpus) = wanted.worst_case(&self.fleet.control.policy.billing);
         let ahead = cost(MicroUsd(self.used.burn.saturating_add(burn)), caps.committed);
         let (hour, day) = self.fleet.spent;
         let instances = self.used.instances + u64::from(wanted.count);
         let own = self.left.get(&env).copied().unwrap_or(u64::MAX);
-        match () {
-            () if u64::from(wanted.count) > self.canary => Some(Capped::Canary),
-            () if instances > u64::from(self.instances.0).min(MACHINES_MAX as u64) => Some(self.instances.1),
-            () if self.used.vcpus + vcpus > u64::from(caps.vcpus) => Some(Capped::Vcpus),
-            () if hour.saturating_add(ahead) > caps.hour => Some(Capped::Hour),
-            () if day.saturating_add(ahead) > caps.day => Some(Capped::Day),
-            () if cost(MicroUsd(burn), caps.committed) > own => Some(Capped::Environment),
-            () => None,
+        if u64::from(wanted.count) > self.canary {
+            Some(Capped::Canary)
+        } else if instances > u64::from(self.instances.0).min(MACHINES_MAX as u64) {
+            Some(self.instances.1)
+        } else if self.used.vcpus + vcpus > u64::from(caps.vcpus) {
+            Some(Capped::Vcpus)
+        } else if hour.saturating_add(ahead) > caps.hour {
+            Some(Capped::Hour)
+        } else if day.saturating_add(ahead) > caps.day {
+            Some(Capped::Day)
+        } else if cost(MicroUsd(burn), caps.committed) > own {
+            Some(Capped::Environment)
+        } else {
+            None
         }
     }
 
     /// Reduces a launch to what the caps allow. Also returns the cap that one more machine would exceed; `None` if the
     /// whole launch is allowed.
-    pub fn fit(&self, env: EnvId, wanted: Wanted) -> (Wanted, Option<Capped>) {
-        let Some(mut capped) = self.breaks(env, &wanted) else {
+    pub fn fit(&self, env: EnvId, wanted: LaunchSpec) -> (LaunchSpec, Option<Capped>) {
+        let Some(mut capped) = self.exceeded_cap(env, &wanted) else {
             return (wanted, None);
         };
-        let of = |count: u32| Wanted {
+        let of = |count: u32| LaunchSpec {
             count,
             ..wanted.clone()
         };
@@ -88,7 +94,7 @@ impl Room<'_> {
         let (mut fits, mut breaks) = (0, wanted.count);
         while breaks - fits > 1 {
             let middle = fits + (breaks - fits) / 2;
-            match self.breaks(env, &of(middle)) {
+            match self.exceeded_cap(env, &of(middle)) {
                 None => fits = middle,
                 Some(cap) => (breaks, capped) = (middle, cap),
             }
@@ -96,9 +102,9 @@ impl Room<'_> {
         (of(fits), Some(capped))
     }
 
-    fn reserve(&mut self, env: EnvId, wanted: &Wanted) {
-        let (burn, vcpus) = wanted.dearest(&self.fleet.control.scaling.billing);
-        let reserved = cost(MicroUsd(burn), self.fleet.control.scaling.caps.committed);
+    fn reserve(&mut self, env: EnvId, wanted: &LaunchSpec) {
+        let (burn, vcpus) = wanted.worst_case(&self.fleet.control.policy.billing);
+        let reserved = cost(MicroUsd(burn), self.fleet.control.policy.caps.committed);
         if let Some(left) = self.left.get_mut(&env) {
             *left = left.saturating_sub(reserved);
         }
@@ -114,24 +120,24 @@ impl Room<'_> {
 pub fn within_caps<'a>(
     now: Time,
     fleet: &Fleet,
-    others: impl Iterator<Item = &'a Wanted>,
-    wanted: Wanted,
-) -> (Wanted, Option<Capped>) {
-    let mut room = Room::new(now, fleet);
+    others: impl Iterator<Item = &'a LaunchSpec>,
+    wanted: LaunchSpec,
+) -> (LaunchSpec, Option<Capped>) {
+    let mut room = Headroom::new(now, fleet);
     others.for_each(|other| room.reserve(EnvId::default(), other));
     room.fit(EnvId::default(), wanted)
 }
 
-/// Plans launches for the photos that lack machines (`gaps`), earliest deadline first. If that yields no launch, plans
-/// launches for one floor (a minimum of machines) that is not met.
-pub fn pick(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<Buy> {
-    let mut room = Room::new(now, fleet);
-    let mut gaps: Vec<&Gap> = gaps.iter().collect();
-    gaps.sort_by_key(|gap| gap.missing.first().map(|(due, _)| *due));
+/// Plans launches for the photos that lack machines (`shortfalls`), earliest deadline first. If that yields no launch,
+/// plans launches for one floor (a minimum of machines) that is not met.
+pub fn pick(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Floor]) -> Vec<Buy> {
+    let mut room = Headroom::new(now, fleet);
+    let mut shortfalls: Vec<&Shortfall> = shortfalls.iter().collect();
+    shortfalls.sort_by_key(|shortfall| shortfall.missing.first().map(|(due, _)| *due));
     let mut buys: Vec<(Buy, Vec<Share>)> = Vec::new();
-    let late = LazyCell::new(|| size::late(now, fleet));
-    for gap in gaps {
-        buys.extend(for_gap(now, fleet, gap, &late, &mut room));
+    let late = LazyCell::new(|| shortfall::late(now, fleet));
+    for shortfall in shortfalls {
+        buys.extend(for_shortfall(now, fleet, shortfall, &late, &mut room));
     }
     if buys.is_empty() {
         // Buy for one floor (a minimum of machines) at a time: its machines may meet the other floors too.
@@ -148,13 +154,13 @@ pub fn pick(now: Time, fleet: &Fleet, gaps: &[Gap], floors: &[Floor]) -> Vec<Buy
             return vec![buy];
         };
         left = less;
-        let because = buy.because;
-        let one = |(wanted, first): (Wanted, Share)| Buy {
+        let reason = buy.reason;
+        let one = |(wanted, first): (LaunchSpec, Share)| Buy {
             wanted,
-            because: Sizing {
+            reason: Sizing {
                 chosen: MicroUsd(first.total),
                 escape: first.escape,
-                ..because.clone()
+                ..reason.clone()
             },
         };
         zones.into_iter().map(one).collect()
@@ -177,28 +183,29 @@ pub enum Obstacle {
     Schedule,
 }
 
-/// What prevents buying one machine for photos that would be late (`gap`).
-pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
-    if !fleet.market.speeds.contains_key(&gap.recogniser) {
+/// What prevents buying one machine for photos that would be late (`shortfall`).
+pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
+    if !fleet.market.speeds.contains_key(&shortfall.recogniser) {
         // These are the recogniser's first photos, so the market data does not cover it yet. The next update of that
         // data will say which pools can run it.
         return Obstacle::None;
     }
-    let (rows, others) = rows(now, fleet, &gap.recogniser, &gap.place);
-    if let Some(row) = rows.first() {
-        return Room::new(now, fleet)
-            .breaks(gap.env, &alone(row, 1))
+    let (offers, others) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    if let Some(offer) = offers.first() {
+        return Headroom::new(now, fleet)
+            .exceeded_cap(shortfall.env, &alone(offer, 1))
             .map_or(Obstacle::None, Obstacle::Cap);
     }
     let any = |wanted: NotChosen| others.iter().any(|(_, _, why)| *why == wanted);
-    match () {
-        () if others.is_empty() => return Obstacle::NoPool,
-        () if any(NotChosen::Closed) => {}
+    if others.is_empty() {
+        return Obstacle::NoPool;
+    } else if any(NotChosen::Closed) {
+    } else if any(NotChosen::Unmeasured) {
         // While an instance type's speed is unknown, only one machine of that type is bought, to measure it. That
         // machine is already requested or working, so there is no shortage to report.
-        () if any(NotChosen::Unmeasured) => return Obstacle::None,
-        () if any(NotChosen::Schedule) => return Obstacle::Schedule,
-        () => {}
+        return Obstacle::None;
+    } else if any(NotChosen::Schedule) {
+        return Obstacle::Schedule;
     }
     let opens = others
         .iter()
@@ -206,93 +213,94 @@ pub fn obstacle(now: Time, fleet: &Fleet, gap: &Gap) -> Obstacle {
         .filter_map(|(pool, ..)| fleet.pools.get(pool))
         .filter_map(|record| Some((record.closed_until?, record.ready_p90())));
     let ready = opens.map(|(opens, ready)| {
-        let ready = ready.unwrap_or(fleet.control.scaling.ready);
+        let ready = ready.unwrap_or(fleet.control.policy.ready);
         Time(opens.max(now).0.saturating_add(ready))
     });
     Obstacle::Closed(ready.min())
 }
 
-/// True if the cluster-wide caps allow some of the machines that the photos of `gap` lack, but not all of them.
-pub fn is_capped(now: Time, fleet: &Fleet, gap: &Gap) -> bool {
-    let (rows, _) = rows(now, fleet, &gap.recogniser, &gap.place);
-    let Some(first) = rows.iter().find(|row| !row.committed) else {
+/// True if the cluster-wide caps allow some of the machines that the photos of `shortfall` lack, but not all of them.
+pub fn is_capped(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> bool {
+    let (offers, _) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    let Some(first) = offers.iter().find(|offer| !offer.committed) else {
         return false;
     };
-    let (want, ..) = wants(now, gap, first, &fleet.control.scaling);
+    let (want, ..) = wants(now, shortfall, first, &fleet.control.policy);
     let machines = want.whole().checked_div(want.done_by(first)).unwrap_or(0);
     let machines = u32::try_from(machines).unwrap_or(u32::MAX).max(1);
-    let (fits, capped) = Room::new(now, fleet).fit(gap.env, alone(first, machines));
+    let (fits, capped) = Headroom::new(now, fleet).fit(shortfall.env, alone(first, machines));
     fits.count > 0 && capped.is_some_and(|cap| cap != Capped::Environment)
 }
 
-/// For photos that lack machines (`gap`), returns the throughput that new machines must add, the µs until a machine of
-/// the best pool (`first`) is ready, and the deadline that needs the highest throughput.
-fn wants(now: Time, gap: &Gap, first: &Row, scaling: &BuyingPolicy) -> (Want, u64, Time) {
-    let (rate, due) = gap.rate(now, first.ready, first.last(), scaling.late_within);
+/// For photos that lack machines (`shortfall`), returns the throughput that new machines must add, the µs until a
+/// machine of the best pool (`first`) is ready, and the deadline that needs the highest throughput.
+fn wants(now: Time, shortfall: &Shortfall, first: &Offer, policy: &BuyingPolicy) -> (Want, u64, Time) {
+    let (rate, due) = shortfall.rate(now, first.ready, first.slowest_photo(), policy.late_within);
     let within = due.0.saturating_sub(now.0);
     let want = Want::Photos {
-        rate: scaling.with_spare(rate),
-        lasts: but_the_last(within.saturating_sub(first.ready), first.last()),
+        rate: policy.with_spare(rate),
+        lasts: but_the_last(within.saturating_sub(first.ready), first.slowest_photo()),
         within,
     };
     (want, first.ready, due)
 }
 
-/// Plans launches for one group of photos that lack machines (`gap`). For the parameter `late`, see [`Gap::late`].
-fn for_gap<F: FnOnce() -> Vec<Gap>>(
+/// Plans launches for one group of photos that lack machines (`shortfall`). For the parameter `late`, see
+/// [`Shortfall::late`].
+fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
     now: Time,
     fleet: &Fleet,
-    gap: &Gap,
-    late: &LazyCell<Vec<Gap>, F>,
-    room: &mut Room,
+    shortfall: &Shortfall,
+    late: &LazyCell<Vec<Shortfall>, F>,
+    room: &mut Headroom,
 ) -> Vec<(Buy, Vec<Share>)> {
-    let scaling = &fleet.control.scaling;
-    let (mut rows, others) = rows(now, fleet, &gap.recogniser, &gap.place);
-    let Some(first) = rows.first() else {
+    let policy = &fleet.control.policy;
+    let (mut offers, others) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    let Some(first) = offers.first() else {
         return Vec::new();
     };
-    let (want, ..) = wants(now, gap, first, scaling);
-    let best = gap
+    let (want, ..) = wants(now, shortfall, first, policy);
+    let best = shortfall
         .sooner
-        .or_else(|| worth::in_time(fleet, gap, &rows, room, want));
+        .or_else(|| worth::in_time(fleet, shortfall, &offers, room, want));
     let other_size = match best {
         Some(best) => {
             let is_large = first.quote.vcpus > best.vcpus;
             let large = is_large.then(|| (first.pool.clone(), MicroUsd(first.total), NotChosen::TooLarge));
-            rows.retain(|row| row.committed || row.quote.vcpus == best.vcpus);
+            offers.retain(|offer| offer.committed || offer.quote.vcpus == best.vcpus);
             large
         }
-        None => leave_small(&mut rows, want, gap.env, room),
+        None => drop_small(&mut offers, want, shortfall.env, room),
     };
-    let Some(first) = rows.first() else {
+    let Some(first) = offers.first() else {
         return Vec::new();
     };
-    let (want, ready_in, due) = wants(now, gap, first, scaling);
+    let (want, ready_in, due) = wants(now, shortfall, first, policy);
     let want = match (best, want) {
-        (Some(best), _) if gap.sooner.is_some() => Want::Machines(best.machines),
+        (Some(best), _) if shortfall.sooner.is_some() => Want::Machines(best.machines),
         (Some(best), Want::Photos { rate, lasts, within }) => {
             let rate = rate.max(want.done_by(first) * u128::from(best.machines));
             Want::Photos { rate, lasts, within }
         }
         _ => want,
     };
-    let counts = spread(&rows, want, scaling, Near::ALIKE, &mut room.asked);
+    let counts = spread(&offers, want, policy, CostLimit::ALIKE, &mut room.requested);
     let machines: u32 = counts.iter().sum();
     let have = fleet.units.iter().filter(|unit| !unit.leaves).count() as u32;
     let instead_of = other_size.or_else(|| others.first().cloned());
-    let instead_of = instead_of.or_else(|| passed_over(&rows, &counts));
-    let (missing, due) = gap.late(due, late);
+    let instead_of = instead_of.or_else(|| best_unchosen(&offers, &counts));
+    let (missing, due) = shortfall.late(due, late);
     let mut buys = Vec::new();
-    for Group { lead, wanted, shares } in groups(&rows, &counts, scaling.template) {
-        let (wanted, capped) = room.fit(gap.env, wanted);
+    for Group { lead, wanted, shares } in groups(&offers, &counts, policy.template) {
+        let (wanted, capped) = room.fit(shortfall.env, wanted);
         if wanted.count == 0 {
             continue;
         }
-        room.reserve(gap.env, &wanted);
-        let because = Sizing {
-            spec: gap.spec,
-            env: gap.env,
-            photos: gap.photos,
+        room.reserve(shortfall.env, &wanted);
+        let reason = Sizing {
+            spec: shortfall.spec,
+            env: shortfall.env,
+            photos: shortfall.photos,
             missing,
             due,
             ready_in,
@@ -305,97 +313,116 @@ fn for_gap<F: FnOnce() -> Vec<Gap>>(
             escape: lead.escape,
             committed: lead.committed,
         };
-        buys.push((Buy { wanted, because }, shares));
+        buys.push((Buy { wanted, reason }, shares));
     }
     buys
 }
 
 /// The best pool in which machines could have been bought but were not, with the reason.
-fn passed_over(rows: &[Row], counts: &[u32]) -> Option<Other> {
+fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
     let with = |some: bool| {
-        let mut all = rows.iter().zip(counts);
-        all.find(|(_, count)| (**count > 0) == some).map(|(row, _)| row)
+        let mut all = offers.iter().zip(counts);
+        all.find(|(_, count)| (**count > 0) == some)
+            .map(|(offer, _)| offer)
     };
     let (chosen, next) = (with(true)?, with(false)?);
-    let why = match () {
-        () if next.of_type.is_some() => NotChosen::Unmeasured,
-        () if next.total <= chosen.total && next.quote.vcpus > chosen.quote.vcpus => NotChosen::TooLarge,
-        () => NotChosen::Dearer,
+    let why = if next.of_type.is_some() {
+        NotChosen::Unmeasured
+    } else if next.total <= chosen.total && next.quote.vcpus > chosen.quote.vcpus {
+        NotChosen::TooLarge
+    } else {
+        NotChosen::Dearer
     };
     Some((next.pool.clone(), MicroUsd(next.total), why))
 }
 
 /// Launches for the machines that are missing to reach a floor (a minimum of machines).
-fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Room) -> Vec<(Buy, Vec<Share>)> {
-    let scaling = &fleet.control.scaling;
-    let (mut rows, others) = rows(now, fleet, &floor.recogniser, &Place::default());
-    rows.retain(|row| floor.takes(row.pool));
+fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<(Buy, Vec<Share>)> {
+    let policy = &fleet.control.policy;
+    let (mut offers, others) = ranked_offers(now, fleet, &floor.recogniser, &Locality::default());
+    offers.retain(|offer| floor.accepts(offer.pool));
     // Of two machines that cost the same for a photo, prefer the smaller one: the amount of work is unknown, and a
     // small machine wastes less.
-    rows.sort_by_key(|row| (!row.committed, row.step, row.rank(scaling), row.quote.vcpus));
-    let Some(first) = rows.first() else {
+    offers.sort_by_key(|offer| {
+        (
+            !offer.committed,
+            offer.step,
+            offer.rank(policy),
+            offer.quote.vcpus,
+        )
+    });
+    let Some(first) = offers.first() else {
         return Vec::new();
     };
     let ready_in = first.ready;
-    let stays = |unit: &&Unit| !super::rebound::is_dear(fleet, &unit.pool);
+    let stays = |unit: &&Unit| !super::overpriced::is_overpriced(fleet, &unit.pool);
     let (machines, rate) = super::floor::have(fleet, floor, fleet.units.iter().filter(stays));
     // Add the policy's spare percentage only if throughput is below the required minimum (`floor.rate`). A lack of
     // spare capacity alone causes no purchase.
-    let missing = match rate < floor.rate {
-        true => Want::Rate(scaling.with_spare(floor.rate) - rate, QUARTER),
-        false => Want::Machines(floor.machines.saturating_sub(machines)),
+    let missing = if rate < floor.rate {
+        Want::Rate(policy.with_spare(floor.rate) - rate, QUARTER)
+    } else {
+        Want::Machines(floor.machines.saturating_sub(machines))
     };
     let (small, counts) = match missing {
         Want::Machines(_) => (
             None,
-            cheapest_machines(&mut rows, missing, scaling, &mut room.asked),
+            cheapest_machines(&mut offers, missing, policy, &mut room.requested),
         ),
         _ => {
-            let small = leave_small(&mut rows, missing, EnvId::default(), room);
-            (small, spread(&rows, missing, scaling, Near::ANY, &mut room.asked))
+            let small = drop_small(&mut offers, missing, EnvId::default(), room);
+            (
+                small,
+                spread(&offers, missing, policy, CostLimit::ANY, &mut room.requested),
+            )
         }
     };
     let lacking: u32 = counts.iter().sum();
     // Work that has not come yet belongs to no environment.
     let nobody = EnvId::default();
     let mut buys = Vec::new();
-    for Group { lead, wanted, shares } in groups(&rows, &counts, scaling.template) {
+    for Group { lead, wanted, shares } in groups(&offers, &counts, policy.template) {
         let (wanted, capped) = room.fit(nobody, wanted);
         if wanted.count == 0 {
             continue;
         }
         room.reserve(nobody, &wanted);
-        let because = Sizing {
+        let reason = Sizing {
             ready_in,
             machines: lacking,
             have: machines,
             capped,
             chosen: MicroUsd(lead.total),
             instead_of: small.clone().or_else(|| others.first().cloned()),
-            ahead: Some(floor.because.clone()),
+            ahead: Some(floor.reason.clone()),
             due: now,
             escape: lead.escape,
             committed: lead.committed,
             ..Sizing::default()
         };
-        buys.push((Buy { wanted, because }, shares));
+        buys.push((Buy { wanted, reason }, shares));
     }
     buys
 }
 
 /// How many machines to buy in each row's pool when the goal is a number of machines, not a throughput. These machines
 /// may sit idle, and a large one would waste the most. So pools are ranked by price per machine, not by cost per photo.
-fn cheapest_machines(rows: &mut [Row], want: Want, scaling: &BuyingPolicy, asked: &mut Asked) -> Vec<u32> {
-    rows.sort_by_key(|row| {
+fn cheapest_machines(
+    offers: &mut [Offer],
+    want: Want,
+    policy: &BuyingPolicy,
+    requested: &mut Requested,
+) -> Vec<u32> {
+    offers.sort_by_key(|offer| {
         (
-            !row.committed,
-            row.price(),
-            row.step,
-            row.rank(scaling),
-            row.quote.vcpus,
+            !offer.committed,
+            offer.price(),
+            offer.step,
+            offer.rank(policy),
+            offer.quote.vcpus,
         )
     });
-    spread(rows, want, scaling, Near::BY_PRICE, asked)
+    spread(offers, want, policy, CostLimit::BY_PRICE, requested)
 }
 
 /// Machines that can be bought in one launch. The cloud may start any mix of the pools that a launch names, so
@@ -403,8 +430,8 @@ fn cheapest_machines(rows: &mut [Row], want: Want, scaling: &BuyingPolicy, asked
 struct Group<'r, 'a> {
     /// The group's first pool. The launch's explanation gives this pool's cost and why it was chosen, unless the launch
     /// is split by zone.
-    lead: &'r Row<'a>,
-    wanted: Wanted,
+    lead: &'r Offer<'a>,
+    wanted: LaunchSpec,
     /// The intended number of machines in each pool that the launch names.
     shares: Vec<Share>,
 }
@@ -420,35 +447,35 @@ struct Share {
 
 /// Divides a purchase into groups: one for each region, market and machine size. Each pool in which only a limited
 /// number of machines may be bought is a group of its own.
-fn groups<'r, 'a>(rows: &'r [Row<'a>], counts: &[u32], template: u32) -> Vec<Group<'r, 'a>> {
+fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec<Group<'r, 'a>> {
     let mut groups: BTreeMap<(&str, Market, u32, usize), Vec<usize>> = BTreeMap::new();
-    for (at, row) in rows.iter().enumerate().filter(|(at, _)| counts[*at] > 0) {
-        let alone = if row.is_limited() { at } else { usize::MAX };
+    for (at, offer) in offers.iter().enumerate().filter(|(at, _)| counts[*at] > 0) {
+        let alone = if offer.is_limited() { at } else { usize::MAX };
         groups
-            .entry((&row.pool.region, row.pool.market, row.quote.vcpus, alone))
+            .entry((&offer.pool.region, offer.pool.market, offer.quote.vcpus, alone))
             .or_default()
             .push(at);
     }
     let mut all: Vec<Vec<usize>> = groups.into_values().collect();
     all.sort_by_key(|members| members[0]);
     let group = |members: Vec<usize>| {
-        let lead = &rows[members[0]];
+        let lead = &offers[members[0]];
         let count = members.iter().map(|at| counts[*at]).fold(0, u32::saturating_add);
         let named = || members.iter().take(CHOICES_PER_LAUNCH_MAX);
         Group {
             lead,
-            wanted: Wanted {
+            wanted: LaunchSpec {
                 region: lead.pool.region.clone(),
                 market: lead.pool.market,
                 count: count.min(MACHINES_PER_LAUNCH_MAX),
-                choices: named().map(|at| choice(&rows[*at])).collect(),
+                choices: named().map(|at| choice(&offers[*at])).collect(),
                 template,
             },
             shares: named()
                 .map(|at| Share {
                     machines: counts[*at],
-                    total: rows[*at].total,
-                    escape: rows[*at].escape,
+                    total: offers[*at].total,
+                    escape: offers[*at].escape,
                 })
                 .collect(),
         }
@@ -459,7 +486,7 @@ fn groups<'r, 'a>(rows: &'r [Row<'a>], counts: &[u32], template: u32) -> Vec<Gro
 /// Splits a launch into one launch per zone. Each comes with the `Share` of its first pool, to explain the purchase.
 /// Without the split, the cloud could start all machines in one zone, and so ignore the planned spread over pools. If
 /// the caps have reduced the launch, each zone gets proportionally fewer machines.
-fn by_zone(wanted: &Wanted, shares: &[Share]) -> Vec<(Wanted, Share)> {
+fn by_zone(wanted: &LaunchSpec, shares: &[Share]) -> Vec<(LaunchSpec, Share)> {
     let mut zones: Vec<(u64, Vec<Choice>, Share)> = Vec::new();
     for (choice, share) in wanted.choices.iter().zip(shares) {
         let own = u64::from(share.machines);
@@ -478,7 +505,7 @@ fn by_zone(wanted: &Wanted, shares: &[Share]) -> Vec<(Wanted, Share)> {
         meant_before += meant;
         let up_to = (meant_before * u64::from(wanted.count)).div_ceil(whole) as u32;
         let count = up_to - std::mem::replace(&mut before, up_to);
-        let wanted = Wanted {
+        let wanted = LaunchSpec {
             choices,
             count,
             ..wanted.clone()
@@ -490,22 +517,22 @@ fn by_zone(wanted: &Wanted, shares: &[Share]) -> Vec<(Wanted, Share)> {
 }
 
 /// A launch of machines from one pool, to check it against the caps.
-pub(super) fn alone(row: &Row, count: u32) -> Wanted {
-    Wanted {
-        region: row.pool.region.clone(),
-        market: row.pool.market,
+pub(super) fn alone(offer: &Offer, count: u32) -> LaunchSpec {
+    LaunchSpec {
+        region: offer.pool.region.clone(),
+        market: offer.pool.market,
         count,
-        choices: vec![choice(row)],
+        choices: vec![choice(offer)],
         template: 0,
     }
 }
 
-pub(super) fn choice(row: &Row) -> Choice {
+pub(super) fn choice(offer: &Offer) -> Choice {
     Choice {
-        zone_id: row.pool.zone_id.clone(),
-        instance_type: row.pool.instance_type.clone(),
-        vcpus: row.quote.vcpus,
-        price: row.quote.price.min(row.quote.on_demand),
-        bound: row.quote.on_demand,
+        zone_id: offer.pool.zone_id.clone(),
+        instance_type: offer.pool.instance_type.clone(),
+        vcpus: offer.quote.vcpus,
+        price: offer.quote.price.min(offer.quote.on_demand),
+        bound: offer.quote.on_demand,
     }
 }

@@ -11,16 +11,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::floor::{self, Floor, Held};
-use super::keep::let_go_of;
-use super::offers::{Row, paid_for, ready_in, rows};
-use super::replace::{comes, home, launch, serves, without};
-use super::size::{RATE, gaps};
-use super::{Ahead, Buy, Grounds, LetGo};
+use super::floor::{self, Floor, FloorGuard};
+use super::offers::{Offer, paid_for, ranked_offers, ready_in};
+use super::release::release_of;
+use super::replace::{home, is_starting, launch, serves, without};
+use super::shortfall::{RATE, shortfalls};
+use super::{AheadReason, Buy, Release, ReleaseGrounds};
 use crate::plan::fleet::{Fleet, MINUTE, Unit};
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
-use crate::state::fleet::machines::EndWhy;
+use crate::state::fleet::machines::EndReason;
 use crate::types::{Market, MicroUsd, Pool, Time};
 
 /// A large machine is replaced once the money wasted on its unused capacity exceeds its boot cost times this factor.
@@ -46,16 +46,16 @@ impl<'a> Loads<'a> {
     fn since(&self, us: u64) -> Option<BTreeMap<&'a str, u64>> {
         let minutes = usize::try_from(us.div_ceil(MINUTE)).ok()?;
         let before = self.0.done.get(..minutes)?;
-        let mut most: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut max: BTreeMap<&str, u64> = BTreeMap::new();
         for need in &self.0.needs {
             let photos = need.photos();
-            *most.entry(&need.recogniser).or_default() += photos;
+            *max.entry(&need.recogniser).or_default() += photos;
         }
         for (name, photos) in before.iter().flatten() {
-            let one = most.entry(name).or_default();
+            let one = max.entry(name).or_default();
             *one = (*one).max(*photos);
         }
-        Some(most)
+        Some(max)
     }
 
     /// Like [`since`](Self::since), but `None` if the machine `unit` has worked for less than `us` µs.
@@ -67,7 +67,7 @@ impl<'a> Loads<'a> {
 
 /// True if machines with these rates can process the photos in `load` within a minute, even if the load is increased by
 /// the policy's safety margin (`scaling.spare`).
-fn do_it(rates: &Rates, load: &BTreeMap<&str, u64>, scaling: &BuyingPolicy) -> bool {
+fn can_handle(rates: &Rates, load: &BTreeMap<&str, u64>, policy: &BuyingPolicy) -> bool {
     // Assume that the photos of each recogniser are spread over all machines, and take the same share of each machine's
     // time.
     let share = |(name, photos): (&&str, &u64)| match rates.get(name).copied().unwrap_or(0) {
@@ -76,7 +76,7 @@ fn do_it(rates: &Rates, load: &BTreeMap<&str, u64>, scaling: &BuyingPolicy) -> b
         rate => u128::from(*photos) * RATE * PARTS / (rate * u128::from(MINUTE)),
     };
     let all: u128 = load.iter().map(share).sum();
-    all * u128::from(WHOLE + scaling.spare) <= PARTS * u128::from(WHOLE)
+    all * u128::from(WHOLE + policy.spare) <= PARTS * u128::from(WHOLE)
 }
 
 /// Adds the throughput of one machine of `pool` to `rates`. Pass `halves` = 2 to add all of it, or 1 to add half.
@@ -90,7 +90,7 @@ fn add<'a>(fleet: &'a Fleet, rates: &mut Rates<'a>, pool: &Pool, halves: u32) {
 }
 
 /// A machine, and what all other working machines can do without it.
-struct Without<'a> {
+struct Candidate<'a> {
     unit: &'a Unit,
     others: Rates<'a>,
     /// For how many µs the machine must have been too large or unneeded before it is released. Its cost over this time
@@ -101,7 +101,7 @@ struct Without<'a> {
 /// Returns busy machines that could be released or replaced: one per pool, the most expensive first. Leaves out
 /// machines that are paid for in advance, and machines that a floor (a minimum of machines) needs. Only floors for
 /// which `asked` returns true are considered.
-fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> bool) -> Vec<Without<'a>> {
+fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> bool) -> Vec<Candidate<'a>> {
     let works = |unit: &&Unit| unit.worker.is_some() && !unit.leaves;
     let paid = paid_for(fleet);
     let may = |unit: &&Unit| {
@@ -112,8 +112,8 @@ fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> 
     all.sort_by(|a, b| (b.price, &a.pool, &a.machine).cmp(&(a.price, &b.pool, &b.machine)));
     let mut kinds = BTreeSet::new();
     all.retain(|unit| kinds.insert(&unit.pool));
-    let mut held = Held::new(fleet, floors.iter().filter(|floor| asked(floor)));
-    all.retain(|unit| held.without(unit));
+    let mut guard = FloorGuard::new(fleet, floors.iter().filter(|floor| asked(floor)));
+    all.retain(|unit| guard.holds_without(unit));
     let mut rates = Rates::new();
     let working = fleet.units.iter().filter(works);
     working.for_each(|unit| add(fleet, &mut rates, &unit.pool, 2));
@@ -123,35 +123,35 @@ fn candidates<'a>(fleet: &'a Fleet, floors: &[Floor], asked: impl Fn(&Floor) -> 
         let rest = rates.iter().map(|(name, rate)| (*name, rate - own[name]));
         let others = rest.collect();
         let long = ready_in(fleet, &unit.pool).saturating_mul(TIMES);
-        Without { unit, others, long }
+        Candidate { unit, others, long }
     };
     all.into_iter().take(KINDS).map(without).collect()
 }
 
 /// Chooses at most one unneeded machine to release. A machine is unneeded if the other machines could have done its
-/// work for the last `Without::long` µs.
-pub fn outgrown(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<LetGo> {
+/// work for the last `Candidate::long` µs.
+pub fn outgrown(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Release> {
     if fleet.done.is_empty() || fleet.needs.is_empty() {
         return Vec::new();
     }
     let loads = Loads(fleet);
-    let goes = |one: &Without| {
+    let goes = |one: &Candidate| {
         let load = loads.beside(now, one.unit, one.long);
-        load.is_some_and(|load| do_it(&one.others, &load, &fleet.control.scaling))
-            && gaps(now, &without(fleet, &[one.unit])).is_empty()
+        load.is_some_and(|load| can_handle(&one.others, &load, &fleet.control.policy))
+            && shortfalls(now, &without(fleet, &[one.unit])).is_empty()
     };
     let all = candidates(fleet, floors, |_| true);
     let one = all.iter().find(|one| goes(one));
     let let_go = one.and_then(|one| {
-        let saves = Grounds::Saves(one.unit.price.0);
-        let_go_of(one.unit, EndWhy::TooDear, saves)
+        let saves = ReleaseGrounds::Saves(one.unit.price.0);
+        release_of(one.unit, EndReason::Overpriced, saves)
     });
     let_go.into_iter().collect()
 }
 
 /// What can replace a large machine.
 struct Smaller<'r, 'a> {
-    row: &'r Row<'a>,
+    row: &'r Offer<'a>,
     machines: u32,
     /// Price of all the smaller machines, in millionths of USD an hour.
     price: u64,
@@ -163,52 +163,52 @@ struct Smaller<'r, 'a> {
 /// Plans at most one launch, which replaces a machine that is too large. Plans none while any requested machine has not
 /// joined yet.
 pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
-    if fleet.done.is_empty() || fleet.needs.is_empty() || fleet.units.iter().any(comes) {
+    if fleet.done.is_empty() || fleet.needs.is_empty() || fleet.units.iter().any(is_starting) {
         return Vec::new();
     }
     let loads = Loads(fleet);
-    let scaling = &fleet.control.scaling;
-    let half_idle = |one: &Without| {
+    let policy = &fleet.control.policy;
+    let half_idle = |one: &Candidate| {
         let mut rates = one.others.clone();
         add(fleet, &mut rates, &one.unit.pool, 1);
         let load = loads.beside(now, one.unit, one.long);
         // If the other machines can do all its work, the machine needs no replacement.
-        load.is_some_and(|load| do_it(&rates, &load, scaling) && !do_it(&one.others, &load, scaling))
+        load.is_some_and(|load| can_handle(&rates, &load, policy) && !can_handle(&one.others, &load, policy))
     };
     let large = candidates(fleet, floors, |floor| floor.on_demand);
-    let halved = |one: &Without| {
+    let halved = |one: &Candidate| {
         let mut quotes = fleet.market.pools.values();
         quotes.any(|quote| quote.price.0.saturating_mul(2) <= one.unit.price.0)
     };
     let Some(large) = large.into_iter().find(|one| halved(one) && half_idle(one)) else {
         return Vec::new();
     };
-    let (rows, _) = rows(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
-    let fits = rows.iter().filter(|row| {
-        let counted = |floor: &Floor| floor.on_demand || floor.takes(row.pool);
-        !row.is_limited() && serves(fleet, row, large.unit) && floors.iter().all(counted)
+    let (offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
+    let fits = offers.iter().filter(|offer| {
+        let counted = |floor: &Floor| floor.on_demand || floor.accepts(offer.pool);
+        !offer.is_limited() && serves(fleet, offer, large.unit) && floors.iter().all(counted)
     });
-    let smaller = fits.filter_map(|row| smaller(now, fleet, &loads, &large, row));
+    let smaller = fits.filter_map(|offer| smaller(now, fleet, &loads, &large, offer));
     let best = smaller.min_by_key(|one| (one.price, one.row.quote.vcpus, one.row.pool));
     best.and_then(|best| buy(now, (fleet, floors), &loads, &large, &best))
         .into_iter()
         .collect()
 }
 
-/// Finds the fewest machines of the pool in `row` that can replace the machine `large`. Together they must cost at most
-/// half its price. With the other working machines, they must also be able to handle the peak load of a recent period.
-/// That period is as long as the saving would take to pay for the replacement.
+/// Finds the fewest machines of the pool in `offer` that can replace the machine `large`. Together they must cost at
+/// most half its price. With the other working machines, they must also be able to handle the peak load of a recent
+/// period. That period is as long as the saving would take to pay for the replacement.
 fn smaller<'r, 'a>(
     now: Time,
     fleet: &Fleet,
     loads: &Loads,
-    large: &Without,
-    row: &'r Row<'a>,
+    large: &Candidate,
+    offer: &'r Offer<'a>,
 ) -> Option<Smaller<'r, 'a>> {
     let mut rates = large.others.clone();
     for machines in 1..=FOR_ONE {
-        add(fleet, &mut rates, row.pool, 2);
-        let price = row.price().0.saturating_mul(u64::from(machines));
+        add(fleet, &mut rates, offer.pool, 2);
+        let price = offer.price().0.saturating_mul(u64::from(machines));
         let saved = large
             .unit
             .price
@@ -219,9 +219,9 @@ fn smaller<'r, 'a>(
         let long = u128::from(large.long) * u128::from(large.unit.price.0) / u128::from(saved.max(1));
         let long = u64::try_from(long).ok()?;
         let load = loads.beside(now, large.unit, long)?;
-        if do_it(&rates, &load, &fleet.control.scaling) {
+        if can_handle(&rates, &load, &fleet.control.policy) {
             return Some(Smaller {
-                row,
+                row: offer,
                 machines,
                 price,
                 long,
@@ -235,27 +235,27 @@ fn buy(
     now: Time,
     (fleet, floors): (&Fleet, &[Floor]),
     loads: &Loads,
-    large: &Without,
+    large: &Candidate,
     best: &Smaller,
 ) -> Option<Buy> {
-    let row = best.row;
+    let offer = best.row;
     // The replacements must also do all known work in time.
     let mut after = without(fleet, &[large.unit]);
-    let ready = Time(now.0.saturating_add(row.ready));
-    let comes = Unit::coming(&fleet.market, &fleet.needs, row.pool, ready, row.price());
+    let ready = Time(now.0.saturating_add(offer.ready));
+    let comes = Unit::coming(&fleet.market, &fleet.needs, offer.pool, ready, offer.price());
     after.units.extend((0..best.machines).map(|_| comes.clone()));
     // All floors (minimums of machines) must be met without the large machine. Otherwise it would keep running beside
     // its replacements.
-    if !gaps(now, &after).is_empty() || !floors.iter().all(|floor| floor::holds(&after, floor)) {
+    if !shortfalls(now, &after).is_empty() || !floors.iter().all(|floor| floor::is_met(&after, floor)) {
         return None;
     }
     let saved = large.unit.price.0.saturating_sub(best.price);
-    let ahead = Ahead::Smaller {
+    let ahead = AheadReason::Smaller {
         machine: large.unit.machine.clone()?,
         photos: loads.since(best.long)?.values().sum(),
         extra: cost(MicroUsd(saved), best.long),
     };
-    let buy = launch(now, fleet, row, best.machines, ahead);
+    let buy = launch(now, fleet, offer, best.machines, ahead);
     // Fewer machines than planned would not be enough.
     (buy.wanted.count >= best.machines).then_some(buy)
 }

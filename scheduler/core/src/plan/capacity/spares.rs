@@ -5,13 +5,13 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::floor::{self, Floor, Held};
-use super::offers::rows;
-use super::size::{gaps as gaps_of, late};
-use super::{Ahead, Gap, Grounds, LetGo, Rest, Sizing, Start, Types, keep};
+use super::floor::{self, Floor, FloorGuard};
+use super::offers::ranked_offers;
+use super::shortfall::{late, shortfalls as gaps_of};
+use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release};
 use crate::limits::DRAINS_PER_PLAN_MAX;
-use crate::plan::fleet::{Fleet, Place, Resting, Unit};
-use crate::state::fleet::machines::EndWhy;
+use crate::plan::fleet::{Fleet, Locality, StoppedSpare, Unit};
+use crate::state::fleet::machines::EndReason;
 use crate::types::{Market, MicroUsd, SpecId, Time};
 
 /// Machines that are kept for a burst, and machines that are bought when it comes.
@@ -40,14 +40,14 @@ struct Grade {
     price: MicroUsd,
 }
 
-/// How many machines of each grade to have for a burst. `burst`: its number of photos. `most`: the maximum number of
+/// How many machines of each grade to have for a burst. `burst`: its number of photos. `max`: the maximum number of
 /// machines in all. Prefers the grades that are cheapest to keep, and uses more expensive grades only as far as the
 /// deadline requires.
-fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
+fn fill(burst: u64, max: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
     let cold_alone = burst
         .checked_div(cold.photos)
         .map(|_| burst.div_ceil(cold.photos));
-    if let Some(machines) = cold_alone.filter(|machines| *machines <= u64::from(most)) {
+    if let Some(machines) = cold_alone.filter(|machines| *machines <= u64::from(max)) {
         return Mix {
             cold: machines as u32,
             ..Mix::default()
@@ -56,11 +56,11 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
     // How many machines must be of the grade `better` to finish all photos in time, if the fleet has its maximum size
     // (`most`) and all other machines are of the grade `worse`.
     let better = |better: Grade, worse: Grade| {
-        let missing = burst.saturating_sub(worse.photos.saturating_mul(u64::from(most)));
+        let missing = burst.saturating_sub(worse.photos.saturating_mul(u64::from(max)));
         let gain = better.photos.checked_sub(worse.photos).filter(|gain| *gain > 0)?;
         u32::try_from(missing.div_ceil(gain))
             .ok()
-            .filter(|machines| *machines <= most)
+            .filter(|machines| *machines <= max)
     };
     // How many machines of the cheaper grade (`of`) are needed for the photos that `count` machines of the other grade
     // (`by`) leave over. Both grades together have at most `most` machines.
@@ -69,7 +69,7 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
         let machines = left
             .checked_div(of.photos)
             .map_or(0, |_| left.div_ceil(of.photos));
-        u32::try_from(machines).unwrap_or(u32::MAX).min(most - count)
+        u32::try_from(machines).unwrap_or(u32::MAX).min(max - count)
     };
     if let Some(count) = better(stopped, cold) {
         return Mix {
@@ -80,7 +80,7 @@ fn fill(burst: u64, most: u32, hot: Grade, stopped: Grade, cold: Grade) -> Mix {
         };
     }
     let enough = better(hot, stopped);
-    let count = enough.unwrap_or(most);
+    let count = enough.unwrap_or(max);
     let stopped_count = rest(stopped, hot, count);
     let standing = hot.price.0.saturating_mul(u64::from(count));
     let volumes = stopped.price.0.saturating_mul(u64::from(stopped_count));
@@ -106,10 +106,12 @@ const SLACK_KEPT: u64 = 25;
 /// bought for the burst now. All machines are of the type with the lowest on-demand cost per photo, so that hourly
 /// changes of spot prices have no effect.
 pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
-    let scaling = &fleet.control.scaling;
-    let spares = scaling.spares.as_ref()?;
-    let (rows, _) = rows(now, fleet, &spares.recogniser, &Place::default());
-    let stopped = rows.iter().find(|row| row.pool.market == Market::OnDemand)?;
+    let policy = &fleet.control.policy;
+    let spares = policy.spares.as_ref()?;
+    let (offers, _) = ranked_offers(now, fleet, &spares.recogniser, &Locality::default());
+    let stopped = offers
+        .iter()
+        .find(|offer| offer.pool.market == Market::OnDemand)?;
     let instance_type = &stopped.pool.instance_type;
     let same = || {
         fleet
@@ -119,29 +121,31 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     };
     let ready = same().filter_map(|(_, record)| record.ready_p90()).max();
     let restart = same().filter_map(|(_, record)| record.restart_p90()).max();
-    let hot = rows.iter().find(|row| row.pool.instance_type == *instance_type)?;
+    let hot = offers
+        .iter()
+        .find(|offer| offer.pool.instance_type == *instance_type)?;
     let grade = |ready: u64, price: MicroUsd| Grade {
         photos: stopped.speed.photos_in(spares.within.saturating_sub(ready)),
         price,
     };
-    let cold = ready.unwrap_or(scaling.ready);
-    let slack = if fleet.resting.is_empty() {
+    let cold = ready.unwrap_or(policy.ready);
+    let slack = if fleet.stopped.is_empty() {
         SLACK
     } else {
         SLACK_KEPT
     };
     let is_soon = cold.saturating_mul(slack) <= spares.within.saturating_mul(10);
     let cold = if is_soon { cold } else { spares.within };
-    let caps = &scaling.caps;
-    let most = floor::instances_max(now, fleet)
+    let caps = &policy.caps;
+    let max = floor::instances_max(now, fleet)
         .0
         .min(caps.vcpus / stopped.quote.vcpus.max(1));
-    let burst = scaling.with_spare(spares.photos.into()) as u64;
+    let burst = policy.with_spare(spares.photos.into()) as u64;
     let mix = fill(
         burst,
-        most,
+        max,
         grade(0, hot.quote.price.min(hot.quote.on_demand)),
-        grade(scaling.restart(restart), scaling.billing.volume),
+        grade(policy.restart(restart), policy.billing.volume),
         grade(cold, MicroUsd(0)),
     );
     Some(Mix {
@@ -154,10 +158,10 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
 /// spot or on demand; `mix.stopped` on-demand machines, running or stopped; and `mix.hot + mix.stopped` machines in
 /// total. The floors do not depend on how many machines exist, so releasing a machine causes no purchase.
 pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
-    let (Some(spares), Some(mix)) = (&fleet.control.scaling.spares, mix) else {
+    let (Some(spares), Some(mix)) = (&fleet.control.policy.spares, mix) else {
         return Vec::new();
     };
-    let because = Ahead::Burst {
+    let because = AheadReason::Burst {
         hot: mix.hot,
         stopped: mix.stopped,
     };
@@ -168,7 +172,7 @@ pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
         types: Types::from([mix.instance_type.clone()]),
         on_demand,
         resting,
-        because: because.clone(),
+        reason: because.clone(),
     };
     let mut all = vec![
         floor(mix.hot, false, false),
@@ -181,12 +185,12 @@ pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
 
 /// True if a machine is stopped and may start: its pool is neither closed nor banned, and the caps on machines and
 /// vCPUs have room for it.
-fn may_start(now: Time, fleet: &Fleet, one: &Resting) -> bool {
+fn may_start(now: Time, fleet: &Fleet, one: &StoppedSpare) -> bool {
     let record = fleet.pools.get(&one.pool);
     let is_open = !record.is_some_and(|record| record.is_closed(now) || record.is_banned(now));
-    let (used, vcpus) = (&fleet.committed, keep::vcpus(fleet, &one.pool));
+    let (used, vcpus) = (&fleet.committed, release::vcpus(fleet, &one.pool));
     let has_room = used.instances < u64::from(floor::instances_max(now, fleet).0)
-        && used.vcpus + vcpus <= u64::from(fleet.control.scaling.caps.vcpus);
+        && used.vcpus + vcpus <= u64::from(fleet.control.policy.caps.vcpus);
     one.stopped && is_open && has_room
 }
 
@@ -194,7 +198,7 @@ fn may_start(now: Time, fleet: &Fleet, one: &Resting) -> bool {
 /// start count.
 pub(super) fn soonest(now: Time, fleet: &Fleet) -> BTreeMap<SpecId, u64> {
     let (mut pools, mut all) = (BTreeSet::new(), BTreeMap::new());
-    for one in &fleet.resting {
+    for one in &fleet.stopped {
         // Machines of one pool are alike: look at one of each pool.
         if !may_start(now, fleet, one) || !pools.insert(&one.pool) {
             continue;
@@ -211,40 +215,47 @@ pub(super) fn soonest(now: Time, fleet: &Fleet) -> BTreeMap<SpecId, u64> {
 }
 
 /// A stopped machine as it will be if it is started now.
-fn started(now: Time, fleet: &Fleet, one: &Resting) -> Unit {
+fn started(now: Time, fleet: &Fleet, one: &StoppedSpare) -> Unit {
     let measured = fleet.pools.get(&one.pool).and_then(|record| record.restart_p90());
-    let ready = Time(now.0.saturating_add(fleet.control.scaling.restart(measured)));
+    let ready = Time(now.0.saturating_add(fleet.control.policy.restart(measured)));
     Unit {
         machine: Some(one.machine.clone()),
         ..Unit::coming(&fleet.market, &fleet.needs, &one.pool, ready, one.price)
     }
 }
 
-/// Stopped machines to start for the photos in `gaps`, cheapest first, until no gap is left. Also returns the fleet
-/// with these machines and its remaining gaps; `None` if no machine is to start.
+/// Stopped machines to start for the photos in `shortfalls`, cheapest first, until no shortfall is left. Also returns
+/// the fleet with these machines and its remaining shortfalls; `None` if no machine is to start.
 #[allow(clippy::type_complexity)]
-pub fn starts(now: Time, fleet: &Fleet, gaps: &[Gap]) -> (Vec<Start>, Option<(Fleet, Vec<Gap>)>) {
-    let may = fleet.resting.iter().filter(|one| may_start(now, fleet, one));
-    let mut resting: Vec<&Resting> = may.collect();
-    if gaps.is_empty() || resting.is_empty() {
+pub fn starts(
+    now: Time,
+    fleet: &Fleet,
+    shortfalls: &[Shortfall],
+) -> (Vec<Start>, Option<(Fleet, Vec<Shortfall>)>) {
+    let may = fleet.stopped.iter().filter(|one| may_start(now, fleet, one));
+    let mut resting: Vec<&StoppedSpare> = may.collect();
+    if shortfalls.is_empty() || resting.is_empty() {
         return (Vec::new(), None);
     }
     resting.sort_by_key(|one| (one.price, &one.machine));
-    let (mut after, mut left, mut starts) = (fleet.clone(), gaps.to_vec(), Vec::new());
+    let (mut after, mut left, mut starts) = (fleet.clone(), shortfalls.to_vec(), Vec::new());
     let late = LazyCell::new(|| late(now, fleet));
     for one in resting.into_iter().take(DRAINS_PER_PLAN_MAX) {
         if !may_start(now, &after, one) {
             continue;
         }
         let unit = started(now, fleet, one);
-        let Some(gap) = left.iter().find(|gap| unit.speeds.contains_key(&gap.spec)) else {
+        let Some(shortfall) = left
+            .iter()
+            .find(|shortfall| unit.speeds.contains_key(&shortfall.spec))
+        else {
             continue;
         };
-        let (missing, due) = gap.late(gap.missing.first().map_or(now, |(due, _)| *due), &late);
-        let because = Sizing {
-            spec: gap.spec,
-            env: gap.env,
-            photos: gap.photos,
+        let (missing, due) = shortfall.late(shortfall.missing.first().map_or(now, |(due, _)| *due), &late);
+        let reason = Sizing {
+            spec: shortfall.spec,
+            env: shortfall.env,
+            photos: shortfall.photos,
             missing,
             due,
             ready_in: unit.ready.0.saturating_sub(now.0),
@@ -254,12 +265,12 @@ pub fn starts(now: Time, fleet: &Fleet, gaps: &[Gap]) -> (Vec<Start>, Option<(Fl
         };
         starts.push(Start {
             machine: one.machine.clone(),
-            because,
+            reason,
         });
         after.committed.instances += 1;
-        after.committed.vcpus += keep::vcpus(fleet, &one.pool);
+        after.committed.vcpus += release::vcpus(fleet, &one.pool);
         after.units.push(unit);
-        after.resting.retain(|other| other.machine != one.machine);
+        after.stopped.retain(|other| other.machine != one.machine);
         left = gaps_of(now, &after);
         if left.is_empty() {
             break;
@@ -270,68 +281,74 @@ pub fn starts(now: Time, fleet: &Fleet, gaps: &[Gap]) -> (Vec<Start>, Option<(Fl
 }
 
 /// Idle on-demand machines to stop and keep for a burst, until there are as many stopped machines as `mix` wants.
-pub fn rest(now: Time, fleet: &Fleet, mix: Option<&Mix>, gaps: &[Gap], floors: &[Floor]) -> Vec<Rest> {
-    let Some(mix) = mix.filter(|_| gaps.is_empty()) else {
+pub fn stops(
+    now: Time,
+    fleet: &Fleet,
+    mix: Option<&Mix>,
+    shortfalls: &[Shortfall],
+    floors: &[Floor],
+) -> Vec<StopSpare> {
+    let Some(mix) = mix.filter(|_| shortfalls.is_empty()) else {
         return Vec::new();
     };
-    let mut lacking = mix.stopped.saturating_sub(fleet.resting.len() as u32);
+    let mut lacking = mix.stopped.saturating_sub(fleet.stopped.len() as u32);
     // A floor is a minimum number of machines. Floors with `resting` set also count stopped machines, so only the other
     // floors limit how many machines may stop.
-    let mut held = Held::new(fleet, floors.iter().filter(|floor| !floor.resting));
+    let mut guard = FloorGuard::new(fleet, floors.iter().filter(|floor| !floor.resting));
     let mut gone: Vec<&Unit> = Vec::new();
     let mut rests = Vec::new();
     for unit in &fleet.units {
         let may = unit.pool.market == Market::OnDemand
             && unit.pool.instance_type == mix.instance_type
             && !unit.leaves;
-        let idle = keep::idle_too_long(now, fleet, unit).filter(|_| may && lacking > 0);
+        let idle = release::idle_too_long(now, fleet, unit).filter(|_| may && lacking > 0);
         let (Some((idle, _)), Some(machine)) = (idle, unit.machine.clone()) else {
             continue;
         };
-        if held.lose(unit) {
+        if guard.try_release(unit) {
             lacking -= 1;
             gone.push(unit);
-            rests.push(Rest { machine, idle });
+            rests.push(StopSpare { machine, idle });
         }
     }
-    keep::leave_missed(now, fleet, gaps, &mut gone);
+    release::keep_needed(now, fleet, shortfalls, &mut gone);
     rests.truncate(gone.len().min(DRAINS_PER_PLAN_MAX));
     rests
 }
 
 /// Machines to release because the cloud did not stop them within `join_within` and probably never will. They run and
 /// do nothing.
-pub fn stuck(now: Time, fleet: &Fleet) -> Vec<LetGo> {
-    let within = fleet.control.scaling.brakes.join_within;
-    let is = |one: &&Resting| {
+pub fn stuck(now: Time, fleet: &Fleet) -> Vec<Release> {
+    let within = fleet.control.policy.brakes.join_within;
+    let is = |one: &&StoppedSpare| {
         one.stopping
             .is_some_and(|since| now.0.saturating_sub(since.0) > within)
     };
-    fleet.resting.iter().filter(is).map(let_go).collect()
+    fleet.stopped.iter().filter(is).map(releases).collect()
 }
 
-fn let_go(one: &Resting) -> LetGo {
-    LetGo {
+fn releases(one: &StoppedSpare) -> Release {
+    Release {
         machine: one.machine.clone(),
-        why: EndWhy::Spare,
-        grounds: Grounds::Plain,
+        why: EndReason::Spare,
+        grounds: ReleaseGrounds::Plain,
     }
 }
 
 /// Stopped machines to release, the most expensive to run first: those whose type differs from that of `mix`, and those
 /// in excess of `mix.stopped` plus a quarter. With this margin, a small change of `mix` releases no machine.
-pub fn surplus(fleet: &Fleet, mix: Option<&Mix>) -> Vec<LetGo> {
+pub fn surplus(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Release> {
     // The policy wants spare machines, but their number and type (`mix`) could not be computed. So release none.
-    if fleet.control.scaling.spares.is_some() && mix.is_none() {
+    if fleet.control.policy.spares.is_some() && mix.is_none() {
         return Vec::new();
     }
-    let fits = |one: &Resting| mix.is_some_and(|mix| mix.instance_type == one.pool.instance_type);
-    let mut resting: Vec<&Resting> = fleet.resting.iter().filter(|one| one.stopped).collect();
+    let fits = |one: &StoppedSpare| mix.is_some_and(|mix| mix.instance_type == one.pool.instance_type);
+    let mut resting: Vec<&StoppedSpare> = fleet.stopped.iter().filter(|one| one.stopped).collect();
     resting.sort_by_key(|one| (!fits(one), one.price, &one.machine));
     let kept = mix.map_or(0, |mix| (mix.stopped + mix.stopped / 4) as usize);
     let fitting = resting.iter().filter(|one| fits(one)).count();
     let over = resting.into_iter().skip(kept.min(fitting));
-    over.map(let_go).collect()
+    over.map(releases).collect()
 }
 
 #[cfg(test)]
@@ -346,9 +363,9 @@ mod tests {
         }
     }
 
-    fn counts(burst: u64, most: u32, photos: [u64; 3]) -> (u32, u32, u32, bool) {
+    fn counts(burst: u64, max: u32, photos: [u64; 3]) -> (u32, u32, u32, bool) {
         let [hot, stopped, cold] = photos;
-        let mix = fill(burst, most, grade(hot, 100), grade(stopped, 1), grade(cold, 0));
+        let mix = fill(burst, max, grade(hot, 100), grade(stopped, 1), grade(cold, 0));
         (mix.hot, mix.stopped, mix.cold, mix.late)
     }
 

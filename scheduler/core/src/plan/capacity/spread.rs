@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::offers::Row;
-use super::size::{RATE, but_the_last};
+use super::offers::Offer;
+use super::shortfall::{RATE, but_the_last};
 use crate::limits::LAUNCHES_PER_PLAN_MAX;
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
@@ -14,33 +14,33 @@ use crate::types::{MicroUsd, Pool};
 
 /// A cost limit for spreading a purchase over pools: how much more than the best pool the other pools may cost.
 #[derive(Clone, Copy)]
-pub(super) struct Near {
+pub(super) struct CostLimit {
     /// What counts as expensive.
-    costs: fn(&Row) -> u64,
+    costs: fn(&Offer) -> u64,
     /// The highest cost allowed, in thousandths of the cost in the purchase's best pool.
-    most: u64,
+    max: u64,
 }
 
-impl Near {
+impl CostLimit {
     /// A photo may cost up to 50 % more than in the best pool.
-    pub const ANY: Near = Near {
+    pub const ANY: CostLimit = CostLimit {
         costs: |row| row.total,
-        most: 1_500,
+        max: 1_500,
     };
     /// A photo may cost up to 10 % more than in the best pool. Used for machines that process a backlog: most run for
     /// only minutes, so they rarely lose their pool and gain little from being spread.
-    pub const ALIKE: Near = Near {
-        most: 1_100,
-        ..Near::ANY
+    pub const ALIKE: CostLimit = CostLimit {
+        max: 1_100,
+        ..CostLimit::ANY
     };
     /// A machine's hourly price may be up to 50 % higher than in the best pool. Used for machines that may sit idle.
-    pub const BY_PRICE: Near = Near {
+    pub const BY_PRICE: CostLimit = CostLimit {
         costs: |row| row.price().0,
-        most: 1_500,
+        max: 1_500,
     };
 
-    pub fn allows(self, first: &Row, row: &Row) -> bool {
-        (self.costs)(row) <= (self.costs)(first).saturating_mul(self.most) / 1_000
+    pub fn allows(self, first: &Offer, offer: &Offer) -> bool {
+        (self.costs)(offer) <= (self.costs)(first).saturating_mul(self.max) / 1_000
     }
 }
 
@@ -76,16 +76,16 @@ impl Want {
     }
 
     /// The part of [`whole`](Self::whole) that one machine of a pool covers; 0 if the machine would be ready too late.
-    pub fn done_by(self, row: &Row) -> u128 {
+    pub fn done_by(self, offer: &Offer) -> u128 {
         match self {
             Want::Machines(_) => 1,
-            Want::Rate(..) => row.rate(),
+            Want::Rate(..) => offer.rate(),
             Want::Photos { lasts, within, .. } => {
-                let time = match within.saturating_sub(row.ready) {
+                let time = match within.saturating_sub(offer.ready) {
                     0 => 0,
-                    time => but_the_last(time, row.last()),
+                    time => but_the_last(time, offer.slowest_photo()),
                 };
-                row.rate() * u128::from(time) / u128::from(lasts.max(1))
+                offer.rate() * u128::from(time) / u128::from(lasts.max(1))
             }
         }
     }
@@ -94,42 +94,42 @@ impl Want {
 /// How many machines a plan has requested so far, by pool and by instance type. Counts only pools in which the number
 /// of machines is limited.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct Requested {
     pools: BTreeMap<Pool, u32>,
     types: BTreeMap<String, u32>,
 }
 
-impl Asked {
+impl Requested {
     /// How many more machines of a pool may be requested.
-    fn room(&self, row: &Row) -> u32 {
-        if !row.is_limited() {
+    fn headroom(&self, offer: &Offer) -> u32 {
+        if !offer.is_limited() {
             return u32::MAX;
         }
-        let before = self.pools.get(row.pool).copied();
-        if before.is_none() && !row.committed && self.pools.len() >= PROBES {
+        let before = self.pools.get(offer.pool).copied();
+        if before.is_none() && !offer.committed && self.pools.len() >= PROBES {
             return 0;
         }
-        let of_type = row.of_type.map_or(u32::MAX, |most| {
-            let asked = self.types.get(&row.pool.instance_type);
-            most.saturating_sub(asked.copied().unwrap_or(0))
+        let of_type = offer.of_type.map_or(u32::MAX, |max| {
+            let asked = self.types.get(&offer.pool.instance_type);
+            max.saturating_sub(asked.copied().unwrap_or(0))
         });
-        row.most.saturating_sub(before.unwrap_or(0)).min(of_type)
+        offer.max.saturating_sub(before.unwrap_or(0)).min(of_type)
     }
 
-    fn note(&mut self, row: &Row, machines: u32) {
-        if row.is_limited() {
-            *self.pools.entry(row.pool.clone()).or_default() += machines;
-            *self.types.entry(row.pool.instance_type.clone()).or_default() += machines;
+    fn record(&mut self, offer: &Offer, machines: u32) {
+        if offer.is_limited() {
+            *self.pools.entry(offer.pool.clone()).or_default() += machines;
+            *self.types.entry(offer.pool.instance_type.clone()).or_default() += machines;
         }
     }
 }
 
 struct Spread<'s, 'r> {
-    rows: &'s [Row<'r>],
+    offers: &'s [Offer<'r>],
     want: Want,
-    scaling: &'s BuyingPolicy,
-    near: Near,
-    asked: &'s mut Asked,
+    policy: &'s BuyingPolicy,
+    cost_limit: CostLimit,
+    requested: &'s mut Requested,
     /// For each row: the part of `want` that one machine of the row's pool does.
     does: Vec<u128>,
     counts: Vec<u32>,
@@ -137,39 +137,40 @@ struct Spread<'s, 'r> {
 
 /// The number of machines to buy in each row's pool. Together they do what is wanted, as far as the limits allow.
 pub(super) fn spread(
-    rows: &[Row],
+    offers: &[Offer],
     want: Want,
-    scaling: &BuyingPolicy,
-    near: Near,
-    asked: &mut Asked,
+    policy: &BuyingPolicy,
+    cost_limit: CostLimit,
+    requested: &mut Requested,
 ) -> Vec<u32> {
     let mut all = Spread {
-        rows,
+        offers,
         want,
-        scaling,
-        near,
-        asked,
-        does: rows.iter().map(|row| want.done_by(row)).collect(),
-        counts: vec![0; rows.len()],
+        policy,
+        cost_limit,
+        requested,
+        does: offers.iter().map(|offer| want.done_by(offer)).collect(),
+        counts: vec![0; offers.len()],
     };
     let mut left = want.whole();
     while left > 0 {
-        let Some(first) = (0..rows.len()).find(|at| all.room(*at) > 0) else {
+        let Some(first) = (0..offers.len()).find(|at| all.headroom(*at) > 0) else {
             break;
         };
-        left = match left >= all.does[first] && !rows[first].committed {
-            true => all.whole(first, left),
-            false => all.rest(first, left),
+        left = if left >= all.does[first] && !offers[first].committed {
+            all.whole(first, left)
+        } else {
+            all.rest(first, left)
         };
     }
     all.counts
 }
 
 impl Spread<'_, '_> {
-    fn room(&self, at: usize) -> u32 {
+    fn headroom(&self, at: usize) -> u32 {
         match self.does[at] {
             0 => 0,
-            _ => self.asked.room(&self.rows[at]),
+            _ => self.requested.headroom(&self.offers[at]),
         }
     }
 
@@ -179,7 +180,7 @@ impl Spread<'_, '_> {
     fn works(&self, at: usize) -> u128 {
         match self.want {
             Want::Photos { lasts, .. } => {
-                self.does[at].saturating_mul(u128::from(lasts)) / self.rows[at].rate().max(1)
+                self.does[at].saturating_mul(u128::from(lasts)) / self.offers[at].rate().max(1)
             }
             _ => 1,
         }
@@ -187,43 +188,44 @@ impl Spread<'_, '_> {
 
     /// Adds machines of a row's pool, as far as the limits allow. Returns how much work is still missing.
     fn add(&mut self, at: usize, machines: u128, left: u128) -> u128 {
-        let machines = u32::try_from(machines).unwrap_or(u32::MAX).min(self.room(at));
-        self.asked.note(&self.rows[at], machines);
+        let machines = u32::try_from(machines).unwrap_or(u32::MAX).min(self.headroom(at));
+        self.requested.record(&self.offers[at], machines);
         self.counts[at] = self.counts[at].saturating_add(machines);
         left.saturating_sub(u128::from(machines) * self.does[at])
     }
 
     /// The pools that a purchase is spread over: `lead`, and pools with machines of the same size at about the same
     /// cost. If no other pool has that size and `other_sizes` is set, pools with other sizes are used instead.
-    fn beside(&self, lead: usize, most: usize, other_sizes: bool) -> Vec<usize> {
-        let first = &self.rows[lead];
+    fn beside(&self, lead: usize, max: usize, other_sizes: bool) -> Vec<usize> {
+        let first = &self.offers[lead];
         let near = |at: &usize| {
-            let row = &self.rows[*at];
+            let offer = &self.offers[*at];
             *at != lead
-                && self.room(*at) > 0
+                && self.headroom(*at) > 0
                 && self.works(*at).saturating_mul(2) >= self.works(lead)
-                && self.near.allows(first, row)
-                && self.may_follow(first, row)
+                && self.cost_limit.allows(first, offer)
+                && self.may_follow(first, offer)
         };
-        let same = |at: &usize| self.rows[*at].quote.vcpus == first.quote.vcpus;
-        let near: Vec<usize> = (0..self.rows.len()).filter(near).collect();
+        let same = |at: &usize| self.offers[*at].quote.vcpus == first.quote.vcpus;
+        let near: Vec<usize> = (0..self.offers.len()).filter(near).collect();
         let (alike, others): (Vec<usize>, Vec<usize>) = near.into_iter().partition(same);
         let others = others.into_iter().filter(|_| other_sizes && alike.is_empty());
         std::iter::once(lead)
             .chain(others)
             .chain(alike.iter().copied())
-            .take(most.max(1))
+            .take(max.max(1))
             .collect()
     }
 
-    /// True if a purchase in the pool `first` may also use the pool `row`. Both must have the same rank in the policy's
-    /// list of fallbacks, and no commitment may pay for `row`. If `first` is in the photos' region, `row` must be too.
-    fn may_follow(&self, first: &Row, row: &Row) -> bool {
-        row.step == first.step && (first.away || !row.away) && !row.committed
+    /// True if a purchase in the pool `first` may also use the pool `offer`. Both must have the same rank in the
+    /// policy's list of fallbacks, and no commitment may pay for `offer`. If `first` is in the photos' region, `offer`
+    /// must be too.
+    fn may_follow(&self, first: &Offer, offer: &Offer) -> bool {
+        offer.step == first.step && (first.away || !offer.away) && !offer.committed
     }
 
     fn parts(&self) -> usize {
-        WHOLE.div_ceil(self.scaling.share.max(1)) as usize
+        WHOLE.div_ceil(self.policy.share.max(1)) as usize
     }
 
     /// Buys as many machines as the work `left` keeps fully busy, split equally between the pool `first` and similar
@@ -232,12 +234,12 @@ impl Spread<'_, '_> {
         let group = self.beside(first, self.parts(), true);
         let machines = left / self.does[first];
         let part = (machines * self.does[first]).div_ceil(group.len() as u128);
-        let vcpus = self.rows[first].quote.vcpus;
+        let vcpus = self.offers[first].quote.vcpus;
         for at in group {
             let does = self.does[at];
             // If this pool's machines have as many vCPUs as those of `first`, take at least one, provided that the work
             // left fills it. This spreads even a small purchase over several pools.
-            let one = does <= left && self.rows[at].quote.vcpus == vcpus;
+            let one = does <= left && self.offers[at].quote.vcpus == vcpus;
             left = self.add(at, (part.min(left) / does).max(u128::from(one)), left);
         }
         left
@@ -246,19 +248,20 @@ impl Spread<'_, '_> {
     /// Buys machines for the remaining work `left`, and returns what is still not covered. Called if that work would
     /// not fill one machine of the pool `first`, or if a commitment pays for that pool.
     fn rest(&mut self, first: usize, mut left: u128) -> u128 {
-        if self.rows[first].committed {
+        if self.offers[first].committed {
             return self.add(first, left.div_ceil(self.does[first]), left);
         }
-        let vcpus = self.rows[first].quote.vcpus;
+        let vcpus = self.offers[first].quote.vcpus;
         let same = self
-            .rows
+            .offers
             .iter()
             .zip(&self.counts)
-            .filter(|(row, _)| row.quote.vcpus == vcpus);
+            .filter(|(offer, _)| offer.quote.vcpus == vcpus);
         let many = same.fold(0, |sum: u32, (_, count)| sum.saturating_add(*count)) >= MANY;
-        let lead = match many {
-            true => first,
-            false => self.cheapest(first, left).unwrap_or(first),
+        let lead = if many {
+            first
+        } else {
+            self.cheapest(first, left).unwrap_or(first)
         };
         let machines = left.div_ceil(self.does[lead]);
         let parts = self.parts().min(usize::try_from(machines).unwrap_or(usize::MAX));
@@ -273,33 +276,33 @@ impl Spread<'_, '_> {
     /// The pool whose machines do the rest of the work at the lowest cost; of those that cost the same, the one with
     /// the fewest vCPUs in total.
     fn cheapest(&self, first: usize, left: u128) -> Option<usize> {
-        let first = &self.rows[first];
+        let first = &self.offers[first];
         let costs = |at: usize| {
-            let row = &self.rows[at];
-            if self.room(at) == 0 || !self.may_follow(first, row) {
+            let offer = &self.offers[at];
+            if self.headroom(at) == 0 || !self.may_follow(first, offer) {
                 return None;
             }
             let machines = u32::try_from(left.div_ceil(self.does[at])).ok()?;
-            let cost = self.costs(row, machines, left);
-            let vcpus = u64::from(row.quote.vcpus) * u64::from(machines);
-            (machines <= self.room(at).min(FEW)).then_some((cost, vcpus, at))
+            let cost = self.costs(offer, machines, left);
+            let vcpus = u64::from(offer.quote.vcpus) * u64::from(machines);
+            (machines <= self.headroom(at).min(FEW)).then_some((cost, vcpus, at))
         };
-        let all = (0..self.rows.len()).filter_map(costs);
+        let all = (0..self.offers.len()).filter_map(costs);
         all.min().map(|(_, _, at)| at)
     }
 
     /// What machines of a row's pool cost for the remaining work, in millionths of USD. For `Want::Photos`, this is the
     /// cost of processing the photos, plus the machines' boot time and their idle time before release.
-    fn costs(&self, row: &Row, machines: u32, left: u128) -> u64 {
-        let price = MicroUsd(row.price().0.saturating_mul(u64::from(machines)));
+    fn costs(&self, offer: &Offer, machines: u32, left: u128) -> u64 {
+        let price = MicroUsd(offer.price().0.saturating_mul(u64::from(machines)));
         match self.want {
             Want::Machines(_) => price.0,
             Want::Rate(_, lasts) => cost(price, lasts),
             Want::Photos { lasts, .. } => {
                 let photos = left * u128::from(lasts) / RATE;
-                let photos = photos * u128::from(row.rank(self.scaling)) / 1_000;
-                let waits = u128::from(row.ready) * u128::from(self.scaling.keep) / u128::from(WHOLE);
-                let idle = row.ready.saturating_add(waits as u64);
+                let photos = photos * u128::from(offer.rank(self.policy)) / 1_000;
+                let waits = u128::from(offer.ready) * u128::from(self.policy.keep) / u128::from(WHOLE);
+                let idle = offer.ready.saturating_add(waits as u64);
                 cost(price, idle).saturating_add(u64::try_from(photos).unwrap_or(u64::MAX))
             }
         }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::plan::fleet::{Need, Place, Unit};
+use crate::plan::fleet::{Locality, Need, Unit};
 use crate::plan::market::{MarketView as Prices, Quote, Speed};
 use crate::policy::{BuyingPolicy, Caps, Threshold, WHOLE};
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::{Brake, Control, Freeze};
-use crate::state::fleet::machines::EndWhy;
+use crate::state::fleet::machines::EndReason;
 use crate::state::fleet::pools::PoolRecord;
-use crate::state::fleet::ready::Ready;
+use crate::state::fleet::ready::StartupTime;
 use crate::types::{EnvId, InstanceId, Market, MicroUsd, Resources, SECOND, SpecId, WorkerId};
 
 mod bounds;
@@ -60,7 +60,7 @@ fn market() -> Prices {
             let quote = Quote {
                 price: MicroUsd(price),
                 on_demand: MicroUsd(200_000),
-                lately: vec![(Time(0), MicroUsd(price))],
+                recent: vec![(Time(0), MicroUsd(price))],
                 vcpus: 4,
                 resources: Resources::default(),
                 ..Quote::default()
@@ -82,7 +82,7 @@ fn market() -> Prices {
     market
 }
 
-fn scaling() -> BuyingPolicy {
+fn test_policy() -> BuyingPolicy {
     let caps = Caps {
         instances: 1_000,
         vcpus: 4_000,
@@ -105,14 +105,14 @@ fn fleet(due: &[(Option<Time>, u64)]) -> Fleet {
     let need = Need {
         spec: SPEC,
         env: EnvId(1),
-        place: Place::default(),
+        locality: Locality::default(),
         recogniser: "shelf".into(),
         resources: Resources::default(),
         due: due.to_vec(),
     };
     Fleet {
         control: Control {
-            scaling: scaling(),
+            policy: test_policy(),
             proven: 1,
             ..Control::default()
         },
@@ -187,10 +187,10 @@ fn a_burst_is_sized_for_its_deadline_with_the_time_that_machines_take() {
     };
     assert_eq!(bought(&scale), of(Market::Spot), "47 in all");
     let mut capped = fleet(&[(Some(later(180)), 5_000)]);
-    capped.control.scaling.caps.instances = 10;
+    capped.control.policy.caps.instances = 10;
     let counts: Vec<u32> = bought(&plan(&capped)).iter().map(|(count, ..)| *count).collect();
     assert_eq!(counts, [4, 3, 3], "each zone has its part of what may be");
-    let because = &scale.buy[0].because;
+    let because = &scale.buy[0].reason;
     assert_eq!(
         (because.photos, because.missing, because.due),
         (5_000, 5_000, later(180))
@@ -210,16 +210,19 @@ fn what_is_there_and_what_comes_is_counted() {
     fleet.units.extend((0..10).map(|_| unit(spot("b"), later(30))));
     // In the 180 s, 20 working machines do 176 photos each, because 4 s are reserved for the last photo. The 10
     // machines that are ready after 30 s do 150 each.
-    let missing: u64 = super::size::gaps(NOW, &fleet).iter().map(Gap::count).sum();
+    let missing: u64 = super::shortfall::shortfalls(NOW, &fleet)
+        .iter()
+        .map(Shortfall::count)
+        .sum();
     assert_eq!(missing, 0);
     fleet.units.truncate(25);
     assert_eq!(
-        super::size::gaps(NOW, &fleet)[0].count(),
+        super::shortfall::shortfalls(NOW, &fleet)[0].count(),
         4_900 - 20 * 176 - 5 * 150
     );
     fleet.units[0].leaves = true;
     assert_eq!(
-        super::size::gaps(NOW, &fleet)[0].count(),
+        super::shortfall::shortfalls(NOW, &fleet)[0].count(),
         4_900 - 19 * 176 - 5 * 150
     );
 }
@@ -263,17 +266,19 @@ fn pools_that_are_out_of_the_question_say_why() {
     let scale = plan(&fleet);
     assert_eq!(bought(&scale)[0].2, ["c"]);
     assert_eq!(
-        scale.buy[0].because.instead_of.as_ref().expect("two").2,
+        scale.buy[0].reason.instead_of.as_ref().expect("two").2,
         NotChosen::Banned
     );
-    fleet.pools.insert(spot("c"), record(|one| one.dear = Some(NOW)));
+    fleet
+        .pools
+        .insert(spot("c"), record(|one| one.overpriced = Some(NOW)));
     let scale = plan(&fleet);
     let machines: u32 = bought(&scale).iter().map(|(count, ..)| count).sum();
     assert_eq!(
         (machines, scale.buy.len(), scale.buy[0].wanted.market),
         (47, 3, Market::OnDemand)
     );
-    fleet.control.scaling.on_demand = false;
+    fleet.control.policy.on_demand = false;
     assert_eq!(plan(&fleet).buy, []);
 }
 
@@ -303,16 +308,16 @@ fn a_pool_that_had_nothing_is_asked_for_one_machine_when_its_time_has_come() {
 #[test]
 fn old_prices_buy_no_spot() {
     let mut fleet = fleet(&[(Some(later(180)), 5_000)]);
-    let heard = Time(NOW.0 - fleet.control.scaling.stale_after - 1);
+    let heard = Time(NOW.0 - fleet.control.policy.stale_after - 1);
     let mut prices = Prices { heard, ..market() };
     prices.pools.insert(spot("a"), priced(&[(3_600, 900)]));
     fleet.market = Arc::new(prices);
-    fleet.control.scaling.threshold = Some(THRESHOLD);
+    fleet.control.policy.threshold = Some(THRESHOLD);
     let scale = plan(&fleet);
-    assert_eq!(scale.dear, [], "old prices change no pool's mark");
+    assert_eq!(scale.overpriced, [], "old prices change no pool's mark");
     assert_eq!(scale.buy[0].wanted.market, Market::OnDemand);
     assert_eq!(
-        scale.buy[0].because.instead_of.as_ref().expect("spot").2,
+        scale.buy[0].reason.instead_of.as_ref().expect("spot").2,
         NotChosen::PriceOld
     );
 }
@@ -330,25 +335,25 @@ fn caps_beat_deadlines_and_say_so() {
         let scale = plan(&fleet);
         let all = scale.buy.iter().map(|buy| buy.wanted.count).sum();
         let first = scale.buy.first();
-        first.map(|buy| (all, buy.because.capped.expect("a cap")))
+        first.map(|buy| (all, buy.reason.capped.expect("a cap")))
     };
     assert_eq!(
-        capped(|one| one.control.scaling.caps.instances = 10),
+        capped(|one| one.control.policy.caps.instances = 10),
         Some((7, Capped::Instances))
     );
     assert_eq!(
-        capped(|one| one.control.scaling.caps.vcpus = 50),
+        capped(|one| one.control.policy.caps.vcpus = 50),
         Some((9, Capped::Vcpus))
     );
     // The cost of five more minutes is reserved for each machine: 16 667 millionths of USD at 0.2 USD an hour. The
     // present machines have reserved 50 000.
-    let hour = |one: &mut Fleet| (one.control.scaling.caps.hour, one.spent) = (150_000, (10_000, 10_000));
+    let hour = |one: &mut Fleet| (one.control.policy.caps.hour, one.spent) = (150_000, (10_000, 10_000));
     assert_eq!(capped(hour), Some((5, Capped::Hour)));
     assert_eq!(
-        capped(|one| (one.control.scaling.caps.day, one.spent) = (150_000, (0, 60_000))),
+        capped(|one| (one.control.policy.caps.day, one.spent) = (150_000, (0, 60_000))),
         Some((2, Capped::Day))
     );
-    assert_eq!(capped(|one| one.control.scaling.caps.instances = 3), None);
+    assert_eq!(capped(|one| one.control.policy.caps.instances = 3), None);
     assert_eq!(capped(|one| one.control.proven = 0), Some((2, Capped::Canary)));
 }
 
@@ -360,14 +365,14 @@ fn nothing_is_bought_while_a_person_or_a_brake_says_so() {
     fleet.control.brake = None;
     fleet.units.push(working(1, spot("a"), Some(Time(0))));
     fleet.needs.clear();
-    assert_eq!(plan(&fleet).let_go.len(), 1);
+    assert_eq!(plan(&fleet).release.len(), 1);
     fleet.control.frozen = Some(Freeze {
         by: "ann".into(),
         at: NOW,
         why: "so".into(),
     });
     assert!(plan(&fleet).is_empty());
-    fleet.control.scaling.mode = Mode::Off;
+    fleet.control.policy.mode = Mode::Off;
     assert!(plan(&fleet).is_empty());
 }
 
@@ -380,21 +385,21 @@ fn machines_of_which_nothing_comes_any_more_end_whatever_is_frozen() {
         why: "so".into(),
     });
     fleet.units = vec![Unit {
-        over: Some(EndWhy::Drained),
+        over: Some(EndReason::Drained),
         leaves: true,
         ..working(1, spot("a"), Some(NOW))
     }];
-    let gone: Vec<EndWhy> = plan(&fleet).let_go.iter().map(|one| one.why).collect();
-    assert_eq!(gone, [EndWhy::Drained]);
+    let gone: Vec<EndReason> = plan(&fleet).release.iter().map(|one| one.why).collect();
+    assert_eq!(gone, [EndReason::Drained]);
 }
 
 #[test]
 fn an_idle_machine_stays_as_long_as_another_one_would_take() {
     let mut fleet = fleet(&[]);
-    fleet.control.scaling.keep = WHOLE;
+    fleet.control.policy.keep = WHOLE;
     let gone = |fleet: &Fleet| {
         plan(fleet)
-            .let_go
+            .release
             .iter()
             .map(|one| (one.why, one.grounds))
             .collect::<Vec<_>>()
@@ -403,18 +408,18 @@ fn an_idle_machine_stays_as_long_as_another_one_would_take() {
     fleet.units = vec![working(1, spot("a"), since(59)), working(2, spot("a"), None)];
     assert_eq!(gone(&fleet), []);
     fleet.units[0].idle = since(60);
-    let grounds = Grounds::Idle {
+    let grounds = ReleaseGrounds::Idle {
         idle: MINUTE,
         keep: MINUTE,
     };
-    assert_eq!(gone(&fleet), [(EndWhy::Idle, grounds)]);
+    assert_eq!(gone(&fleet), [(EndReason::Idle, grounds)]);
     fleet.units[0].paid_for_until = later(1);
     assert_eq!(gone(&fleet), [], "its minute is paid for");
     fleet.units[0].paid_for_until = NOW;
     let slow = PoolRecord {
-        ready: vec![Ready {
+        ready: vec![StartupTime {
             boot: 2 * MINUTE,
-            ..Ready::default()
+            ..StartupTime::default()
         }],
         ..PoolRecord::default()
     };
@@ -427,7 +432,7 @@ fn an_idle_machine_stays_while_photos_wait_that_would_ask_for_another_one() {
     let mut waits = fleet(&[(Some(later(180)), 100)]);
     let idle = |n| working(n, spot("a"), Some(Time(NOW.0 - 10 * MINUTE)));
     waits.units = vec![idle(1), idle(2), idle(3)];
-    let left = |fleet: &Fleet| 3 - plan(fleet).let_go.len();
+    let left = |fleet: &Fleet| 3 - plan(fleet).release.len();
     assert!((1..3).contains(&left(&waits)), "{:?}", plan(&waits));
     waits.needs.clear();
     assert_eq!(left(&waits), 0);
@@ -439,7 +444,7 @@ fn priced(points: &[(u64, u64)]) -> Quote {
         .map(|(ago, share)| (Time(NOW.0 - ago * SECOND), MicroUsd(share * 200)));
     Quote {
         on_demand: MicroUsd(200_000),
-        lately: lately.collect(),
+        recent: lately.collect(),
         ..Quote::default()
     }
 }
@@ -456,21 +461,21 @@ const THRESHOLD: Threshold = Threshold {
 fn spot_is_dear_after_a_while_above_and_cheap_after_a_while_below() {
     let flips = |points: &[(u64, u64)], dear: Option<u64>, flipped: Option<u64>| {
         let mut fleet = fleet(&[]);
-        fleet.control.scaling.threshold = Some(THRESHOLD);
+        fleet.control.policy.threshold = Some(THRESHOLD);
         let mut prices = market();
         prices.pools = BTreeMap::from([(spot("a"), priced(points))]);
         fleet.market = Arc::new(prices);
         let ago = |seconds: u64| Time(NOW.0 - seconds * SECOND);
         let record = PoolRecord {
-            dear: dear.map(ago),
+            overpriced: dear.map(ago),
             flipped: flipped.map(ago),
             ..PoolRecord::default()
         };
         fleet.pools.insert(spot("a"), record);
         plan(&fleet)
-            .dear
+            .overpriced
             .into_iter()
-            .map(|flip| flip.dear)
+            .map(|flip| flip.overpriced)
             .collect::<Vec<_>>()
     };
     assert_eq!(flips(&[(3_600, 300), (301, 850)], None, None), [true]);
@@ -515,7 +520,7 @@ fn what_is_too_dear_goes_when_others_have_taken_its_place() {
         low_for: 1,
         hold: 1,
     };
-    fleet.control.scaling.threshold = Some(threshold);
+    fleet.control.policy.threshold = Some(threshold);
     let mut prices = market();
     let quote = Quote {
         on_demand: MicroUsd(200_000),
@@ -524,13 +529,13 @@ fn what_is_too_dear_goes_when_others_have_taken_its_place() {
     prices.pools.insert(
         spot("a"),
         Quote {
-            lately: vec![(Time(0), MicroUsd(190_000))],
+            recent: vec![(Time(0), MicroUsd(190_000))],
             ..quote
         },
     );
     fleet.market = Arc::new(prices);
     let dear = PoolRecord {
-        dear: Some(NOW),
+        overpriced: Some(NOW),
         flipped: Some(NOW),
         ..PoolRecord::default()
     };
@@ -538,7 +543,7 @@ fn what_is_too_dear_goes_when_others_have_taken_its_place() {
     fleet.units = vec![working(1, spot("a"), None)];
     let scale = plan(&fleet);
     assert_eq!(
-        (bought(&scale).len(), scale.let_go.len()),
+        (bought(&scale).len(), scale.release.len()),
         (1, 0),
         "replacement first"
     );
@@ -549,11 +554,11 @@ fn what_is_too_dear_goes_when_others_have_taken_its_place() {
     let scale = plan(&fleet);
     assert_eq!(
         scale
-            .let_go
+            .release
             .iter()
             .map(|one| (one.machine.0.as_str(), one.why))
             .collect::<Vec<_>>(),
-        [("i-1", EndWhy::TooDear)]
+        [("i-1", EndReason::Overpriced)]
     );
 }
 
@@ -562,7 +567,7 @@ fn what_is_late_is_bought_for_once_however_long_machines_take() {
     let mut fleet = fleet(&[(Some(Time(NOW.0 - SECOND)), 300)]);
     // The photos are late, and the policy wants them done within 30 s. A machine takes a minute to be ready. If the
     // 30 s counted from now, machines on their way would never be in time, and more would be bought again and again.
-    fleet.control.scaling.late_within = 30 * SECOND;
+    fleet.control.policy.late_within = 30 * SECOND;
     let first = plan(&fleet).buy;
     let bought: u32 = first.iter().map(|buy| buy.wanted.count).sum();
     // Of the 30 s, 8 s are reserved for the last photo. In the other 22 s, 14 machines do 300 photos. The policy's

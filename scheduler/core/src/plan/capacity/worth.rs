@@ -12,12 +12,12 @@
 
 use std::collections::BTreeMap;
 
-use super::offers::{Row, rows};
-use super::pick::{Room, alone};
-use super::size::{Gap, RATE};
+use super::offers::{Offer, ranked_offers};
+use super::pick::{Headroom, alone};
+use super::shortfall::{RATE, Shortfall};
 use super::spread::Want;
 use crate::limits::{BILLED_MIN, MACHINES_MAX};
-use crate::plan::fleet::{Fleet, Foreseen, Need};
+use crate::plan::fleet::{Fleet, Forecast, Need};
 use crate::plan::market::Speed;
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
@@ -48,20 +48,20 @@ pub fn works_for(fleet: &Fleet, need: &Need, ready: u64) -> Option<u64> {
 fn minute(fleet: &Fleet, need: &Need) -> (u64, u64) {
     let machines = speeds(fleet, need).map(|speed| speed.machine.0);
     let costs = machines.min().unwrap_or(0);
-    let own = fleet.haste.minutes.get(&need.env).copied();
-    let worth = own.or(fleet.control.scaling.minute).map(|minute| minute.0);
+    let own = fleet.urgency.minutes.get(&need.env).copied();
+    let worth = own.or(fleet.control.policy.minute).map(|minute| minute.0);
     let share = costs.saturating_mul(MINUTE_SHARE).div_ceil(u64::from(WHOLE));
     let worth = worth.unwrap_or(share);
-    let asked = fleet.haste.asked.get(&need.spec).map(|minute| minute.0);
-    let most = worth.saturating_mul(RAISED_MAX);
-    (costs, asked.map_or(worth, |asked| asked.min(most)))
+    let asked = fleet.urgency.asked.get(&need.spec).map(|minute| minute.0);
+    let max = worth.saturating_mul(RAISED_MAX);
+    (costs, asked.map_or(worth, |asked| asked.min(max)))
 }
 
 /// The specs whose photos keep arriving, each with the arrival rate of the last minutes in photos per 10^12 µs. Rates
 /// are measured per recogniser. If a recogniser has several specs, the one with the most photos gets the whole rate.
 pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
-    let lately = fleet.foreseen.iter().filter(|one| one.quarter == Foreseen::NOW);
-    let of = |lately: &Foreseen| {
+    let lately = fleet.forecasts.iter().filter(|one| one.quarter == Forecast::NOW);
+    let of = |lately: &Forecast| {
         let same = fleet
             .needs
             .iter()
@@ -77,7 +77,7 @@ pub fn coming(fleet: &Fleet) -> BTreeMap<SpecId, u64> {
 /// value. Machines bought for the expected photos would then be wasted if those never arrive, since all they could do
 /// is finish other photos sooner.
 pub fn soon(fleet: &Fleet, need: &Need) -> u64 {
-    let expected = fleet.haste.soon.get(&need.spec).copied();
+    let expected = fleet.urgency.soon.get(&need.spec).copied();
     let expected = expected.filter(|_| minute(fleet, need).1 > 0).unwrap_or(0);
     expected.min(need.photos())
 }
@@ -121,7 +121,7 @@ pub struct Worthwhile {
 /// The purchase with the lowest total cost: processing the photos, the new machines' boot and idle time, and the
 /// photos' waiting time. `None` if buying nothing is cheapest.
 pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Option<Worthwhile> {
-    let (rows, _) = rows(now, fleet, &need.recogniser, &need.place);
+    let (offers, _) = ranked_offers(now, fleet, &need.recogniser, &need.locality);
     // Machines for photos that keep coming will work for long, so their boots hardly matter.
     let there = fleet.units.iter().filter(|unit| !unit.leaves);
     let speeds = there.filter_map(|unit| unit.speeds.get(&need.spec));
@@ -129,36 +129,42 @@ pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Op
     let lacking = u128::from(queue.comes).saturating_sub(rate);
     // Even if photos with earlier deadlines fill the machines, assume that this spec gets an equal share of their rate.
     queue.rate = queue.rate.max(rate / fleet.needs.len().max(1) as u128);
-    let least = |row: &Row| u32::try_from(lacking / row.rate().max(1)).ok();
-    Sums::new(fleet, need, queue).best(&rows, &Room::new(now, fleet), need.env, least)
+    let least = |offer: &Offer| u32::try_from(lacking / offer.rate().max(1)).ok();
+    CostModel::new(fleet, need, queue).best(&offers, &Headroom::new(now, fleet), need.env, least)
 }
 
 /// Like [`worthwhile`], but buys at least enough machines to meet a deadline. `want` is the work that the new machines
 /// must finish by then. Returns `None` if no machine size can do that work within the caps, or if finishing sooner has
 /// no value.
-pub fn in_time(fleet: &Fleet, gap: &Gap, rows: &[Row], room: &Room, want: Want) -> Option<Worthwhile> {
-    let need = fleet.needs.iter().find(|need| need.spec == gap.spec)?;
+pub fn in_time(
+    fleet: &Fleet,
+    shortfall: &Shortfall,
+    offers: &[Offer],
+    room: &Headroom,
+    want: Want,
+) -> Option<Worthwhile> {
+    let need = fleet.needs.iter().find(|need| need.spec == shortfall.spec)?;
     let queue = Queue {
-        photos: gap.count().saturating_add(gap.soon.1),
+        photos: shortfall.count().saturating_add(shortfall.soon.1),
         ..Queue::default()
     };
-    let sums = Sums::new(fleet, need, queue);
-    let least = |row: &Row| {
-        let machines = want.whole().checked_add(want.done_by(row).checked_sub(1)?)? / want.done_by(row);
+    let model = CostModel::new(fleet, need, queue);
+    let least = |offer: &Offer| {
+        let machines = want.whole().checked_add(want.done_by(offer).checked_sub(1)?)? / want.done_by(offer);
         let machines = u32::try_from(machines)
             .ok()
-            .filter(|machines| *machines <= row.may_have())?;
-        (room.fit(gap.env, alone(row, machines)).0.count == machines).then_some(machines)
+            .filter(|machines| *machines <= offer.max_machines())?;
+        (room.fit(shortfall.env, alone(offer, machines)).0.count == machines).then_some(machines)
     };
-    match sums.minute {
+    match model.minute {
         0 => None,
-        _ => sums.best(rows, room, gap.env, least),
+        _ => model.best(offers, room, shortfall.env, least),
     }
 }
 
 /// Computes what a queue of photos costs, waiting included, if a number of machines is bought for it.
-struct Sums<'a> {
-    scaling: &'a BuyingPolicy,
+struct CostModel<'a> {
+    policy: &'a BuyingPolicy,
     photos: u128,
     /// Photos that present and coming machines do in 10^12 µs.
     rate: u128,
@@ -168,8 +174,8 @@ struct Sums<'a> {
     minute: u128,
 }
 
-impl Sums<'_> {
-    fn new<'a>(fleet: &'a Fleet, need: &Need, queue: Queue) -> Sums<'a> {
+impl CostModel<'_> {
+    fn new<'a>(fleet: &'a Fleet, need: &Need, queue: Queue) -> CostModel<'a> {
         let speeds = fleet.market.speeds.get(&need.recogniser);
         let there = fleet.units.iter();
         let there = there.filter(|unit| !unit.leaves && unit.speeds.contains_key(&need.spec));
@@ -178,8 +184,8 @@ impl Sums<'_> {
             let speed = speeds.and_then(|all| all.get(&unit.pool));
             speed.map_or(0, |speed| speed.total().0)
         });
-        Sums {
-            scaling: &fleet.control.scaling,
+        CostModel {
+            policy: &fleet.control.policy,
             photos: queue.photos.into(),
             rate: queue.rate,
             costs: costs.min().unwrap_or(0).into(),
@@ -192,37 +198,38 @@ impl Sums<'_> {
     /// pool, or `None` if that pool must not be used.
     fn best(
         &self,
-        rows: &[Row],
-        room: &Room,
+        offers: &[Offer],
+        room: &Headroom,
         env: EnvId,
-        least: impl Fn(&Row) -> Option<u32>,
+        least: impl Fn(&Offer) -> Option<u32>,
     ) -> Option<Worthwhile> {
-        let best = |row: &Row| {
-            let mut many = row.may_have().min(MACHINES_MAX as u32);
-            let mut few = least(row)?.min(many);
+        let best = |offer: &Offer| {
+            let mut many = offer.max_machines().min(MACHINES_MAX as u32);
+            let mut few = least(offer)?.min(many);
             // With more machines the cost first falls and then rises. Find the minimum by binary search.
             while few < many {
                 let middle = few + (many - few) / 2;
-                match self.with(row, middle + 1) < self.with(row, middle) {
-                    true => few = middle + 1,
-                    false => many = middle,
+                if self.with(offer, middle + 1) < self.with(offer, middle) {
+                    few = middle + 1;
+                } else {
+                    many = middle;
                 }
             }
-            let (fits, _) = room.fit(env, alone(row, few));
+            let (fits, _) = room.fit(env, alone(offer, few));
             let machines = Worthwhile {
-                vcpus: row.quote.vcpus,
+                vcpus: offer.quote.vcpus,
                 machines: few,
             };
-            Some((self.with(row, fits.count), machines))
+            Some((self.with(offer, fits.count), machines))
         };
-        let (_, machines) = rows.iter().filter_map(best).min()?;
+        let (_, machines) = offers.iter().filter_map(best).min()?;
         (machines.machines > 0).then_some(machines)
     }
 
     /// The cost with `machines` new machines of a row's pool, in billionths of USD.
-    fn with(&self, row: &Row, machines: u32) -> u128 {
-        let ready = u128::from(row.ready);
-        let new = row.rate() * u128::from(machines);
+    fn with(&self, offer: &Offer, machines: u32) -> u128 {
+        let ready = u128::from(offer.ready);
+        let new = offer.rate() * u128::from(machines);
         let Some(ends) = (self.photos * RATE + new * ready).checked_div(self.rate + new) else {
             return u128::MAX;
         };
@@ -232,10 +239,10 @@ impl Sums<'_> {
         // / 2`.
         let waits = (self.rate * ends).saturating_mul(ends) + (new * works).saturating_mul(ends + ready);
         let waits = (waits / (2 * RATE)).saturating_mul(self.minute) / u128::from(MINUTE);
-        let photos = self.rate * ends / RATE * self.costs + new * works / RATE * u128::from(row.total);
-        let idle = row.ready.saturating_mul(u64::from(self.scaling.keep)) / u64::from(WHOLE);
-        let price = MicroUsd(row.price().0.saturating_mul(machines.into()));
-        let boots = u128::from(cost(price, row.ready.saturating_add(idle)));
+        let photos = self.rate * ends / RATE * self.costs + new * works / RATE * u128::from(offer.total);
+        let idle = offer.ready.saturating_mul(u64::from(self.policy.keep)) / u64::from(WHOLE);
+        let price = MicroUsd(offer.price().0.saturating_mul(machines.into()));
+        let boots = u128::from(cost(price, offer.ready.saturating_add(idle)));
         (boots * 1_000 + photos).saturating_add(waits)
     }
 }

@@ -7,26 +7,34 @@ use super::*;
 fn round(log: &mut Log, broken: &[WorkerId]) {
     let policy = PlacementLimits::default();
     let known = |worker| {
-        Some(Known {
-            trouble: log.brakes.of(worker),
+        Some(WorkerInfo {
+            failures: log.brakes.of(worker),
             elapsed: log.at.0,
-            ..Known::default()
+            ..WorkerInfo::default()
         })
     };
-    let seen = observe(&log.state, log.at, &policy, Look::Ahead, &[], &log.failed, known);
-    log.apply(Command::Adopt(plan(&policy, &seen)));
+    let seen = observe(
+        &log.state,
+        log.at,
+        &policy,
+        ObserveFor::Assign,
+        &[],
+        &log.failed,
+        known,
+    );
+    log.apply(Command::ApplyPlan(plan(&policy, &seen)));
     let workers: Vec<WorkerId> = log.state.workers.iter_live().map(|(id, _)| id).collect();
     for worker in workers {
         let report = |(key, run): (crate::state::work::runs::RunKey, crate::state::work::runs::Run)| {
             report(
                 key.job,
                 run.first,
-                run.given,
+                run.fence,
                 broken.contains(&worker).then_some(Cause::Recogniser),
             )
         };
         // Only the first photo of each worker ends in this round.
-        let reports: Vec<Report> = log
+        let results: Vec<TaskResults> = log
             .state
             .runs
             .of_worker(worker)
@@ -34,7 +42,7 @@ fn round(log: &mut Log, broken: &[WorkerId]) {
             .take(1)
             .map(report)
             .collect();
-        log.apply(Command::Ended { worker, reports });
+        log.apply(Command::RecordResults { worker, results });
     }
     log.at.0 += SECOND;
 }

@@ -16,24 +16,24 @@ const ENVIRONMENTS: u64 = 4;
 const TICKS: u64 = 4_000;
 
 /// A photo that a worker holds.
-struct Held {
+struct AssignedPhoto {
     job: JobId,
-    given: Given,
+    given: Fence,
     started: Option<u64>,
 }
 
-struct Shop {
+struct Harness {
     log: Log,
     worker: WorkerId,
-    held: Vec<Held>,
+    held: Vec<AssignedPhoto>,
     /// For each job of one photo: when it arrived and its environment.
     came: BTreeMap<JobId, (u64, u64)>,
     /// Number of ticks between each photo's arrival and its start, by environment.
     waits: BTreeMap<u64, Vec<u64>>,
 }
 
-impl Shop {
-    fn open() -> Shop {
+impl Harness {
+    fn open() -> Harness {
         let mut log = log();
         let reply = log.apply_unchecked(
             0,
@@ -54,7 +54,7 @@ impl Shop {
         let Reply::Joined { worker } = reply else {
             panic!("{reply:?}")
         };
-        Shop {
+        Harness {
             log,
             worker,
             held: Vec::new(),
@@ -85,11 +85,12 @@ impl Shop {
 
     /// Ends the photos that are done, makes and applies a plan, and starts photos in free slots.
     fn tick(&mut self, tick: u64) {
-        let over = |held: &Held| held.started.is_some_and(|at| at + SERVICE <= tick);
-        for ended in self.held.extract_if(.., |held| over(held)) {
+        let over = |photo: &AssignedPhoto| photo.started.is_some_and(|at| at + SERVICE <= tick);
+        for ended in self.held.extract_if(.., |photo| over(photo)) {
             let report = report(ended.job, 0, ended.given, None);
-            let (worker, reports) = (self.worker, vec![report]);
-            self.log.apply_unchecked(0, Command::Ended { worker, reports });
+            let (worker, results) = (self.worker, vec![report]);
+            self.log
+                .apply_unchecked(0, Command::RecordResults { worker, results });
             let (_, job) = self.log.state.jobs.get(ended.job).expect("it is kept");
             assert_eq!(job.phase, Phase::Done);
         }
@@ -97,23 +98,23 @@ impl Shop {
             &self.log.state,
             self.log.at,
             &PlacementLimits::default(),
-            Look::Ahead,
+            ObserveFor::Assign,
             &[],
             &self.log.failed,
-            |_| Some(Known::default()),
+            |_| Some(WorkerInfo::default()),
         );
         let plan = plan(&PlacementLimits::default(), &seen);
-        let given = Given(self.log.state.applied() + 1);
-        self.held.extend(plan.assign.iter().map(|a| Held {
+        let fence = Fence(self.log.state.applied() + 1);
+        self.held.extend(plan.assign.iter().map(|a| AssignedPhoto {
             job: a.job,
-            given,
+            given: fence,
             started: None,
         }));
-        self.log.apply_unchecked(0, Command::Adopt(plan));
-        for held in self.held.iter_mut().take(SLOTS as usize) {
-            if held.started.is_none() {
-                held.started = Some(tick);
-                let (came, env) = self.came[&held.job];
+        self.log.apply_unchecked(0, Command::ApplyPlan(plan));
+        for photo in self.held.iter_mut().take(SLOTS as usize) {
+            if photo.started.is_none() {
+                photo.started = Some(tick);
+                let (came, env) = self.came[&photo.job];
                 self.waits.entry(env).or_default().push(tick - came);
             }
         }
@@ -124,25 +125,26 @@ impl Shop {
 /// its share, while the greedy one submits `greed` times its own share. If `apart` is false, all of them submit as one
 /// environment.
 fn p99_beside(greed: u64, apart: bool) -> u64 {
-    let mut shop = Shop::open();
+    let mut harness = Harness::open();
     // The fair share in photos: what the slots do in the whole time, divided by the number of environments.
     let share = TICKS * SLOTS / SERVICE / ENVIRONMENTS;
     for tick in 0..TICKS {
         for env in 0..ENVIRONMENTS {
-            let wants = match env == ENVIRONMENTS - 1 {
-                true => share * greed,
-                false => share * 9 / 10,
+            let wants = if env == ENVIRONMENTS - 1 {
+                share * greed
+            } else {
+                share * 9 / 10
             };
             // Each environment's photos arrive evenly over the time, with an offset between environments.
             let by = |tick: u64| (tick * wants + env * TICKS / ENVIRONMENTS) / TICKS;
             for _ in by(tick)..by(tick + 1) {
-                shop.submit(env, if apart { env } else { 0 }, tick);
+                harness.submit(env, if apart { env } else { 0 }, tick);
             }
         }
-        shop.tick(tick);
+        harness.tick(tick);
     }
-    shop.log.state.check();
-    let modest = shop.waits.iter().filter(|(env, _)| **env < ENVIRONMENTS - 1);
+    harness.log.state.check();
+    let modest = harness.waits.iter().filter(|(env, _)| **env < ENVIRONMENTS - 1);
     let mut waits: Vec<u64> = modest.flat_map(|(_, waits)| waits.iter().copied()).collect();
     waits.sort_unstable();
     waits[waits.len() * 99 / 100]

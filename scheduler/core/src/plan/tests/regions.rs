@@ -54,14 +54,22 @@ fn decide(log: &Log) -> Plan {
         credit_per_slot: 1,
         ..PlacementLimits::default()
     };
-    let known = |_| Some(Known::default());
-    let seen = observe(&log.state, log.at, &policy, Look::Ahead, &[], &log.failed, known);
+    let known = |_| Some(WorkerInfo::default());
+    let seen = observe(
+        &log.state,
+        log.at,
+        &policy,
+        ObserveFor::Assign,
+        &[],
+        &log.failed,
+        known,
+    );
     plan(&policy, &seen)
 }
 
 fn given(log: &mut Log) -> (u64, u64, u64) {
     let decided = decide(log);
-    log.apply(Command::Adopt(decided));
+    log.apply(Command::ApplyPlan(decided));
     let held = |region: &str| {
         let all = log.state.workers.iter_live();
         let here = all.filter(|(_, worker)| worker.join.pool.region == region);
@@ -77,12 +85,12 @@ fn limit(log: &mut Log, regions: &[&str]) {
         day: 0,
         minute: None,
     };
-    let scaling = BuyingPolicy {
+    let policy = BuyingPolicy {
         environments: vec![rule],
         ..BuyingPolicy::default()
     };
-    log.apply(Command::Steer {
-        scaling: Box::new(scaling),
+    log.apply(Command::SetPolicy {
+        policy: Box::new(policy),
         check: None,
     });
 }
@@ -108,8 +116,8 @@ fn a_plan_that_was_made_before_a_limit_is_not_followed() {
     let before = decide(&log);
     assert_eq!(before.assign.len(), 1);
     limit(&mut log, &[HOME]);
-    let reply = log.apply(Command::Adopt(before));
-    assert_eq!(reply, Reply::Adopted { runs: 0, dropped: 1 });
+    let reply = log.apply(Command::ApplyPlan(before));
+    assert_eq!(reply, Reply::PlanApplied { runs: 0, dropped: 1 });
     limit(&mut log, &[]);
     assert_eq!(given(&mut log), (0, 2, 0), "and it is lifted again");
 }
@@ -123,13 +131,13 @@ fn photos_are_worked_on_where_they_are_while_there_is_room() {
     join(&mut log, HOME, 4);
     submit(&mut log, 1, AWAY, 1);
     assert_eq!(given(&mut log), (0, 1, 0));
-    let mut reports = Vec::new();
+    let mut results = Vec::new();
     for (key, run) in log.state.runs.of_worker(away) {
-        reports.push(report(key.job, run.first, run.given, None));
+        results.push(report(key.job, run.first, run.fence, None));
     }
-    log.apply(Command::Ended {
+    log.apply(Command::RecordResults {
         worker: away,
-        reports,
+        results,
     });
     submit(&mut log, 1, HOME, 3);
     assert_eq!(given(&mut log), (3, 0, 0));

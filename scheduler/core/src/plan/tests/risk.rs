@@ -15,13 +15,21 @@ fn a_machine_at_risk_comes_after_those_that_are_not() {
             ..PlacementLimits::default()
         };
         let known = |worker| {
-            Some(Known {
+            Some(WorkerInfo {
                 at_risk: at_risk == Some(worker),
-                ..Known::default()
+                ..WorkerInfo::default()
             })
         };
-        let seen = observe(&log.state, log.at, &policy, Look::Ahead, &[], &log.failed, known);
-        log.apply(Command::Adopt(plan(&policy, &seen)));
+        let seen = observe(
+            &log.state,
+            log.at,
+            &policy,
+            ObserveFor::Assign,
+            &[],
+            &log.failed,
+            known,
+        );
+        log.apply(Command::ApplyPlan(plan(&policy, &seen)));
         (log.state.runs.held_by(risky), log.state.runs.held_by(other))
     };
     assert_eq!(given(1, None), (1, 0), "the first that joined");

@@ -7,7 +7,7 @@ struct Left<'a> {
     view: &'a WorkerView,
     held: u32,
     memory: u32,
-    most: u32,
+    max: u32,
 }
 
 impl Left<'_> {
@@ -17,14 +17,14 @@ impl Left<'_> {
         let Some(credit) = self.view.can.get(&spec) else {
             return false;
         };
-        let most = if ahead {
-            self.most.min(*credit)
+        let max = if ahead {
+            self.max.min(*credit)
         } else {
             self.view.slots
         };
-        let machines = most.div_ceil(self.view.slots);
+        let machines = max.div_ceil(self.view.slots);
         let fits = memory == 0 || self.memory + memory <= self.view.resources.memory_mib * machines;
-        self.held < most && fits
+        self.held < max && fits
     }
 }
 
@@ -39,7 +39,7 @@ fn held_after(seen: &Observation, plan: &Plan, env: EnvId) -> u64 {
 /// that other environment holds fewer tasks for its weight.
 pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCaseError> {
     for (env, share) in &seen.shares {
-        prop_assert!(share.held >= share.most || held_after(seen, plan, *env) <= share.most);
+        prop_assert!(share.held >= share.max || held_after(seen, plan, *env) <= share.max);
     }
     for poor in &seen.demand {
         let given = plan
@@ -48,7 +48,7 @@ pub(super) fn check_shares(seen: &Observation, plan: &Plan) -> Result<(), TestCa
             .filter(|a| a.job == poor.job && a.first >= poor.first && a.first < poor.first + poor.count);
         let own = held_after(seen, plan, poor.env);
         let share = seen.shares[&poor.env];
-        if given.map(|a| a.count).sum::<u64>() == poor.count || own >= share.most {
+        if given.map(|a| a.count).sum::<u64>() == poor.count || own >= share.max {
             continue;
         }
         for (rich, theirs) in &seen.shares {
@@ -94,12 +94,12 @@ pub(super) fn check_rooms(seen: &Observation, plan: &Plan) -> Result<(), TestCas
         .workers
         .iter()
         .map(|view| {
-            let (held, memory, most) = (view.held, view.in_use.memory_mib, view.most);
+            let (held, memory, max) = (view.held, view.in_use.memory_mib, view.max);
             let left = Left {
                 view,
                 held,
                 memory,
-                most,
+                max,
             };
             (view.id, left)
         })
@@ -113,11 +113,11 @@ pub(super) fn check_rooms(seen: &Observation, plan: &Plan) -> Result<(), TestCas
         let room = rooms.get_mut(&piece.worker);
         prop_assert!(room.is_some(), "{piece:?} is for a worker that takes nothing");
         let Some(room) = room else { continue };
-        let ahead = matches!(piece.because, Because::Ahead { .. });
+        let ahead = matches!(piece.reason, AssignReason::Ahead { .. });
         // If earlier tasks of the same environment's queue are still not assigned, they must not have fitted on this
         // worker.
         let env = seen.demand[at].env;
-        let capped = held_after(seen, plan, env) >= seen.shares[&env].most;
+        let capped = held_after(seen, plan, env) >= seen.shares[&env].max;
         for earlier in left_over.iter().filter(|n| **n < at && !capped) {
             let demand = &seen.demand[*earlier];
             if demand.env != env {
@@ -141,20 +141,20 @@ pub(super) fn check_rooms(seen: &Observation, plan: &Plan) -> Result<(), TestCas
             );
             room.held += 1;
             room.memory += memory;
-            room.most = room.most.min(room.view.can[&spec]);
+            room.max = room.max.min(room.view.can[&spec]);
         }
     }
     Ok(())
 }
 
-/// Checks the moved tasks: they were not started, would end sooner elsewhere by more than [`REGIVE_MARGIN`], and go to
-/// free slots. A plan that moves tasks assigns none.
+/// Checks the moved tasks: they were not started, would end sooner elsewhere by more than [`REASSIGN_MARGIN`], and go
+/// to free slots. A plan that moves tasks assigns none.
 pub(super) fn check_regives(state: &State, seen: &Observation, plan: &Plan) -> Result<(), TestCaseError> {
-    prop_assert!(plan.regive.is_empty() || plan.assign.is_empty());
+    prop_assert!(plan.reassign.is_empty() || plan.assign.is_empty());
     let mut got: BTreeMap<WorkerId, u32> = BTreeMap::new();
-    for piece in &plan.regive {
+    for piece in &plan.reassign {
         let tail = seen.tails.iter().find(|tail| {
-            (tail.worker, tail.job, tail.given) == (piece.from, piece.job, piece.given)
+            (tail.worker, tail.job, tail.fence) == (piece.from, piece.job, piece.fence)
                 && (tail.first..=tail.last).contains(&piece.first)
                 && piece.first + piece.count - 1 <= tail.last
         });
@@ -162,16 +162,16 @@ pub(super) fn check_regives(state: &State, seen: &Observation, plan: &Plan) -> R
         let Some(tail) = tail else { continue };
         let place = tail.before + (piece.first - tail.first);
         prop_assert!(place >= u64::from(tail.slots), "{piece:?} is about to start");
-        let Because::Slow { here, there } = piece.because else {
+        let AssignReason::Slow { here, there } = piece.reason else {
             return Err(TestCaseError::fail("another reason"));
         };
-        prop_assert!(here > there + REGIVE_MARGIN, "{piece:?}");
+        prop_assert!(here > there + REASSIGN_MARGIN, "{piece:?}");
         let to = seen.workers.iter().find(|view| view.id == piece.to);
         prop_assert!(to.is_some_and(|to| to.can.contains_key(&tail.spec)), "{piece:?}");
         *got.entry(piece.to).or_default() += piece.count as u32;
         for task in piece.first..piece.first + piece.count {
             let retry = state.retries.get(tail.env, piece.job, task).unwrap_or_default();
-            prop_assert!(retry.deaths == 0 && retry.regiven < REGIVES_MAX);
+            prop_assert!(retry.deaths == 0 && retry.reassigned < REASSIGNMENTS_MAX);
         }
     }
     for (id, count) in got {
@@ -189,16 +189,16 @@ pub(super) fn check_seen(state: &State, seen: &Observation) -> Result<(), TestCa
         let shown = seen.demand.iter().filter(|demand| demand.spec == *spec);
         let shown = shown.filter(|demand| demand.not_on.is_empty());
         let free = seen.workers.iter().filter_map(|view| {
-            let most = view.most.min(*view.can.get(spec)?);
-            Some(u64::from(most.saturating_sub(view.held)))
+            let max = view.max.min(*view.can.get(spec)?);
+            Some(u64::from(max.saturating_sub(view.held)))
         });
         let shown: u64 = shown.map(|demand| demand.count).sum();
         prop_assert!(shown <= free.sum(), "{shown} of {spec}");
     }
     prop_assert!(seen.demand.iter().all(|demand| demand.count > 0));
     let has_room = |view: &crate::plan::observation::WorkerView| {
-        let most = view.can.values().max().copied().unwrap_or(0);
-        view.held < view.most.min(most)
+        let max = view.can.values().max().copied().unwrap_or(0);
+        view.held < view.max.min(max)
     };
     prop_assert!(seen.workers.iter().all(has_room));
     for tail in &seen.tails {

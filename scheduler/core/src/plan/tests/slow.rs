@@ -54,16 +54,24 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
     pace.service.insert(spec_of(&log, quick), 20 * MILLISECOND);
     let give = |log: &mut Log, pace: &Pace| -> Vec<JobId> {
         let known = |_| {
-            Some(Known {
+            Some(WorkerInfo {
                 pace: Some(pace),
-                ..Known::default()
+                ..WorkerInfo::default()
             })
         };
         let limits = PlacementLimits::default();
-        let seen = observe(&log.state, log.at, &limits, Look::Ahead, &[], &log.failed, known);
+        let seen = observe(
+            &log.state,
+            log.at,
+            &limits,
+            ObserveFor::Assign,
+            &[],
+            &log.failed,
+            known,
+        );
         let plan = plan(&limits, &seen);
         let jobs = plan.assign.iter().map(|piece| piece.job).collect();
-        log.apply(Command::Adopt(plan));
+        log.apply(Command::ApplyPlan(plan));
         jobs
     };
     give(&mut log, &pace);
@@ -73,9 +81,9 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
     pace.service.insert(spec_of(&log, slow), 2 * SECOND);
     let ended = (0..held).find(|_| {
         let (key, run) = log.state.runs.of_worker(worker)[0];
-        let report = report(key.job, run.first, run.given, None);
-        let reports = vec![report];
-        log.apply(Command::Ended { worker, reports });
+        let report = report(key.job, run.first, run.fence, None);
+        let results = vec![report];
+        log.apply(Command::RecordResults { worker, results });
         give(&mut log, &pace).contains(&slow)
     });
     assert!(

@@ -2,32 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use crate::cloud::{CloudCall, CloudOutcome, Found, Newly, News};
+use crate::cloud::{CloudCall, CloudOutcome, ListedMachine, MachineNotice, NoticeKind};
 use crate::command::Command;
-use crate::leader::calls::Calls;
+use crate::leader::calls::CloudCalls;
 use crate::limits::{LIST_EVERY, LIST_SOON, SIGHTINGS_PER_ENTRY_MAX};
 use crate::replica::reconcile::reconcile;
 use crate::replica::{Output, Replica};
 use crate::state::State;
 use crate::state::fleet::machines::Machine;
-use crate::state::fleet::sightings::Sighting;
+use crate::state::fleet::observations::MachineObservation;
 use crate::types::{InstanceId, Time};
 
 impl Replica {
-    pub(super) fn listed(&mut self, region: String, begun: Time, outcome: CloudOutcome) {
+    pub(super) fn on_listed(&mut self, region: String, begun: Time, outcome: CloudOutcome) {
         let elapsed = self.elapsed_by_clock();
         let Some(leader) = self.leader.as_mut() else {
             return;
         };
         let one = leader.calls.lists.entry(region.clone()).or_default();
-        let found: Vec<Found> = match outcome {
+        let found: Vec<ListedMachine> = match outcome {
             CloudOutcome::Listed(found) => found,
-            CloudOutcome::Retry { after } => return one.again(elapsed, after),
-            _ => return one.again(elapsed, 0),
+            CloudOutcome::Retry { after } => return one.schedule_retry(elapsed, after),
+            _ => return one.schedule_retry(elapsed, 0),
         };
-        (one.under_way, one.failed) = (false, 0);
+        (one.in_flight, one.failed) = (false, 0);
         one.not_before = elapsed + list_every(&self.state, &region);
-        leader.calls.look.remove(&region);
+        leader.calls.list_soon.remove(&region);
         let is_first = leader.calls.listed.insert(region.clone());
         let gone = if is_first {
             leader.calls.found
@@ -36,11 +36,11 @@ impl Replica {
         };
         let calls = &leader.calls;
         let told = reconcile(&self.state, &region, (begun, gone), &found, |launch| {
-            calls.brings(launch)
+            calls.launch_prospect(launch)
         });
         self.end_strays(&region, begun, &found);
         for part in told.chunks(SIGHTINGS_PER_ENTRY_MAX) {
-            self.duty(Command::Seen(part.to_vec()));
+            self.duty(Command::MachinesObserved(part.to_vec()));
         }
     }
 
@@ -48,14 +48,14 @@ impl Replica {
     /// that was restored from an older backup may have machines that its state does not know.
     pub(in crate::replica) fn list_anyway(&mut self, region: String) {
         if let Some(leader) = self.leader.as_mut() {
-            leader.calls.look.insert(region);
+            leader.calls.list_soon.insert(region);
         }
     }
 
     /// Handles what the cloud reports about a machine without being asked. The machine's agent may report the same.
-    pub(in crate::replica) fn news(&mut self, news: News) {
+    pub(in crate::replica) fn on_machine_notice(&mut self, notice: MachineNotice) {
         let elapsed = self.elapsed_by_clock();
-        let known = self.state.machines.get(&news.machine);
+        let known = self.state.machines.get(&notice.machine);
         let worker = known
             .filter(|one| one.is_live())
             .map(|one| one.joined.map(|(worker, _)| worker));
@@ -63,37 +63,40 @@ impl Replica {
         let (Some(worker), Some(leader)) = (worker, self.leader.as_mut()) else {
             return;
         };
-        match news.what {
-            Newly::TakenBack(at) => self.noticed(news.machine, at),
-            Newly::AtRisk => {
+        match notice.what {
+            NoticeKind::TakenBack(at) => self.on_interruption_notice(notice.machine, at),
+            NoticeKind::AtRisk => {
                 if let Some(heard) = worker.and_then(|worker| leader.heard.get_mut(&worker)) {
                     heard.at_risk = true;
                 }
             }
-            Newly::Changed => leader.calls.look_soon(news.region, elapsed),
+            NoticeKind::Changed => leader.calls.list_soon(notice.region, elapsed),
         }
     }
 
     /// Records that the cloud will take a machine back at this time, unless an earlier time is recorded.
-    pub(in crate::replica) fn noticed(&mut self, machine: InstanceId, at: Time) {
+    pub(in crate::replica) fn on_interruption_notice(&mut self, machine: InstanceId, at: Time) {
         let known = self.state.machines.get(&machine);
         if known.is_some_and(|one| one.is_live() && one.notice.is_none_or(|before| at < before)) {
-            self.duty(Command::Seen(vec![Sighting::Noticed { machine, at }]));
+            self.duty(Command::MachinesObserved(vec![MachineObservation::Noticed {
+                machine,
+                at,
+            }]));
         }
     }
 }
 
 /// Asks the cloud to list the machines of each region that has or may have some, if that region's listing is due.
-pub(super) fn list(state: &State, calls: &mut Calls, elapsed: u64, now: Time, out: &mut Output) {
+pub(super) fn list(state: &State, calls: &mut CloudCalls, elapsed: u64, now: Time, out: &mut Output) {
     calls.machines.update(state);
     let of_launches = state.launches.live().map(|(_, launch)| &launch.wanted.region);
     let known = of_launches.chain(&calls.machines.regions);
-    let regions: BTreeSet<&String> = known.chain(&calls.look).collect();
-    let may = |region: &&String| calls.lists.get(*region).is_none_or(|one| one.may(elapsed));
+    let regions: BTreeSet<&String> = known.chain(&calls.list_soon).collect();
+    let may = |region: &&String| calls.lists.get(*region).is_none_or(|one| one.is_due(elapsed));
     let due: Vec<String> = regions.into_iter().filter(may).cloned().collect();
     for region in due {
-        calls.lists.entry(region.clone()).or_default().under_way = true;
-        calls.order(CloudCall::List { region }, now, &mut out.calls);
+        calls.lists.entry(region.clone()).or_default().in_flight = true;
+        calls.issue(CloudCall::List { region }, now, &mut out.calls);
     }
 }
 
@@ -112,8 +115,9 @@ fn list_every(state: &State, region: &str) -> u64 {
         None => machine.running.is_none() || machine.spare.is_some() || machine.notice.is_some(),
         Some(_) => true,
     };
-    match launches || machines.any(|(_, machine)| waits(machine)) {
-        true => LIST_SOON,
-        false => LIST_EVERY,
+    if launches || machines.any(|(_, machine)| waits(machine)) {
+        LIST_SOON
+    } else {
+        LIST_EVERY
     }
 }

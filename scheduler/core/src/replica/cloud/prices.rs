@@ -11,7 +11,7 @@ use crate::replica::Replica;
 use crate::state::State;
 use crate::state::fleet::buying::is_spot;
 use crate::state::fleet::machines::Machine;
-use crate::state::fleet::sightings::by_cloud;
+use crate::state::fleet::observations::by_cloud;
 use crate::types::{MicroUsd, Pool, Time};
 
 /// Describes which prices of one pool still have to be written to the log.
@@ -41,7 +41,7 @@ fn of_live(quote: &Quote, machine: &Machine) -> Option<Change> {
 fn of_ended(quote: &Quote, machine: &Machine) -> Option<Change> {
     let (_, ended) = machine.gone.filter(|_| machine.running.is_some())?;
     let before = |(at, price): &&(Time, MicroUsd)| *at <= ended && price.0 > 0;
-    let (at, price) = quote.lately.iter().rfind(before)?;
+    let (at, price) = quote.recent.iter().rfind(before)?;
     let differs = *at > machine.priced && price.min(&machine.bound) != &machine.price;
     differs.then_some(Change {
         from: machine.priced,
@@ -78,7 +78,7 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
     }
     let mut told = Vec::new();
     for (pool, change) in changed {
-        let lately = market.pools.get(pool).map_or(&[][..], |quote| &quote.lately);
+        let lately = market.pools.get(pool).map_or(&[][..], |quote| &quote.recent);
         let unseen = lately
             .iter()
             .filter(|(at, price)| *at > change.from && *at <= by_cloud(now) && price.0 > 0);
@@ -101,14 +101,14 @@ fn changes(state: &State, market: &MarketView) -> Vec<(Pool, MicroUsd, Time)> {
 
 impl Replica {
     /// Handles new prices and speeds of the market.
-    pub(in crate::replica) fn market(&mut self, market: Arc<MarketView>) {
+    pub(in crate::replica) fn on_market(&mut self, market: Arc<MarketView>) {
         self.told = market.clone();
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.ready) else {
             return;
         };
         let changes = changes(&self.state, &market);
         leader.market = market;
-        leader.fleet_wanted = true;
+        leader.round_wanted = true;
         if !changes.is_empty() {
             self.duty(Command::Prices(changes));
         }

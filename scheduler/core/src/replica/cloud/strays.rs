@@ -1,7 +1,7 @@
 //! Terminates machines that still run although the state has recorded their end.
 
 use super::only_observes;
-use crate::cloud::Found;
+use crate::cloud::ListedMachine;
 use crate::limits::SIGHT_DELAY_MAX;
 use crate::replica::Replica;
 use crate::types::{InstanceId, Time};
@@ -10,8 +10,8 @@ impl Replica {
     /// Terminates machines that the cloud's list (`found`) shows as alive, although the state recorded their end at
     /// least [`SIGHT_DELAY_MAX`] ago. This happens if an earlier leader was configured with another account or cluster
     /// name: it could not see the machines, and so recorded them as ended.
-    pub(super) fn end_strays(&mut self, region: &str, begun: Time, found: &[Found]) {
-        let stray = |one: &&Found| {
+    pub(super) fn end_strays(&mut self, region: &str, begun: Time, found: &[ListedMachine]) {
+        let stray = |one: &&ListedMachine| {
             let known = self.state.machines.get(&one.started.id);
             let gone = known.and_then(|machine| machine.gone);
             one.ended.is_none() && gone.is_some_and(|(_, at)| begun.0 >= at.0.saturating_add(SIGHT_DELAY_MAX))

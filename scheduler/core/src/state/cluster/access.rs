@@ -124,7 +124,7 @@ pub struct Holder {
 
 impl Holder {
     /// True if the holder's certificate with this serial number is accepted.
-    pub fn takes(&self, serial: EntryId) -> bool {
+    pub fn accepts_serial(&self, serial: EntryId) -> bool {
         !self.revoked && serial >= self.since
     }
 }
@@ -223,7 +223,7 @@ impl Access {
     }
 
     /// Records a user with a role, or a worker. The subject's certificates from before this entry become invalid.
-    fn hold(&mut self, context: &Context, subject: &Subject, role: Option<Role>) {
+    fn put_holder(&mut self, context: &Context, subject: &Subject, role: Option<Role>) {
         self.forget(context.index, subject);
         if role.is_none() {
             self.workers.insert((context.at, subject.clone()));
@@ -239,7 +239,7 @@ impl Access {
     }
 
     /// Sets the lowest serial number (`since`) at which the holder's certificates are valid.
-    fn keep(&mut self, subject: &Subject, since: EntryId) {
+    fn set_min_serial(&mut self, subject: &Subject, since: EntryId) {
         if let Some(holder) = self.holders.get_mut(subject) {
             holder.since = since;
         }
@@ -287,7 +287,7 @@ impl Access {
     }
 
     /// Notes that a secret was used. Deletes a login code after its last use.
-    fn note_use(&mut self, context: &Context, hash: &[u8; 32]) {
+    fn record_use(&mut self, context: &Context, hash: &[u8; 32]) {
         let Some(secret) = self.secrets.get_mut(hash) else {
             return;
         };

@@ -1,5 +1,5 @@
 //! The audit log: who changed something, from where and when, and who was refused. Start with [`AuditRecord`], then
-//! [`Trail`].
+//! [`AuditTrail`].
 //!
 //! When `apply` carries out a command of a person, a program or a machine, it also writes the audit record. So neither
 //! is lost without the other. `words` says which commands have a record. Audit records are kept records: they are only
@@ -15,7 +15,7 @@ use crate::command::{Command, Entry};
 use crate::limits::{AUDIT_DAYS, AUDIT_WORDS_BYTES_MAX};
 use crate::records::key::audit_key;
 use crate::records::table::{Digest, Table, encode, record_hash};
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{Caller, Index, SECOND, Time};
 use crate::version::AUDIT;
@@ -23,7 +23,7 @@ use crate::version::AUDIT;
 mod words;
 
 /// The hash of a record: a sha256 that covers the record and all records before it.
-pub type Link = [u8; 32];
+pub type ChainHash = [u8; 32];
 
 const DAY: u64 = 24 * 3600 * SECOND;
 
@@ -50,14 +50,14 @@ pub struct AuditRecord {
     /// Why the change or the call was refused; empty if it was not.
     pub refused: String,
     /// The record's hash; see [`AuditRecord::link`].
-    pub hash: Link,
+    pub hash: ChainHash,
 }
 
 impl AuditRecord {
     /// Computes the record's hash; `before` is the hash of the previous record. It is the sha256 of these lines, each
     /// with a newline at its end: `before` in hex, number, index, time in µs, environment, actor, address, action,
     /// what, refused. No field contains a newline.
-    pub fn link(&self, before: &Link) -> Link {
+    pub fn link(&self, before: &ChainHash) -> ChainHash {
         let mut sum = Sha256::new();
         let hex = hex::encode(before);
         let (number, index, at) = (
@@ -93,9 +93,9 @@ pub struct Day {
     /// The number after the day's last record.
     pub next: u64,
     /// The hash of the last record before this day.
-    pub before: Link,
+    pub before: ChainHash,
     /// The hash of the day's last record.
-    pub last: Link,
+    pub last: ChainHash,
     /// For how many days records are kept, as set when the day's last record was written.
     pub keep: u32,
     /// The sum of the hashes of the day's records, as [`State::kept_digest`] needs it.
@@ -103,7 +103,7 @@ pub struct Day {
 }
 
 /// The audit log's part of the state. The records themselves are only on disk.
-pub struct Trail {
+pub struct AuditTrail {
     /// A row for each day with records; the key counts days from 1970.
     pub(crate) days: Table<u64, Day>,
 }
@@ -116,16 +116,16 @@ pub struct Span {
     /// The number that the next record will get.
     pub next: u64,
     /// The hash of the record before the oldest one.
-    pub before: Link,
+    pub before: ChainHash,
     /// The hash of the last record.
-    pub last: Link,
+    pub last: ChainHash,
     /// For how many days records are kept.
     pub keep: u32,
 }
 
-impl Trail {
-    pub(crate) fn new(number: u8) -> Trail {
-        Trail {
+impl AuditTrail {
+    pub(crate) fn new(number: u8) -> AuditTrail {
+        AuditTrail {
             days: Table::new(number),
         }
     }
@@ -137,8 +137,8 @@ impl Trail {
             return Span {
                 first: 1,
                 next: 1,
-                before: Link::default(),
-                last: Link::default(),
+                before: ChainHash::default(),
+                last: ChainHash::default(),
                 keep: AUDIT_DAYS,
             };
         };
@@ -215,17 +215,17 @@ fn plain(text: &str) -> String {
 
 impl State {
     /// The audit log's part of the state.
-    pub fn audit(&self) -> &Trail {
+    pub fn audit(&self) -> &AuditTrail {
         &self.audit
     }
 
     /// Writes the audit record of an applied or rejected command, if a person, a program or a machine sent the command
     /// and the module `words` has a text for it. For [`Command::AuditCalls`], writes a record for each listed call.
-    pub(crate) fn note_for_audit(
+    pub(crate) fn record_audit(
         &mut self,
         context: &mut Context,
         entry: &Entry,
-        reply: &Result<Reply, Rejected>,
+        reply: &Result<Reply, CommandError>,
     ) {
         if entry.version < AUDIT {
             return;
@@ -233,7 +233,7 @@ impl State {
         if let Command::AuditCalls(refused) = &entry.command {
             refused
                 .iter()
-                .for_each(|one| self.audit.add(context, words::noted(one), None));
+                .for_each(|one| self.audit.add(context, words::audited_call(one), None));
             return;
         }
         let Caller {
@@ -276,7 +276,7 @@ impl State {
         self.audit.add(context, record, keep);
     }
 
-    pub(crate) fn audit_for(&mut self, days: u32) -> Result<Reply, Rejected> {
+    pub(crate) fn audit_for(&mut self, days: u32) -> Result<Reply, CommandError> {
         crate::validate::audit_days(days)?;
         Ok(Reply::Done)
     }

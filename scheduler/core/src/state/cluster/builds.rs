@@ -4,7 +4,7 @@
 //! [`version::BUILDS`]: crate::version::BUILDS
 
 use crate::event::Fact;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, ReplicaId};
 use crate::version::{Build, FIRST, VISITS};
@@ -25,9 +25,9 @@ impl State {
         context: &mut Context,
         server: ReplicaId,
         build: &Build,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         if self.members.get(server).is_none() {
-            return Err(Rejected::NotFound {
+            return Err(CommandError::NotFound {
                 what: "server",
                 id: server.0,
             });
@@ -35,14 +35,14 @@ impl State {
         if self.builds.get(&server) != Some(build) {
             self.builds.insert(server, build.clone());
             let build = build.clone();
-            context.tell(EnvId::default(), None, Fact::MemberBuild { server, build });
+            context.emit(EnvId::default(), None, Fact::MemberBuild { server, build });
         }
         Ok(Reply::Done)
     }
 
     /// Raises the cluster's version, from the next entry on. The leader has checked before that all servers know the
     /// new version. A server that does not know the version stops before it applies this entry.
-    pub(crate) fn upgrade(&mut self, context: &mut Context, to: u16) -> Result<Reply, Rejected> {
+    pub(crate) fn upgrade(&mut self, context: &mut Context, to: u16) -> Result<Reply, CommandError> {
         let from = self.version();
         if to > from {
             self.meta_mut().version = to;
@@ -50,7 +50,7 @@ impl State {
             if from < VISITS && to >= VISITS {
                 self.record_visits();
             }
-            context.tell(EnvId::default(), None, Fact::Upgraded { from, to });
+            context.emit(EnvId::default(), None, Fact::Upgraded { from, to });
         }
         Ok(Reply::Done)
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Allot;
+use crate::command::SetQuota;
 use crate::event::Fact;
 use crate::limits::{ENVIRONMENTS_MAX, FULL_RETRY, WEIGHT_MAX};
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, Time};
 
@@ -22,7 +22,7 @@ pub struct Counts {
     /// Tasks in the queue, or waiting to be tried again.
     pub waiting: u64,
     /// Tasks that workers hold.
-    pub given: u64,
+    pub assigned: u64,
     /// Tasks that ended with a result.
     pub succeeded: u64,
     /// Tasks that failed for good.
@@ -35,7 +35,7 @@ pub struct Counts {
 
 /// The limits of an environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Allotment {
+pub struct Quota {
     /// The environment's weight: environments with waiting photos share the workers in proportion to their weights.
     pub weight: u32,
     /// Maximum number of the environment's photos that may wait for a worker.
@@ -43,7 +43,7 @@ pub struct Allotment {
     /// Maximum number of the environment's jobs that have not ended.
     pub jobs: u64,
     /// Maximum number of the environment's photos that workers may hold at once.
-    pub given: u64,
+    pub assigned: u64,
 }
 
 /// An environment (tenant).
@@ -56,7 +56,7 @@ pub struct Environment {
     /// How many of the environment's jobs have not ended.
     pub jobs: u64,
     /// The environment's own limits. Where a limit is 0, the cluster's setting applies.
-    pub own: Allotment,
+    pub own: Quota,
     /// The machine costs charged to the environment, in millionths of USD. The environment pays for the time that its
     /// photos took, and for the idle time of machines that were bought or started for it.
     pub cost: u64,
@@ -66,7 +66,7 @@ pub struct Environment {
     /// How many times the environment's clients have probed whether the cluster accepts writes.
     pub probes: u64,
     /// When the environment last submitted photos; `None`: never.
-    pub fed: Option<Time>,
+    pub last_submit: Option<Time>,
 }
 
 /// All environments.
@@ -76,34 +76,34 @@ pub struct Environments {
     /// Photos that wait, in all environments together.
     waiting: u64,
     /// Photos that workers hold, of all environments together.
-    given: u64,
+    assigned: u64,
 }
 
 /// Mutable access to an environment's counts. When this value is dropped, the sums over all environments are updated.
-pub(crate) struct Books<'a> {
+pub(crate) struct CountsMut<'a> {
     counts: &'a mut Counts,
     before: Counts,
     waiting: &'a mut u64,
-    given: &'a mut u64,
+    assigned: &'a mut u64,
 }
 
-impl Deref for Books<'_> {
+impl Deref for CountsMut<'_> {
     type Target = Counts;
     fn deref(&self) -> &Counts {
         self.counts
     }
 }
 
-impl DerefMut for Books<'_> {
+impl DerefMut for CountsMut<'_> {
     fn deref_mut(&mut self) -> &mut Counts {
         self.counts
     }
 }
 
-impl Drop for Books<'_> {
+impl Drop for CountsMut<'_> {
     fn drop(&mut self) {
         *self.waiting = *self.waiting - self.before.waiting + self.counts.waiting;
-        *self.given = *self.given - self.before.given + self.counts.given;
+        *self.assigned = *self.assigned - self.before.assigned + self.counts.assigned;
     }
 }
 
@@ -113,7 +113,7 @@ impl Environments {
             table: Table::new(number),
             by_name: BTreeMap::new(),
             waiting: 0,
-            given: 0,
+            assigned: 0,
         }
     }
 
@@ -130,16 +130,16 @@ impl Environments {
             name: name.to_owned(),
             counts: Counts::default(),
             jobs: 0,
-            own: Allotment {
+            own: Quota {
                 weight: 1,
                 waiting: 0,
                 jobs: 0,
-                given: 0,
+                assigned: 0,
             },
             cost: 0,
             day: (0, 0),
             probes: 0,
-            fed: None,
+            last_submit: None,
         };
         self.table.insert(id, environment);
         self.by_name.insert(name.to_owned(), id);
@@ -167,23 +167,26 @@ impl Environments {
     }
 
     /// Photos that workers hold, of all environments together.
-    pub fn given(&self) -> u64 {
-        self.given
+    pub fn assigned(&self) -> u64 {
+        self.assigned
     }
 
-    pub(crate) fn counts_mut(&mut self, id: EnvId) -> Books<'_> {
+    pub(crate) fn counts_mut(&mut self, id: EnvId) -> CountsMut<'_> {
         let one = self.table.get_mut(&id).expect("a job's environment exists");
-        Books {
+        CountsMut {
             before: one.counts,
             counts: &mut one.counts,
             waiting: &mut self.waiting,
-            given: &mut self.given,
+            assigned: &mut self.assigned,
         }
     }
 
     fn sums(&self) -> (u64, u64) {
         let counts = || self.table.iter().map(|(_, one)| one.counts);
-        (counts().map(|c| c.waiting).sum(), counts().map(|c| c.given).sum())
+        (
+            counts().map(|c| c.waiting).sum(),
+            counts().map(|c| c.assigned).sum(),
+        )
     }
 
     /// Adds an opened job (`begun`) to the environment's count of unended jobs, or subtracts one that has ended.
@@ -212,7 +215,7 @@ impl Environments {
 
     /// Refunds `money` to an environment. `today` is the part of it that was charged for `day`. Returns how much was
     /// refunded: never more than the environment has paid.
-    pub(crate) fn give_back(&mut self, id: EnvId, money: u64, (day, today): (u64, u64)) -> u64 {
+    pub(crate) fn refund(&mut self, id: EnvId, money: u64, (day, today): (u64, u64)) -> u64 {
         let Some(environment) = self.table.get_mut(&id) else {
             return 0;
         };
@@ -225,13 +228,13 @@ impl Environments {
     }
 
     /// Records that the environment submitted photos.
-    pub(crate) fn note_photos(&mut self, id: EnvId, at: Time) {
-        self.get_mut(id).fed = Some(at);
+    pub(crate) fn record_submit(&mut self, id: EnvId, at: Time) {
+        self.get_mut(id).last_submit = Some(at);
     }
 
     /// When photos were last submitted, by any environment.
-    pub fn fed(&self) -> Option<Time> {
-        self.iter().filter_map(|(_, one)| one.fed).max()
+    pub fn last_submit(&self) -> Option<Time> {
+        self.iter().filter_map(|(_, one)| one.last_submit).max()
     }
 
     pub(crate) fn count_probe(&mut self, id: EnvId) -> u64 {
@@ -246,7 +249,7 @@ impl Environments {
             .iter()
             .map(|(id, environment)| (environment.name.clone(), *id))
             .collect();
-        (self.waiting, self.given) = self.sums();
+        (self.waiting, self.assigned) = self.sums();
     }
 
     /// Asserts that each environment's task counts add up, and that the totals over all environments and the index by
@@ -255,7 +258,7 @@ impl Environments {
         self.table.check();
         assert_eq!(self.by_name.len(), self.table.len());
         assert_eq!(
-            (self.waiting, self.given),
+            (self.waiting, self.assigned),
             self.sums(),
             "all environments together"
         );
@@ -264,7 +267,7 @@ impl Environments {
             let c = environment.counts;
             assert_eq!(
                 c.submitted,
-                c.waiting + c.given + c.succeeded + c.failed + c.cancelled + c.deleted,
+                c.waiting + c.assigned + c.succeeded + c.failed + c.cancelled + c.deleted,
                 "{environment:?}"
             );
         }
@@ -273,69 +276,70 @@ impl Environments {
 
 impl State {
     /// The limits of an environment. Where it has no limit of its own, the cluster's setting applies.
-    pub fn allotment(&self, id: EnvId) -> Allotment {
+    pub fn quota(&self, id: EnvId) -> Quota {
         let settings = &self.meta().settings;
         let own = self.environments.get(id).expect("a job's environment exists").own;
         let or = |own: u64, setting: u64| if own == 0 { setting } else { own };
-        Allotment {
+        Quota {
             weight: own.weight,
             waiting: or(own.waiting, settings.waiting_max),
             jobs: or(own.jobs, settings.live_jobs_max),
-            given: or(own.given, settings.given_max),
+            assigned: or(own.assigned, settings.given_max),
         }
     }
 
-    pub(crate) fn allot(&mut self, context: &mut Context, change: &Allot) -> Result<Reply, Rejected> {
+    pub(crate) fn set_quota(
+        &mut self,
+        context: &mut Context,
+        change: &SetQuota,
+    ) -> Result<Reply, CommandError> {
         let limit = ENVIRONMENTS_MAX as u64;
-        let too_many = Rejected::TooMany {
+        let too_many = CommandError::TooMany {
             field: "name",
             limit,
             what: "environments",
         };
         let id = self.environments.named(&change.name).ok_or(too_many)?;
         let own = &mut self.environments.get_mut(id).own;
-        *own = Allotment {
+        *own = Quota {
             weight: change
                 .weight
                 .map_or(own.weight, |weight| weight.clamp(1, WEIGHT_MAX)),
             waiting: change.max_waiting.unwrap_or(own.waiting),
             jobs: change.max_jobs.unwrap_or(own.jobs),
-            given: change.max_given.unwrap_or(own.given),
+            assigned: change.max_assigned.unwrap_or(own.assigned),
         };
         let name = change.name.clone();
-        context.tell(id, None, Fact::EnvironmentAllotted { name });
+        context.emit(id, None, Fact::EnvironmentAllotted { name });
         Ok(Reply::Done)
     }
 
     /// Rejects a new job if its environment has reached its limit on jobs that have not ended.
-    pub(crate) fn room_for_job(&self, env: EnvId) -> Result<(), Rejected> {
+    pub(crate) fn check_job_quota(&self, env: EnvId) -> Result<(), CommandError> {
         let have = self
             .environments
             .get(env)
             .map_or(0, |environment| environment.jobs);
-        within(
-            "jobs",
-            "jobs that have not ended",
-            have,
-            1,
-            self.allotment(env).jobs,
-        )
+        within("jobs", "jobs that have not ended", have, 1, self.quota(env).jobs)
     }
 
     /// Rejects new photos if they would exceed a limit of the whole cluster: on waiting photos, or on the bytes kept
     /// for jobs that have not ended.
-    pub(crate) fn room_in_cluster(&self, photos: u64, bytes: u64) -> Result<(), Rejected> {
+    pub(crate) fn check_cluster_limits(&self, photos: u64, bytes: u64) -> Result<(), CommandError> {
         let settings = &self.meta().settings;
-        let full = |field, what, have: u64, more: u64, limit| match have.saturating_add(more) <= limit {
-            true => Ok(()),
-            false => Err(Rejected::Full {
-                field,
-                what,
-                have,
-                more,
-                limit,
-                retry_after: Duration::from_micros(FULL_RETRY),
-            }),
+        let full = |field, what, have: u64, more: u64, limit| {
+            if have.saturating_add(more) <= limit {
+                Ok(())
+            } else {
+                Err(CommandError::Full {
+                    field,
+                    what,
+                    have,
+                    more,
+                    limit,
+                    retry_after: Duration::from_micros(FULL_RETRY),
+                })
+            }
         };
         let waiting = match photos {
             0 => Ok(()),
@@ -360,25 +364,26 @@ impl State {
     }
 
     /// Rejects photos beyond the queue limit of their environment.
-    pub(crate) fn room_for_photos(&self, env: EnvId, more: u64) -> Result<(), Rejected> {
+    pub(crate) fn check_photo_quota(&self, env: EnvId, more: u64) -> Result<(), CommandError> {
         let have = self
             .environments
             .get(env)
             .map_or(0, |environment| environment.counts.waiting);
-        within(
-            "photos",
-            "photos waiting",
-            have,
-            more,
-            self.allotment(env).waiting,
-        )
+        within("photos", "photos waiting", have, more, self.quota(env).waiting)
     }
 }
 
-fn within(field: &'static str, what: &'static str, have: u64, more: u64, limit: u64) -> Result<(), Rejected> {
-    match more == 0 || have.saturating_add(more) <= limit {
-        true => Ok(()),
-        false => Err(Rejected::Quota {
+fn within(
+    field: &'static str,
+    what: &'static str,
+    have: u64,
+    more: u64,
+    limit: u64,
+) -> Result<(), CommandError> {
+    if more == 0 || have.saturating_add(more) <= limit {
+        Ok(())
+    } else {
+        Err(CommandError::Quota {
             field,
             what,
             have,
@@ -386,6 +391,6 @@ fn within(field: &'static str, what: &'static str, have: u64, more: u64, limit: 
             limit,
             retry_at: None,
             retry_after: Duration::ZERO,
-        }),
+        })
     }
 }

@@ -29,9 +29,10 @@ impl State {
     /// entry if that is later.
     pub(crate) fn time_of(&self, stamp: Time) -> Time {
         let now = self.now();
-        let earliest = match self.version() >= IDS {
-            true => Time(now.0.saturating_add(1)),
-            false => now,
+        let earliest = if self.version() >= IDS {
+            Time(now.0.saturating_add(1))
+        } else {
+            now
         };
         earliest.max(stamp)
     }
@@ -77,7 +78,7 @@ mod tests {
         job
     }
 
-    fn apply(state: &mut State, at: Time, command: Command) -> Result<Reply, crate::reply::Rejected> {
+    fn apply(state: &mut State, at: Time, command: Command) -> Result<Reply, crate::reply::CommandError> {
         let entry = Entry {
             version: state.version(),
             at,
@@ -89,7 +90,7 @@ mod tests {
             command,
         };
         let applied = state.apply(state.applied() + 1, 1, Some(&entry));
-        state.settle();
+        state.take_changes();
         state.check();
         let mut records = Vec::new();
         state.dump(|key, value| records.push((key, value)));
@@ -101,9 +102,9 @@ mod tests {
     fn ids_go_on_with_the_time_after_the_upgrade() {
         let mut state = State::new();
         let begun = Time(1_000 * SECOND);
-        apply(&mut state, begun, Command::Upgrade { to: IDS - 1 }).expect("a newer version");
+        apply(&mut state, begun, Command::FinalizeUpgrade { to: IDS - 1 }).expect("a newer version");
         assert_eq!(open(&mut state, begun), JobId(2));
-        apply(&mut state, begun, Command::Upgrade { to: IDS }).expect("a newer version");
+        apply(&mut state, begun, Command::FinalizeUpgrade { to: IDS }).expect("a newer version");
         assert!(state.jobs.get(JobId(2)).is_some(), "old jobs keep their ids");
         assert_eq!(open(&mut state, Time(begun.0 + SECOND)), JobId(3 + SECOND));
         let soon = Time(begun.0 + 2 * SECOND);

@@ -14,7 +14,7 @@ use crate::event::Fact;
 use crate::limits::MEMBERS_MAX;
 use crate::records::key::Key as _;
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, ReplicaId};
 
@@ -87,7 +87,7 @@ pub struct Voters {
 impl Voters {
     /// True if `holds` is true for a majority of the voters. A joint configuration needs a majority of the old voters
     /// and a majority of the new ones.
-    pub fn most(&self, holds: impl Fn(ReplicaId) -> bool) -> bool {
+    pub fn has_majority(&self, holds: impl Fn(ReplicaId) -> bool) -> bool {
         let mut sides = [&self.incoming, &self.outgoing].into_iter();
         sides.all(|side| side.is_empty() || 2 * side.iter().filter(|id| holds(**id)).count() > side.len())
     }
@@ -95,7 +95,7 @@ impl Voters {
 
 /// Why the other servers refuse a server.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Stranger {
+pub enum PeerRefusal {
     /// No server has this id any more: see [`State::was_removed`].
     #[error(
         "server {0} was removed from the cluster, or its id was skipped; stop it for good. A new server gets a new id: \
@@ -174,7 +174,7 @@ impl Members {
     }
 
     /// The change of members in progress, in words; `None` if there is none.
-    pub fn under_way(&self) -> Option<String> {
+    pub fn change_in_progress(&self) -> Option<String> {
         let of = |role| {
             let of = self.iter().filter(|(_, member)| member.role == role);
             of.map(|(id, _)| id.to_string()).collect::<Vec<_>>()
@@ -192,8 +192,8 @@ impl Members {
         (!said.is_empty()).then(|| said.join(" and "))
     }
 
-    fn must_rest(&self) -> Result<(), Rejected> {
-        match self.under_way() {
+    fn check_no_change(&self) -> Result<(), CommandError> {
+        match self.change_in_progress() {
             None => Ok(()),
             Some(what) => Err(invalid(
                 "members",
@@ -205,7 +205,7 @@ impl Members {
     }
 
     /// Checks that no server but `except` has the addresses of `new`.
-    fn are_free(&self, new: &Founder, except: Option<ReplicaId>) -> Result<(), Rejected> {
+    fn check_addresses_free(&self, new: &Founder, except: Option<ReplicaId>) -> Result<(), CommandError> {
         for (id, member) in self.iter().filter(|(id, _)| Some(*id) != except) {
             let taken = [&member.peer, &member.client];
             for (field, address) in [("peer", &new.peer), ("client", &new.client)] {
@@ -237,16 +237,16 @@ pub fn admits(
     last: ReplicaId,
     id: ReplicaId,
     incarnation: u64,
-) -> Result<(), Stranger> {
+) -> Result<(), PeerRefusal> {
     match member {
         Some(member) if member.incarnation != 0 && member.incarnation != incarnation => {
-            Err(Stranger::OtherDisk {
+            Err(PeerRefusal::OtherDisk {
                 id,
                 known: member.incarnation,
                 said: incarnation,
             })
         }
-        None if id <= last => Err(Stranger::Removed(id)),
+        None if id <= last => Err(PeerRefusal::Removed(id)),
         _ => Ok(()),
     }
 }
@@ -254,7 +254,7 @@ pub fn admits(
 impl State {
     /// Checks whether the other servers may accept messages from a server with this id and data directory. An id that
     /// this replica does not know yet passes: newer entries may have added it.
-    pub fn admits(&self, id: ReplicaId, incarnation: u64) -> Result<(), Stranger> {
+    pub fn admits(&self, id: ReplicaId, incarnation: u64) -> Result<(), PeerRefusal> {
         admits(self.members.get(id), self.meta().last_member, id, incarnation)
     }
 
@@ -297,8 +297,8 @@ impl State {
     }
 
     /// Whether a server may be added. The leader checks this before it proposes, and `apply` checks it again.
-    pub fn may_add(&self, new: &Founder, replaces: Option<ReplicaId>) -> Result<(), Rejected> {
-        self.members.must_rest()?;
+    pub fn may_add(&self, new: &Founder, replaces: Option<ReplicaId>) -> Result<(), CommandError> {
+        self.members.check_no_change()?;
         if self.members.is_empty() {
             return Err(invalid("members", "the cluster has not begun".to_owned()));
         }
@@ -313,18 +313,18 @@ impl State {
         }
         // The new server may reuse the addresses of the one that it replaces. They cannot be confused: the handshake
         // between servers names the id of the intended recipient.
-        self.members.are_free(new, replaces)?;
+        self.members.check_addresses_free(new, replaces)?;
         if let Some(old) = replaces {
             let role = self.members.get(old).map(|member| member.role);
             if role != Some(Role::Voter) {
-                return Err(Rejected::NotFound {
+                return Err(CommandError::NotFound {
                     what: "server",
                     id: old.0,
                 });
             }
         }
         if self.members.table.len() - usize::from(replaces.is_some()) >= MEMBERS_MAX {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "server",
                 limit: MEMBERS_MAX as u64,
                 what: "servers",
@@ -334,20 +334,21 @@ impl State {
     }
 
     /// Whether a server may be removed; `Ok(false)`: no server has this id any more.
-    pub fn may_remove(&self, id: ReplicaId) -> Result<bool, Rejected> {
+    pub fn may_remove(&self, id: ReplicaId) -> Result<bool, CommandError> {
         let Some(member) = self.members.get(id) else {
-            return match self.was_removed(id) && id.0 != 0 {
-                true => Ok(false),
-                false => Err(Rejected::NotFound {
+            return if self.was_removed(id) && id.0 != 0 {
+                Ok(false)
+            } else {
+                Err(CommandError::NotFound {
                     what: "server",
                     id: id.0,
-                }),
+                })
             };
         };
         if member.role == Role::Learner {
             return Ok(true);
         }
-        self.members.must_rest()?;
+        self.members.check_no_change()?;
         if self.members.table.len() == 1 {
             let why = format!("{id} is the only server; a cluster has at least one");
             return Err(invalid("server", why));
@@ -360,7 +361,7 @@ impl State {
         context: &mut Context,
         new: &Founder,
         replaces: Option<ReplicaId>,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         self.may_add(new, replaces)?;
         let member = Member {
             peer: new.peer.clone(),
@@ -373,7 +374,7 @@ impl State {
         self.meta_mut().last_member = new.id;
         self.members_changed(context);
         let server = new.id;
-        context.tell(EnvId::default(), None, Fact::MemberAdded { server, replaces });
+        context.emit(EnvId::default(), None, Fact::MemberAdded { server, replaces });
         Ok(Reply::Done)
     }
 
@@ -382,11 +383,11 @@ impl State {
         context: &mut Context,
         server: ReplicaId,
         incarnation: u64,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         if let Err(stranger) = self.admits(server, incarnation) {
             return Err(invalid("incarnation", stranger.to_string()));
         }
-        let not_found = Rejected::NotFound {
+        let not_found = CommandError::NotFound {
             what: "server",
             id: server.0,
         };
@@ -394,18 +395,18 @@ impl State {
         if member.incarnation == 0 {
             member.incarnation = incarnation;
             self.members_changed(context);
-            context.tell(EnvId::default(), None, Fact::MemberMet { server, incarnation });
+            context.emit(EnvId::default(), None, Fact::MemberMet { server, incarnation });
         }
         Ok(Reply::Done)
     }
 
     /// Checks whether a server may get these addresses. `Ok(true)` means that it has them already.
-    pub fn may_move(&self, to: &Founder) -> Result<bool, Rejected> {
-        let member = self.members.get(to.id).ok_or(Rejected::NotFound {
+    pub fn may_move(&self, to: &Founder) -> Result<bool, CommandError> {
+        let member = self.members.get(to.id).ok_or(CommandError::NotFound {
             what: "server",
             id: to.id.0,
         })?;
-        self.members.are_free(to, Some(to.id))?;
+        self.members.check_addresses_free(to, Some(to.id))?;
         Ok((&member.peer, &member.client) == (&to.peer, &to.client))
     }
 
@@ -415,7 +416,7 @@ impl State {
         server: ReplicaId,
         peer: &str,
         client: &str,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let to = Founder {
             id: server,
             peer: peer.to_owned(),
@@ -427,7 +428,7 @@ impl State {
         {
             (member.peer, member.client) = (to.peer, to.client);
             self.members_changed(context);
-            context.tell(EnvId::default(), None, Fact::MemberMoved { server });
+            context.emit(EnvId::default(), None, Fact::MemberMoved { server });
         }
         Ok(Reply::Done)
     }
@@ -436,10 +437,10 @@ impl State {
         &mut self,
         context: &mut Context,
         server: ReplicaId,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let learner = self.members.get(server).filter(|m| m.role == Role::Learner);
         let Some(replaces) = learner.map(|member| member.replaces) else {
-            return Err(Rejected::NotFound {
+            return Err(CommandError::NotFound {
                 what: "learner",
                 id: server.0,
             });
@@ -454,7 +455,7 @@ impl State {
             self.set_role(old, Role::Leaving);
         }
         self.members_changed(context);
-        context.tell(EnvId::default(), None, Fact::MemberPromoted { server, replaces });
+        context.emit(EnvId::default(), None, Fact::MemberPromoted { server, replaces });
         Ok(Reply::Done)
     }
 
@@ -467,23 +468,23 @@ impl State {
         &mut self,
         context: &mut Context,
         server: ReplicaId,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         if !self.may_remove(server)? {
             return Ok(Reply::Done);
         }
         let is_learner = self.members.get(server).map(|member| member.role) == Some(Role::Learner);
         if is_learner {
             self.members.table.remove(&server);
-            context.tell(EnvId::default(), None, Fact::MemberRemoved { server });
+            context.emit(EnvId::default(), None, Fact::MemberRemoved { server });
         } else {
             self.set_role(server, Role::Leaving);
-            context.tell(EnvId::default(), None, Fact::MemberLeaving { server });
+            context.emit(EnvId::default(), None, Fact::MemberLeaving { server });
         }
         self.members_changed(context);
         Ok(Reply::Done)
     }
 
-    pub(crate) fn members_settle(&mut self, context: &mut Context) -> Result<Reply, Rejected> {
+    pub(crate) fn members_settle(&mut self, context: &mut Context) -> Result<Reply, CommandError> {
         if !self.members.is_joint() {
             return Err(invalid("members", "no change is under way".to_owned()));
         }
@@ -493,18 +494,18 @@ impl State {
                 Role::Entering => self.set_role(server, Role::Voter),
                 Role::Leaving => {
                     self.members.table.remove(&server);
-                    context.tell(EnvId::default(), None, Fact::MemberRemoved { server });
+                    context.emit(EnvId::default(), None, Fact::MemberRemoved { server });
                 }
                 Role::Learner | Role::Voter => {}
             }
         }
         self.members_changed(context);
         let voters = self.members.voters().incoming;
-        context.tell(EnvId::default(), None, Fact::MembersSettled { voters });
+        context.emit(EnvId::default(), None, Fact::MembersSettled { voters });
         Ok(Reply::Done)
     }
 }
 
-fn invalid(field: &'static str, why: String) -> Rejected {
-    Rejected::Invalid { field, why }
+fn invalid(field: &'static str, why: String) -> CommandError {
+    CommandError::Invalid { field, why }
 }

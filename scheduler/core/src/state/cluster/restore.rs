@@ -2,10 +2,10 @@
 //! applies.
 
 use crate::event::{Cause, Fact};
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::cluster::members::Founder;
-use crate::state::work::outcomes::Lost;
-use crate::state::work::workers::Standing;
+use crate::state::work::outcomes::LostAttempt;
+use crate::state::work::workers::SessionState;
 use crate::state::{Context, State};
 use crate::types::{ClusterId, EnvId, ReplicaId, WorkerId};
 
@@ -26,37 +26,37 @@ impl State {
         context: &mut Context,
         cluster: &ClusterId,
         founders: &[Founder],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let before = self.meta().cluster.clone();
         if before == ClusterId::default() || before == *cluster {
-            return Err(Rejected::AlreadyBegun);
+            return Err(CommandError::AlreadyBegun);
         }
         self.meta_mut().cluster = cluster.clone();
         let live: Vec<WorkerId> = self.workers.iter_live().map(|(id, _)| id).collect();
         for worker in live {
-            let tasks = self.give_back(context, worker);
-            self.workers.end(worker, Standing::Lost, WHY, context.at);
+            let tasks = self.requeue_all(context, worker);
+            self.workers.end(worker, SessionState::Lost, WHY, context.at);
             let why = WHY.to_owned();
-            context.tell(EnvId::default(), None, Fact::WorkerLost { worker, tasks, why });
+            context.emit(EnvId::default(), None, Fact::WorkerLost { worker, tasks, why });
         }
         let gone: Vec<ReplicaId> = self.members.iter().map(|(id, _)| id).collect();
         gone.iter().for_each(|id| self.members.remove(*id));
         self.found(context, founders);
         let cluster = cluster.clone();
-        context.tell(EnvId::default(), None, Fact::Restored { cluster, before });
+        context.emit(EnvId::default(), None, Fact::Restored { cluster, before });
         Ok(Reply::Done)
     }
 
     /// Returns the tasks of a worker to the queue, however many attempts they have lost before. Late tasks are dropped
     /// instead if their job drops late photos. Returns how many tasks the worker held.
-    fn give_back(&mut self, context: &mut Context, worker: WorkerId) -> u64 {
+    fn requeue_all(&mut self, context: &mut Context, worker: WorkerId) -> u64 {
         let mut tasks = 0;
         for (key, run) in self.runs.of_worker(worker) {
             for task in run.first..=key.last {
                 let (now_key, now) = self.runs.of_task(key.env, key.job, task).expect("still held");
-                let lost = Lost {
+                let lost = LostAttempt {
                     worker,
-                    given: now.given,
+                    fence: now.fence,
                     cause: Cause::WorkerLost,
                     message: WHY.as_bytes(),
                 };
@@ -64,9 +64,10 @@ impl State {
                 let job = self.jobs.get_in(key.env, key.job).expect("a run's job");
                 // Drop a late task here if its job drops late photos: its deadline is already marked as passed, so no
                 // later command would drop it.
-                match self.is_dropped(job, task) {
-                    true => self.drop_held(context, now_key, task, &lost),
-                    false => self.put_back(context, key.env, now_key, task, &lost),
+                if self.is_dropped(job, task) {
+                    self.drop_held(context, now_key, task, &lost);
+                } else {
+                    self.requeue_task(context, key.env, now_key, task, &lost);
                 }
             }
         }

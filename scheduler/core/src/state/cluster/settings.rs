@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Fact;
 use crate::limits;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, SECOND};
 
@@ -22,7 +22,7 @@ pub enum Unit {
 
 /// The description of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct About {
+pub struct SettingInfo {
     /// The setting's name, as users write it.
     pub name: &'static str,
     /// What the setting does, as servers describe it to programs.
@@ -56,9 +56,9 @@ macro_rules! settings {
             pub const ALL: &'static [Setting] = &[$(Setting::$setting,)*];
 
             /// The description of this setting.
-            pub fn about(self) -> About {
+            pub fn about(self) -> SettingInfo {
                 match self {
-                    $(Setting::$setting => About {
+                    $(Setting::$setting => SettingInfo {
                         name: stringify!($field),
                         what: concat!($($what,)+).trim_ascii_start(),
                         unit: Unit::$unit,
@@ -132,7 +132,7 @@ settings! {
     /// most jobs an environment may have that have not ended, if it has no limit of its own
     live_jobs_max LiveJobsMax: Count, limits::JOBS_MAX as u64, 1, u64::MAX;
     /// most photos of an environment that workers may hold at once, if it has no limit of its own
-    given_max GivenMax: Count, limits::GIVEN_PER_ENVIRONMENT_MAX, 1, u64::MAX;
+    given_max GivenMax: Count, limits::ASSIGNED_PER_ENVIRONMENT_MAX, 1, u64::MAX;
     // A photo fails for good after this many recogniser processes have crashed or timed out while they worked on it.
     /// recognisers' processes that a photo may take with it
     max_deaths MaxDeaths: Count, 3, 1, limits::ATTEMPTS_MAX as u64;
@@ -183,23 +183,26 @@ impl Settings {
     /// # Errors
     ///
     /// Names the first field that is out of its range or conflicts with another.
-    pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Settings, Rejected> {
+    pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Settings, CommandError> {
         let mut new = self.clone();
         for (setting, value) in changes {
             let about = setting.about();
             if !(about.min..=about.max).contains(value) {
-                let (from, to) = (about.unit.say(about.min), about.unit.say(about.max));
-                return Err(Rejected::Invalid {
+                let (from, to) = (about.unit.format(about.min), about.unit.format(about.max));
+                return Err(CommandError::Invalid {
                     field: about.name,
-                    why: format!("{} is not within {from} to {to}", about.unit.say(*value)),
+                    why: format!("{} is not within {from} to {to}", about.unit.format(*value)),
                 });
             }
             new.set(*setting, *value);
         }
         // A repeated request with a remembered key is answered with the key's job, so that job must still exist.
         if new.retention < new.key_for {
-            let (retention, key_for) = (Unit::Duration.say(new.retention), Unit::Duration.say(new.key_for));
-            return Err(Rejected::Invalid {
+            let (retention, key_for) = (
+                Unit::Duration.format(new.retention),
+                Unit::Duration.format(new.key_for),
+            );
+            return Err(CommandError::Invalid {
                 field: "retention",
                 why: format!(
                     "{retention} would delete jobs whose keys are remembered for {key_for} (key_for); make it no shorter, or key_for too"
@@ -212,7 +215,7 @@ impl Settings {
 
 impl Unit {
     /// A setting's value with its unit, as text, such as `30s`.
-    pub fn say(self, value: u64) -> String {
+    pub fn format(self, value: u64) -> String {
         const DAY: u64 = 24 * 3600 * SECOND;
         match self {
             Unit::Count => value.to_string(),
@@ -228,7 +231,7 @@ impl State {
         &mut self,
         context: &mut Context,
         changes: &[(Setting, u64)],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let settings = self.meta().settings.with(changes)?;
         self.meta_mut().settings = settings;
         for (setting, value) in changes {
@@ -236,7 +239,7 @@ impl State {
                 name: setting.about().name,
                 value: *value,
             };
-            context.tell(EnvId::default(), None, fact);
+            context.emit(EnvId::default(), None, fact);
         }
         Ok(Reply::Done)
     }
@@ -271,7 +274,11 @@ mod tests {
             {
                 let rejected = settings.with(&[(*setting, value)]).unwrap_err();
                 assert_eq!(rejected.field(), about.name);
-                let range = format!("{} to {}", about.unit.say(about.min), about.unit.say(about.max));
+                let range = format!(
+                    "{} to {}",
+                    about.unit.format(about.min),
+                    about.unit.format(about.max)
+                );
                 assert!(rejected.to_string().ends_with(&range), "{rejected}");
             }
         }

@@ -5,14 +5,14 @@ use crate::command::Join;
 use crate::policy::bill::cost;
 use crate::policy::environment::EnvRule;
 use crate::state::State;
-use crate::state::fleet::launches::Wanted;
+use crate::state::fleet::launches::LaunchSpec;
 use crate::types::{EnvId, MicroUsd, SpecId, Time, WorkerId};
 
 impl State {
     /// The policy's rule for an environment, if it has one.
     pub fn rule(&self, env: EnvId) -> Option<&EnvRule> {
         let name = &self.environments.get(env)?.name;
-        self.control.known()?.scaling.rule(name)
+        self.control.stored()?.policy.rule(name)
     }
 
     /// True if an environment's photos may be processed in a region.
@@ -39,35 +39,35 @@ impl State {
     /// What is left of an environment's daily budget on the day of `at`, in millionths of USD; `None` if it has no
     /// budget. Subtracts what the environment has spent on that day, and the most that its machines and pending
     /// launches can cost in the next `caps.committed` µs.
-    pub fn left_of(&self, env: EnvId, at: Time) -> Option<u64> {
-        let most = self.rule(env).map(|rule| rule.day).filter(|day| *day > 0)?;
+    pub fn budget_left(&self, env: EnvId, at: Time) -> Option<u64> {
+        let max = self.rule(env).map(|rule| rule.day).filter(|day| *day > 0)?;
         let spent = self.spent_by(env, at);
-        let committed = self.control.known()?.scaling.caps.committed;
-        let ahead = cost(MicroUsd(self.burn_of(env)), committed);
-        Some(most.saturating_sub(spent).saturating_sub(ahead))
+        let committed = self.control.stored()?.policy.caps.committed;
+        let ahead = cost(MicroUsd(self.burn_rate(env)), committed);
+        Some(max.saturating_sub(spent).saturating_sub(ahead))
     }
 
     /// The highest possible hourly cost of an environment's machines and pending launches, in millionths of USD.
     /// Stopped machines are left out.
-    fn burn_of(&self, env: EnvId) -> u64 {
+    fn burn_rate(&self, env: EnvId) -> u64 {
         let terms = self.terms();
         let there = self
             .machines
             .live()
             .filter(|(_, one)| one.env == env && !one.is_stopped());
         let there = there.fold(0u64, |sum, (_, machine)| {
-            sum.saturating_add(machine.bound.0).saturating_add(terms.beside())
+            sum.saturating_add(machine.bound.0).saturating_add(terms.extras())
         });
         let coming = self
             .launches
             .live()
-            .filter(|(_, launch)| launch.because.env == env);
+            .filter(|(_, launch)| launch.reason.env == env);
         coming.fold(there, |sum, (_, launch)| {
-            let coming = Wanted {
-                count: launch.coming(),
+            let coming = LaunchSpec {
+                count: launch.machines_expected(),
                 ..launch.wanted.clone()
             };
-            sum.saturating_add(coming.dearest(&terms).0)
+            sum.saturating_add(coming.worst_case(&terms).0)
         })
     }
 }

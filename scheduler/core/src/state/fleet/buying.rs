@@ -3,9 +3,9 @@
 //! cloud.
 
 use super::control::Brake;
-use super::launches::{Lack, Launch, Outcome, Wanted};
-use super::machines::{EndWhy, Machine};
-use crate::command::{Ahead, Buy, Flip, LetGo, Scale, Sizing};
+use super::launches::{ClosureReason, Launch, LaunchSpec, Outcome};
+use super::machines::{EndReason, Machine};
+use crate::command::{AheadReason, Buy, PriceFlip, Release, Scale, Sizing};
 use crate::event::Fact;
 use crate::limits::{
     CHOICES_PER_LAUNCH_MAX, DRAINS_PER_PLAN_MAX, LAUNCH_VALID, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX,
@@ -13,8 +13,8 @@ use crate::limits::{
 };
 use crate::policy::bill::{HOUR, cost};
 use crate::policy::{Mode, WHOLE};
-use crate::reply::{Rejected, Reply};
-use crate::state::work::workers::Standing;
+use crate::reply::{CommandError, Reply};
+use crate::state::work::workers::SessionState;
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, LaunchId, Market, MicroUsd, Pool, Time};
 
@@ -52,7 +52,7 @@ pub struct Settled {
     /// Machines that the cloud's answer named.
     pub started: Vec<Started>,
     /// Kinds of machines that the cloud could not give: zone id, type, why.
-    pub lacked: Vec<(String, String, Lack)>,
+    pub lacked: Vec<(String, String, ClosureReason)>,
 }
 
 impl State {
@@ -64,14 +64,14 @@ impl State {
             sum.vcpus += u64::from(machine.vcpus);
             sum.burn = sum
                 .burn
-                .saturating_add(machine.bound.0.saturating_add(terms.beside()));
+                .saturating_add(machine.bound.0.saturating_add(terms.extras()));
         }
         for (_, launch) in self.launches.live() {
-            let coming = Wanted {
-                count: launch.coming(),
+            let coming = LaunchSpec {
+                count: launch.machines_expected(),
                 ..launch.wanted.clone()
             };
-            let (burn, vcpus) = coming.dearest(&terms);
+            let (burn, vcpus) = coming.worst_case(&terms);
             sum.instances += u64::from(coming.count);
             sum.vcpus += vcpus;
             sum.burn = sum.burn.saturating_add(burn);
@@ -81,9 +81,9 @@ impl State {
 
     /// The environment for which a machine is bought. A replacement belongs to the environment of the machine that it
     /// replaces.
-    fn whose(&self, because: &Sizing) -> EnvId {
+    fn buyer(&self, because: &Sizing) -> EnvId {
         let before = match &because.ahead {
-            Some(Ahead::Cheaper { machine, .. } | Ahead::Smaller { machine, .. }) => {
+            Some(AheadReason::Cheaper { machine, .. } | AheadReason::Smaller { machine, .. }) => {
                 self.machines.get(machine)
             }
             _ => None,
@@ -91,10 +91,10 @@ impl State {
         before.map_or(because.env, |machine| machine.env)
     }
 
-    pub(crate) fn scale(&mut self, context: &mut Context, plan: &Scale) -> Result<Reply, Rejected> {
+    pub(crate) fn scale(&mut self, context: &mut Context, plan: &Scale) -> Result<Reply, CommandError> {
         let (mut taken, mut dropped) = (0, 0);
         if !plan.buy.is_empty() {
-            self.brake_dear_photos(context);
+            self.brake_on_photo_cost(context);
         }
         for (place, buy) in plan.buy.iter().take(LAUNCHES_PER_PLAN_MAX as usize).enumerate() {
             let id = LaunchId(context.index * LAUNCHES_PER_PLAN_MAX + place as u64);
@@ -105,7 +105,7 @@ impl State {
                 }
                 Err(why) => {
                     dropped += 1;
-                    context.tell(
+                    context.emit(
                         EnvId::default(),
                         None,
                         Fact::LaunchDropped {
@@ -124,33 +124,35 @@ impl State {
                 }
                 Err(why) => {
                     dropped += 1;
-                    context.tell(EnvId::default(), None, Fact::LaunchDropped { count: 1, why });
+                    context.emit(EnvId::default(), None, Fact::LaunchDropped { count: 1, why });
                 }
             }
         }
-        for rest in plan.rest.iter().take(DRAINS_PER_PLAN_MAX) {
-            match self.rest(context, rest) {
-                true => taken += 1,
-                false => dropped += 1,
+        for rest in plan.stop.iter().take(DRAINS_PER_PLAN_MAX) {
+            if self.stop_spare(context, rest) {
+                taken += 1;
+            } else {
+                dropped += 1;
             }
         }
-        for let_go in plan.let_go.iter().take(DRAINS_PER_PLAN_MAX) {
-            match self.let_go(context, let_go) {
-                true => taken += 1,
-                false => dropped += 1,
+        for let_go in plan.release.iter().take(DRAINS_PER_PLAN_MAX) {
+            if self.release_machine(context, let_go) {
+                taken += 1;
+            } else {
+                dropped += 1;
             }
         }
-        for flip in &plan.dear {
-            self.set_dear(context, flip);
+        for flip in &plan.overpriced {
+            self.set_overpriced(context, flip);
             taken += 1;
         }
-        if let Some(short) = plan.short {
-            let since = self.control.get().short.map_or(context.at, |(_, since)| since);
-            self.control.get_mut().short = short.map(|short| (short, since));
-            context.tell(EnvId::default(), None, Fact::Short { short });
+        if let Some(short) = plan.shortage {
+            let since = self.control.get().shortage.map_or(context.at, |(_, since)| since);
+            self.control.get_mut().shortage = short.map(|short| (short, since));
+            context.emit(EnvId::default(), None, Fact::Short { short });
             taken += 1;
         }
-        Ok(Reply::Adopted { runs: taken, dropped })
+        Ok(Reply::PlanApplied { runs: taken, dropped })
     }
 
     /// Whether the caps allow `count` more machines for an environment. `vcpus` and `burn` (cost an hour) are the sums
@@ -163,8 +165,8 @@ impl State {
         env: EnvId,
         at: Time,
     ) -> Result<(), &'static str> {
-        let scaling = self.control.get().scaling;
-        let (have, caps) = (self.committed(), &scaling.caps);
+        let policy = self.control.get().policy;
+        let (have, caps) = (self.committed(), &policy.caps);
         if have.instances + count > u64::from(caps.instances).min(MACHINES_MAX as u64) {
             return Err("the cap on instances");
         }
@@ -179,50 +181,52 @@ impl State {
         if day.saturating_add(ahead) > caps.day {
             return Err("the cap on a day's spending");
         }
-        let own = self.left_of(env, at);
-        match own.is_some_and(|own| cost(MicroUsd(burn), caps.committed) > own) {
-            true => Err("the cap on a day's spending for its environment"),
-            false => Ok(()),
+        let own = self.budget_left(env, at);
+        if own.is_some_and(|own| cost(MicroUsd(burn), caps.committed) > own) {
+            Err("the cap on a day's spending for its environment")
+        } else {
+            Ok(())
         }
     }
 
     /// Whether machines may be started at all now. The error says what forbids it.
-    pub(crate) fn stands_still(&self) -> Result<(), &'static str> {
+    pub(crate) fn check_not_halted(&self) -> Result<(), &'static str> {
         let control = self.control.get();
-        match () {
-            () if control.scaling.mode != Mode::Act => Err("the policy does not act"),
-            () if control.frozen.is_some() => Err("launches are frozen"),
-            () if control.brake.is_some() => Err("a brake is on"),
-            () => Ok(()),
+        if control.policy.mode != Mode::Act {
+            Err("the policy does not act")
+        } else if control.frozen.is_some() {
+            Err("launches are frozen")
+        } else if control.brake.is_some() {
+            Err("a brake is on")
+        } else {
+            Ok(())
         }
     }
 
     /// Whether a launch is allowed now. The error says what forbids it.
     fn may_launch(&self, buy: &Buy, at: Time) -> Result<(), &'static str> {
-        self.stands_still()?;
+        self.check_not_halted()?;
         let wanted = &buy.wanted;
         let control = self.control.get();
-        let scaling = &control.scaling;
-        match () {
-            () if wanted.choices.is_empty() || wanted.count == 0 => return Err("it asks for nothing"),
-            () if wanted.choices.len() > CHOICES_PER_LAUNCH_MAX || wanted.count > MACHINES_PER_LAUNCH_MAX => {
-                return Err("it asks for too much");
-            }
-            () if wanted.template != scaling.template => return Err("its machine image is not the policy's"),
-            () if wanted
-                .choices
-                .iter()
-                .any(|one| one.bound.0 == 0 || one.price > one.bound) =>
-            {
-                return Err("its price is not known");
-            }
-            () => {}
+        let policy = &control.policy;
+        if wanted.choices.is_empty() || wanted.count == 0 {
+            return Err("it asks for nothing");
+        } else if wanted.choices.len() > CHOICES_PER_LAUNCH_MAX || wanted.count > MACHINES_PER_LAUNCH_MAX {
+            return Err("it asks for too much");
+        } else if wanted.template != policy.template {
+            return Err("its machine image is not the policy's");
+        } else if wanted
+            .choices
+            .iter()
+            .any(|one| one.bound.0 == 0 || one.price > one.bound)
+        {
+            return Err("its price is not known");
         }
-        let (burn, vcpus) = wanted.dearest(&scaling.billing);
+        let (burn, vcpus) = wanted.worst_case(&policy.billing);
         // An environment's daily spending cap applies only to machines bought for its current photos. For other
         // purchases, `because.env` names no environment. That includes machines bought to replace more expensive ones.
-        self.has_room(u64::from(wanted.count), vcpus, burn, buy.because.env, at)?;
-        if !self.allows(buy.because.env, &wanted.region) {
+        self.has_room(u64::from(wanted.count), vcpus, burn, buy.reason.env, at)?;
+        if !self.allows(buy.reason.env, &wanted.region) {
             return Err("its environment's photos may not go there");
         }
         Ok(())
@@ -236,7 +240,7 @@ impl State {
             not_after: Time(at.0.saturating_add(LAUNCH_VALID)),
             settled: None,
             machines: 0,
-            because: buy.because.clone(),
+            reason: buy.reason.clone(),
         };
         self.launches.insert(id, launch);
         let control = self.control.get_mut();
@@ -245,7 +249,7 @@ impl State {
         }
         control.launches.1 += 1;
         let count = control.launches.1;
-        if count >= control.scaling.brakes.launches && control.brake.is_none() {
+        if count >= control.policy.brakes.launches && control.brake.is_none() {
             self.brake(context, Brake::Launches { count });
         }
         let fact = Fact::Launched {
@@ -257,48 +261,51 @@ impl State {
                 .map(|one| buy.wanted.pool(one))
                 .collect(),
             count: buy.wanted.count,
-            because: buy.because.clone(),
+            because: buy.reason.clone(),
         };
-        context.tell(EnvId::default(), None, fact);
+        context.emit(EnvId::default(), None, fact);
     }
 
     /// Releases a machine: drains it, and marks it to be terminated if it holds no photos. Returns false if the machine
     /// is ending already or has ended, or if a freeze forbids its release.
-    fn let_go(&mut self, context: &mut Context, let_go: &LetGo) -> bool {
+    fn release_machine(&mut self, context: &mut Context, release: &Release) -> bool {
         let at = context.at;
-        let Some(machine) = self.machines.get(&let_go.machine).filter(|one| one.is_live()) else {
+        let Some(machine) = self.machines.get(&release.machine).filter(|one| one.is_live()) else {
             return false;
         };
-        let by_choice = matches!(let_go.why, EndWhy::Idle | EndWhy::TooDear | EndWhy::Spare);
+        let by_choice = matches!(
+            release.why,
+            EndReason::Idle | EndReason::Overpriced | EndReason::Spare
+        );
         if machine.ending.is_some() || (by_choice && self.control.get().frozen.is_some()) {
             return false;
         }
         let worker = machine.joined.map(|(worker, _)| worker);
         let fact = Fact::MachineLetGo {
-            machine: let_go.machine.clone(),
-            why: let_go.why,
-            grounds: let_go.grounds,
+            machine: release.machine.clone(),
+            why: release.why,
+            grounds: release.grounds,
         };
-        context.tell(EnvId::default(), None, fact);
+        context.emit(EnvId::default(), None, fact);
         let live = worker.filter(|worker| self.workers.live(*worker).is_some());
         if let Some(worker) = live {
-            let standing = self.workers.get(worker).map(|one| one.standing);
-            if standing == Some(Standing::Active) {
+            let standing = self.workers.get(worker).map(|one| one.state);
+            if standing == Some(SessionState::Active) {
                 let _ = self.worker_drain(context, worker);
             }
             if self.runs.held_by(worker) > 0 {
                 return true;
             }
         }
-        self.end_machine(context, &let_go.machine, let_go.why, at);
+        self.end_machine(context, &release.machine, release.why, at);
         true
     }
 
     /// Marks a machine to be terminated; `why` is the reason.
-    pub(crate) fn end_machine(&mut self, context: &mut Context, id: &InstanceId, why: EndWhy, at: Time) {
+    pub(crate) fn end_machine(&mut self, context: &mut Context, id: &InstanceId, why: EndReason, at: Time) {
         if let Some(machine) = self.machines.get_mut(id) {
             machine.ending = Some((why, at));
-            context.tell(
+            context.emit(
                 EnvId::default(),
                 None,
                 Fact::MachineEnding {
@@ -309,13 +316,13 @@ impl State {
         }
     }
 
-    fn set_dear(&mut self, context: &mut Context, flip: &Flip) {
-        let (at, pool, dear) = (context.at, &flip.pool, flip.dear);
+    fn set_overpriced(&mut self, context: &mut Context, flip: &PriceFlip) {
+        let (at, pool, dear) = (context.at, &flip.pool, flip.overpriced);
         let record = self.pools.of(pool, at);
-        if record.dear.is_some() != dear {
-            record.dear = dear.then_some(at);
+        if record.overpriced.is_some() != dear {
+            record.overpriced = dear.then_some(at);
             record.flipped = Some(at);
-            context.tell(EnvId::default(), None, Fact::PoolDear { flip: flip.clone() });
+            context.emit(EnvId::default(), None, Fact::PoolDear { flip: flip.clone() });
         }
     }
 
@@ -323,7 +330,7 @@ impl State {
         &mut self,
         context: &mut Context,
         settled: &Settled,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let at = context.at;
         let id = settled.launch;
         let launch = self.launches.get(id);
@@ -332,12 +339,12 @@ impl State {
             return Ok(Reply::Done);
         };
         for started in &settled.started {
-            self.machine_known(context, id, &launch.wanted, started);
+            self.register_machine(context, id, &launch.wanted, started);
         }
         for (zone_id, instance_type, lack) in &settled.lacked {
             if let Some(choice) = launch.wanted.choice(zone_id, instance_type) {
                 let pool = launch.wanted.pool(choice);
-                self.note_lack(context, &pool, *lack);
+                self.close_pool(context, &pool, *lack);
             }
         }
         self.launches.settle(id, at, settled.outcome.clone());
@@ -348,28 +355,28 @@ impl State {
             of: launch.wanted.count,
             outcome: settled.outcome.clone(),
         };
-        context.tell(EnvId::default(), None, fact);
+        context.emit(EnvId::default(), None, fact);
         Ok(Reply::Done)
     }
 
     /// True if the caps on machines and vCPUs allow one more machine.
     fn fits_counts(&self, vcpus: u32) -> bool {
-        let (have, caps) = (self.committed(), self.control.get().scaling.caps);
+        let (have, caps) = (self.committed(), self.control.get().policy.caps);
         have.instances < u64::from(caps.instances) && have.vcpus + u64::from(vcpus) <= u64::from(caps.vcpus)
     }
 
     /// Records a machine of a launch when the cluster first hears of it. The machine is an orphan, and is terminated,
     /// if the launch is unknown, did not ask for this kind of machine, or already has all its machines. It is also an
     /// orphan if the launch's outcome is already recorded and the caps have no room for the machine.
-    pub(crate) fn machine_known(
+    pub(crate) fn register_machine(
         &mut self,
         context: &mut Context,
         id: LaunchId,
-        wanted: &Wanted,
+        wanted: &LaunchSpec,
         started: &Started,
     ) {
         let at = context.at;
-        if !started.id.is_sound() || self.machines.get(&started.id).is_some() {
+        if !started.id.is_valid() || self.machines.get(&started.id).is_some() {
             return;
         }
         let choice = wanted.choice(&started.zone_id, &started.instance_type);
@@ -388,7 +395,7 @@ impl State {
         let price = choice.map_or(MicroUsd(0), |choice| choice.price);
         let machine = Machine {
             launch: id,
-            env: launch.map_or(EnvId::default(), |launch| self.whose(&launch.because)),
+            env: launch.map_or(EnvId::default(), |launch| self.buyer(&launch.reason)),
             pool: pool.clone(),
             vcpus: choice.map_or(0, |choice| choice.vcpus),
             bound: choice.map_or(MicroUsd(0), |choice| choice.bound),
@@ -398,7 +405,7 @@ impl State {
             known: at,
             running: None,
             joined: None,
-            first_given: None,
+            first_assigned: None,
             first_result: None,
             notice: None,
             ending: None,
@@ -412,7 +419,7 @@ impl State {
             next_price: None,
         };
         self.machines.insert(started.id.clone(), machine);
-        context.tell(
+        context.emit(
             EnvId::default(),
             None,
             Fact::MachineKnown {
@@ -427,32 +434,32 @@ impl State {
             record.started += 1;
             (record.refusals, record.closed_until) = (0, None);
         } else {
-            self.end_machine(context, &started.id, EndWhy::Orphan, at);
+            self.end_machine(context, &started.id, EndReason::Orphan, at);
         }
     }
 
     /// Closes a pool in which requested machines did not start. The pool stays closed for the policy's `probe_first`.
     /// That time doubles with each further failure in a row, up to `probe_max`.
-    pub(crate) fn note_lack(&mut self, context: &mut Context, pool: &Pool, lack: Lack) {
-        let (at, scaling) = (context.at, self.control.get().scaling);
+    pub(crate) fn close_pool(&mut self, context: &mut Context, pool: &Pool, reason: ClosureReason) {
+        let (at, policy) = (context.at, self.control.get().policy);
         let record = self.pools.of(pool, at);
         // A refused request says nothing about the pool's capacity.
-        record.lacked += u64::from(lack != Lack::Refused);
+        record.lacked += u64::from(reason != ClosureReason::Refused);
         if record.closed_until.is_some_and(|until| at < until) && record.refusals > 0 {
             // The pool is closed already: do not close it for longer.
             return;
         }
-        let doubled = scaling.probe_first.saturating_mul(1 << record.refusals.min(20));
-        let until = Time(at.0.saturating_add(doubled.min(scaling.probe_max)));
+        let doubled = policy.probe_first.saturating_mul(1 << record.refusals.min(20));
+        let until = Time(at.0.saturating_add(doubled.min(policy.probe_max)));
         record.refusals += 1;
         record.closed_until = Some(until);
         let (pool, refusals) = (pool.clone(), record.refusals);
-        context.tell(
+        context.emit(
             EnvId::default(),
             None,
             Fact::PoolClosed {
                 pool,
-                lack,
+                lack: reason,
                 refusals,
                 until,
             },
@@ -463,16 +470,16 @@ impl State {
 impl State {
     /// Counts a machine that EC2 takes back from a pool. If there are too many, as the policy's `breaker` defines,
     /// nothing is bought there for a while. Then the pool reopens.
-    pub(crate) fn taken(&mut self, context: &mut Context, pool: &Pool) {
-        let (at, breaker) = (context.at, self.control.get().scaling.breaker);
-        self.pools.note_taken(pool, at);
+    pub(crate) fn count_reclaim(&mut self, context: &mut Context, pool: &Pool) {
+        let (at, breaker) = (context.at, self.control.get().policy.breaker);
+        self.pools.record_reclaim(pool, at);
         let here = self
             .machines
             .live()
             .filter(|(_, one)| one.pool == *pool && one.notice.is_none());
         let here = u64::try_from(here.count()).unwrap_or(u64::MAX);
         let record = self.pools.of(pool, at);
-        let taken = record.taken_since(Time(at.0.saturating_sub(breaker.within)));
+        let taken = record.reclaimed_since(Time(at.0.saturating_sub(breaker.within)));
         let share =
             u64::from(taken) * u64::from(WHOLE) >= (u64::from(taken) + here) * u64::from(breaker.share);
         let is_closed = record.closed_until.is_some_and(|until| at < until);
@@ -484,11 +491,11 @@ impl State {
         record.closed_until = Some(until);
         let fact = Fact::PoolClosed {
             pool: pool.clone(),
-            lack: Lack::TakenBack,
+            lack: ClosureReason::TakenBack,
             refusals: record.refusals,
             until,
         };
-        context.tell(EnvId::default(), None, fact);
+        context.emit(EnvId::default(), None, fact);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Short;
+use crate::command::Shortage;
 use crate::policy::{BuyingPolicy, Mode};
 use crate::records::table::Table;
 use crate::types::{Index, MicroUsd, Time};
@@ -45,14 +45,14 @@ pub struct Trial {
     /// Index of the entry that began the trial.
     pub since: Index,
     /// The policy on trial.
-    pub scaling: BuyingPolicy,
+    pub policy: BuyingPolicy,
 }
 
 /// The single record that controls buying.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Control {
     /// The buying policy in force.
-    pub scaling: BuyingPolicy,
+    pub policy: BuyingPolicy,
     /// Index of the entry that put the policy in force; 0: it is the built-in one.
     pub since: Index,
     /// A person's freeze, if there is one. Machines that exceed a cap are released all the same.
@@ -66,9 +66,9 @@ pub struct Control {
     /// How many launches were committed in the hour that began at this time.
     pub launches: (Time, u32),
     /// If photos will be late and no machine may be bought for them: why, and since when.
-    pub short: Option<(Short, Time)>,
+    pub shortage: Option<(Shortage, Time)>,
     /// Beginning of the last quarter hour whose load was recorded.
-    pub quarter_noted: Option<Time>,
+    pub quarter_recorded: Option<Time>,
     /// When a person last released a brake. Spending before that time cannot trigger a brake again.
     pub thawed: Option<Time>,
     /// The trial of a policy beside the one in force, if there is one.
@@ -79,19 +79,19 @@ impl Default for Control {
     /// The record of a cluster for which no policy was set. It becomes part of the replicated state, so it must be the
     /// same in every build. If you change a number in [`BuyingPolicy::default`], override it here with its old value.
     fn default() -> Self {
-        let mut scaling = BuyingPolicy::default();
-        scaling.billing.volume = MicroUsd(877);
-        (scaling.caps.instances, scaling.caps.vcpus) = (100, 400);
+        let mut policy = BuyingPolicy::default();
+        policy.billing.volume = MicroUsd(877);
+        (policy.caps.instances, policy.caps.vcpus) = (100, 400);
         Control {
-            scaling,
+            policy,
             since: 0,
             frozen: None,
             brake: None,
             proven: 0,
             never_joined: 0,
             launches: (Time::default(), 0),
-            short: None,
-            quarter_noted: None,
+            shortage: None,
+            quarter_recorded: None,
             thawed: None,
             shadow: None,
         }
@@ -116,16 +116,16 @@ impl Controls {
     }
 
     /// The control record; `None` if none is stored yet.
-    pub fn known(&self) -> Option<&Control> {
+    pub fn stored(&self) -> Option<&Control> {
         self.table.get(&())
     }
 
     /// True if machines may be bought, as far as the caps allow.
-    pub fn buys(&self) -> bool {
+    pub fn may_buy(&self) -> bool {
         let is = |control: &Control| {
-            control.scaling.mode == Mode::Act && control.frozen.is_none() && control.brake.is_none()
+            control.policy.mode == Mode::Act && control.frozen.is_none() && control.brake.is_none()
         };
-        self.known().is_some_and(is)
+        self.stored().is_some_and(is)
     }
 
     pub(crate) fn get_mut(&mut self) -> &mut Control {

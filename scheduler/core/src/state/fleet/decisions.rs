@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::control::Brake;
-use super::launches::{Lack, Outcome};
-use super::machines::{EndWhy, Gone};
-use crate::command::{Flip, Grounds, Short, Sizing};
+use super::launches::{ClosureReason, Outcome};
+use super::machines::{EndReason, Termination};
+use crate::command::{PriceFlip, ReleaseGrounds, Shortage, Sizing};
 use crate::event::{Event, Fact};
 use crate::limits::{DECISIONS_KEPT, DECISIONS_KEPT_FOR};
 use crate::records::table::Table;
@@ -15,7 +15,7 @@ use crate::types::{Index, InstanceId, LaunchId, Pool, Time};
 
 /// A decision, or its outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum What {
+pub enum DecisionKind {
     /// Machines will be started. The cloud chooses among these pools.
     Launched {
         launch: LaunchId,
@@ -37,25 +37,25 @@ pub enum What {
     /// A machine will be stopped, and kept for a later burst of photos. `idle`: how long it was idle, in µs.
     Stopping { machine: InstanceId, idle: u64 },
     /// A machine is released; `why` and `grounds` say for what reason.
-    LetGo {
+    Released {
         machine: InstanceId,
-        why: EndWhy,
-        grounds: Grounds,
+        why: EndReason,
+        grounds: ReleaseGrounds,
     },
     /// The cloud gave notice that it will take a machine back at this time.
     Noticed { machine: InstanceId, ends: Time },
     /// A machine has ended. `paid` is what it cost, in millionths of USD.
     Ended {
         machine: InstanceId,
-        how: Gone,
+        how: Termination,
         paid: u64,
     },
-    /// A spot pool became dear, or is no longer dear.
-    Dear(Flip),
+    /// A spot pool became overpriced, or is no longer overpriced.
+    Overpriced(PriceFlip),
     /// A pool is closed: nothing is bought there until this time, except from a capacity reservation.
     Closed {
         pool: Pool,
-        lack: Lack,
+        lack: ClosureReason,
         refusals: u32,
         until: Time,
     },
@@ -73,11 +73,11 @@ pub enum What {
     /// A person released the brake that stopped launches.
     Thawed,
     /// Photos will be late, and no machine may be bought for them. `short` says why; `None`: the shortage has ended.
-    Short { short: Option<Short> },
+    Shortage { short: Option<Shortage> },
 }
 
-impl What {
-    fn of(fact: &Fact) -> Option<What> {
+impl DecisionKind {
+    fn of(fact: &Fact) -> Option<DecisionKind> {
         Some(match fact.clone() {
             Fact::Launched {
                 launch,
@@ -85,13 +85,13 @@ impl What {
                 count,
                 because,
                 ..
-            } => What::Launched {
+            } => DecisionKind::Launched {
                 launch,
                 pools,
                 count,
                 because,
             },
-            Fact::LaunchDropped { count, why } => What::Dropped {
+            Fact::LaunchDropped { count, why } => DecisionKind::Dropped {
                 count,
                 why: why.to_owned(),
             },
@@ -100,7 +100,7 @@ impl What {
                 got,
                 of,
                 outcome,
-            } => What::Settled {
+            } => DecisionKind::Settled {
                 launch,
                 got,
                 of,
@@ -110,34 +110,34 @@ impl What {
                 machine,
                 why,
                 grounds,
-            } => What::LetGo {
+            } => DecisionKind::Released {
                 machine,
                 why,
                 grounds,
             },
-            Fact::SpareStarting { machine, because } => What::Starting { machine, because },
-            Fact::SpareStopping { machine, idle } => What::Stopping { machine, idle },
-            Fact::MachineNoticed { machine, ends } => What::Noticed { machine, ends },
-            Fact::MachineGone { machine, how, paid } => What::Ended { machine, how, paid },
-            Fact::PoolDear { flip } => What::Dear(flip),
+            Fact::SpareStarting { machine, because } => DecisionKind::Starting { machine, because },
+            Fact::SpareStopping { machine, idle } => DecisionKind::Stopping { machine, idle },
+            Fact::MachineNoticed { machine, ends } => DecisionKind::Noticed { machine, ends },
+            Fact::MachineGone { machine, how, paid } => DecisionKind::Ended { machine, how, paid },
+            Fact::PoolDear { flip } => DecisionKind::Overpriced(flip),
             Fact::PoolClosed {
                 pool,
                 lack,
                 refusals,
                 until,
-            } => What::Closed {
+            } => DecisionKind::Closed {
                 pool,
                 lack,
                 refusals,
                 until,
             },
-            Fact::PoolBanned { pool, banned } => What::Banned { pool, banned },
-            Fact::PolicyChanged { since } => What::Policy { since },
-            Fact::Shadowed { on } => What::Shadow { on },
-            Fact::Frozen { why } => What::Frozen { why },
-            Fact::Braked { brake } => What::Braked { brake },
-            Fact::Thawed => What::Thawed,
-            Fact::Short { short } => What::Short { short },
+            Fact::PoolBanned { pool, banned } => DecisionKind::Banned { pool, banned },
+            Fact::PolicyChanged { since } => DecisionKind::Policy { since },
+            Fact::Shadowed { on } => DecisionKind::Shadow { on },
+            Fact::Frozen { why } => DecisionKind::Frozen { why },
+            Fact::Braked { brake } => DecisionKind::Braked { brake },
+            Fact::Thawed => DecisionKind::Thawed,
+            Fact::Short { short } => DecisionKind::Shortage { short },
             _ => return None,
         })
     }
@@ -152,7 +152,7 @@ pub struct Decision {
     /// `server 2`.
     pub by: String,
     /// The decision, or its outcome.
-    pub what: What,
+    pub kind: DecisionKind,
 }
 
 /// All decisions that are kept. The key is the index of the decision's entry and its position among that entry's
@@ -174,11 +174,11 @@ impl Decisions {
     }
 
     /// Records the decisions among an entry's events, and forgets those that are too old or too many.
-    pub(crate) fn note(&mut self, index: Index, at: Time, by: &str, events: &[Event]) {
-        let all = events.iter().filter_map(|event| What::of(&event.fact));
-        for (place, what) in (0..u16::MAX).zip(all) {
+    pub(crate) fn record(&mut self, index: Index, at: Time, by: &str, events: &[Event]) {
+        let all = events.iter().filter_map(|event| DecisionKind::of(&event.fact));
+        for (place, kind) in (0..u16::MAX).zip(all) {
             let by = by.to_owned();
-            self.table.insert((index, place), Decision { at, by, what });
+            self.table.insert((index, place), Decision { at, by, kind });
         }
         let oldest =
             |table: &Table<(Index, u16), Decision>| table.iter().next().map(|(key, one)| (*key, one.at));
@@ -226,8 +226,8 @@ mod tests {
         let mut decisions = Decisions::new(1);
         let thawed = event(Fact::Thawed);
         let other = event(Fact::JobClosed { by_itself: false });
-        decisions.note(1, Time(1), "op", &[other.clone(), thawed.clone(), thawed.clone()]);
-        decisions.note(
+        decisions.record(1, Time(1), "op", &[other.clone(), thawed.clone(), thawed.clone()]);
+        decisions.record(
             2,
             Time(2 + DECISIONS_KEPT_FOR / 2),
             "",
@@ -235,10 +235,10 @@ mod tests {
         );
         let keys = |decisions: &Decisions| decisions.iter().map(|(key, _)| *key).collect::<Vec<_>>();
         assert_eq!(keys(&decisions), [(1, 0), (1, 1), (2, 0)]);
-        decisions.note(3, Time(2 + DECISIONS_KEPT_FOR), "", std::slice::from_ref(&other));
+        decisions.record(3, Time(2 + DECISIONS_KEPT_FOR), "", std::slice::from_ref(&other));
         assert_eq!(keys(&decisions), [(2, 0)]);
         for index in 0..DECISIONS_KEPT as u64 + 5 {
-            decisions.note(
+            decisions.record(
                 4 + index,
                 Time(3 + DECISIONS_KEPT_FOR),
                 "",

@@ -29,7 +29,7 @@ pub struct Choice {
 
 /// What a launch asks for. It never changes: a different request is a different launch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Wanted {
+pub struct LaunchSpec {
     /// The region in which the machines are to start.
     pub region: String,
     /// How the machines are bought: spot or on-demand.
@@ -43,7 +43,7 @@ pub struct Wanted {
     pub template: u32,
 }
 
-impl Wanted {
+impl LaunchSpec {
     /// The capacity pool of one of the launch's choices.
     pub fn pool(&self, choice: &Choice) -> Pool {
         Pool {
@@ -62,12 +62,12 @@ impl Wanted {
 
     /// The most that the launch may cost and use: millionths of USD an hour, and vCPUs. The cloud decides the mix of
     /// machines, so each number assumes that all machines are of the kind for which that number is highest.
-    pub fn dearest(&self, terms: &Terms) -> (u64, u64) {
+    pub fn worst_case(&self, terms: &Terms) -> (u64, u64) {
         let count = u64::from(self.count);
         let bounds = self.choices.iter().map(|one| one.bound.0);
         let bound = bounds
             .max()
-            .map_or(0, |bound| bound.saturating_add(terms.beside()));
+            .map_or(0, |bound| bound.saturating_add(terms.extras()));
         let vcpus = self
             .choices
             .iter()
@@ -80,7 +80,7 @@ impl Wanted {
 
 /// Why a pool is closed for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Lack {
+pub enum ClosureReason {
     /// The pool has no such machine now.
     Capacity,
     /// A quota of the account is exhausted.
@@ -108,7 +108,7 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Launch {
     /// What the launch asks for.
-    pub wanted: Wanted,
+    pub wanted: LaunchSpec,
     /// When the launch was committed.
     pub at: Time,
     /// No call for the launch begins after this time.
@@ -119,12 +119,12 @@ pub struct Launch {
     /// machines that are to be terminated) do not count.
     pub machines: u32,
     /// Why the launch was made.
-    pub because: Sizing,
+    pub reason: Sizing,
 }
 
 impl Launch {
     /// How many machines are still expected from the launch; 0 once its outcome is known.
-    pub fn coming(&self) -> u32 {
+    pub fn machines_expected(&self) -> u32 {
         match self.settled {
             None => self.wanted.count.saturating_sub(self.machines),
             Some(_) => 0,
@@ -223,7 +223,7 @@ mod tests {
             price: MicroUsd(1),
             bound: MicroUsd(bound),
         };
-        let wanted = |choices, count| Wanted {
+        let wanted = |choices, count| LaunchSpec {
             region: "r".into(),
             market: Market::Spot,
             choices,
@@ -235,7 +235,7 @@ mod tests {
             address: MicroUsd(5),
             ..Terms::default()
         };
-        assert_eq!(wanted(choices, 3).dearest(&terms), (105, 24));
-        assert_eq!(wanted(Vec::new(), 3).dearest(&terms), (0, 0));
+        assert_eq!(wanted(choices, 3).worst_case(&terms), (105, 24));
+        assert_eq!(wanted(Vec::new(), 3).worst_case(&terms), (0, 0));
     }
 }

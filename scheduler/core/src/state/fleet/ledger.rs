@@ -1,26 +1,26 @@
 //! The cluster's own books: what machines cost, computed only by [`crate::policy::bill`]. A machine's cost is booked at
 //! the latest when its price changes, and when the machine stops or ends. Queries add the cost that is not booked yet.
-//! Start with [`State::books`] and [`State::pay`].
+//! Start with [`State::ledger`] and [`State::pay`].
 //!
 //! While a photo occupies a slot of a machine, that slot's time is charged to the photo's environment. All other time
 //! is charged to the environment that the machine was bought or last started for ([`Machine::env`]). If the machine has
-//! no such environment, the time counts as shared cost ([`Books::shared`]).
+//! no such environment, the time counts as shared cost ([`Ledger::shared`]).
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::machines::{Due, Machine};
+use super::machines::{Charge, Machine};
 use super::pools::PoolRecord;
 use super::spend::{Hour, day_of, hour_of, hours_of_day, split};
 use crate::limits::SPEND_HOURS_KEPT;
 use crate::policy::bill::{HOUR, Terms};
 use crate::state::State;
-use crate::state::work::outcomes::Ended;
+use crate::state::work::outcomes::EndedAttempts;
 use crate::types::{EnvId, InstanceId, MicroUsd, Pool, Time};
 
 /// The books at an instant, including costs that are not booked yet. Money in millionths of USD.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Books {
+pub struct Ledger {
     /// Totals for each recent hour in which money was spent, photos were processed or a bill was recorded, oldest
     /// first. Each hour is identified by the number of hours since 1970.
     pub hours: Vec<(u64, Hour)>,
@@ -48,8 +48,8 @@ impl State {
     /// The billing terms of the policy in force.
     pub fn terms(&self) -> Terms {
         self.control
-            .known()
-            .map_or_else(Terms::default, |control| control.scaling.billing)
+            .stored()
+            .map_or_else(Terms::default, |control| control.policy.billing)
     }
 
     /// The spending of these hours up to `at`, including costs that are not booked yet.
@@ -59,7 +59,7 @@ impl State {
         let ends = Time(hours.end().saturating_add(1).saturating_mul(HOUR)).min(at);
         let mut sum = self.spend.sum(hours);
         for (_, machine) in self.machines.live() {
-            let due = machine.due(&terms, begins, ends);
+            let due = machine.charge(&terms, begins, ends);
             sum.money = sum.money.saturating_add(due.money);
             sum.at_most = sum.at_most.saturating_add(due.at_most);
         }
@@ -75,7 +75,7 @@ impl State {
     }
 
     /// The books at an instant, including costs that are not booked yet.
-    pub fn books(&self, at: Time) -> Books {
+    pub fn ledger(&self, at: Time) -> Ledger {
         let terms = self.terms();
         let mut hours: BTreeMap<u64, Hour> = self.spend.hours().map(|(hour, one)| (hour, *one)).collect();
         let used = self.pools.iter().filter(|(_, record)| record.at_most > 0);
@@ -86,7 +86,7 @@ impl State {
             self.environments.iter().map(|(id, one)| (id, one.cost)).collect();
         let mut shared = self.meta().shared;
         for (_, machine) in self.machines.live() {
-            let due = machine.due(&terms, Time(0), at);
+            let due = machine.charge(&terms, Time(0), at);
             let parts = split(due.from, due.to, due.money).zip(split(due.from, due.to, due.at_most));
             for ((hour, money), (_, at_most)) in parts.filter(|_| due.at_most > 0) {
                 let one = hours.entry(hour).or_default();
@@ -112,7 +112,7 @@ impl State {
                 .get(id)
                 .map_or_else(String::new, |one| one.name.clone())
         };
-        Books {
+        Ledger {
             hours: hours.into_iter().collect(),
             pools: pools.into_iter().collect(),
             environments: costs.into_iter().map(|(id, cost)| (name(id), cost)).collect(),
@@ -137,7 +137,7 @@ impl State {
         let Some(machine) = self.machines.get(id) else {
             return;
         };
-        let due = machine.due(&terms, Time(0), to);
+        let due = machine.charge(&terms, Time(0), to);
         if due.ran == 0 && due.at_most == 0 {
             return;
         }
@@ -151,7 +151,7 @@ impl State {
                 machine.price = price;
             }
         }
-        self.spend.note(due.from, due.to, due.money, due.at_most);
+        self.spend.record(due.from, due.to, due.money, due.at_most);
         self.pools.of(&pool, to).count(&due);
         self.charge(env, own, today);
     }
@@ -182,44 +182,44 @@ impl State {
         let (env, more) = (machine.env, std::mem::take(&mut machine.used));
         let paid_to = machine.paid_to;
         machine.paid_to = paid_to.min(until);
-        let beyond = machine.due(&terms, until, paid_to);
+        let beyond = machine.charge(&terms, until, paid_to);
         self.refund(env, more, until);
         if beyond.at_most > 0 {
-            self.comes_back(id, env, &beyond, 0);
+            self.correct_cost(id, env, &beyond, 0);
         }
     }
 
     /// Refunds the booked cost of a spot machine if EC2 took it back so soon after its start that it is free. Its
     /// volume and its IP address are still charged.
-    pub(crate) fn forgive(&mut self, id: &InstanceId) {
+    pub(crate) fn refund_reclaimed(&mut self, id: &InstanceId) {
         let terms = self.terms();
         let machine = self.machines.get(id).filter(|one| one.is_free(&terms));
         let Some((machine, from)) = machine.and_then(|one| Some((one, one.running?))) else {
             return;
         };
         let ran = machine.paid_to.0.saturating_sub(from.0);
-        let beside = terms.runs(MicroUsd(0), ran).total();
-        let free = Due {
+        let beside = terms.running_cost(MicroUsd(0), ran).total();
+        let free = Charge {
             from,
             to: machine.paid_to,
             ran: 0,
             money: machine.paid.saturating_sub(beside),
             at_most: 0,
         };
-        self.comes_back(id, EnvId::default(), &free, 0);
+        self.correct_cost(id, EnvId::default(), &free, 0);
     }
 
     /// Corrects the booked cost of a machine for a period. `paid` is the wrong booking, and `instead` is the right
     /// amount. The environment `env` is charged or refunded the difference.
-    pub(crate) fn comes_back(&mut self, id: &InstanceId, env: EnvId, paid: &Due, instead: u64) {
+    pub(crate) fn correct_cost(&mut self, id: &InstanceId, env: EnvId, paid: &Charge, instead: u64) {
         let Some(machine) = self.machines.get_mut(id) else {
             return;
         };
         let less = paid.money.min(machine.paid);
         machine.paid = (machine.paid - less).saturating_add(instead);
         let pool = machine.pool.clone();
-        self.spend.take_back(paid.from, paid.to, less, paid.at_most);
-        self.spend.note(paid.from, paid.to, instead, 0);
+        self.spend.refund(paid.from, paid.to, less, paid.at_most);
+        self.spend.record(paid.from, paid.to, instead, 0);
         let record = self.pools.of(&pool, paid.to);
         record.ran = record.ran.saturating_sub(paid.ran);
         record.paid = record.paid.saturating_sub(less).saturating_add(instead);
@@ -231,19 +231,19 @@ impl State {
     }
 
     /// Charges the time that attempts took on a bought machine to their job and environment.
-    pub(crate) fn count_cost(&mut self, ended: &Ended) {
+    pub(crate) fn count_cost(&mut self, ended: &EndedAttempts) {
         let Some((id, machine)) = self.machines.of_worker(ended.worker) else {
             return;
         };
-        let took = self.took(ended, machine);
+        let took = self.machine_time(ended, machine);
         let terms = self.terms();
         // The agent reports how long photos took, and may be wrong. So charge at most the part of the machine's cost
         // that is neither booked nor charged yet.
         let left = machine
-            .due(&terms, Time(0), self.now())
+            .charge(&terms, Time(0), self.now())
             .money
             .saturating_sub(machine.used);
-        let money = terms.runs(machine.price, took).total().min(left);
+        let money = terms.running_cost(machine.price, took).total().min(left);
         if money == 0 {
             return;
         }
@@ -258,7 +258,7 @@ impl State {
     /// The machine time that attempts took, in µs: the sum of their durations, divided by the machine's number of
     /// slots. Successful attempts are charged at least the instance type's measured time per photo, on average. This
     /// minimum is for simulations that run faster than real time, where agents report durations that are too short.
-    fn took(&self, ended: &Ended, machine: &Machine) -> u64 {
+    fn machine_time(&self, ended: &EndedAttempts, machine: &Machine) -> u64 {
         let slots = self
             .workers
             .get(ended.worker)
@@ -279,7 +279,7 @@ impl State {
     }
 
     /// Charges money to an environment. `today` is the part of it that belongs to the current day. If the environment
-    /// does not exist, the money goes to [`Books::shared`].
+    /// does not exist, the money goes to [`Ledger::shared`].
     fn charge(&mut self, env: EnvId, money: u64, today: u64) {
         let day = day_of(self.now());
         if money > 0 && !self.environments.count_cost(env, money, (day, today)) {
@@ -289,14 +289,14 @@ impl State {
     }
 
     /// Refunds money to an environment. `from` is the start of the period for which the money was charged. If the
-    /// refund is larger than the environment's cost, the rest is subtracted from [`Books::shared`].
+    /// refund is larger than the environment's cost, the rest is subtracted from [`Ledger::shared`].
     fn refund(&mut self, env: EnvId, money: u64, from: Time) {
         if money == 0 {
             return;
         }
         let now = self.now();
         let today = if from < midnight(now) { 0 } else { money };
-        let back = self.environments.give_back(env, money, (day_of(now), today));
+        let back = self.environments.refund(env, money, (day_of(now), today));
         if back < money {
             let meta = self.meta_mut();
             meta.shared = meta.shared.saturating_sub(signed(money - back));
@@ -307,7 +307,7 @@ impl State {
 /// The cost of a machine's idle time up to `to` that is not booked yet. The second number is an upper bound for the
 /// part of that cost that arose after the time `day`.
 fn unused(machine: &Machine, terms: &Terms, day: Time, to: Time) -> (u64, u64) {
-    let all = machine.due(terms, Time(0), to).money;
+    let all = machine.charge(terms, Time(0), to).money;
     let own = all.saturating_sub(machine.used);
-    (own, machine.due(terms, day, to).money.min(own))
+    (own, machine.charge(terms, day, to).money.min(own))
 }

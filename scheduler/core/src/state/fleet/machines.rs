@@ -13,11 +13,11 @@ use crate::version::STARTS;
 
 /// Why a machine is to be terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum EndWhy {
+pub enum EndReason {
     /// The machine is idle, and keeping it costs more than it is likely to save.
     Idle,
     /// Other machines do the machine's work for less, or its spot pool is too expensive.
-    TooDear,
+    Overpriced,
     /// The machine exceeds a cap of the policy: on machines, vCPUs or spending.
     Cap,
     /// The machine's agent did not join in time, or the machine stopped by itself before its agent joined.
@@ -39,7 +39,7 @@ pub enum EndWhy {
 
 /// How a machine ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Gone {
+pub enum Termination {
     /// The cluster terminated the machine.
     Ended,
     /// EC2 took the machine back.
@@ -61,7 +61,7 @@ pub enum Spare {
 
 /// The cost of a machine for a period. Money in millionths of USD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Due {
+pub struct Charge {
     /// Beginning of the period that the cost is for.
     pub from: Time,
     /// End of the period that the cost is for.
@@ -108,13 +108,13 @@ pub struct Machine {
     /// started.
     pub joined: Option<(WorkerId, Time)>,
     /// When the machine was given its first photos since it started.
-    pub first_given: Option<Time>,
+    pub first_assigned: Option<Time>,
     /// The time of the first successful result since the machine started.
     pub first_result: Option<Time>,
     /// When EC2 will take the machine back, if it gave notice.
     pub notice: Option<Time>,
     /// If the machine is to be terminated: why, and when that was decided.
-    pub ending: Option<(EndWhy, Time)>,
+    pub ending: Option<(EndReason, Time)>,
     /// Whether the machine is stopped, or is to be stopped or started again; `None`: none of these.
     pub spare: Option<Spare>,
     /// When the machine last stopped, as the cloud says.
@@ -124,7 +124,7 @@ pub struct Machine {
     /// first.
     pub restarted: Option<Time>,
     /// If the machine has ended: how, and when.
-    pub gone: Option<(Gone, Time)>,
+    pub gone: Option<(Termination, Time)>,
     /// What the machine cost up to `paid_to`, in millionths of USD. This amount is in the books.
     pub paid: u64,
     /// The time up to which the machine's cost is in the books.
@@ -140,19 +140,19 @@ impl Machine {
         self.gone.is_none()
     }
 
-    /// True if the machine is to be terminated as an orphan ([`EndWhy::Orphan`]).
+    /// True if the machine is to be terminated as an orphan ([`EndReason::Orphan`]).
     pub fn is_orphan(&self) -> bool {
-        matches!(self.ending, Some((EndWhy::Orphan, _)))
+        matches!(self.ending, Some((EndReason::Orphan, _)))
     }
 
     /// True if the machine works or will work: it is not ended, ending, stopped or about to stop, and EC2 has not
     /// announced that it will take the machine back. Its agent may be draining.
     pub fn is_useful(&self) -> bool {
-        self.gone.is_none() && self.ending.is_none() && self.notice.is_none() && !self.rests()
+        self.gone.is_none() && self.ending.is_none() && self.notice.is_none() && !self.is_parked()
     }
 
     /// True if the machine is stopped or about to stop: it gets no work.
-    pub fn rests(&self) -> bool {
+    pub fn is_parked(&self) -> bool {
         matches!(self.spare, Some(Spare::Stopping(_) | Spare::Stopped(..)))
     }
 
@@ -162,30 +162,30 @@ impl Machine {
     }
 
     /// The machine's cost between two instants, as far as it is not in the books yet.
-    pub fn due(&self, terms: &Terms, from: Time, to: Time) -> Due {
+    pub fn charge(&self, terms: &Terms, from: Time, to: Time) -> Charge {
         let from = from.max(self.paid_to);
         let us = to.0.saturating_sub(from.0);
-        let (ran, now, most) = match (self.gone, self.running, self.spare) {
-            (None, Some(_), _) => (us, self.runs(terms, from, us), terms.runs(self.bound, us)),
-            (None, None, Some(_)) => (0, terms.stands(us), terms.stands(us)),
+        let (ran, now, max) = match (self.gone, self.running, self.spare) {
+            (None, Some(_), _) => (us, self.runs(terms, from, us), terms.running_cost(self.bound, us)),
+            (None, None, Some(_)) => (0, terms.stopped_cost(us), terms.stopped_cost(us)),
             _ => (0, Bill::default(), Bill::default()),
         };
-        Due {
+        Charge {
             from,
             to: to.max(from),
             ran,
             money: now.total(),
-            at_most: most.total(),
+            at_most: max.total(),
         }
     }
 
     fn runs(&self, terms: &Terms, from: Time, us: u64) -> Bill {
         let Some((at, price)) = self.next_price else {
-            return terms.runs(self.price, us);
+            return terms.running_cost(self.price, us);
         };
         let before = at.0.saturating_sub(from.0).min(us);
-        let mut bill = terms.runs(self.price, before);
-        bill += terms.runs(price, us - before);
+        let mut bill = terms.running_cost(self.price, before);
+        bill += terms.running_cost(price, us - before);
         bill
     }
 
@@ -201,7 +201,7 @@ impl Machine {
     /// True if only the machine's volume and address are charged, because EC2 took the machine back soon after its
     /// start.
     pub fn is_free(&self, terms: &Terms) -> bool {
-        let (Some(from), Some((Gone::Reclaimed, at))) = (self.running, self.gone) else {
+        let (Some(from), Some((Termination::Reclaimed, at))) = (self.running, self.gone) else {
             return false;
         };
         self.pool.market == Market::Spot && terms.is_free(at.0.saturating_sub(from.0))
@@ -234,7 +234,7 @@ impl Machine {
     /// may not if the machine is already marked for termination, is stopped, is about to stop, or is [left to
     /// EC2](Self::is_left_to_cloud).
     pub fn may_end(&self, terms: &Terms, now: Time) -> bool {
-        self.ending.is_none() && !self.rests() && !self.is_left_to_cloud(terms, now)
+        self.ending.is_none() && !self.is_parked() && !self.is_left_to_cloud(terms, now)
     }
 
     /// True if the machine's agent never joined, although nobody stopped the machine or took it back.
@@ -343,11 +343,11 @@ impl Machines {
         if let Some((worker, _)) = machine.joined.take() {
             self.workers.remove(&worker);
         }
-        (machine.first_given, machine.first_result) = (None, None);
+        (machine.first_assigned, machine.first_result) = (None, None);
     }
 
     /// Records that a machine has ended. Forgets the oldest ended machine if there are too many, and returns its id.
-    pub(crate) fn end(&mut self, id: &InstanceId, how: Gone, at: Time) -> Option<InstanceId> {
+    pub(crate) fn end(&mut self, id: &InstanceId, how: Termination, at: Time) -> Option<InstanceId> {
         self.changes += 1;
         let machine = self.table.get_mut(id).expect("just found");
         machine.gone = Some((how, at));
@@ -399,7 +399,7 @@ impl Machines {
             "indexes of machines"
         );
         for (id, machine) in self.table.iter() {
-            assert!(id.is_sound() && machine.price <= machine.bound, "machine {id}");
+            assert!(id.is_valid() && machine.price <= machine.bound, "machine {id}");
             assert!(
                 machine.next_price.is_none_or(|(_, price)| price <= machine.bound),
                 "machine {id}"

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{MEASURED_PER_ENTRY_MAX, MEASURES_KEPT, NAME_BYTES_MAX, PACE_US_MAX};
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::Time;
 
@@ -60,7 +60,7 @@ impl State {
         &mut self,
         context: &mut Context,
         speeds: &[(String, String, u64)],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let is_sound = |name: &str| !name.is_empty() && name.len() <= NAME_BYTES_MAX;
         for (recogniser, kind, us_per_photo) in speeds.iter().take(MEASURED_PER_ENTRY_MAX) {
             if !is_sound(recogniser) || !is_sound(kind) || !(1..=PACE_US_MAX).contains(us_per_photo) {

@@ -7,7 +7,7 @@ use crate::event::Fact;
 use crate::limits::POLICIES_KEPT;
 use crate::policy::BuyingPolicy;
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, Index, Time};
 
@@ -19,7 +19,7 @@ pub struct PolicyRecord {
     /// Who set the policy: the person or program that sent the request.
     pub by: String,
     /// The buying policy itself.
-    pub scaling: BuyingPolicy,
+    pub policy: BuyingPolicy,
 }
 
 /// All policies that are kept, by the index of the entry that set them.
@@ -40,7 +40,7 @@ impl Policies {
     }
 
     /// Records a policy that came into force. Forgets the oldest policy if there are too many.
-    pub(crate) fn note(&mut self, index: Index, record: PolicyRecord) {
+    pub(crate) fn record(&mut self, index: Index, record: PolicyRecord) {
         self.table.insert(index, record);
         while self.table.len() > POLICIES_KEPT {
             let oldest = self.table.iter().next().map(|(index, _)| *index);
@@ -54,19 +54,19 @@ impl State {
     pub(crate) fn shadow(
         &mut self,
         context: &mut Context,
-        scaling: Option<&BuyingPolicy>,
-    ) -> Result<Reply, Rejected> {
-        scaling.map_or(Ok(()), BuyingPolicy::check_numbers)?;
+        policy: Option<&BuyingPolicy>,
+    ) -> Result<Reply, CommandError> {
+        policy.map_or(Ok(()), BuyingPolicy::check_numbers)?;
         let (by, at, since) = (context.by.actor.clone(), context.at, context.index);
-        let trial = scaling.map(|scaling| Trial {
+        let trial = policy.map(|policy| Trial {
             by,
             at,
             since,
-            scaling: scaling.clone(),
+            policy: policy.clone(),
         });
         let on = trial.is_some();
         self.control.get_mut().shadow = trial;
-        context.tell(EnvId::default(), None, Fact::Shadowed { on });
+        context.emit(EnvId::default(), None, Fact::Shadowed { on });
         Ok(Reply::Done)
     }
 
@@ -75,10 +75,10 @@ impl State {
         self.policies.table.check();
         assert!(self.policies.table.len() <= POLICIES_KEPT);
         let newest = self.policies.iter().next_back();
-        let in_force = self.control.known().filter(|control| control.since > 0);
+        let in_force = self.control.stored().filter(|control| control.since > 0);
         assert_eq!(
-            newest.map(|(index, record)| (index, &record.scaling)),
-            in_force.map(|control| (control.since, &control.scaling)),
+            newest.map(|(index, record)| (index, &record.policy)),
+            in_force.map(|control| (control.since, &control.policy)),
             "the newest policy"
         );
     }

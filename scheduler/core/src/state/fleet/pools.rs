@@ -1,10 +1,10 @@
-//! What the cluster remembers of EC2's capacity pools: whether they are banned, closed or dear, how launches went, and
-//! how long machines took to be ready. Start with [`PoolRecord`].
+//! What the cluster remembers of EC2's capacity pools: whether they are banned, closed or overpriced, how launches
+//! went, and how long machines took to be ready. Start with [`PoolRecord`].
 
 use serde::{Deserialize, Serialize};
 
-use super::machines::Due;
-use super::ready::{Ready, Warming};
+use super::machines::Charge;
+use super::ready::{StartupTime, WarmUp};
 use crate::limits::{POOLS_KEPT, READY_KEPT, TAKEN_KEPT};
 use crate::records::table::Table;
 use crate::types::{Pool, Time};
@@ -28,9 +28,9 @@ pub struct PoolRecord {
     /// Until this time, nothing is bought in the pool, except from a capacity reservation. In the minute after this
     /// time, the cluster asks for only one machine, to test the pool.
     pub closed_until: Option<Time>,
-    /// When this spot pool became dear; `None`: it is not dear.
-    pub dear: Option<Time>,
-    /// When the pool last became dear, or stopped being dear.
+    /// When this spot pool became overpriced; `None`: it is not overpriced.
+    pub overpriced: Option<Time>,
+    /// When the pool last became overpriced, or stopped being overpriced.
     pub flipped: Option<Time>,
     /// How many machines the pool has given.
     pub started: u64,
@@ -52,11 +52,11 @@ pub struct PoolRecord {
     pub at_most: u64,
     /// For the pool's most recent new machines: the time from the launch until the agent joined, the newest last. This
     /// list, `restarted` and `warmed` have at most [`READY_KEPT`] elements each.
-    pub ready: Vec<Ready>,
+    pub ready: Vec<StartupTime>,
     /// How long the pool's stopped machines took from the entry that started them until their agent joined, in µs.
     pub restarted: Vec<u64>,
     /// For the pool's recent machines: how long each took to process its first photos, including loading the model.
-    pub warmed: Vec<Warming>,
+    pub warmed: Vec<WarmUp>,
 }
 
 impl PoolRecord {
@@ -71,20 +71,20 @@ impl PoolRecord {
     }
 
     /// How many of the pool's machines EC2 has taken back since `from`, or given notice for; at most [`TAKEN_KEPT`].
-    pub fn taken_since(&self, from: Time) -> u32 {
+    pub fn reclaimed_since(&self, from: Time) -> u32 {
         let since = self.taken.iter().filter(|at| **at >= from);
         u32::try_from(since.count()).unwrap_or(u32::MAX)
     }
 
     /// Adds to the time that the pool's machines ran, and to their cost.
-    pub(crate) fn count(&mut self, due: &Due) {
-        self.ran = self.ran.saturating_add(due.ran);
-        self.paid = self.paid.saturating_add(due.money);
-        self.at_most = self.at_most.saturating_add(due.at_most);
+    pub(crate) fn count(&mut self, charge: &Charge) {
+        self.ran = self.ran.saturating_add(charge.ran);
+        self.paid = self.paid.saturating_add(charge.money);
+        self.at_most = self.at_most.saturating_add(charge.at_most);
     }
 
     fn is_plain(&self, now: Time) -> bool {
-        !self.is_closed(now) && !self.is_banned(now) && self.dear.is_none()
+        !self.is_closed(now) && !self.is_banned(now) && self.overpriced.is_none()
     }
 }
 
@@ -111,8 +111,8 @@ impl Pools {
     }
 
     /// Mutable access to a pool's record, which is created if it does not exist. If the table is full, a new record
-    /// evicts another one. Of the pools that are not banned, closed or dear, the one that started the fewest machines
-    /// is evicted. If there is no such pool, an arbitrary one is evicted.
+    /// evicts another one. Of the pools that are not banned, closed or overpriced, the one that started the fewest
+    /// machines is evicted. If there is no such pool, an arbitrary one is evicted.
     pub(crate) fn of(&mut self, pool: &Pool, now: Time) -> &mut PoolRecord {
         if self.table.get(pool).is_none() {
             if self.table.len() >= POOLS_KEPT {
@@ -131,7 +131,7 @@ impl Pools {
     }
 
     /// Records that EC2 takes a machine of the pool back.
-    pub(crate) fn note_taken(&mut self, pool: &Pool, now: Time) {
+    pub(crate) fn record_reclaim(&mut self, pool: &Pool, now: Time) {
         let record = self.of(pool, now);
         record.reclaimed += 1;
         if record.taken.len() >= TAKEN_KEPT {
@@ -141,18 +141,18 @@ impl Pools {
     }
 
     /// Records how long the agent of a new machine took to join.
-    pub(crate) fn note_ready(&mut self, pool: &Pool, ready: Ready, now: Time) {
+    pub(crate) fn record_ready(&mut self, pool: &Pool, ready: StartupTime, now: Time) {
         push(&mut self.of(pool, now).ready, ready);
     }
 
     /// Records how long the agent of a stopped machine took to join again, in µs.
-    pub(crate) fn note_restart(&mut self, pool: &Pool, took: u64, now: Time) {
+    pub(crate) fn record_restart(&mut self, pool: &Pool, took: u64, now: Time) {
         push(&mut self.of(pool, now).restarted, took);
     }
 
     /// Records how long a machine took to process its first photos, including loading the model.
-    pub(crate) fn note_warming(&mut self, pool: &Pool, warming: Warming, now: Time) {
-        push(&mut self.of(pool, now).warmed, warming);
+    pub(crate) fn record_warm_up(&mut self, pool: &Pool, up: WarmUp, now: Time) {
+        push(&mut self.of(pool, now).warmed, up);
     }
 
     pub(crate) fn check(&self) {
@@ -168,7 +168,7 @@ impl Pools {
             );
             assert!(record.taken.len() as u64 <= record.reclaimed, "{pool:?}");
             assert!(
-                record.dear.is_none_or(|at| record.flipped == Some(at)),
+                record.overpriced.is_none_or(|at| record.flipped == Some(at)),
                 "{pool:?}"
             );
         }
@@ -188,7 +188,7 @@ mod tests {
             ..Pool::default()
         };
         for took in 0..READY_KEPT as u64 + 3 {
-            pools.note_restart(&pool(0), took, Time(1));
+            pools.record_restart(&pool(0), took, Time(1));
         }
         assert_eq!(pools.get(&pool(0)).unwrap().restarted.first(), Some(&3));
         pools.of(&pool(0), Time(1)).banned = Some((Time(9), "so".into()));

@@ -3,11 +3,11 @@
 //! corrected.
 
 use super::buying::is_spot;
-use super::machines::Due;
-use super::sightings::by_cloud;
+use super::machines::Charge;
+use super::observations::by_cloud;
 use crate::limits::{PRICES_PER_ENTRY_MAX, REPRICED_WITHIN};
 use crate::policy::bill::cost;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{InstanceId, MicroUsd, Pool, Time};
 
@@ -16,7 +16,7 @@ impl State {
         &mut self,
         context: &mut Context,
         prices: &[(Pool, MicroUsd, Time)],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         for (pool, price, since) in prices.iter().take(PRICES_PER_ENTRY_MAX) {
             if !is_spot(pool) {
                 continue;
@@ -71,13 +71,13 @@ impl State {
         }
         let (env, ran) = (machine.env, to.0 - from.0);
         let instead = cost(machine.price, ran);
-        let paid = Due {
+        let paid = Charge {
             from,
             to,
             ran: 0,
             money: cost(before, ran),
             at_most: 0,
         };
-        self.comes_back(id, env, &paid, instead);
+        self.correct_cost(id, env, &paid, instead);
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::limits::{PROFILE_WEEKS, PROFILED_MAX};
 use crate::policy::schedule::{QUARTER, QUARTERS};
 use crate::records::table::Table;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::Time;
 
@@ -41,11 +41,12 @@ impl QuarterRecord {
         all.get(at).copied().filter(|rate| *rate > 0)
     }
 
-    fn note(&mut self, took: u64) {
+    fn record(&mut self, took: u64) {
         if let Some(forecast) = self.forecast() {
-            match took <= forecast {
-                true => self.hits += 1,
-                false => self.misses += 1,
+            if took <= forecast {
+                self.hits += 1;
+            } else {
+                self.misses += 1;
             }
             self.wasted = self.wasted.saturating_add(forecast.saturating_sub(took));
         }
@@ -108,15 +109,15 @@ impl State {
         begun: Time,
         quarter: u16,
         took: &[(String, u64)],
-    ) -> Result<Reply, Rejected> {
-        let noted = self.control.get().quarter_noted;
+    ) -> Result<Reply, CommandError> {
+        let noted = self.control.get().quarter_recorded;
         if u64::from(quarter) >= QUARTERS
             || begun.0.saturating_add(QUARTER) > context.at.0
             || noted.is_some_and(|at| begun <= at)
         {
             return Ok(Reply::Done);
         }
-        self.control.get_mut().quarter_noted = Some(begun);
+        self.control.get_mut().quarter_recorded = Some(begun);
         let known: Vec<String> = self
             .profile
             .of(quarter)
@@ -130,7 +131,7 @@ impl State {
         for name in &known {
             let took = rate(name);
             if let Some(record) = self.profile.table.get_mut(&(quarter, name.clone())) {
-                record.note(took);
+                record.record(took);
             }
         }
         let new = took
@@ -138,7 +139,7 @@ impl State {
             .filter(|(name, rate)| *rate > 0 && !known.contains(name));
         for (name, rate) in new.take(PROFILED_MAX.saturating_sub(known.len())) {
             let mut record = QuarterRecord::default();
-            record.note(*rate);
+            record.record(*rate);
             self.profile.table.insert((quarter, name.clone()), record);
         }
         Ok(Reply::Done)
@@ -152,16 +153,16 @@ mod tests {
     #[test]
     fn two_weeks_make_a_forecast_and_the_third_judges_it() {
         let mut record = QuarterRecord::default();
-        record.note(10);
+        record.record(10);
         assert_eq!(record.forecast(), None);
-        record.note(30);
+        record.record(30);
         assert_eq!((record.forecast(), record.hits, record.misses), (Some(30), 0, 0));
-        record.note(20);
+        record.record(20);
         assert_eq!((record.hits, record.misses, record.wasted), (1, 0, 10));
-        record.note(40);
+        record.record(40);
         assert_eq!((record.hits, record.misses, record.wasted), (1, 1, 10));
         for _ in 0..2 * PROFILE_WEEKS {
-            record.note(0);
+            record.record(0);
         }
         assert_eq!((record.took.len(), record.forecast()), (PROFILE_WEEKS, None));
     }

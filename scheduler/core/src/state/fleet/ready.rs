@@ -4,13 +4,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::pools::PoolRecord;
-use crate::state::work::outcomes::Ended;
+use crate::state::work::outcomes::EndedAttempts;
 use crate::state::{Context, State};
 use crate::types::{Time, WorkerId};
 
 /// The time from the log entry that ordered a launch until the machine's agent joined, split into phases, in µs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ready {
+pub struct StartupTime {
     /// Time from the log entry that ordered the launch until the cluster learnt of the machine, in µs.
     pub call: u64,
     /// Time between the cluster learning of the machine and the machine starting to run, in µs.
@@ -33,7 +33,7 @@ pub(crate) fn apart(all: u64, up: u64) -> (u64, u64) {
     }
 }
 
-impl Ready {
+impl StartupTime {
     /// The sum of all parts, in µs.
     pub fn sum(&self) -> u64 {
         let parts = [self.call, self.pending, self.boot, self.agent];
@@ -43,7 +43,7 @@ impl Ready {
 
 /// How long the first photos on a machine took, in µs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Warming {
+pub struct WarmUp {
     /// Time between two log entries, in µs: the one that gave the machine its first photos, and the one that recorded
     /// its first results.
     pub first: u64,
@@ -54,18 +54,18 @@ pub struct Warming {
 
 /// The 90th percentile of each part of the time to readiness, each computed separately, in µs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parts {
-    /// The 90th percentile of [`Ready::call`], in µs.
+pub struct StartupParts {
+    /// The 90th percentile of [`StartupTime::call`], in µs.
     pub call: u64,
-    /// The 90th percentile of [`Ready::pending`], in µs.
+    /// The 90th percentile of [`StartupTime::pending`], in µs.
     pub pending: u64,
-    /// The 90th percentile of [`Ready::boot`], in µs.
+    /// The 90th percentile of [`StartupTime::boot`], in µs.
     pub boot: u64,
-    /// The 90th percentile of [`Ready::agent`], in µs.
+    /// The 90th percentile of [`StartupTime::agent`], in µs.
     pub agent: u64,
-    /// The 90th percentile of [`Warming::load`], in µs.
+    /// The 90th percentile of [`WarmUp::load`], in µs.
     pub load: u64,
-    /// The 90th percentile of [`Warming::first`], in µs.
+    /// The 90th percentile of [`WarmUp::first`], in µs.
     pub first: u64,
 }
 
@@ -81,7 +81,7 @@ impl PoolRecord {
     /// How long a new machine needs before it can process photos, in µs. This is the sum of two 90th percentiles: the
     /// time until the agent joined, and the time to load the model. `None` if no machine of this pool has joined yet.
     pub fn ready_p90(&self) -> Option<u64> {
-        let joined = p90(self.ready.iter().map(Ready::sum))?;
+        let joined = p90(self.ready.iter().map(StartupTime::sum))?;
         Some(joined.saturating_add(self.load_p90()))
     }
 
@@ -98,9 +98,9 @@ impl PoolRecord {
     }
 
     /// The parts of [`PoolRecord::ready_p90`], each as its own 90th percentile.
-    pub fn ready_parts(&self) -> Parts {
-        let ready = |of: fn(&Ready) -> u64| p90(self.ready.iter().map(of)).unwrap_or(0);
-        Parts {
+    pub fn ready_parts(&self) -> StartupParts {
+        let ready = |of: fn(&StartupTime) -> u64| p90(self.ready.iter().map(of)).unwrap_or(0);
+        StartupParts {
             call: ready(|one| one.call),
             pending: ready(|one| one.pending),
             boot: ready(|one| one.boot),
@@ -113,26 +113,26 @@ impl PoolRecord {
 
 impl State {
     /// Records when a bought machine got its first photos since it started.
-    pub(crate) fn note_first_given(&mut self, worker: WorkerId, at: Time) {
+    pub(crate) fn record_first_assignment(&mut self, worker: WorkerId, at: Time) {
         let Some((id, machine)) = self.machines.of_worker(worker) else {
             return;
         };
-        if machine.first_given.is_some() {
+        if machine.first_assigned.is_some() {
             return;
         }
         let id = id.clone();
         if let Some(machine) = self.machines.get_mut(&id) {
-            machine.first_given = Some(at);
+            machine.first_assigned = Some(at);
         }
     }
 
     /// Records when the first photos of a bought machine succeeded. If the speed of its instance type is known, also
     /// records how long these photos took.
-    pub(crate) fn note_first_result(&mut self, context: &Context, ended: &Ended) {
+    pub(crate) fn record_first_result(&mut self, context: &Context, ended: &EndedAttempts) {
         let Some((id, machine)) = self.machines.of_worker(ended.worker) else {
             return;
         };
-        let Some(given) = machine.first_given.filter(|_| machine.first_result.is_none()) else {
+        let Some(given) = machine.first_assigned.filter(|_| machine.first_result.is_none()) else {
             return;
         };
         let (id, pool) = (id.clone(), machine.pool.clone());
@@ -151,12 +151,12 @@ impl State {
             let first = context.at.0.saturating_sub(given.0);
             let load = first.saturating_sub(speed.us_per_photo.saturating_mul(photos));
             self.pools
-                .note_warming(&pool, Warming { first, load }, context.at);
+                .record_warm_up(&pool, WarmUp { first, load }, context.at);
         }
     }
 
     /// The name, without digest, of the recogniser that ran the attempts in `ended`; empty if their job was deleted.
-    pub(crate) fn recogniser_of(&self, ended: &Ended) -> String {
+    pub(crate) fn recogniser_of(&self, ended: &EndedAttempts) -> String {
         let spec = self.jobs.get_in(ended.env, ended.job).map(|job| job.spec);
         let spec = spec.and_then(|spec| self.specs.get(spec));
         spec.map_or_else(String::new, |spec| spec.name().to_owned())
@@ -187,7 +187,7 @@ mod tests {
     fn a_machine_is_ready_when_its_model_is_loaded() {
         let mut record = PoolRecord::default();
         assert_eq!(record.ready_p90(), None);
-        let ready = Ready {
+        let ready = StartupTime {
             call: 1,
             pending: 20,
             boot: 290,
@@ -195,7 +195,7 @@ mod tests {
         };
         record.ready.push(ready);
         assert_eq!(record.ready_p90(), Some(321));
-        record.warmed.push(Warming {
+        record.warmed.push(WarmUp {
             first: 6_000,
             load: 4_000,
         });
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(record.restart_p90(), None, "none was started again");
         record.restarted.push(50);
         assert_eq!(record.restart_p90(), Some(4_050));
-        let parts = Parts {
+        let parts = StartupParts {
             call: 1,
             pending: 20,
             boot: 290,

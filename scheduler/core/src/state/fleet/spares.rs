@@ -1,12 +1,12 @@
 //! Spares: machines that are kept stopped for a burst. An idle machine is stopped, and started again when photos need
 //! it. Both decisions are committed before any call to the cloud, and the caps are checked before a start.
 
-use super::machines::{EndWhy, Machine, Spare};
-use super::sightings::by_cloud;
-use crate::command::{Rest, Start};
+use super::machines::{EndReason, Machine, Spare};
+use super::observations::by_cloud;
+use crate::command::{Start, StopSpare};
 use crate::event::Fact;
-use crate::state::fleet::launches::Lack;
-use crate::state::work::workers::Standing;
+use crate::state::fleet::launches::ClosureReason;
+use crate::state::work::workers::SessionState;
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, Market, Time};
 use crate::version::STARTS;
@@ -14,17 +14,18 @@ use crate::version::STARTS;
 impl State {
     /// Whether a stopped machine may be started now. The error says what forbids it.
     pub(crate) fn may_start(&self, start: &Start, at: Time) -> Result<(), &'static str> {
-        self.stands_still()?;
+        self.check_not_halted()?;
         let machine = self.machines.get(&start.machine).filter(|one| one.is_stopped());
         let Some(machine) = machine else {
             return Err("the machine is not stopped");
         };
-        let env = start.because.env;
-        let burn = machine.bound.0.saturating_add(self.terms().beside());
+        let env = start.reason.env;
+        let burn = machine.bound.0.saturating_add(self.terms().extras());
         self.has_room(1, u64::from(machine.vcpus), burn, env, at)?;
-        match self.allows(env, &machine.pool.region) {
-            true => Ok(()),
-            false => Err("its environment's photos may not go there"),
+        if self.allows(env, &machine.pool.region) {
+            Ok(())
+        } else {
+            Err("its environment's photos may not go there")
         }
     }
 
@@ -38,17 +39,17 @@ impl State {
             return;
         };
         machine.spare = Some(Spare::Starting(at, stopped));
-        machine.env = start.because.env;
+        machine.env = start.reason.env;
         machine.restarted = Some(at);
-        let (machine, because) = (id.clone(), start.because.clone());
-        context.tell(EnvId::default(), None, Fact::SpareStarting { machine, because });
+        let (machine, because) = (id.clone(), start.reason.clone());
+        context.emit(EnvId::default(), None, Fact::SpareStarting { machine, because });
     }
 
     /// Drains an idle on-demand machine and marks it to be stopped. Returns false if the machine is no longer a
     /// working, idle on-demand machine, or if a freeze is in force.
-    pub(crate) fn rest(&mut self, context: &mut Context, rest: &Rest) -> bool {
+    pub(crate) fn stop_spare(&mut self, context: &mut Context, spare: &StopSpare) -> bool {
         let at = context.at;
-        let machine = self.machines.get(&rest.machine);
+        let machine = self.machines.get(&spare.machine);
         let Some(machine) = machine.filter(|one| one.is_useful() && one.spare.is_none()) else {
             return false;
         };
@@ -58,7 +59,7 @@ impl State {
         // A person's freeze forbids stopping machines too. A brake stops only launches and starts.
         let frozen = self
             .control
-            .known()
+            .stored()
             .is_some_and(|control| control.frozen.is_some());
         let Some(worker) = live.filter(|_| on_demand && !frozen) else {
             return false;
@@ -66,20 +67,20 @@ impl State {
         if self.runs.held_by(worker) > 0 {
             return false;
         }
-        if self.workers.get(worker).map(|one| one.standing) == Some(Standing::Active) {
+        if self.workers.get(worker).map(|one| one.state) == Some(SessionState::Active) {
             let _ = self.worker_drain(context, worker);
         }
-        if let Some(machine) = self.machines.get_mut(&rest.machine) {
+        if let Some(machine) = self.machines.get_mut(&spare.machine) {
             machine.spare = Some(Spare::Stopping(at));
         }
-        let (machine, idle) = (rest.machine.clone(), rest.idle);
-        context.tell(EnvId::default(), None, Fact::SpareStopping { machine, idle });
+        let (machine, idle) = (spare.machine.clone(), spare.idle);
+        context.emit(EnvId::default(), None, Fact::SpareStopping { machine, idle });
         true
     }
 
     /// Records that an on-demand machine has stopped, whether the cluster or somebody else stopped it. Ignores a stop
     /// that is not newer than the last recorded one: the cloud's list of machines may be outdated.
-    pub(crate) fn stopped(&mut self, context: &mut Context, id: &InstanceId, at: Time) {
+    pub(crate) fn on_stopped(&mut self, context: &mut Context, id: &InstanceId, at: Time) {
         let is = |one: &&Machine| {
             let may = matches!(one.spare, None | Some(Spare::Stopping(_)));
             let is_new = one.stopped.is_none_or(|before| at > before);
@@ -105,9 +106,9 @@ impl State {
         // A stopped machine belongs to no environment until it is started for one.
         machine.env = EnvId::default();
         let machine = id.clone();
-        context.tell(EnvId::default(), None, Fact::MachineStopped { machine });
+        context.emit(EnvId::default(), None, Fact::MachineStopped { machine });
         if let Some(launch) = died {
-            self.end_machine(context, id, EndWhy::NeverJoined, context.at);
+            self.end_machine(context, id, EndReason::NeverJoined, context.at);
             self.count_never_joined(context, launch);
         }
     }
@@ -131,6 +132,6 @@ impl State {
             machine.env = EnvId::default();
         }
         let pool = machine.pool.clone();
-        self.note_lack(context, &pool, Lack::Capacity);
+        self.close_pool(context, &pool, ClosureReason::Capacity);
     }
 }

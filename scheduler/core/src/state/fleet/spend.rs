@@ -39,7 +39,7 @@ pub struct Hour {
 impl Hour {
     /// The cost of a thousand photos, in millionths of USD. Without any successful photo, the hour counts as if it had
     /// one.
-    pub fn a_thousand(&self) -> u64 {
+    pub fn per_thousand(&self) -> u64 {
         let whole = u128::from(self.money) * 1_000 / u128::from(self.photos.max(1));
         u64::try_from(whole).unwrap_or(u64::MAX)
     }
@@ -59,9 +59,10 @@ pub(crate) fn split(from: Time, to: Time, money: u64) -> impl Iterator<Item = (u
     (first..=last).map(move |hour| {
         let begins = from.0.max(hour * HOUR);
         let ends = to.0.min((hour + 1).saturating_mul(HOUR));
-        let part = match hour == last || whole == 0 {
-            true => left,
-            false => (u128::from(money) * u128::from(ends - begins) / u128::from(whole)) as u64,
+        let part = if hour == last || whole == 0 {
+            left
+        } else {
+            (u128::from(money) * u128::from(ends - begins) / u128::from(whole)) as u64
         };
         left -= part;
         (hour, part)
@@ -82,10 +83,9 @@ impl Spend {
 
     /// Adds money that was spent evenly between two instants. `at_most` is what it could have been at the highest
     /// possible price. Hours that are too old are forgotten.
-    pub(crate) fn note(&mut self, from: Time, to: Time, money: u64, at_most: u64) {
+    pub(crate) fn record(&mut self, from: Time, to: Time, money: u64, at_most: u64) {
         let parts = split(from, to, money).zip(split(from, to, at_most));
-        for ((hour, money), (_, at_most)) in parts.filter(|((_, money), (_, most))| (*money, *most) != (0, 0))
-        {
+        for ((hour, money), (_, at_most)) in parts.filter(|((_, money), (_, max))| (*money, *max) != (0, 0)) {
             if let Some(record) = self.of(hour) {
                 record.money = record.money.saturating_add(money);
                 record.at_most = record.at_most.saturating_add(at_most);
@@ -95,7 +95,7 @@ impl Spend {
 
     /// Subtracts money that was booked for a period but not spent. Also subtracts `at_most` from the period's cost at
     /// the highest possible price. Hours whose records were already deleted are skipped.
-    pub(crate) fn take_back(&mut self, from: Time, to: Time, money: u64, at_most: u64) {
+    pub(crate) fn refund(&mut self, from: Time, to: Time, money: u64, at_most: u64) {
         let mut elsewhere = 0u64;
         for ((hour, money), (_, at_most)) in split(from, to, money).zip(split(from, to, at_most)) {
             if let Some(record) = self.table.get_mut(&hour) {
@@ -124,14 +124,14 @@ impl Spend {
     }
 
     /// Counts photos that succeeded in the hour of `at`.
-    pub(crate) fn note_photos(&mut self, at: Time, photos: u64) {
+    pub(crate) fn record_photos(&mut self, at: Time, photos: u64) {
         if let Some(record) = self.of(hour_of(at)) {
             record.photos = record.photos.saturating_add(photos);
         }
     }
 
     /// Records the cloud's bill for an hour, even if the cluster knows of no machine in that hour.
-    pub(crate) fn note_billed(&mut self, hour: u64, money: u64) {
+    pub(crate) fn record_billed(&mut self, hour: u64, money: u64) {
         if let Some(record) = self.of(hour) {
             record.billed = Some(money);
         }
@@ -192,10 +192,10 @@ mod tests {
     #[test]
     fn money_is_of_the_hour_in_which_it_was_spent() {
         let mut spend = Spend::new(1);
-        spend.note(Time(HOUR / 2), Time(2 * HOUR + HOUR / 2), 400, 800);
+        spend.record(Time(HOUR / 2), Time(2 * HOUR + HOUR / 2), 400, 800);
         assert_eq!(money(&spend), [(0, 100), (1, 200), (2, 100)]);
         assert_eq!(spend.sum(1..=2).at_most, 600);
-        spend.note(Time(24 * HOUR), Time(24 * HOUR), 7, 7);
+        spend.record(Time(24 * HOUR), Time(24 * HOUR), 7, 7);
         let day = |at| spend.sum(hours_of_day(Time(at))).money;
         assert_eq!((day(25 * HOUR), day(HOUR)), (7, 400));
     }
@@ -205,9 +205,9 @@ mod tests {
         let mut spend = Spend::new(1);
         // Book costs for 60 minutes that span two clock hours: most of the money in the first 30 minutes, and little in
         // the last 30.
-        spend.note(Time(HOUR / 2), Time(HOUR), 90, 100);
-        spend.note(Time(HOUR), Time(HOUR + HOUR / 2), 10, 100);
-        spend.take_back(Time(HOUR / 2), Time(HOUR + HOUR / 2), 100, 0);
+        spend.record(Time(HOUR / 2), Time(HOUR), 90, 100);
+        spend.record(Time(HOUR), Time(HOUR + HOUR / 2), 10, 100);
+        spend.refund(Time(HOUR / 2), Time(HOUR + HOUR / 2), 100, 0);
         assert_eq!(money(&spend), [(0, 0), (1, 0)]);
         assert_eq!(spend.sum(0..=1).at_most, 200);
     }
@@ -216,9 +216,9 @@ mod tests {
     fn hours_of_long_ago_push_none_out() {
         let mut spend = Spend::new(1);
         let kept = SPEND_HOURS_KEPT as u64;
-        spend.note(Time(1_000 * HOUR), Time((1_000 + kept) * HOUR), kept, kept);
+        spend.record(Time(1_000 * HOUR), Time((1_000 + kept) * HOUR), kept, kept);
         // The cost of a machine that ran for a month is booked all at once when the machine ends.
-        spend.note(
+        spend.record(
             Time(400 * HOUR),
             Time((1_000 + kept) * HOUR),
             600 + kept,
@@ -234,7 +234,7 @@ mod tests {
             let mut spend = Spend::new(1);
             let mut sum = 0;
             for (from, long, money) in parts {
-                spend.note(Time(from), Time(from + long), money, 2 * money);
+                spend.record(Time(from), Time(from + long), money, 2 * money);
                 sum += money;
             }
             let all = spend.sum(0..=u64::MAX);

@@ -18,7 +18,7 @@ use crate::limits::{
 };
 use crate::records::key::document_key;
 use crate::records::table::{Digest, Table, record_hash};
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EntryId, EnvId, Time};
 use crate::version::VISITS;
@@ -196,7 +196,7 @@ impl Documents {
     }
 
     /// Extends an expired revision: it now expires `DOCUMENT_STAYS` after `now`.
-    fn prolong(&mut self, key: &Revision, now: Time) {
+    fn extend(&mut self, key: &Revision, now: Time) {
         let until = Time(now.0.saturating_add(DOCUMENT_STAYS));
         if let Some(document) = self.table.get_mut(key)
             && let Some(before) = document.expires.replace(until)
@@ -246,7 +246,7 @@ impl Documents {
                     .newest(*env, name)
                     .is_some_and(|(newest, _)| newest == *number);
                 if is_newest && is_needed(*env, name) {
-                    self.prolong(&key, context.at);
+                    self.extend(&key, context.at);
                 } else {
                     self.remove(context, &key);
                     deleted.push(key);
@@ -308,7 +308,7 @@ impl State {
     }
 
     /// Adds a part to a document. The last part completes a new revision.
-    pub(crate) fn write_part(&mut self, context: &mut Context, part: &Part) -> Result<Reply, Rejected> {
+    pub(crate) fn write_part(&mut self, context: &mut Context, part: &Part) -> Result<Reply, CommandError> {
         check_part(part)?;
         let env = self.environment(context)?;
         let newest = self.documents.newest(env, &part.name);
@@ -317,15 +317,16 @@ impl State {
         if number != part.after {
             // The caller may not know that its request was applied, and send it again.
             let is_same = |one: &Document| one.parts == part.number + 1 && one.last == last;
-            return match part.finish.is_some() && number == part.after + 1 && newest.is_some_and(is_same) {
-                true => Ok(Reply::Written {
+            return if part.finish.is_some() && number == part.after + 1 && newest.is_some_and(is_same) {
+                Ok(Reply::Written {
                     upload: part.upload,
                     revision: number,
-                }),
-                false => Err(Rejected::Changed {
+                })
+            } else {
+                Err(CommandError::Changed {
                     field: "document",
                     what: "document",
-                }),
+                })
             };
         }
         let key = (env, part.name.clone());
@@ -345,7 +346,7 @@ impl State {
         };
         upload.bytes += part.content.len() as u64;
         if upload.bytes > DOCUMENT_BYTES_MAX {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "content",
                 limit: DOCUMENT_BYTES_MAX,
                 what: "bytes in a document",
@@ -357,7 +358,7 @@ impl State {
             DOCUMENTS_MAX_BEFORE_VISITS
         };
         if number == 0 && self.documents.table.len() >= limit {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "name",
                 limit: limit as u64,
                 what: "documents in a cluster",
@@ -400,7 +401,7 @@ impl State {
             self.documents.remove(context, &(env, name.clone(), old));
         }
         self.visit_document_written(context, env, &name, revision);
-        context.tell(env, None, Fact::DocumentWritten { name, revision });
+        context.emit(env, None, Fact::DocumentWritten { name, revision });
         Ok(Reply::Written { upload: id, revision })
     }
 
@@ -413,10 +414,10 @@ impl State {
     }
 
     /// The upload in progress whose next part is `part`; an error if there is none.
-    fn continued(&self, key: &(EnvId, String), part: &Part) -> Result<Upload, Rejected> {
+    fn continued(&self, key: &(EnvId, String), part: &Part) -> Result<Upload, CommandError> {
         let upload = self.documents.uploads.get(key);
         let fits = upload.filter(|one| one.id == part.upload && one.parts == part.number);
-        fits.cloned().ok_or_else(|| Rejected::Invalid {
+        fits.cloned().ok_or_else(|| CommandError::Invalid {
             field: "part",
             why: "the parts before it are not here; send the document again from its first part".to_owned(),
         })
@@ -431,7 +432,7 @@ impl State {
         name: &str,
         revision: u64,
         sent: Sent,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let Some(env) = self.environments.find(environment) else {
             return Ok(Reply::Done);
         };
@@ -444,23 +445,23 @@ impl State {
             document.sent = Some(sent);
         }
         let name = name.to_owned();
-        context.tell(env, None, Fact::DocumentSent { name, revision, sent });
+        context.emit(env, None, Fact::DocumentSent { name, revision, sent });
         Ok(Reply::Done)
     }
 }
 
 /// The checks of a document's part that need no state. `apply` runs them too, because a document's name becomes part of
 /// a key on disk.
-pub(crate) fn check_part(part: &Part) -> Result<(), Rejected> {
+pub(crate) fn check_part(part: &Part) -> Result<(), CommandError> {
     let name = &part.name;
     let is_name = !name.is_empty() && !name.chars().any(char::is_control);
-    let too_many = |field, limit: usize, what| Rejected::TooMany {
+    let too_many = |field, limit: usize, what| CommandError::TooMany {
         field,
         limit: limit as u64,
         what,
     };
     if !is_name {
-        return Err(Rejected::Invalid {
+        return Err(CommandError::Invalid {
             field: "name",
             why: "must not be empty, and must have no control characters".to_owned(),
         });
@@ -475,7 +476,7 @@ pub(crate) fn check_part(part: &Part) -> Result<(), Rejected> {
         Some(finish) if finish.note.len() > DOCUMENT_NOTE_BYTES_MAX => {
             Err(too_many("note", DOCUMENT_NOTE_BYTES_MAX, "bytes"))
         }
-        Some(finish) if finish.lasts > DOCUMENT_LASTS_MAX => Err(Rejected::Invalid {
+        Some(finish) if finish.lasts > DOCUMENT_LASTS_MAX => Err(CommandError::Invalid {
             field: "lasts",
             why: "must be at most ten years".to_owned(),
         }),

@@ -6,19 +6,19 @@ use crate::command::Command;
 use crate::event::Fact;
 use crate::limits::{EXPIRE_JOBS_MAX, EXPIRE_KEYS_MAX};
 use crate::records::key::kept_range;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, Time};
 
 impl State {
     /// Builds the command that deletes what has expired at `now`, up to the limit for one log entry. The command also
     /// deletes rows that are left over from deleted jobs. `None` if there is nothing to delete.
-    pub fn over(&self, now: Time) -> Option<Command> {
+    pub fn expire_command(&self, now: Time) -> Option<Command> {
         let mut keys = Vec::new();
         for env in self.keys.environments() {
             let room = EXPIRE_KEYS_MAX - keys.len();
             let due = self.keys.of(env).take(room);
-            keys.extend(due.take_while(|job| self.key_is_over(env, *job, now)));
+            keys.extend(due.take_while(|job| self.key_has_expired(env, *job, now)));
         }
         let keep = self.meta().settings.retention;
         let ended_before = Time(now.0.saturating_sub(keep));
@@ -33,7 +33,7 @@ impl State {
     }
 
     /// True if the idempotency key with which a job was opened has expired.
-    pub(crate) fn key_is_over(&self, env: EnvId, job: JobId, now: Time) -> bool {
+    pub(crate) fn key_has_expired(&self, env: EnvId, job: JobId, now: Time) -> bool {
         self.key_until(env, job) <= now
     }
 
@@ -51,18 +51,18 @@ impl State {
         context: &mut Context,
         keys: &[JobId],
         jobs: &[JobId],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let mut forgotten = 0;
         for job in keys.iter().take(EXPIRE_KEYS_MAX) {
             if let Some((env, _)) = self.jobs.get(*job)
-                && self.key_is_over(env, *job, context.at)
+                && self.key_has_expired(env, *job, context.at)
                 && self.keys.remove(env, *job)
             {
                 forgotten += 1;
             }
         }
         if forgotten > 0 {
-            context.tell(EnvId::default(), None, Fact::KeysForgotten { count: forgotten });
+            context.emit(EnvId::default(), None, Fact::KeysForgotten { count: forgotten });
         }
         let mut rows = self.meta().settings.expire_rows as usize;
         self.access.expire(context.index, context.at, &mut rows);
@@ -73,7 +73,7 @@ impl State {
             if rows == 0 {
                 break;
             }
-            if let Some(env) = self.is_over(*job, context.at)
+            if let Some(env) = self.has_expired(*job, context.at)
                 && !self.is_needed_by_visit(*job)
             {
                 self.delete(context, env, *job, &mut rows);
@@ -87,7 +87,7 @@ impl State {
         })
     }
 
-    fn is_over(&self, job: JobId, now: Time) -> Option<EnvId> {
+    fn has_expired(&self, job: JobId, now: Time) -> Option<EnvId> {
         let (env, job) = self.jobs.get(job)?;
         let until = job.ended?.0.saturating_add(self.meta().settings.retention);
         (until <= now.0).then_some(env)
@@ -112,7 +112,7 @@ impl State {
         if !whole {
             self.remains.insert((env, id), ());
         }
-        context.tell(env, Some(id), Fact::JobDeleted { tasks: job.tasks });
+        context.emit(env, Some(id), Fact::JobDeleted { tasks: job.tasks });
     }
 
     /// Deletes rows that are left over from jobs that earlier log entries deleted. `rows` is the most that may be
@@ -171,18 +171,18 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{Assign, Because, Plan};
-    use crate::command::{ENTRY_VERSION, Entry, Join, Open, Report, Spec};
+    use crate::command::{Assign, AssignReason, Plan};
+    use crate::command::{ENTRY_VERSION, Entry, Join, Open, Spec, TaskResults};
     use crate::event::Cause;
     use crate::limits::{APPEND_PHOTOS_MAX, EXPIRE_ROWS_MAX, RETENTION};
-    use crate::records::rows::{Packing, Row};
+    use crate::records::rows::{Row, RowsBuilder};
     use crate::types::*;
 
     struct Log(State, Time);
 
     impl Log {
         /// Applies a command; returns its reply and how many rows it changed.
-        fn apply(&mut self, command: Command) -> (Result<Reply, Rejected>, usize) {
+        fn apply(&mut self, command: Command) -> (Result<Reply, CommandError>, usize) {
             self.1.0 += 1;
             let entry = Entry {
                 version: ENTRY_VERSION,
@@ -196,7 +196,7 @@ mod tests {
                 command,
             };
             let applied = self.0.apply(self.0.applied() + 1, 1, Some(&entry));
-            let changed = self.0.settle().len();
+            let changed = self.0.take_changes().len();
             self.0.check();
             (applied.reply, changed)
         }
@@ -250,7 +250,7 @@ mod tests {
         let Ok(Reply::Joined { worker }) = log.apply(Command::WorkerJoined(Box::new(join))).0 else {
             panic!("it joins")
         };
-        let because = Because::FreeSlot {
+        let reason = AssignReason::FreeSlot {
             rank: 0,
             candidates: 1,
         };
@@ -259,9 +259,9 @@ mod tests {
             job,
             first: 0,
             count: photos,
-            because,
+            reason,
         }];
-        log.apply(Command::Adopt(Plan {
+        log.apply(Command::ApplyPlan(Plan {
             at: 0,
             assign,
             ..Plan::default()
@@ -273,24 +273,24 @@ mod tests {
             ended: Time(0),
             output: &[],
         };
-        let mut rows = Packing::default();
+        let mut rows = RowsBuilder::default();
         (0..photos).for_each(|_| rows.push(row));
-        let report = Report {
+        let report = TaskResults {
             job,
             first: 0,
-            given: Given(log.0.applied()),
+            fence: Fence(log.0.applied()),
             cause: Some(Cause::Released),
-            rows: rows.done(),
+            rows: rows.finish(),
         };
-        let reports = vec![report];
-        log.apply(Command::Ended { worker, reports }).0.unwrap();
+        let results = vec![report];
+        log.apply(Command::RecordResults { worker, results }).0.unwrap();
         log.apply(Command::Cancel { job }).0.unwrap();
         assert_eq!(log.0.retries.table.len() as u64, photos);
 
-        assert_eq!(log.0.over(log.1), None);
+        assert_eq!(log.0.expire_command(log.1), None);
         log.1.0 += RETENTION;
         let mut entries = 0;
-        while let Some(expire) = log.0.over(log.1) {
+        while let Some(expire) = log.0.expire_command(log.1) {
             let (reply, changed) = log.apply(expire);
             let jobs = usize::from(entries == 0);
             assert_eq!(

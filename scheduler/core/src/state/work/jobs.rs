@@ -14,7 +14,7 @@ use crate::types::{EntryId, EnvId, JobId, SpecId, Time, TraceId};
 
 mod backlog;
 mod check;
-mod dear;
+mod costs;
 
 use backlog::{Backlog, add_to};
 
@@ -71,7 +71,7 @@ pub struct Job {
     /// late tasks in `behind`.
     pub fresh: u64,
     /// How many of the job's tasks workers hold.
-    pub given: u64,
+    pub assigned: u64,
     /// How many of the job's tasks ended with a result.
     pub succeeded: u64,
     /// How many of the job's tasks failed for good.
@@ -113,20 +113,21 @@ pub fn bytes_of_job(open: &Open) -> u64 {
 impl Job {
     /// Tasks of a live job that have not ended and that no worker holds.
     pub fn waiting(&self) -> u64 {
-        match self.phase.is_live() {
-            true => self.tasks - self.given - self.succeeded - self.failed,
-            false => 0,
+        if self.phase.is_live() {
+            self.tasks - self.assigned - self.succeeded - self.failed
+        } else {
+            0
         }
     }
 
     /// How many tasks were neither given to a worker nor dropped so far.
-    pub fn never_given(&self) -> u64 {
+    pub fn never_assigned(&self) -> u64 {
         let behind: u64 = self.behind.iter().map(|(from, to)| to - from).sum();
         self.tasks - self.fresh + behind
     }
 
     /// True if this task was neither given to a worker nor dropped so far.
-    pub fn is_never_given(&self, task: u64) -> bool {
+    pub fn is_never_assigned(&self, task: u64) -> bool {
         let within = |(from, to): &(u64, u64)| (*from..*to).contains(&task);
         (self.fresh..self.tasks).contains(&task) || self.behind.iter().any(within)
     }
@@ -206,7 +207,7 @@ impl Page {
 
 /// What was appended to a job at an offset. If an append is repeated, it is compared with this record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppendNote {
+pub struct AppendRecord {
     /// How many photos the append brought.
     pub count: u64,
     /// Digest of the URIs of the appended photos.
@@ -223,7 +224,7 @@ pub type QueueKey = (u8, bool, Time, JobId);
 pub struct Jobs {
     pub(crate) table: Table<(EnvId, JobId), Job>,
     pub(crate) pages: Table<(EnvId, JobId, u64), Page>,
-    pub(crate) appends: Table<(EnvId, JobId, u64), AppendNote>,
+    pub(crate) appends: Table<(EnvId, JobId, u64), AppendRecord>,
     homes: BTreeMap<JobId, EnvId>,
     queue: BTreeMap<SpecId, BTreeSet<QueueKey>>,
     /// The position of each queued job, with its spec.
@@ -234,7 +235,7 @@ pub struct Jobs {
     /// Ended jobs, by the time of their end.
     ended: BTreeSet<(Time, JobId)>,
     /// Jobs with a cost, by environment and cost.
-    dear: BTreeSet<(EnvId, u64, JobId)>,
+    by_cost: BTreeSet<(EnvId, u64, JobId)>,
     /// Sum of [`Job::bytes`] over the jobs that have not ended.
     live_bytes: u64,
     backlog: Backlog,
@@ -252,7 +253,7 @@ impl Jobs {
             due: BTreeSet::new(),
             closing: BTreeSet::new(),
             ended: BTreeSet::new(),
-            dear: BTreeSet::new(),
+            by_cost: BTreeSet::new(),
             live_bytes: 0,
             backlog: Backlog::new(),
         }
@@ -309,7 +310,7 @@ impl Jobs {
     }
 
     /// A job's position in the queue, if it has tasks to give.
-    pub fn queue_place(&self, id: JobId) -> Option<QueueKey> {
+    pub fn queue_key(&self, id: JobId) -> Option<QueueKey> {
         self.queued_as.get(&id).map(|(_, key)| *key)
     }
 
@@ -345,14 +346,14 @@ impl Jobs {
     }
 
     /// Adds to [`Job::bytes`] of a live job.
-    pub(crate) fn keep_bytes(&mut self, env: EnvId, id: JobId, bytes: u64) {
+    pub(crate) fn add_live_bytes(&mut self, env: EnvId, id: JobId, bytes: u64) {
         let job = self.table.get_mut(&(env, id)).expect("just found");
         job.bytes += bytes;
         self.live_bytes += bytes;
     }
 
     /// Subtracts [`Job::bytes`] of a job that has ended from the sum over live jobs.
-    pub(crate) fn end_bytes(&mut self, env: EnvId, id: JobId) {
+    pub(crate) fn remove_live_bytes(&mut self, env: EnvId, id: JobId) {
         self.live_bytes -= self.table.get(&(env, id)).map_or(0, |job| job.bytes);
     }
 
@@ -391,7 +392,7 @@ impl Jobs {
     /// backoff has ended.
     pub(crate) fn requeue(&mut self, env: EnvId, id: JobId, due_from: impl Fn(u64) -> Option<u64>) {
         let job = self.table.get(&(env, id)).expect("a job that was just changed");
-        let place = self.next_place(env, id, job, due_from);
+        let place = self.next_queue_key(env, id, job, due_from);
         let place = place.map(|key| (job.spec, key));
         let (live, ended, close_at) = (job.phase.is_live(), job.ended, job.close_at);
         if job.phase != Phase::Open {
@@ -425,7 +426,7 @@ impl Jobs {
 
     /// A job's position in the queue, which depends on its next task to give. That is its first waiting task that can
     /// still meet its deadline, or else its first late one.
-    fn next_place(
+    fn next_queue_key(
         &self,
         env: EnvId,
         id: JobId,
@@ -439,11 +440,11 @@ impl Jobs {
         let behind = job.behind.first().map(|(from, _)| *from);
         let first = |from| fresh_from(from).into_iter().chain(due_from(from)).min();
         let next = first(job.late_to).or_else(|| behind.into_iter().chain(first(0)).min())?;
-        Some(self.place(env, id, job, next))
+        Some(self.queue_key_at(env, id, job, next))
     }
 
     /// The position in the queue that a job has while `task` is the next one to give.
-    pub fn place(&self, env: EnvId, id: JobId, job: &Job, task: u64) -> QueueKey {
+    pub fn queue_key_at(&self, env: EnvId, id: JobId, job: &Job, task: u64) -> QueueKey {
         let due = self.due(env, id, job, task).unwrap_or(Time(u64::MAX));
         (u8::MAX - job.priority, task < job.late_to, due, id)
     }
@@ -452,18 +453,18 @@ impl Jobs {
     pub fn due(&self, env: EnvId, id: JobId, job: &Job, task: u64) -> Option<Time> {
         match job.deadline_in {
             None => job.deadline,
-            Some(_) => self.note_of(env, id, task).and_then(|(_, note)| note.due),
+            Some(_) => self.append_of(env, id, task).and_then(|(_, note)| note.due),
         }
     }
 
     /// The append that brought a task, with the index of the append's first photo.
-    pub fn note_of(&self, env: EnvId, id: JobId, task: u64) -> Option<(u64, &AppendNote)> {
+    pub fn append_of(&self, env: EnvId, id: JobId, task: u64) -> Option<(u64, &AppendRecord)> {
         let mut upto = self.appends.range((env, id, 0)..=(env, id, task));
         upto.next_back().map(|((_, _, first), note)| (*first, note))
     }
 
     /// Records an append, whose first photo has the index `first`.
-    pub(crate) fn insert_note(&mut self, env: EnvId, id: JobId, first: u64, note: AppendNote) {
+    pub(crate) fn insert_append(&mut self, env: EnvId, id: JobId, first: u64, note: AppendRecord) {
         let spec = self.table.get(&(env, id)).expect("a known job").spec;
         add_to(&mut self.backlog, spec, note.due, note.count);
         self.appends.insert((env, id, first), note);
@@ -497,7 +498,7 @@ impl Jobs {
     pub(crate) fn remove(&mut self, env: EnvId, id: JobId) -> (Job, usize) {
         let job = self.table.remove(&(env, id)).expect("a job that was just found");
         self.ended.remove(&(job.ended.expect("it has ended"), id));
-        self.dear.remove(&(env, job.cost, id));
+        self.by_cost.remove(&(env, job.cost, id));
         self.homes.remove(&id);
         let pages = self.pages.range((env, id, 0)..=(env, id, u64::MAX));
         let pages: Vec<_> = pages.map(|(key, _)| *key).collect();
@@ -537,7 +538,7 @@ impl Jobs {
             .collect();
         let ended = |((_, id), job): (&(EnvId, JobId), &Job)| Some((job.ended?, *id));
         self.ended = self.table.iter().filter_map(ended).collect();
-        self.dear = self.costs().collect();
+        self.by_cost = self.costs().collect();
         self.live_bytes = self.sum_of_bytes();
         self.backlog = self.sum_of_backlog();
     }

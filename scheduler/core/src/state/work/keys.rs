@@ -23,7 +23,7 @@ impl From<u128> for Hash {
 
 /// The hashes of an idempotency key and of its first request, stored under the job that this request opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct KeyRecord {
     /// Hash of the idempotency key. It is cryptographic, because clients choose the keys and could cause collisions in
     /// a weaker hash.
     pub key: Hash,
@@ -33,7 +33,7 @@ pub struct Asked {
 
 /// All idempotency keys that are remembered.
 pub struct Keys {
-    pub(crate) table: OnceTable<(EnvId, JobId), Asked>,
+    pub(crate) table: OnceTable<(EnvId, JobId), KeyRecord>,
     /// Index by the first half of each key's hash.
     by_key: BTreeSet<(u64, JobId)>,
     /// How many keys each environment has.
@@ -87,7 +87,7 @@ impl Keys {
 
     pub(crate) fn insert(&mut self, env: EnvId, key: &[u8], job: JobId, digest: u128) {
         let (key, digest) = (Hash::from(hash(&[key])), Hash::from(digest));
-        self.table.insert((env, job), Asked { key, digest });
+        self.table.insert((env, job), KeyRecord { key, digest });
         self.index(env, job, key);
     }
 
@@ -165,7 +165,7 @@ mod tests {
     /// By default, an environment may have a million keys, so their size matters.
     #[test]
     fn a_key_takes_no_more_than_64_bytes() {
-        let row = size_of::<(EnvId, JobId)>() + size_of::<Asked>();
+        let row = size_of::<(EnvId, JobId)>() + size_of::<KeyRecord>();
         let index = size_of::<(u64, JobId)>();
         assert_eq!((row, index), (48, 16));
     }

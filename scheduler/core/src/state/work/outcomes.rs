@@ -1,53 +1,53 @@
 //! The command with results that a worker reports. A result counts only if it is of the task's current attempt: the one
-//! with the current fence. Each task gets at most one final outcome. Start with [`State::ended`].
+//! with the current fence. Each task gets at most one final outcome. Start with [`State::record_results`].
 
 use bytes::Bytes;
 
 use super::jobs::TaskEnd;
 use super::retries::Retry;
 use super::runs::{Run, RunKey};
-use crate::command::Report;
+use crate::command::TaskResults;
 use crate::event::{Cause, Fact, Verdict};
 use crate::records::kept::{AttemptRecord, ResultsRecord};
 use crate::records::key::{attempt_key, result_key};
 use crate::records::rows::{Row, Rows};
 use crate::records::table::encode;
-use crate::reply::{Judged, Rejected, Reply};
+use crate::reply::{CommandError, Reply, RunVerdict};
 use crate::state::{Context, State};
-use crate::types::{EnvId, Given, JobId, Time, WorkerId};
+use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
 /// Attempts of consecutive tasks that ended in the same way.
-pub(crate) struct Ended {
+pub(crate) struct EndedAttempts {
     pub env: EnvId,
     pub job: JobId,
     first: u64,
-    given: Given,
+    fence: Fence,
     pub worker: WorkerId,
     pub cause: Option<Cause>,
     pub rows: Rows,
 }
 
 /// An attempt that ended without a result.
-pub(crate) struct Lost<'a> {
+pub(crate) struct LostAttempt<'a> {
     pub worker: WorkerId,
-    pub given: Given,
+    pub fence: Fence,
     pub cause: Cause,
     pub message: &'a [u8],
 }
 
 impl State {
-    pub(crate) fn ended(
+    pub(crate) fn record_results(
         &mut self,
         context: &mut Context,
         worker: WorkerId,
-        reports: &[Report],
-    ) -> Result<Reply, Rejected> {
+        reports: &[TaskResults],
+    ) -> Result<Reply, CommandError> {
         let mut verdicts = Vec::with_capacity(reports.len());
         for report in reports {
             let mut at = report.first;
             while at < report.end() {
-                let (count, verdict) = self.some_ended(context, worker, report, at);
-                judge(&mut verdicts, report, at, count, verdict);
+                let (count, verdict) = self.record_some(context, worker, report, at);
+                add_verdict(&mut verdicts, report, at, count, verdict);
                 at += count;
             }
         }
@@ -56,18 +56,18 @@ impl State {
 
     /// Judges one or more tasks of a report, beginning at the task index `at`, and records their outcomes if they
     /// count. Returns the number of these tasks and their common verdict.
-    fn some_ended(
+    fn record_some(
         &mut self,
         context: &mut Context,
         worker: WorkerId,
-        report: &Report,
+        report: &TaskResults,
         at: u64,
     ) -> (u64, Verdict) {
-        let (job, given) = (report.job, report.given);
+        let (job, fence) = (report.job, report.fence);
         let env = self.jobs.get(job).map(|(env, _)| env);
         let held = env.and_then(|env| self.runs.of_task(env, job, at).map(|(key, run)| (env, key, run)));
         if let Some((env, key, run)) = held
-            && run.given == given
+            && run.fence == fence
             && run.worker == worker
         {
             let count = report.end().min(key.last + 1) - at;
@@ -75,7 +75,7 @@ impl State {
             self.end_run(context, key, &ended);
             return (count, Verdict::Recorded);
         }
-        let verdict = env.map_or(Verdict::Stale, |env| self.verdict_on_past(env, job, at, given));
+        let verdict = env.map_or(Verdict::Stale, |env| self.verdict_on_past(env, job, at, fence));
         if verdict == Verdict::Stale {
             self.meta_mut().stale_refused += 1;
         }
@@ -83,21 +83,21 @@ impl State {
             worker,
             first: at,
             count: 1,
-            given,
+            fence,
             verdict,
         };
-        context.tell(env.unwrap_or_default(), Some(job), fact);
+        context.emit(env.unwrap_or_default(), Some(job), fact);
         (1, verdict)
     }
 
     /// The verdict on a result that is not of the current attempt: already recorded, or stale.
-    fn verdict_on_past(&self, env: EnvId, job: JobId, task: u64, given: Given) -> Verdict {
+    fn verdict_on_past(&self, env: EnvId, job: JobId, task: u64, fence: Fence) -> Verdict {
         let ended = self.jobs.task_end(env, job, task) != TaskEnd::Unended;
         // Without a retry record the task was given only once, so the recorded result came from this attempt.
         let last = self
             .retries
             .get(env, job, task)
-            .is_none_or(|retry| retry.given == given);
+            .is_none_or(|retry| retry.fence == fence);
         if ended && last {
             Verdict::AlreadyRecorded
         } else {
@@ -106,9 +106,9 @@ impl State {
     }
 
     /// Records the outcomes of current attempts, all of one run.
-    fn end_run(&mut self, context: &mut Context, key: RunKey, ended: &Ended) {
+    fn end_run(&mut self, context: &mut Context, key: RunKey, ended: &EndedAttempts) {
         self.count_for_worker(ended.worker, ended.cause, ended.rows.len());
-        self.count_worth(context, ended);
+        self.account_attempts(context, ended);
         let Some(cause) = ended.cause else {
             return self.end_tasks(context, key, ended);
         };
@@ -118,7 +118,7 @@ impl State {
                 .runs
                 .of_task(ended.env, ended.job, task)
                 .expect("held by one run");
-            self.fail(context, key, &run, ended.given, task, cause, row);
+            self.fail(context, key, &run, ended.fence, task, cause, row);
         }
     }
 
@@ -129,53 +129,53 @@ impl State {
         context: &mut Context,
         key: RunKey,
         run: &Run,
-        given: Given,
+        fence: Fence,
         task: u64,
         cause: Cause,
         row: Row,
     ) {
         let job = self.jobs.get_in(key.env, key.job).expect("a run's job");
-        let tried = self.tries(key.env, key.job, task);
+        let tried = self.attempts_so_far(key.env, key.job, task);
         let allowed = match self.specs.get(job.spec).map_or(0, |spec| spec.max_attempts) {
             0 => self.meta().settings.max_attempts,
             asked => u64::from(asked),
         };
-        let over = match cause.is_loss() {
-            true => u64::from(tried.losses) + 1 > self.meta().settings.max_losses,
-            false => cause.is_final() || u64::from(tried.attempts) + 1 >= allowed,
+        let over = if cause.is_loss() {
+            u64::from(tried.losses) + 1 > self.meta().settings.max_losses
+        } else {
+            cause.is_final() || u64::from(tried.attempts) + 1 >= allowed
         };
         let deaths = u64::from(tried.deaths) + u64::from(cause.is_death());
         let quarantined = cause.is_death() && deaths >= self.meta().settings.max_deaths;
         let last_words;
-        let (cause, row) = match quarantined {
-            true => {
-                last_words = quarantine_message(deaths, row.output);
-                let output = &last_words[..];
-                (Cause::Quarantined, Row { output, ..row })
-            }
-            false => (cause, row),
+        let (cause, row) = if quarantined {
+            last_words = quarantine_message(deaths, row.output);
+            let output = &last_words[..];
+            (Cause::Quarantined, Row { output, ..row })
+        } else {
+            (cause, row)
         };
         let dropped = !over && !quarantined && self.is_dropped(job, task);
         let cause = if dropped { Cause::Dropped } else { cause };
         if over || quarantined || dropped {
-            let ended = Ended {
+            let ended = EndedAttempts {
                 env: key.env,
                 job: key.job,
                 first: task,
-                given,
+                fence,
                 worker: run.worker,
                 cause: Some(cause),
                 rows: Rows::one(row),
             };
             self.end_tasks(context, key, &ended);
         } else {
-            let lost = Lost {
+            let lost = LostAttempt {
                 worker: run.worker,
-                given: run.given,
+                fence: run.fence,
                 cause,
                 message: row.output,
             };
-            self.put_back(context, key.env, key, task, &lost);
+            self.requeue_task(context, key.env, key, task, &lost);
         }
     }
 
@@ -190,23 +190,23 @@ impl State {
         }
     }
 
-    fn tries(&self, env: EnvId, job: JobId, task: u64) -> Retry {
+    fn attempts_so_far(&self, env: EnvId, job: JobId, task: u64) -> Retry {
         self.retries.get(env, job, task).unwrap_or_default()
     }
 
     /// Drops a late task of a worker whose session ends because the cluster is restored. The task ends without a
     /// result.
-    pub(crate) fn drop_held(&mut self, context: &mut Context, key: RunKey, task: u64, lost: &Lost) {
+    pub(crate) fn drop_held(&mut self, context: &mut Context, key: RunKey, task: u64, lost: &LostAttempt) {
         let row = Row {
             started: Time(0),
             ended: Time(0),
             output: lost.message,
         };
-        let ended = Ended {
+        let ended = EndedAttempts {
             env: key.env,
             job: key.job,
             first: task,
-            given: lost.given,
+            fence: lost.fence,
             worker: lost.worker,
             cause: Some(Cause::Dropped),
             rows: Rows::one(row),
@@ -215,7 +215,7 @@ impl State {
     }
 
     /// Records the final outcome of tasks of one run.
-    fn end_tasks(&mut self, context: &mut Context, key: RunKey, ended: &Ended) {
+    fn end_tasks(&mut self, context: &mut Context, key: RunKey, ended: &EndedAttempts) {
         let (env, id, count) = (ended.env, ended.job, ended.rows.len());
         self.runs.release(key, ended.first, count);
         let end = if ended.cause.is_none() {
@@ -227,26 +227,26 @@ impl State {
         self.keep_results(context, ended);
         let late = self.late_now(env, id, ended.first, count, context.at);
         let job = self.jobs.get_mut(env, id).expect("a run's job");
-        job.given -= count;
+        job.assigned -= count;
         job.late += late;
         if ended.cause == Some(Cause::Dropped) {
             job.dropped += count;
         }
         let mut counts = self.environments.counts_mut(env);
-        counts.given -= count;
+        counts.assigned -= count;
         match end {
             TaskEnd::Succeeded => (job.succeeded += count, counts.succeeded += count),
             _ => (job.failed += count, counts.failed += count),
         };
         drop(counts);
-        tell_recorded(context, ended);
+        emit_recorded(context, ended);
         self.finish_if_ended(context, env, id);
         self.requeue(env, id);
     }
 
-    fn keep_results(&mut self, context: &mut Context, ended: &Ended) {
+    fn keep_results(&mut self, context: &mut Context, ended: &EndedAttempts) {
         let record = ResultsRecord {
-            given: ended.given,
+            fence: ended.fence,
             worker: ended.worker,
             cause: ended.cause,
             recorded: context.at,
@@ -261,15 +261,15 @@ impl State {
 
     /// Puts a task back into the queue. The task first waits if its attempt failed (retry backoff), or if the photo is
     /// a suspect whose worker was lost.
-    pub(crate) fn put_back(
+    pub(crate) fn requeue_task(
         &mut self,
         context: &mut Context,
         env: EnvId,
         key: RunKey,
         task: u64,
-        lost: &Lost,
+        lost: &LostAttempt,
     ) {
-        let mut retry = self.tries(env, key.job, task);
+        let mut retry = self.attempts_so_far(env, key.job, task);
         let settings = &self.meta().settings;
         let wait = match lost.cause {
             // The lost worker may still work on the photo, and a suspect photo must never be with two workers.
@@ -277,18 +277,19 @@ impl State {
             cause if cause.is_loss() => 0,
             _ => settings.backoff(retry.attempts + 1),
         };
-        match lost.cause.is_loss() {
-            true => retry.losses += 1,
-            false => retry.attempts += 1,
+        if lost.cause.is_loss() {
+            retry.losses += 1;
+        } else {
+            retry.attempts += 1;
         }
         retry.deaths += u32::from(lost.cause.is_death());
         let not_before = Time(context.at.0.saturating_add(wait));
         self.runs.release(key, task, 1);
-        retry.given = lost.given;
+        retry.fence = lost.fence;
         retry.waiting = Some(not_before);
         self.retries.wait(env, key.job, task, retry);
         let record = AttemptRecord {
-            given: lost.given,
+            fence: lost.fence,
             worker: lost.worker,
             cause: lost.cause,
             message: Bytes::copy_from_slice(lost.message),
@@ -297,22 +298,22 @@ impl State {
         let (kept_key, value) = (attempt_key(env, key.job, task, context.index), encode(&record));
         let job = self.jobs.get_mut(env, key.job).expect("a run's job");
         job.keep(&kept_key, &value);
-        job.given -= 1;
+        job.assigned -= 1;
         job.changed = context.id;
         context.kept.push((kept_key, value));
         let mut counts = self.environments.counts_mut(env);
-        counts.given -= 1;
+        counts.assigned -= 1;
         counts.waiting += 1;
         drop(counts);
         let fact = Fact::Requeued {
             worker: lost.worker,
             task,
-            given: lost.given,
+            fence: lost.fence,
             cause: lost.cause,
             not_before,
         };
-        context.tell(env, Some(key.job), fact);
-        self.mature(context.at);
+        context.emit(env, Some(key.job), fact);
+        self.end_backoffs(context.at);
         self.requeue(env, key.job);
     }
 
@@ -329,7 +330,7 @@ impl State {
         for (key, run) in self.runs.of_worker(worker) {
             for task in run.first..=key.last {
                 let (now_key, now) = self.runs.of_task(key.env, key.job, task).expect("still held");
-                self.fail(context, now_key, &now, now.given, task, Cause::WorkerLost, row);
+                self.fail(context, now_key, &now, now.fence, task, Cause::WorkerLost, row);
                 freed += 1;
             }
         }
@@ -338,12 +339,12 @@ impl State {
 }
 
 /// Copies `count` attempts from a report, beginning at the task index `at`.
-fn ended_of(report: &Report, env: EnvId, worker: WorkerId, at: u64, count: u64) -> Ended {
-    Ended {
+fn ended_of(report: &TaskResults, env: EnvId, worker: WorkerId, at: u64, count: u64) -> EndedAttempts {
+    EndedAttempts {
         env,
         job: report.job,
         first: at,
-        given: report.given,
+        fence: report.fence,
         worker,
         cause: report.cause,
         rows: report.rows.slice(at - report.first, count),
@@ -357,33 +358,39 @@ fn quarantine_message(deaths: u64, last: &[u8]) -> Vec<u8> {
     message
 }
 
-fn tell_recorded(context: &mut Context, ended: &Ended) {
+fn emit_recorded(context: &mut Context, ended: &EndedAttempts) {
     let fact = Fact::Recorded {
         worker: ended.worker,
         first: ended.first,
         count: ended.rows.len(),
-        given: ended.given,
+        fence: ended.fence,
         cause: ended.cause,
     };
-    context.tell(ended.env, Some(ended.job), fact);
+    context.emit(ended.env, Some(ended.job), fact);
 }
 
 /// Adds a verdict on tasks. If the last verdict is the same and its tasks come directly before these, the two are
 /// merged.
-fn judge(verdicts: &mut Vec<Judged>, report: &Report, first: u64, count: u64, verdict: Verdict) {
-    let (job, given) = (report.job, report.given);
+fn add_verdict(
+    verdicts: &mut Vec<RunVerdict>,
+    report: &TaskResults,
+    first: u64,
+    count: u64,
+    verdict: Verdict,
+) {
+    let (job, fence) = (report.job, report.fence);
     match verdicts.last_mut() {
         Some(last)
-            if (last.job, last.given, last.verdict) == (job, given, verdict)
+            if (last.job, last.fence, last.verdict) == (job, fence, verdict)
                 && last.first + last.count == first =>
         {
             last.count += count;
         }
-        _ => verdicts.push(Judged {
+        _ => verdicts.push(RunVerdict {
             job,
             first,
             count,
-            given,
+            fence,
             verdict,
         }),
     }

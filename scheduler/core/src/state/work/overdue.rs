@@ -11,11 +11,11 @@ use crate::event::{Cause, Fact};
 use crate::limits::{OVERDUE_APPENDS_MAX, OVERDUE_TASKS_MAX};
 use crate::records::kept::ResultsRecord;
 use crate::records::key::result_key;
-use crate::records::rows::{Packing, Row};
+use crate::records::rows::{Row, RowsBuilder};
 use crate::records::table::encode;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
-use crate::types::{EnvId, Given, JobId, Time, WorkerId};
+use crate::types::{EnvId, Fence, JobId, Time, WorkerId};
 
 /// The message that is recorded for a photo that is dropped while no worker holds it.
 const DROPPED: &[u8] = b"its deadline passed before it was given to a worker";
@@ -43,7 +43,7 @@ impl State {
         &mut self,
         context: &mut Context,
         appends: &[(JobId, u64)],
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let mut late = 0;
         for (id, first) in appends.iter().take(OVERDUE_APPENDS_MAX) {
             late += self.append_is_late(context, *id, *first);
@@ -71,7 +71,7 @@ impl State {
         (job.late_to, job.late, job.changed) = (end, job.late + late, context.id);
         if late > 0 {
             let count = note.count;
-            context.tell(env, Some(id), Fact::TasksLate { first, count, late });
+            context.emit(env, Some(id), Fact::TasksLate { first, count, late });
         }
         if drop_late {
             self.drop_waiting(context, env, id, first, end);
@@ -86,7 +86,7 @@ impl State {
         let job = self.jobs.get_mut(env, id).expect("just found");
         let fresh = job.fresh;
         job.fresh = fresh.max(end);
-        let given = Given(context.index);
+        let fence = Fence(context.index);
         let mut dropped: Vec<(u64, u64)> = Vec::new();
         for task in first..end {
             let waits = self.retries.get(env, id, task);
@@ -94,7 +94,7 @@ impl State {
             if waits {
                 // Giving the task a new fence ends its retry backoff. Results of earlier attempts have older fences, so
                 // they stay stale.
-                self.retries.give(env, id, task, given);
+                self.retries.assign(env, id, task, fence);
             }
             match dropped.last_mut() {
                 _ if !waits && task < fresh => {}
@@ -108,7 +108,7 @@ impl State {
     }
 
     fn drop_tasks(&mut self, context: &mut Context, env: EnvId, id: JobId, first: u64, count: u64) {
-        let mut rows = Packing::default();
+        let mut rows = RowsBuilder::default();
         let row = Row {
             started: Time(0),
             ended: Time(0),
@@ -116,11 +116,11 @@ impl State {
         };
         (0..count).for_each(|_| rows.push(row));
         let record = ResultsRecord {
-            given: Given(context.index),
+            fence: Fence(context.index),
             worker: WorkerId(0),
             cause: Some(Cause::Dropped),
             recorded: context.at,
-            rows: rows.done(),
+            rows: rows.finish(),
         };
         self.jobs.set_ends(env, id, first, count, TaskEnd::Failed);
         let (key, value) = (result_key(env, id, first), encode(&record));
@@ -132,7 +132,7 @@ impl State {
         let mut counts = self.environments.counts_mut(env);
         counts.waiting -= count;
         counts.failed += count;
-        context.tell(env, Some(id), Fact::Dropped { first, count });
+        context.emit(env, Some(id), Fact::Dropped { first, count });
     }
 
     /// How many of the tasks that end now are late and were not counted as late before.

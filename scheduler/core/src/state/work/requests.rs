@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::jobs::{AppendNote, Job, Phase, bytes_of, bytes_of_job};
+use super::jobs::{AppendRecord, Job, Phase, bytes_of, bytes_of_job};
 use super::keys::{Hash, hash};
 use super::visits::{DATE_LABEL, VISIT_LABEL, label};
 use crate::command::{Deadline, Open};
@@ -11,58 +11,61 @@ use crate::limits::{APPENDS_PER_JOB_MAX, SPECS_MAX};
 use crate::records::key::photos_key;
 use crate::records::photos::Photos;
 use crate::records::table::encode;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, Time};
-use crate::validate::sound;
+use crate::validate::packed_photos;
 use crate::version::VISITS;
 
 impl State {
-    pub(crate) fn open(&mut self, context: &mut Context, open: &Open) -> Result<Reply, Rejected> {
-        sound(&open.photos)?;
+    pub(crate) fn open(&mut self, context: &mut Context, open: &Open) -> Result<Reply, CommandError> {
+        packed_photos(&open.photos)?;
         let env = self.environment(context)?;
         if let Some((job, asked)) = self.known_key(context, env, open) {
             let digests = [self.key_digest(open), open_digest(open, &open.labels)];
-            let same = digests.map(Hash::from).contains(&asked) && self.began_with(env, job, open);
+            let same = digests.map(Hash::from).contains(&asked) && self.check_same_photos(env, job, open);
             return self.opened_before(env, job, same);
         }
         let settings = &self.meta().settings;
         let (open_for, jobs_max) = (settings.open_for, settings.jobs_max);
         let tasks_max = settings.tasks_per_job_max;
         if self.jobs.len() as u64 >= jobs_max {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "jobs",
                 limit: jobs_max,
                 what: "jobs in a cluster",
             });
         }
         if open.photos.len() > tasks_max {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "photos",
                 limit: tasks_max,
                 what: "photos in a job",
             });
         }
         if open.close && open.photos.is_empty() {
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "photos",
                 why: "a job has at least one photo".into(),
             });
         }
         let visit = self.visit_for(env, &open.labels)?;
-        self.room_for_job(env)?;
-        self.room_for_photos(env, open.photos.len())?;
+        self.check_job_quota(env)?;
+        self.check_photo_quota(env, open.photos.len())?;
         let bytes = bytes_of_job(open);
-        self.room_in_cluster(open.photos.len(), bytes + bytes_of(&open.photos))?;
+        self.check_cluster_limits(open.photos.len(), bytes + bytes_of(&open.photos))?;
         if !open.key.is_empty() {
-            self.room_for_key(context, env)?;
+            self.check_key_quota(context, env)?;
         }
-        let too_many = Rejected::TooMany {
+        let too_many = CommandError::TooMany {
             field: "spec",
             limit: SPECS_MAX as u64,
             what: "different specs",
         };
-        let spec = self.specs.share(env, &open.spec, context.index).ok_or(too_many)?;
+        let spec = self
+            .specs
+            .acquire(env, &open.spec, context.index)
+            .ok_or(too_many)?;
         let id = JobId(context.id);
         let job = Job {
             spec,
@@ -81,7 +84,7 @@ impl State {
             phase: Phase::Open,
             tasks: 0,
             fresh: 0,
-            given: 0,
+            assigned: 0,
             succeeded: 0,
             failed: 0,
             dropped: 0,
@@ -96,10 +99,10 @@ impl State {
             bytes: 0,
         };
         self.jobs.insert(env, id, job);
-        self.jobs.keep_bytes(env, id, bytes);
+        self.jobs.add_live_bytes(env, id, bytes);
         self.environments.count_job(env, true);
         self.join_visit(context, env, id, visit);
-        context.tell(
+        context.emit(
             env,
             Some(id),
             Fact::JobOpened {
@@ -145,7 +148,7 @@ impl State {
             return None;
         }
         let (job, asked) = self.keys.get(env, &open.key)?;
-        if self.key_is_over(env, job, context.at) {
+        if self.key_has_expired(env, job, context.at) {
             self.keys.remove(env, job);
             return None;
         }
@@ -154,7 +157,7 @@ impl State {
 
     /// Checks that the environment has room for one more idempotency key. At the limit, removes the oldest key if it
     /// has expired. If there is still no room, the rejection says when the oldest key expires.
-    fn room_for_key(&mut self, context: &Context, env: EnvId) -> Result<(), Rejected> {
+    fn check_key_quota(&mut self, context: &Context, env: EnvId) -> Result<(), CommandError> {
         let limit = self.meta().settings.keys_max;
         if self.keys.count(env) < limit {
             return Ok(());
@@ -166,7 +169,7 @@ impl State {
         }
         match self.keys.count(env) {
             have if have < limit => Ok(()),
-            have => Err(Rejected::Quota {
+            have => Err(CommandError::Quota {
                 field: "idempotency_key",
                 what: "keys remembered",
                 have,
@@ -180,16 +183,17 @@ impl State {
 
     /// Checks that a repeated request to open a job has the same photos as the job's first append. A request without
     /// photos always passes. So does a request that also closes the job, because [`open_digest`] covers its photos.
-    fn began_with(&self, env: EnvId, job: JobId, open: &Open) -> bool {
+    fn check_same_photos(&self, env: EnvId, job: JobId, open: &Open) -> bool {
         let note = self.jobs.appends.get(&(env, job, 0));
-        let same =
-            |note: &AppendNote| note.count == open.photos.len() && note.digest == photos_digest(&open.photos);
+        let same = |note: &AppendRecord| {
+            note.count == open.photos.len() && note.digest == photos_digest(&open.photos)
+        };
         open.close || open.photos.is_empty() || note.is_none_or(same)
     }
 
-    fn opened_before(&self, env: EnvId, job: JobId, same: bool) -> Result<Reply, Rejected> {
+    fn opened_before(&self, env: EnvId, job: JobId, same: bool) -> Result<Reply, CommandError> {
         if !same {
-            return Err(Rejected::Conflict {
+            return Err(CommandError::Conflict {
                 what: "idempotency_key",
             });
         }
@@ -212,8 +216,8 @@ impl State {
         id: JobId,
         offset: u64,
         photos: &Photos,
-    ) -> Result<Reply, Rejected> {
-        sound(photos)?;
+    ) -> Result<Reply, CommandError> {
+        packed_photos(photos)?;
         let env = self.own_job(context, id)?;
         let tasks_max = self.meta().settings.tasks_per_job_max;
         let job = self.jobs.get_in(env, id).expect("just found");
@@ -221,13 +225,13 @@ impl State {
             return self.appended_before(env, id, offset, photos);
         }
         if job.phase != Phase::Open {
-            return Err(Rejected::NotOpen {
+            return Err(CommandError::NotOpen {
                 job: id,
                 phase: job.phase,
             });
         }
         if offset > job.tasks {
-            return Err(Rejected::Gap { expected: job.tasks });
+            return Err(CommandError::Gap { expected: job.tasks });
         }
         if photos.is_empty() {
             return Ok(Reply::Appended {
@@ -235,7 +239,7 @@ impl State {
             });
         }
         if job.tasks + photos.len() > tasks_max {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "photos",
                 limit: tasks_max,
                 what: "photos in a job",
@@ -243,14 +247,14 @@ impl State {
         }
         if job.appends >= APPENDS_PER_JOB_MAX {
             let limit = u64::from(APPENDS_PER_JOB_MAX);
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "photos",
                 limit,
                 what: "appends to a job; send larger ones",
             });
         }
-        self.room_for_photos(env, photos.len())?;
-        self.room_in_cluster(photos.len(), bytes_of(photos))?;
+        self.check_photo_quota(env, photos.len())?;
+        self.check_cluster_limits(photos.len(), bytes_of(photos))?;
         self.add_photos(context, env, id, photos);
         self.requeue(env, id);
         Ok(Reply::Appended {
@@ -264,7 +268,7 @@ impl State {
         id: JobId,
         offset: u64,
         photos: &Photos,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let note = self.jobs.appends.get(&(env, id, offset));
         match note {
             Some(note) if note.count == photos.len() && note.digest == photos_digest(photos) => {
@@ -272,13 +276,13 @@ impl State {
                     next_offset: offset + note.count,
                 })
             }
-            _ => Err(Rejected::Conflict { what: "offset" }),
+            _ => Err(CommandError::Conflict { what: "offset" }),
         }
     }
 
     fn add_photos(&mut self, context: &mut Context, env: EnvId, id: JobId, photos: &Photos) {
         let count = photos.len();
-        self.jobs.keep_bytes(env, id, bytes_of(photos));
+        self.jobs.add_live_bytes(env, id, bytes_of(photos));
         let job = self.jobs.get_mut(env, id).expect("just found");
         let first = job.tasks;
         let (key, value) = (photos_key(env, id, first), encode(photos));
@@ -291,25 +295,30 @@ impl State {
         let due = job.deadline;
         job.changed = context.id;
         context.kept.push((key, value));
-        let note = AppendNote {
+        let note = AppendRecord {
             count,
             digest: photos_digest(photos),
             due,
         };
-        self.jobs.insert_note(env, id, first, note);
-        self.environments.note_photos(env, context.at);
+        self.jobs.insert_append(env, id, first, note);
+        self.environments.record_submit(env, context.at);
         let mut counts = self.environments.counts_mut(env);
         counts.submitted += count;
         counts.waiting += count;
         drop(counts);
-        context.tell(env, Some(id), Fact::TasksQueued { first, count });
+        context.emit(env, Some(id), Fact::TasksQueued { first, count });
     }
 
-    pub(crate) fn close(&mut self, context: &mut Context, id: JobId, total: u64) -> Result<Reply, Rejected> {
+    pub(crate) fn close(
+        &mut self,
+        context: &mut Context,
+        id: JobId,
+        total: u64,
+    ) -> Result<Reply, CommandError> {
         let env = self.own_job(context, id)?;
         let job = self.jobs.get_in(env, id).expect("just found");
         if job.tasks != total {
-            return Err(Rejected::WrongTotal {
+            return Err(CommandError::WrongTotal {
                 have: job.tasks,
                 said: total,
             });
@@ -318,7 +327,7 @@ impl State {
             Phase::Open => self.close_now(context, env, id, false),
             Phase::Closed | Phase::Done => {}
             Phase::Cancelled => {
-                return Err(Rejected::NotOpen {
+                return Err(CommandError::NotOpen {
                     job: id,
                     phase: job.phase,
                 });
@@ -327,9 +336,9 @@ impl State {
         Ok(Reply::Job { job: id })
     }
 
-    pub(crate) fn close_expired(&mut self, context: &mut Context, id: JobId) -> Result<Reply, Rejected> {
+    pub(crate) fn close_expired(&mut self, context: &mut Context, id: JobId) -> Result<Reply, CommandError> {
         let Some((env, job)) = self.jobs.get(id) else {
-            return Err(Rejected::NotFound {
+            return Err(CommandError::NotFound {
                 what: "job",
                 id: id.0,
             });
@@ -344,7 +353,7 @@ impl State {
         let job = self.jobs.get_mut(env, id).expect("just found");
         job.phase = Phase::Closed;
         job.changed = context.id;
-        context.tell(env, Some(id), Fact::JobClosed { by_itself });
+        context.emit(env, Some(id), Fact::JobClosed { by_itself });
         self.visit_job_closed(env, id, by_itself);
         self.finish_if_ended(context, env, id);
         self.requeue(env, id);
@@ -358,13 +367,13 @@ impl State {
             job.ended = Some(context.at);
             let (succeeded, failed) = (job.succeeded, job.failed);
             self.environments.count_job(env, false);
-            self.jobs.end_bytes(env, id);
-            context.tell(env, Some(id), Fact::JobDone { succeeded, failed });
+            self.jobs.remove_live_bytes(env, id);
+            context.emit(env, Some(id), Fact::JobDone { succeeded, failed });
             self.visit_job_ended(env, id);
         }
     }
 
-    pub(crate) fn cancel(&mut self, context: &mut Context, id: JobId) -> Result<Reply, Rejected> {
+    pub(crate) fn cancel(&mut self, context: &mut Context, id: JobId) -> Result<Reply, CommandError> {
         let env = self.own_job(context, id)?;
         let job = self.jobs.get_in(env, id).expect("just found");
         if !job.phase.is_live() {
@@ -377,21 +386,21 @@ impl State {
         self.retries.cancel(env, id);
         self.jobs.leave_backlog(env, id, 0..tasks);
         let job = self.jobs.get_mut(env, id).expect("just found");
-        let (waiting, given) = (job.waiting(), job.given);
+        let (waiting, given) = (job.waiting(), job.assigned);
         job.phase = Phase::Cancelled;
-        job.given = 0;
+        job.assigned = 0;
         job.ended = Some(context.at);
         job.changed = context.id;
         self.environments.count_job(env, false);
-        self.jobs.end_bytes(env, id);
+        self.jobs.remove_live_bytes(env, id);
         let mut counts = self.environments.counts_mut(env);
         counts.waiting -= waiting;
-        counts.given -= given;
+        counts.assigned -= given;
         counts.cancelled += waiting + given;
         drop(counts);
         self.requeue(env, id);
         self.visit_job_ended(env, id);
-        context.tell(
+        context.emit(
             env,
             Some(id),
             Fact::JobCancelled {

@@ -7,10 +7,10 @@ use std::ops::{Range, RangeInclusive};
 use serde::{Deserialize, Serialize};
 
 use crate::records::table::Table;
-use crate::types::{EnvId, Given, JobId, Time};
+use crate::types::{EnvId, Fence, JobId, Time};
 
 /// The history of a task that went back to the queue or to another worker. The counts leave out an attempt that made
-/// the task fail for good. The record is kept until the job is deleted: its fence (`given`) is needed to tell a stale
+/// the task fail for good. The record is kept until the job is deleted: its fence (`fence`) is needed to tell a stale
 /// result of an earlier attempt from a repeated result of the last attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
@@ -19,13 +19,13 @@ pub struct Retry {
     /// Attempts that were lost: the worker's session ended, or the worker handed the photo back.
     pub losses: u32,
     /// The task's latest fence.
-    pub given: Given,
+    pub fence: Fence,
     /// The earliest time at which the task may be given again; `None`: it is not waiting for another attempt.
     pub waiting: Option<Time>,
     /// Recogniser processes that crashed or timed out with the photo. If there are any, the photo is a suspect.
     pub deaths: u32,
     /// How many times the task was taken from one worker and given to another.
-    pub regiven: u32,
+    pub reassigned: u32,
 }
 
 /// All retry records.
@@ -77,7 +77,7 @@ impl Retries {
     }
 
     /// Marks tasks as ready for another attempt if their retry backoff has ended at `now`; returns their jobs.
-    pub(crate) fn mature(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
+    pub(crate) fn end_backoffs(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
         let mut jobs = Vec::new();
         while let Some(&(time, env, job, task)) = self.later.first() {
             if time > now {
@@ -92,7 +92,7 @@ impl Retries {
 
     /// Undoes `mature` for tasks whose retry backoff has not ended at `now`, and returns their jobs. Such tasks can
     /// exist if this server was the leader before, and its clock was ahead.
-    pub(crate) fn unripen(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
+    pub(crate) fn restore_backoffs(&mut self, now: Time) -> Vec<(EnvId, JobId)> {
         let waiting = |retry: &Retry| retry.waiting.filter(|until| *until > now);
         let early: Vec<_> = self
             .table
@@ -119,20 +119,20 @@ impl Retries {
 
     /// Ends a task's wait for another attempt, and records its new fence. Called when the task is assigned to a worker
     /// again, or when it is dropped as overdue.
-    pub(crate) fn give(&mut self, env: EnvId, job: JobId, task: u64, given: Given) {
+    pub(crate) fn assign(&mut self, env: EnvId, job: JobId, task: u64, fence: Fence) {
         let retry = self.table.get_mut(&(env, job, task)).expect("a waiting task");
         let until = retry.waiting.take().expect("a waiting task");
-        retry.given = given;
+        retry.fence = fence;
         self.forget_waiting(until, env, job, task);
     }
 
     /// Notes that a task was taken from a worker and given to another, with a new fence.
-    pub(crate) fn regive(&mut self, env: EnvId, job: JobId, task: u64, given: Given) {
+    pub(crate) fn reassign(&mut self, env: EnvId, job: JobId, task: u64, fence: Fence) {
         let key = (env, job, task);
         let mut retry = self.get(env, job, task).unwrap_or_default();
         assert!(retry.waiting.is_none(), "a task that is held does not wait");
-        retry.given = given;
-        retry.regiven += 1;
+        retry.fence = fence;
+        retry.reassigned += 1;
         self.table.insert(key, retry);
     }
 

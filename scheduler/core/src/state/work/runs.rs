@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::records::table::Table;
-use crate::types::{EnvId, Given, JobId, SpecId, WorkerId};
+use crate::types::{EnvId, Fence, JobId, SpecId, WorkerId};
 
 /// Consecutive tasks of one job that one worker holds. The key is (environment, job, last task), so the key stays the
 /// same when the first tasks of the run end.
@@ -14,7 +14,7 @@ pub struct Run {
     /// First task of the run that the worker still holds.
     pub first: u64,
     /// The fence of the attempts at these tasks.
-    pub given: Given,
+    pub fence: Fence,
     /// The worker that holds the tasks.
     pub worker: WorkerId,
     /// The spec of the tasks' job.
@@ -75,7 +75,7 @@ impl Runs {
         let mut runs: Vec<_> = keys
             .map(|key| (*key, *self.table.get(&key.row()).expect("indexed")))
             .collect();
-        runs.sort_by_key(|(key, run)| (run.given, key.job, run.first));
+        runs.sort_by_key(|(key, run)| (run.fence, key.job, run.first));
         runs
     }
 

@@ -1,16 +1,20 @@
 //! Commands about workers: they join, drain, take work again, leave, or are lost. The leader decides when a lease ends:
-//! see `Leader::silent` in `leader.rs`.
+//! see `Leader::expired_workers` in `leader.rs`.
 
-use super::workers::Standing;
+use super::workers::SessionState;
 use crate::command::Join;
 use crate::event::Fact;
 use crate::limits::WORKERS_MAX;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, WorkerId};
 
 impl State {
-    pub(crate) fn worker_joined(&mut self, context: &mut Context, join: &Join) -> Result<Reply, Rejected> {
+    pub(crate) fn worker_joined(
+        &mut self,
+        context: &mut Context,
+        join: &Join,
+    ) -> Result<Reply, CommandError> {
         if let Some(earlier) = self.workers.named(&join.name) {
             let same = self
                 .workers
@@ -23,7 +27,7 @@ impl State {
             self.lose(context, earlier, "its machine joined again");
         }
         if self.workers.live_count() >= WORKERS_MAX {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "name",
                 limit: WORKERS_MAX as u64,
                 what: "workers at once",
@@ -31,7 +35,7 @@ impl State {
         }
         let worker = WorkerId(context.id);
         self.workers.join(worker, join.clone(), context.at);
-        context.tell(
+        context.emit(
             EnvId::default(),
             None,
             Fact::WorkerJoined {
@@ -43,7 +47,11 @@ impl State {
         Ok(Reply::Joined { worker })
     }
 
-    pub(crate) fn worker_lost(&mut self, context: &mut Context, worker: WorkerId) -> Result<Reply, Rejected> {
+    pub(crate) fn worker_lost(
+        &mut self,
+        context: &mut Context,
+        worker: WorkerId,
+    ) -> Result<Reply, CommandError> {
         if self.workers.live(worker).is_some() {
             self.lose(context, worker, "it fell silent for a whole lease");
         }
@@ -52,8 +60,8 @@ impl State {
 
     fn lose(&mut self, context: &mut Context, worker: WorkerId, why: &str) {
         let tasks = self.free_worker(context, worker);
-        self.workers.end(worker, Standing::Lost, why, context.at);
-        context.tell(
+        self.workers.end(worker, SessionState::Lost, why, context.at);
+        context.emit(
             EnvId::default(),
             None,
             Fact::WorkerLost {
@@ -68,17 +76,17 @@ impl State {
         &mut self,
         context: &mut Context,
         worker: WorkerId,
-    ) -> Result<Reply, Rejected> {
-        let live = self.workers.live(worker).ok_or(Rejected::NotFound {
+    ) -> Result<Reply, CommandError> {
+        let live = self.workers.live(worker).ok_or(CommandError::NotFound {
             what: "worker",
             id: worker.0,
         })?;
-        if live.standing == Standing::Active {
-            self.workers.get_mut(worker).expect("just found").standing = Standing::Draining;
+        if live.state == SessionState::Active {
+            self.workers.get_mut(worker).expect("just found").state = SessionState::Draining;
             // Draining is part of the worker's desired set, so the worker must be sent a new one although no run
             // changes.
             self.runs.touch(worker);
-            context.tell(EnvId::default(), None, Fact::WorkerDraining { worker });
+            context.emit(EnvId::default(), None, Fact::WorkerDraining { worker });
         }
         Ok(Reply::Done)
     }
@@ -89,29 +97,33 @@ impl State {
         &mut self,
         context: &mut Context,
         worker: WorkerId,
-    ) -> Result<Reply, Rejected> {
-        let live = self.workers.live(worker).ok_or(Rejected::NotFound {
+    ) -> Result<Reply, CommandError> {
+        let live = self.workers.live(worker).ok_or(CommandError::NotFound {
             what: "worker",
             id: worker.0,
         })?;
-        if live.standing == Standing::Active {
+        if live.state == SessionState::Active {
             return Ok(Reply::Done);
         }
         if self.machines.of_worker(worker).is_some() {
             let why = "the cluster bought its machine and is releasing it; if there is work, it buys another";
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "worker",
                 why: why.to_owned(),
             });
         }
-        self.workers.get_mut(worker).expect("just found").standing = Standing::Active;
+        self.workers.get_mut(worker).expect("just found").state = SessionState::Active;
         // Whether the worker drains is part of its desired set, so the worker must be sent a new one.
         self.runs.touch(worker);
-        context.tell(EnvId::default(), None, Fact::WorkerResumed { worker });
+        context.emit(EnvId::default(), None, Fact::WorkerResumed { worker });
         Ok(Reply::Done)
     }
 
-    pub(crate) fn worker_left(&mut self, context: &mut Context, worker: WorkerId) -> Result<Reply, Rejected> {
+    pub(crate) fn worker_left(
+        &mut self,
+        context: &mut Context,
+        worker: WorkerId,
+    ) -> Result<Reply, CommandError> {
         if self.workers.live(worker).is_none() {
             return Ok(Reply::Done);
         }
@@ -119,8 +131,8 @@ impl State {
         // and go back into the queue.
         self.free_worker(context, worker);
         self.workers
-            .end(worker, Standing::Left, "it said good-bye", context.at);
-        context.tell(EnvId::default(), None, Fact::WorkerLeft { worker });
+            .end(worker, SessionState::Left, "it said good-bye", context.at);
+        context.emit(EnvId::default(), None, Fact::WorkerLeft { worker });
         Ok(Reply::Done)
     }
 }

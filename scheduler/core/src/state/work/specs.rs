@@ -11,7 +11,7 @@ use crate::types::{EnvId, Index, SpecId};
 
 /// A spec, and how many jobs use it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shared {
+pub struct SharedSpec {
     /// The spec that the jobs share.
     pub spec: Spec,
     /// How many jobs use the spec.
@@ -20,7 +20,7 @@ pub struct Shared {
 
 /// All specs of jobs.
 pub struct Specs {
-    pub(crate) table: Table<(EnvId, SpecId), Shared>,
+    pub(crate) table: Table<(EnvId, SpecId), SharedSpec>,
     by_spec: BTreeMap<(EnvId, Spec), SpecId>,
     homes: BTreeMap<SpecId, EnvId>,
 }
@@ -35,7 +35,7 @@ impl Specs {
     }
 
     /// Finds or creates a spec, and increments the number of jobs that use it; `None` when there are too many specs.
-    pub(crate) fn share(&mut self, env: EnvId, spec: &Spec, index: Index) -> Option<SpecId> {
+    pub(crate) fn acquire(&mut self, env: EnvId, spec: &Spec, index: Index) -> Option<SpecId> {
         if let Some(id) = self.by_spec.get(&(env, spec.clone())) {
             self.table.get_mut(&(env, *id)).expect("indexed").jobs += 1;
             return Some(*id);
@@ -46,7 +46,7 @@ impl Specs {
         let id = SpecId(index);
         self.table.insert(
             (env, id),
-            Shared {
+            SharedSpec {
                 spec: spec.clone(),
                 jobs: 1,
             },

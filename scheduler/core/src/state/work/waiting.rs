@@ -7,7 +7,7 @@ impl State {
     /// Why no worker has a task of the job; empty if a worker has one, or if no task waits. With `for_tenant`, the reason
     /// ignores machines that were bought for other environments, because they would show that others have work.
     pub fn waiting_for(&self, job: &Job, for_tenant: bool) -> &'static str {
-        if job.waiting() == 0 || job.given > 0 {
+        if job.waiting() == 0 || job.assigned > 0 {
             return "";
         }
         let Some(spec) = self.specs.get(job.spec) else {
@@ -26,9 +26,10 @@ impl State {
         if with.peek().is_none() {
             return "no worker has its recogniser";
         }
-        match with.any(|join| join.resources.holds(&spec.resources) > 0) {
-            true => "all workers are busy, or its photos wait for another attempt",
-            false => "no worker is large enough for its resources",
+        if with.any(|join| join.resources.fit_count(&spec.resources) > 0) {
+            "all workers are busy, or its photos wait for another attempt"
+        } else {
+            "no worker is large enough for its resources"
         }
     }
 }

@@ -20,10 +20,10 @@ pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
     let mut held = state.runs.of_worker(worker);
     let place = |key: &RunKey, run: &Run| {
         let job = state.jobs.get_in(key.env, key.job);
-        job.map(|job| state.jobs.place(key.env, key.job, job, run.first))
+        job.map(|job| state.jobs.queue_key_at(key.env, key.job, job, run.first))
     };
     held.sort_by_key(|(key, run)| (key.env, place(key, run), run.first));
-    let weight = |env| u64::from(state.allotment(env).weight.max(1));
+    let weight = |env| u64::from(state.quota(env).weight.max(1));
     let lightest = held.iter().map(|(key, _)| weight(key.env)).min().unwrap_or(1);
     let (mut env, mut done, mut ends) = (EnvId(0), 0, 0);
     let mut timed: Vec<_> = held
@@ -33,7 +33,7 @@ pub fn in_order(state: &State, worker: WorkerId) -> Vec<(RunKey, Run)> {
                 (env, done, ends) = (key.env, 0, 0);
             }
             done += key.last - run.first + 1;
-            let end = (run.given.0.saturating_mul(FINE))
+            let end = (run.fence.0.saturating_mul(FINE))
                 .saturating_add(done.saturating_mul(FINE) * lightest / weight(env));
             // A run's sort key must not be below that of the environment's previous run, so that the queue order is
             // kept.

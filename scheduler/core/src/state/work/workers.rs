@@ -11,7 +11,7 @@ use crate::types::{Index, Time, WorkerId};
 
 /// The state of a worker's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum SessionState {
     /// The worker takes work.
     Active,
     /// The worker finishes what it has and gets no new work.
@@ -22,10 +22,10 @@ pub enum Standing {
     Lost,
 }
 
-impl Standing {
+impl SessionState {
     /// True while the session may hold tasks.
     pub fn is_live(self) -> bool {
-        matches!(self, Standing::Active | Standing::Draining)
+        matches!(self, SessionState::Active | SessionState::Draining)
     }
 }
 
@@ -35,7 +35,7 @@ pub struct Worker {
     /// What the worker said when it joined.
     pub join: Join,
     /// The state of the session.
-    pub standing: Standing,
+    pub state: SessionState,
     /// When the worker joined, by the cluster's clock.
     pub joined: Time,
     /// When the session ended, by the cluster's clock; `None`: it has not ended.
@@ -43,7 +43,7 @@ pub struct Worker {
     /// Why the session ended; empty while it is live.
     pub why: String,
     /// Index of the last entry that gave the worker tasks; 0: none did.
-    pub last_given: Index,
+    pub last_assigned: Index,
     /// When the worker last became idle, by the cluster's clock. A worker counts as idle from the time at which it
     /// joined.
     pub idle: Time,
@@ -76,7 +76,7 @@ impl Workers {
 
     /// The session with this id, if it may hold tasks.
     pub fn live(&self, id: WorkerId) -> Option<&Worker> {
-        self.table.get(&id).filter(|worker| worker.standing.is_live())
+        self.table.get(&id).filter(|worker| worker.state.is_live())
     }
 
     /// The live session of the machine with this name.
@@ -106,11 +106,11 @@ impl Workers {
         assert_eq!(before, None, "the earlier session of the machine was ended first");
         let worker = Worker {
             join,
-            standing: Standing::Active,
+            state: SessionState::Active,
             joined: at,
             ended: None,
             why: String::new(),
-            last_given: 0,
+            last_assigned: 0,
             idle: at,
             succeeded: 0,
             failed: 0,
@@ -124,10 +124,10 @@ impl Workers {
 
     /// Ends a live session. If there are too many ended sessions, forgets the one that began first, which may be this
     /// one.
-    pub(crate) fn end(&mut self, id: WorkerId, standing: Standing, why: &str, at: Time) {
+    pub(crate) fn end(&mut self, id: WorkerId, state: SessionState, why: &str, at: Time) {
         let worker = self.table.get_mut(&id).expect("a live session");
-        assert!(worker.standing.is_live());
-        worker.standing = standing;
+        assert!(worker.state.is_live());
+        worker.state = state;
         worker.ended = Some(at);
         worker.why = why.to_owned();
         let name = worker.join.name.clone();
@@ -137,7 +137,7 @@ impl Workers {
             let oldest = self
                 .table
                 .iter()
-                .find(|(_, worker)| !worker.standing.is_live())
+                .find(|(_, worker)| !worker.state.is_live())
                 .map(|(id, _)| *id);
             self.table.remove(&oldest.expect("counted"));
             self.gone -= 1;
@@ -148,7 +148,7 @@ impl Workers {
         self.live_by_name = self
             .table
             .iter()
-            .filter(|(_, worker)| worker.standing.is_live())
+            .filter(|(_, worker)| worker.state.is_live())
             .map(|(id, worker)| (worker.join.name.clone(), *id))
             .collect();
         self.gone = self.table.len() - self.live_by_name.len();
@@ -159,7 +159,7 @@ impl Workers {
         let live = self
             .table
             .iter()
-            .filter(|(_, worker)| worker.standing.is_live())
+            .filter(|(_, worker)| worker.state.is_live())
             .count();
         assert_eq!(live, self.live_by_name.len());
         assert_eq!(self.table.len() - live, self.gone);
@@ -191,7 +191,7 @@ mod tests {
                 up: 0,
             };
             workers.join(WorkerId(id), join, Time(id));
-            workers.end(WorkerId(id), Standing::Left, "", Time(id));
+            workers.end(WorkerId(id), SessionState::Left, "", Time(id));
         }
         let left: Vec<u64> = workers.iter().map(|(id, _)| id.0).collect();
         assert_eq!((left.len(), left[0]), (WORKERS_GONE_KEPT, 4));

@@ -121,7 +121,7 @@ async fn what_an_older_server_passes_on_keeps_fields_that_it_does_not_know() {
     let (words, waiting) = mpsc::channel(4);
     for bytes in &said {
         words
-            .send(Word::Passed(bytes.clone()))
+            .send(AgentMessage::Passed(bytes.clone()))
             .await
             .expect("there is room");
     }
@@ -135,7 +135,10 @@ async fn what_an_older_server_passes_on_keeps_fields_that_it_does_not_know() {
         .metadata_mut()
         .insert(RELAY_KEY, address.parse().expect("plain text"));
     let path = http::uri::PathAndQuery::from_static(SESSION_PATH);
-    let answers = client.streaming(request, path, Raw).await.expect("it is relayed");
+    let answers = client
+        .streaming(request, path, RawCodec)
+        .await
+        .expect("it is relayed");
     assert!(answers.metadata().contains_key(RELAY_KEY), "and says so");
     let mut answers = answers.into_inner();
     for bytes in said {

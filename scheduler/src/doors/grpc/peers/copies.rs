@@ -24,7 +24,7 @@ impl PeerService {
     /// Checks that the caller is a server of this cluster, and means this server.
     fn is_member(&self, hello: Option<&v1::PeerHello>, remote: &Remote) -> Result<CallContext, Status> {
         let call = self.is_server(remote)?;
-        self.proves(hello, remote)?;
+        self.check_certificate(hello, remote)?;
         let is_meant = |hello: &&v1::PeerHello| {
             hello.cluster == self.roster.cluster() && hello.to == self.roster.own().0
         };

@@ -32,7 +32,7 @@ const PROOFS: u32 = 8;
 /// Tracks which process currently holds each other server's id, and detects a second process with the same id.
 #[derive(Default)]
 pub struct Presence {
-    seats: Mutex<BTreeMap<ReplicaId, Seat>>,
+    claims: Mutex<BTreeMap<ReplicaId, Claim>>,
 }
 
 /// A process that claims to be a server of the cluster.
@@ -52,7 +52,7 @@ pub struct Process {
      two that vote under one id can lose what was acknowledged. Stop one of them for good and delete its directory; one \
      more server gets an id of its own with `rebound operator add` and starts with --join", newcomer.at, holder.at
 )]
-pub struct Twin {
+pub struct DuplicateServer {
     /// The server id that both processes use.
     pub id: ReplicaId,
     /// The process that was refused, because it came later.
@@ -65,14 +65,14 @@ pub struct Twin {
     pub first: bool,
 }
 
-struct Seat {
+struct Claim {
     holder: Process,
     streams: usize,
-    doubt: Option<Doubt>,
+    challenge: Option<Challenge>,
 }
 
 /// The tries of another process to take over a server id.
-struct Doubt {
+struct Challenge {
     boot: u64,
     tried: Instant,
     silent: u32,
@@ -81,9 +81,9 @@ struct Doubt {
     heard: bool,
 }
 
-impl Doubt {
-    fn begin(boot: u64, now: Instant) -> Doubt {
-        Doubt {
+impl Challenge {
+    fn begin(boot: u64, now: Instant) -> Challenge {
+        Challenge {
             boot,
             tried: now,
             silent: 1,
@@ -104,66 +104,76 @@ impl Doubt {
         }
     }
 
-    fn goes_on(&self, boot: u64, now: Instant) -> bool {
+    fn continues(&self, boot: u64, now: Instant) -> bool {
         self.boot == boot && now.saturating_duration_since(self.tried) < DOUBT_ENDS
     }
 }
 
 impl Presence {
     /// Registers a new stream of a process that claims to be server `id`.
-    pub fn come(self: &Arc<Self>, id: ReplicaId, process: Process, now: Instant) -> Result<Stay, Box<Twin>> {
-        let stay = Stay {
+    pub fn register(
+        self: &Arc<Self>,
+        id: ReplicaId,
+        process: Process,
+        now: Instant,
+    ) -> Result<Registration, Box<DuplicateServer>> {
+        let registration = Registration {
             presence: self.clone(),
             id,
             boot: process.boot,
         };
         if process.boot == 0 {
-            return Ok(stay);
+            return Ok(registration);
         }
-        let mut seats = self.seats();
-        let seat = seats.entry(id).or_insert_with(|| Seat {
+        let mut seats = self.claims();
+        let seat = seats.entry(id).or_insert_with(|| Claim {
             holder: process.clone(),
             streams: 0,
-            doubt: None,
+            challenge: None,
         });
         if seat.holder.boot == process.boot {
             seat.streams += 1;
-            return Ok(stay);
+            return Ok(registration);
         }
         if seat.streams > 0 {
             seat.refuses(id, &process, now)?;
             tracing::warn!(%id, from = %seat.holder.at, to = %process.at, "a silent process lost its server id to a newer process");
         }
-        *seat = Seat {
+        *seat = Claim {
             holder: process,
             streams: 1,
-            doubt: None,
+            challenge: None,
         };
-        Ok(stay)
+        Ok(registration)
     }
 
-    fn seats(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, Seat>> {
+    fn claims(&self) -> MutexGuard<'_, BTreeMap<ReplicaId, Claim>> {
         // No code that holds this lock can leave the data half changed, so a poisoned lock is safe to use.
-        self.seats.lock().unwrap_or_else(PoisonError::into_inner)
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Seat {
+impl Claim {
     /// Decides whether a newer process may take over this server id: `Ok` if it may.
-    fn refuses(&mut self, id: ReplicaId, newcomer: &Process, now: Instant) -> Result<(), Box<Twin>> {
+    fn refuses(
+        &mut self,
+        id: ReplicaId,
+        newcomer: &Process,
+        now: Instant,
+    ) -> Result<(), Box<DuplicateServer>> {
         let mut first = false;
-        match &mut self.doubt {
-            Some(doubt) if doubt.goes_on(newcomer.boot, now) => doubt.again(now),
+        match &mut self.challenge {
+            Some(doubt) if doubt.continues(newcomer.boot, now) => doubt.again(now),
             doubt => {
                 first = true;
-                *doubt = Some(Doubt::begin(newcomer.boot, now));
+                *doubt = Some(Challenge::begin(newcomer.boot, now));
             }
         }
-        let (silent, proofs) = self.doubt.as_ref().map_or((0, 0), |d| (d.silent, d.proofs));
+        let (silent, proofs) = self.challenge.as_ref().map_or((0, 0), |d| (d.silent, d.proofs));
         if silent >= SILENT_TRIES {
             return Ok(());
         }
-        Err(Box::new(Twin {
+        Err(Box::new(DuplicateServer {
             id,
             newcomer: newcomer.clone(),
             holder: self.holder.clone(),
@@ -174,36 +184,36 @@ impl Seat {
 }
 
 /// A registered stream of a process; drop it when the stream ends.
-pub struct Stay {
+pub struct Registration {
     presence: Arc<Presence>,
     id: ReplicaId,
     boot: u64,
 }
 
-impl Stay {
+impl Registration {
     /// Call this for each frame of the process. False if the process has lost its server id to another one: then close
     /// the stream.
     pub fn heard(&self) -> bool {
         if self.boot == 0 {
             return true;
         }
-        let mut seats = self.presence.seats();
+        let mut seats = self.presence.claims();
         let Some(seat) = seats
             .get_mut(&self.id)
             .filter(|seat| seat.holder.boot == self.boot)
         else {
             return false;
         };
-        if let Some(doubt) = &mut seat.doubt {
+        if let Some(doubt) = &mut seat.challenge {
             doubt.heard = true;
         }
         true
     }
 }
 
-impl Drop for Stay {
+impl Drop for Registration {
     fn drop(&mut self) {
-        let mut seats = self.presence.seats();
+        let mut seats = self.presence.claims();
         if let Some(seat) = seats.get_mut(&self.id)
             && seat.holder.boot == self.boot
         {
@@ -238,9 +248,9 @@ mod tests {
             }
         }
 
-        fn come(&mut self, boot: u64) -> Result<Stay, Box<Twin>> {
+        fn come(&mut self, boot: u64) -> Result<Registration, Box<DuplicateServer>> {
             self.now += TRY_APART;
-            self.presence.come(ID, process(boot), self.now)
+            self.presence.register(ID, process(boot), self.now)
         }
     }
 
@@ -277,7 +287,7 @@ mod tests {
         let mut scene = Scene::new();
         let old = scene.come(1).unwrap();
         for _ in 0..10 * SILENT_TRIES {
-            assert!(scene.presence.come(ID, process(2), scene.now).is_err());
+            assert!(scene.presence.register(ID, process(2), scene.now).is_err());
         }
         assert!(old.heard());
     }

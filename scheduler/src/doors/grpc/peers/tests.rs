@@ -83,7 +83,7 @@ fn hello(from: u64) -> v1::PeerHello {
 }
 
 fn why(service: &PeerService, hello: v1::PeerHello) -> String {
-    service.greet(Some(hello)).unwrap_err().message().to_owned()
+    service.handshake(Some(hello)).unwrap_err().message().to_owned()
 }
 
 #[tokio::test]
@@ -93,8 +93,14 @@ async fn only_servers_of_the_cluster_that_mean_this_one_come_in() {
         id: ReplicaId(2),
         incarnation: 20,
     };
-    assert_eq!(service.greet(Some(hello(2))).unwrap(), caller);
-    assert!(service.greet(None).unwrap_err().message().starts_with("hello: "));
+    assert_eq!(service.handshake(Some(hello(2))).unwrap(), caller);
+    assert!(
+        service
+            .handshake(None)
+            .unwrap_err()
+            .message()
+            .starts_with("hello: ")
+    );
     let cluster = "other".into();
     assert!(why(&service, v1::PeerHello { cluster, ..hello(2) }).starts_with("cluster: "));
     assert!(why(&service, v1::PeerHello { to: 3, ..hello(2) }).starts_with("to: this is server 1, not 3"));
@@ -110,7 +116,7 @@ async fn one_from_the_future_hears_which_protocol_is_spoken_here() {
         protocol_max: PEER_PROTOCOL + 4,
         ..hello(2)
     };
-    let status = service.greet(Some(future)).unwrap_err();
+    let status = service.handshake(Some(future)).unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert_eq!(
         status.message(),
@@ -127,18 +133,18 @@ async fn one_that_lost_its_disk_or_was_removed_is_told_for_good() {
         incarnation: 99,
         ..hello(2)
     };
-    let status = service.greet(Some(wiped)).unwrap_err();
+    let status = service.handshake(Some(wiped)).unwrap_err();
     assert!(status.message().starts_with("server 2 lost its disk"), "{status}");
     assert_eq!(refused_for_good(&status), Some(Kind::OtherDisk));
     assert!(
-        service.greet(Some(hello(2))).is_ok(),
+        service.handshake(Some(hello(2))).is_ok(),
         "the one it knows still comes in"
     );
-    let status = service.greet(Some(hello(3))).unwrap_err();
+    let status = service.handshake(Some(hello(3))).unwrap_err();
     assert!(status.message().starts_with("server 3 was removed"), "{status}");
     assert_eq!(refused_for_good(&status), Some(Kind::Removed));
     let mut met = Vec::new();
-    while let Ok(Control::Input(Input::Met { id, incarnation, .. })) = inbox.control.try_recv() {
+    while let Ok(Control::Input(Input::PeerHello { id, incarnation, .. })) = inbox.control.try_recv() {
         met.push((id.0, incarnation));
     }
     assert_eq!(met, [(2, 99), (2, 20), (3, 30)], "the leader shows who came");
@@ -147,7 +153,7 @@ async fn one_that_lost_its_disk_or_was_removed_is_told_for_good() {
 #[tokio::test]
 async fn a_server_added_by_entries_that_are_not_here_yet_comes_in() {
     let (service, _inbox) = service(&state([]));
-    assert_eq!(service.greet(Some(hello(4))).unwrap().id, ReplicaId(4));
+    assert_eq!(service.handshake(Some(hello(4))).unwrap().id, ReplicaId(4));
     let address = service.roster.peer_address(ReplicaId(4));
     assert_eq!(address.as_deref(), Some("server-4:peer"), "and can be answered");
     let wiped = v1::PeerHello {
@@ -176,14 +182,14 @@ async fn a_build_that_the_cluster_has_outgrown_is_refused_by_name_and_for_good()
         oldest: 1,
         newest: to,
     };
-    let (service, mut inbox) = service_of(&state([Command::Upgrade { to }]), knows);
+    let (service, mut inbox) = service_of(&state([Command::FinalizeUpgrade { to }]), knows);
     let newer = |from| v1::PeerHello {
         build: "0.2.0".into(),
         version_max: to.into(),
         ..hello(from)
     };
-    assert!(service.greet(Some(newer(2))).is_ok(), "it knows the version");
-    let status = service.greet(Some(hello(3))).unwrap_err();
+    assert!(service.handshake(Some(newer(2))).is_ok(), "it knows the version");
+    let status = service.handshake(Some(hello(3))).unwrap_err();
     assert_eq!(
         status.message(),
         "server 3 runs build \"0.1.0\": the cluster runs at version 2, but this build only knows version 1: it is too \
@@ -201,7 +207,7 @@ async fn a_build_that_the_cluster_has_outgrown_is_refused_by_name_and_for_good()
         why(&service, said_nothing).contains("only knows version 1"),
         "it is of before"
     );
-    let Ok(Control::Input(Input::Met { build, .. })) = inbox.control.try_recv() else {
+    let Ok(Control::Input(Input::PeerHello { build, .. })) = inbox.control.try_recv() else {
         panic!("who comes is heard of");
     };
     assert_eq!((build.name.as_str(), build.versions.newest), ("0.2.0", to));
@@ -231,7 +237,7 @@ async fn what_a_hello_says_beyond_this_build_is_passed_over() {
     let mut bytes = hello(2).encode_to_vec();
     bytes.extend([0xa0, 0x38, 0x07]);
     let read = v1::PeerHello::decode(&bytes[..]).unwrap();
-    assert_eq!(service.greet(Some(read)).unwrap().id, ReplicaId(2));
+    assert_eq!(service.handshake(Some(read)).unwrap().id, ReplicaId(2));
     // An unknown reason for a refusal must not stop the server for good.
     let details = v1::PeerRefusal { kind: 77 }.encode_to_vec();
     let status = Status::with_details(Code::PermissionDenied, "later", details.into());
@@ -263,7 +269,7 @@ async fn of_two_processes_with_one_disk_the_second_is_told_who_and_where() {
     assert!(come(7, 1003).is_ok(), "the first one's other streams");
     drop(held);
     assert_eq!(come(8, 1002).unwrap().0, first, "the first has ended");
-    let proven = Twin {
+    let proven = DuplicateServer {
         id: ReplicaId(2),
         newcomer: nobody(),
         holder: nobody(),

@@ -20,7 +20,7 @@ pub(super) struct Arrivals {
 
 impl Arrivals {
     /// Records that photos arrived at the cluster's time `at`, which is the virtual time `now`.
-    pub fn note(&mut self, at: Time, now: u64) {
+    pub fn record(&mut self, at: Time, now: u64) {
         self.minutes.insert(at.0 / MINUTE);
         self.last = (at, now);
     }
@@ -43,7 +43,7 @@ mod tests {
     fn five_minutes_with_photos_are_steady_until_the_first_is_nine_minutes_ago() {
         let mut arrivals = Arrivals::default();
         for minute in 0..5 {
-            arrivals.note(Time((1_000 + minute) * MINUTE), minute * MINUTE);
+            arrivals.record(Time((1_000 + minute) * MINUTE), minute * MINUTE);
         }
         let steady: Vec<u64> = (4..20)
             .filter(|minute| arrivals.are_steady(minute * MINUTE))

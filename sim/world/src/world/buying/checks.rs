@@ -23,15 +23,15 @@ impl World {
             }
             CloudCall::Terminate { machines, .. } => {
                 for id in machines {
-                    wrong = wrong.or_else(|| ends_wrongly(state, id));
+                    wrong = wrong.or_else(|| wrong_termination(state, id));
                 }
             }
             CloudCall::Stop { machines, .. } => {
                 for id in machines {
-                    wrong = wrong.or_else(|| stops_wrongly(state, id));
+                    wrong = wrong.or_else(|| wrong_stop(state, id));
                 }
             }
-            CloudCall::Start { machine, .. } => wrong = starts_wrongly(state, machine),
+            CloudCall::Start { machine, .. } => wrong = wrong_start(state, machine),
             CloudCall::List { .. } => {}
         }
         if let Some(wrong) = wrong {
@@ -43,16 +43,16 @@ impl World {
     /// call of an earlier term must not match any call of the present term.
     pub(super) fn check_answer(
         &mut self,
-        (server, life, term): (u64, u64, Term),
+        (server, epoch, term): (u64, u64, Term),
         id: CallId,
         call: &CloudCall,
     ) {
         let leads_since = self.term_of(server);
-        if leads_since != term && self.host(server).life == life {
+        if leads_since != term && self.host(server).epoch == epoch {
             self.count("answers to earlier leaderships");
         }
         let host = self.host(server);
-        let replica = host.replica.as_ref().filter(|_| host.life == life);
+        let replica = host.replica.as_ref().filter(|_| host.epoch == epoch);
         let awaited = replica.and_then(|replica| replica.awaited(id));
         if let Some(taken) = awaited.filter(|awaited| *awaited != call || leads_since != term) {
             let wrong = format!(
@@ -130,9 +130,10 @@ impl World {
             }
             let policy = buying.policy(true, now);
             // The cluster keeps idle machines for the next photos of a steady load.
-            let idle = match buying.arrivals.are_steady(now) {
-                true => BTreeMap::new(),
-                false => idle(state, &policy),
+            let idle = if buying.arrivals.are_steady(now) {
+                BTreeMap::new()
+            } else {
+                idle(state, &policy)
             };
             buying.idle.retain(|id, _| idle.contains_key(id));
             for (id, keep) in idle {
@@ -152,7 +153,7 @@ impl World {
 
     /// Extra time that a simulation may take to finish if the cluster buys machines, in µs. It needs this time because
     /// the cloud's list may omit a machine for minutes, and the cluster keeps an idle machine for a while.
-    pub(crate) fn buying_takes(&self) -> u64 {
+    pub(crate) fn buying_allowance(&self) -> u64 {
         match self.buying {
             None => 0,
             Some(_) => 45 * 60 * SECOND,
@@ -177,7 +178,7 @@ const KEPT_MORE: u64 = 60 * SECOND;
 fn idle(state: &State, policy: &BuyingPolicy) -> BTreeMap<InstanceId, u64> {
     let control = state.control.get();
     let waits = state.jobs.unended_specs().next().is_some();
-    if waits || control.frozen.is_some() || control.scaling != *policy {
+    if waits || control.frozen.is_some() || control.policy != *policy {
         return BTreeMap::new();
     }
     let idle = state.machines.live().filter(|(_, one)| {
@@ -193,14 +194,14 @@ fn idle(state: &State, policy: &BuyingPolicy) -> BTreeMap<InstanceId, u64> {
 }
 
 /// Why this machine must not be terminated; `None` if it may be.
-fn ends_wrongly(state: &State, id: &InstanceId) -> Option<String> {
+fn wrong_termination(state: &State, id: &InstanceId) -> Option<String> {
     let Some(machine) = state.machines.get(id) else {
         return Some(format!("M1: {id} is ended and not known"));
     };
     let held = machine.joined.map_or(0, |(worker, _)| state.runs.held_by(worker));
     match machine.ending {
         None => Some(format!("M1: {id} is ended, and nothing committed says so")),
-        Some((EndWhy::Idle | EndWhy::TooDear, _)) if held > 0 => {
+        Some((EndReason::Idle | EndReason::Overpriced, _)) if held > 0 => {
             Some(format!("M4: {id} is ended and has {held} photos"))
         }
         Some(_) => None,
@@ -208,7 +209,7 @@ fn ends_wrongly(state: &State, id: &InstanceId) -> Option<String> {
 }
 
 /// Why this machine must not be stopped; `None` if it may be.
-fn stops_wrongly(state: &State, id: &InstanceId) -> Option<String> {
+fn wrong_stop(state: &State, id: &InstanceId) -> Option<String> {
     let machine = state.machines.get(id);
     let held = machine
         .and_then(|one| one.joined)
@@ -222,7 +223,7 @@ fn stops_wrongly(state: &State, id: &InstanceId) -> Option<String> {
 }
 
 /// Why this machine must not be started; `None` if it may be.
-fn starts_wrongly(state: &State, id: &InstanceId) -> Option<String> {
+fn wrong_start(state: &State, id: &InstanceId) -> Option<String> {
     let machine = state.machines.get(id);
     let may = machine.is_some_and(|one| one.restarted.is_some());
     (!may).then(|| format!("M1: {id} is started, and nothing committed says so"))

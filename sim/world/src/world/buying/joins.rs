@@ -1,6 +1,6 @@
 //! Machines come and go: their agents start in time, late or never, and end with their machine.
 
-use rebound_sim::cloud::Trouble;
+use rebound_sim::cloud::CloudFault;
 
 use super::*;
 
@@ -9,7 +9,7 @@ use super::*;
 const LATE: u64 = 5 * SECOND;
 
 /// What goes wrong with a newly launched machine.
-enum Fate {
+enum BootFault {
     /// The machine's agent never starts.
     Mute,
     /// The machine's agent starts after the cluster has given the machine up.
@@ -20,33 +20,33 @@ enum Fate {
 
 impl World {
     /// Schedules the boot of a launched machine, or what goes wrong with it.
-    pub(super) fn was_launched(&mut self, machine: InstanceId, runs: u64) {
+    pub(super) fn on_launched(&mut self, machine: InstanceId, runs: u64) {
         let now = self.now;
         let Some(buying) = &mut self.buying else { return };
-        let troubled = buying.cloud.meets(Trouble::NeverJoin, now);
-        let fates = [Fate::Mute, Fate::Mute, Fate::Late, Fate::Dead];
+        let troubled = buying.cloud.is_affected(CloudFault::NeverJoin, now);
+        let fates = [BootFault::Mute, BootFault::Mute, BootFault::Late, BootFault::Dead];
         let fate = buying.rng.pick(&fates).filter(|_| troubled);
         let (from, to) = buying.drawn.boot;
         let boots = runs + buying.rng.within(from, to);
         match fate {
-            None => self.at(boots, Happening::Buying(Step::Boots(machine))),
-            Some(Fate::Mute) => self.count("machines that never join"),
-            Some(Fate::Late) => {
+            None => self.schedule_at(boots, SimEvent::Buying(Step::Boots(machine))),
+            Some(BootFault::Mute) => self.count("machines that never join"),
+            Some(BootFault::Late) => {
                 let late = runs + buying.drawn.join_within + buying.rng.within(0, LATE);
-                self.at(late, Happening::Buying(Step::Boots(machine)));
+                self.schedule_at(late, SimEvent::Buying(Step::Boots(machine)));
             }
-            Some(Fate::Dead) => {
+            Some(BootFault::Dead) => {
                 let ends = buying.rng.within(now, boots);
-                self.at(ends, Happening::Buying(Step::Dies(machine)));
+                self.schedule_at(ends, SimEvent::Buying(Step::Dies(machine)));
             }
         }
     }
 
     /// Starts the machine's agent, if the machine still runs.
-    pub(super) fn boots(&mut self, machine: InstanceId) {
+    pub(super) fn on_boot(&mut self, machine: InstanceId) {
         let given_up = self.newest_state().is_some_and(|state| {
             let ending = state.machines.get(&machine).and_then(|one| one.ending);
-            matches!(ending, Some((EndWhy::NeverJoined, _)))
+            matches!(ending, Some((EndReason::NeverJoined, _)))
         });
         let Some(buying) = &mut self.buying else { return };
         let Some(instance) = buying.cloud.instances.get(&machine).filter(|one| one.is_on()) else {
@@ -75,7 +75,7 @@ impl World {
     }
 
     /// The machine fails before its agent starts.
-    pub(super) fn dies(&mut self, machine: &InstanceId) {
+    pub(super) fn on_boot_failure(&mut self, machine: &InstanceId) {
         let now = self.now;
         let Some(buying) = &mut self.buying else { return };
         if buying
@@ -84,14 +84,14 @@ impl World {
             .get(machine)
             .is_some_and(|one| one.is_live())
         {
-            buying.cloud.breaks(now, machine);
+            buying.cloud.fail_machine(now, machine);
             self.count("machines dead on arrival");
         }
     }
 
     /// Schedules the boot of a stopped machine that starts again. Its agent usually starts sooner than after a launch.
     /// With a fault, the agent never starts.
-    pub(super) fn machine_starts(&mut self, machine: &InstanceId) {
+    pub(super) fn on_machine_start(&mut self, machine: &InstanceId) {
         let now = self.now;
         let Some(buying) = &mut self.buying else { return };
         let one = buying.cloud.instances.get(machine);
@@ -106,16 +106,16 @@ impl World {
         {
             return;
         }
-        if buying.cloud.meets(Trouble::NeverJoin, now) {
+        if buying.cloud.is_affected(CloudFault::NeverJoin, now) {
             return self.count("machines that never join");
         }
         let (from, to) = buying.drawn.boot;
         let boot = buying.rng.within(from, from + (to - from) / 3);
-        self.at(runs + boot, Happening::Buying(Step::Boots(machine.clone())));
+        self.schedule_at(runs + boot, SimEvent::Buying(Step::Boots(machine.clone())));
     }
 
     /// Removes a machine's agent with its spool when the machine has ended or stopped.
-    pub(super) fn machine_ends(&mut self, machine: &InstanceId) {
+    pub(super) fn on_machine_end(&mut self, machine: &InstanceId) {
         let Some(buying) = &self.buying else { return };
         let ended = buying
             .cloud
@@ -128,7 +128,7 @@ impl World {
         let host = &mut self.agents[agent];
         host.gone = true;
         host.machine = None;
-        host.life += 1;
+        host.epoch += 1;
         host.stream = None;
         host.spool.clear();
         self.streams.retain(|_, (of, _)| *of != agent);

@@ -6,13 +6,13 @@
 //! the machines cost during that time.
 
 use rebound_core::plan::Fleet;
-use rebound_core::plan::{Capped, Lacking, Scale};
+use rebound_core::plan::{Capped, Scale, ShortageCause};
 use rebound_core::policy::{HOUR, Step as Priced, Terms, cost};
-use rebound_core::state::EndWhy;
+use rebound_core::state::EndReason;
 use rebound_sim::play::bill::cost as billed;
-use rebound_sim::play::{Era, Played};
+use rebound_sim::play::{Era, SimMarket};
 
-use super::watch::LOOK;
+use super::interruption_checks::CHECK_INTERVAL;
 use super::*;
 
 /// Time between two checks of the cloud's bill, in µs.
@@ -23,26 +23,26 @@ const ROUNDS: u64 = 100;
 const FAR_BELOW: u64 = 2;
 
 /// What machines truly cost, computed independently of the costs that the cluster records.
-pub(super) struct Purse {
+pub(super) struct TrueCosts {
     /// The history of the machines' true prices. Its time stamps are in the simulation's virtual time.
-    market: Played,
+    market: SimMarket,
     /// What machines cost while the cluster could not release them, in millionths of USD: in this hour, and in total.
     /// The bills may exceed the caps by this much.
     excused: (u64, u64),
     hour: u64,
 }
 
-impl Purse {
-    pub fn new() -> Purse {
+impl TrueCosts {
+    pub fn new() -> TrueCosts {
         let types = |zone| TYPES.map(|(instance_type, _, price)| (zone, instance_type, price));
         let priced =
             |(zone, instance_type, price)| (pool(zone, instance_type, Market::Spot), MicroUsd(price));
-        Purse {
-            market: Played {
+        TrueCosts {
+            market: SimMarket {
                 era: Era::Modern,
                 spot: BTreeMap::new(),
                 on_demand: ZONES.into_iter().flat_map(types).map(priced).collect(),
-                rooms: BTreeMap::new(),
+                capacities: BTreeMap::new(),
                 terms: Terms::default(),
                 span: (Time(0), Time(u64::MAX)),
             },
@@ -52,7 +52,7 @@ impl Purse {
     }
 
     /// Records the true prices of machines from the time `now` on.
-    pub fn note(&mut self, now: u64, prices: &Prices) {
+    pub fn record(&mut self, now: u64, prices: &Prices) {
         let spot = prices
             .pools
             .iter()
@@ -92,7 +92,7 @@ fn hour_began(now: u64) -> u64 {
 /// none. `None` if no spending cap affected the decision.
 fn for_money(fleet: &Fleet, scale: &Scale) -> Option<&'static str> {
     let money = |capped: Capped| matches!(capped, Capped::Hour | Capped::Day);
-    let caps = &fleet.control.scaling.caps;
+    let caps = &fleet.control.policy.caps;
     let runs = || {
         fleet
             .units
@@ -102,15 +102,15 @@ fn for_money(fleet: &Fleet, scale: &Scale) -> Option<&'static str> {
     let vcpus = |pool: &Pool| fleet.market.pools.get(pool).map_or(0, |quote| quote.vcpus);
     let counts_fit = runs().count() as u32 <= caps.instances
         && runs().map(|unit| vcpus(&unit.pool)).sum::<u32>() <= caps.vcpus;
-    match () {
-        () if scale.let_go.iter().any(|one| one.why == EndWhy::Cap) && counts_fit => {
-            Some("a machine is let go")
-        }
-        () if scale.buy.iter().any(|buy| buy.because.capped.is_some_and(money)) => Some("fewer are bought"),
-        () if matches!(scale.short, Some(Some(short)) if matches!(short.why, Lacking::Capped(cap) if money(cap))) => {
-            Some("none is bought")
-        }
-        () => None,
+    if scale.release.iter().any(|one| one.why == EndReason::Cap) && counts_fit {
+        Some("a machine is let go")
+    } else if scale.buy.iter().any(|buy| buy.reason.capped.is_some_and(money)) {
+        Some("fewer are bought")
+    } else if matches!(scale.shortage, Some(Some(short)) if matches!(short.why, ShortageCause::Capped(cap) if money(cap)))
+    {
+        Some("none is bought")
+    } else {
+        None
     }
 }
 
@@ -119,15 +119,15 @@ impl World {
     /// as one day.
     pub(super) fn check_money(&mut self) {
         let (now, hindered) = (self.now, self.is_hindered());
-        let clocks_differ = self.faults.of(Kind::Clock).is_some();
+        let clocks_differ = self.faults.of(FaultKind::Clock).is_some();
         let Some(buying) = self.buying.as_mut().filter(|_| !self.calm && !clocks_differ) else {
             return;
         };
         let Some(small) = buying.drawn.money else { return };
-        let purse = &mut buying.purse;
+        let true_costs = &mut buying.true_costs;
         let hour = hour_began(now);
-        if purse.hour != hour {
-            (purse.hour, purse.excused.0) = (hour, 0);
+        if true_costs.hour != hour {
+            (true_costs.hour, true_costs.excused.0) = (hour, 0);
         }
         if hindered {
             let price = |one: &rebound_sim::cloud::Instance| {
@@ -137,14 +137,14 @@ impl World {
                 TYPES.iter().find_map(of).unwrap_or(0)
             };
             let burn = buying.cloud.on().map(|(_, one)| price(one)).sum();
-            let more = cost(MicroUsd(burn), LOOK);
-            purse.excused = (purse.excused.0 + more, purse.excused.1 + more);
+            let more = cost(MicroUsd(burn), CHECK_INTERVAL);
+            true_costs.excused = (true_costs.excused.0 + more, true_costs.excused.1 + more);
         }
-        if now % BILL >= LOOK {
+        if now % BILL >= CHECK_INTERVAL {
             return;
         }
-        let [(of_hour, _), (of_day, _)] = purse.spent(&buying.cloud, now);
-        let excused = purse.excused;
+        let [(of_hour, _), (of_day, _)] = true_costs.spent(&buying.cloud, now);
+        let excused = true_costs.excused;
         let each = [
             ("hour", of_hour, small.hour, excused.0),
             ("day", of_day, small.day, excused.1),
@@ -164,18 +164,18 @@ impl World {
     /// Checks a part of invariant M3: the policy may refuse to buy for lack of money only once half of a cap is spent
     /// or reserved. To avoid false alarms, the check assumes the highest prices, and adds one machine to those that
     /// were bought.
-    pub(super) fn check_thrift(&mut self, fleet: &Fleet, scale: &Scale) {
+    pub(super) fn check_cost_brakes(&mut self, fleet: &Fleet, scale: &Scale) {
         let Some(what) = for_money(fleet, scale) else {
             return;
         };
         self.count("decisions for want of money");
-        let clocks_differ = self.faults.of(Kind::Clock).is_some();
+        let clocks_differ = self.faults.of(FaultKind::Clock).is_some();
         if self.is_hindered() || clocks_differ || self.calm {
             return;
         }
         let now = self.now;
         let Some(buying) = &self.buying else { return };
-        let caps = &fleet.control.scaling.caps;
+        let caps = &fleet.control.policy.caps;
         let dearest = TYPES.iter().map(|(.., price)| *price).max().unwrap_or(0);
         let machines = scale
             .buy
@@ -187,7 +187,7 @@ impl World {
             MicroUsd(fleet.committed.burn + machines * dearest),
             caps.committed,
         );
-        let [(_, of_hour), (_, of_day)] = buying.purse.spent(&buying.cloud, now);
+        let [(_, of_hour), (_, of_day)] = buying.true_costs.spent(&buying.cloud, now);
         let below = |spent: u64, cap: u64| (spent + ahead) * FAR_BELOW < cap;
         if below(of_hour, caps.hour) && below(of_day, caps.day) {
             let (hour, day) = (caps.hour, caps.day);

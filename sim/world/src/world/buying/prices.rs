@@ -4,7 +4,7 @@ use super::*;
 
 /// What is wrong with the feed of prices, or with the prices themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Spoilt {
+enum FeedFault {
     /// No prices arrive at the servers.
     Gone,
     /// The same prices arrive again, with their old time.
@@ -20,45 +20,45 @@ enum Spoilt {
     Jump,
 }
 
-impl Spoilt {
-    const ALL: [(Spoilt, &str); 6] = [
-        (Spoilt::Gone, "feeds gone"),
-        (Spoilt::Frozen, "feeds frozen"),
-        (Spoilt::Nothing, "prices of nothing"),
-        (Spoilt::Thousandfold, "prices a thousandfold"),
-        (Spoilt::Future, "prices of the future"),
-        (Spoilt::Jump, "prices above on-demand's"),
+impl FeedFault {
+    const ALL: [(FeedFault, &str); 6] = [
+        (FeedFault::Gone, "feeds gone"),
+        (FeedFault::Frozen, "feeds frozen"),
+        (FeedFault::Nothing, "prices of nothing"),
+        (FeedFault::Thousandfold, "prices a thousandfold"),
+        (FeedFault::Future, "prices of the future"),
+        (FeedFault::Jump, "prices above on-demand's"),
     ];
 }
 
 /// What is wrong with the feed or the prices, and until when (µs).
 #[derive(Default)]
-pub(super) struct Feed(Option<(Spoilt, u64)>);
+pub(super) struct Feed(Option<(FeedFault, u64)>);
 
 impl Feed {
-    fn now(&self, now: u64) -> Option<Spoilt> {
+    fn now(&self, now: u64) -> Option<FeedFault> {
         self.0.filter(|(_, until)| now < *until).map(|(how, _)| how)
     }
 
     /// True while the feed of prices is faulty, or spot prices are above on-demand.
-    pub fn is_spoilt(&self, now: u64) -> bool {
+    pub fn is_faulty(&self, now: u64) -> bool {
         self.now(now).is_some()
     }
 }
 
 impl Buying {
     /// The market's prices at a moment. Spot prices move between about a fifth and the whole of the on-demand price.
-    /// During a [`Spoilt::Jump`] they are above the on-demand price, up to about five times as high.
-    fn prices(&mut self, now: Time, spoilt: Option<Spoilt>) -> Prices {
-        if spoilt != Some(Spoilt::Frozen) {
+    /// During a [`FeedFault::Jump`] they are above the on-demand price, up to about five times as high.
+    fn prices(&mut self, now: Time, fault: Option<FeedFault>) -> Prices {
+        if fault != Some(FeedFault::Frozen) {
             self.heard = now;
-            let share = match spoilt {
-                Some(Spoilt::Jump) => self.rng.within(1_050, 5_000),
+            let share = match fault {
+                Some(FeedFault::Jump) => self.rng.within(1_050, 5_000),
                 _ => self.rng.within(200, 1_000),
             };
-            self.lately.push((now, share));
-            let keep = self.lately.len().saturating_sub(30);
-            self.lately.drain(..keep);
+            self.recent_prices.push((now, share));
+            let keep = self.recent_prices.len().saturating_sub(30);
+            self.recent_prices.drain(..keep);
         }
         let mut market = Prices {
             heard: self.heard,
@@ -70,13 +70,17 @@ impl Buying {
                 for kind in [Market::Spot, Market::OnDemand] {
                     let of = |share: u64| MicroUsd(on_demand * (share + 10 * at as u64) / 1_000);
                     let price = match kind {
-                        Market::Spot => of(self.lately.last().map_or(500, |(_, share)| *share)),
+                        Market::Spot => of(self.recent_prices.last().map_or(500, |(_, share)| *share)),
                         _ => MicroUsd(on_demand),
                     };
                     let quote = Quote {
                         price,
                         on_demand: MicroUsd(on_demand),
-                        lately: self.lately.iter().map(|(at, share)| (*at, of(*share))).collect(),
+                        recent: self
+                            .recent_prices
+                            .iter()
+                            .map(|(at, share)| (*at, of(*share)))
+                            .collect(),
                         vcpus,
                         resources: Resources::default(),
                         ..Quote::default()
@@ -91,10 +95,10 @@ impl Buying {
         market
     }
 
-    /// During a [`Spoilt::Jump`], the cloud starts no spot machine whose price limit is below the true price.
-    fn asks_its_price(&mut self, market: &Prices, spoilt: Option<Spoilt>) {
+    /// During a [`FeedFault::Jump`], the cloud starts no spot machine whose price limit is below the true price.
+    fn asks_its_price(&mut self, market: &Prices, fault: Option<FeedFault>) {
         self.cloud.prices.clear();
-        if spoilt == Some(Spoilt::Jump) {
+        if fault == Some(FeedFault::Jump) {
             let spot = market
                 .pools
                 .iter()
@@ -117,14 +121,14 @@ fn speed(vcpus: u32, price: MicroUsd, times: u64) -> Speed {
 }
 
 /// Turns true prices into those of a faulty feed.
-fn spoil(market: &mut Prices, how: Spoilt, now: Time) {
+fn corrupt(market: &mut Prices, how: FeedFault, now: Time) {
     let price = |price: MicroUsd| match how {
-        Spoilt::Nothing => MicroUsd(0),
-        Spoilt::Thousandfold => MicroUsd(price.0 * 1_000),
+        FeedFault::Nothing => MicroUsd(0),
+        FeedFault::Thousandfold => MicroUsd(price.0 * 1_000),
         _ => price,
     };
     let later = Time(now.0 + 3_600 * SECOND);
-    if how == Spoilt::Future {
+    if how == FeedFault::Future {
         market.heard = later;
     }
     let speeds = market.speeds.values_mut().flatten();
@@ -137,9 +141,9 @@ fn spoil(market: &mut Prices, how: Spoilt, now: Time) {
         .filter(|(pool, _)| pool.market == Market::Spot)
     {
         quote.price = price(quote.price);
-        if let Some((at, last)) = quote.lately.last_mut() {
+        if let Some((at, last)) = quote.recent.last_mut() {
             *last = price(*last);
-            if how == Spoilt::Future {
+            if how == FeedFault::Future {
                 *at = later;
             }
         }
@@ -148,29 +152,32 @@ fn spoil(market: &mut Prices, how: Spoilt, now: Time) {
 
 impl World {
     /// For a while, makes the feed of prices faulty in a random way, or raises the true spot prices above on-demand.
-    pub(super) fn spoils_prices(&mut self) {
-        let kind = Kind::Prices;
+    pub(super) fn corrupt_prices(&mut self) {
+        let kind = FaultKind::Prices;
         let until = self.now + self.length(kind);
-        let (how, words) = *self.dice(kind).pick(&Spoilt::ALL).expect("there are some");
+        let (how, words) = *self
+            .fault_rng(kind)
+            .pick(&FeedFault::ALL)
+            .expect("there are some");
         if let Some(buying) = &mut self.buying {
             buying.feed = Feed(Some((how, until)));
             self.count(words);
         }
     }
 
-    pub(super) fn tells_prices(&mut self) {
+    pub(super) fn send_prices(&mut self) {
         let now = wall(self.now);
         let at = self.now;
         let Some(buying) = &mut self.buying else { return };
         let (every, spoilt) = (buying.drawn.prices_every, buying.feed.now(at));
-        if spoilt != Some(Spoilt::Gone) {
+        if spoilt != Some(FeedFault::Gone) {
             let mut market = buying.prices(now, spoilt);
             buying.asks_its_price(&market, spoilt);
-            buying.purse.note(at, &market);
+            buying.true_costs.record(at, &market);
             if let Some(how) = spoilt {
-                spoil(&mut market, how, now);
+                corrupt(&mut market, how, now);
             }
-            self.tells_all(market);
+            self.broadcast(market);
         }
         if spoilt.is_some() {
             self.count("prices spoilt");
@@ -178,11 +185,11 @@ impl World {
         self.buys(every, Step::Prices);
     }
 
-    fn tells_all(&mut self, market: Prices) {
+    fn broadcast(&mut self, market: Prices) {
         let market = Arc::new(market);
         for server in self.listening() {
-            let life = self.host(server).life;
-            self.input(server, life, Input::Market(market.clone()));
+            let epoch = self.host(server).epoch;
+            self.input(server, epoch, Input::Market(market.clone()));
         }
     }
 }

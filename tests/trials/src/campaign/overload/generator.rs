@@ -42,7 +42,7 @@ pub struct Generator {
 
 /// A job that the cluster accepted.
 #[derive(Clone, Copy, Debug)]
-pub struct Taken {
+pub struct AcceptedJob {
     pub job: u64,
     /// When the job was due to be submitted, in µs of the wall clock.
     pub due_us: u64,
@@ -55,7 +55,7 @@ pub struct Phase {
     /// Length of the phase, in seconds.
     pub seconds: f64,
     pub submits: u64,
-    pub taken: Vec<Taken>,
+    pub taken: Vec<AcceptedJob>,
     /// When the submits that were not accepted were due, in µs of the wall clock.
     pub failed_us: Vec<u64>,
     pub taken_ms: Vec<f64>,
@@ -64,7 +64,7 @@ pub struct Phase {
     pub unknown: BTreeMap<String, u64>,
     pub unsent: u64,
     pub lag_ms: Vec<f64>,
-    open: JoinSet<Sent>,
+    open: JoinSet<SubmitOutcome>,
 }
 
 /// How many submits of a phase had which outcome.
@@ -81,7 +81,7 @@ pub struct Counts {
 }
 
 /// The outcome of one submit, and its times.
-struct Sent {
+struct SubmitOutcome {
     due_us: u64,
     lag_ms: f64,
     ms: f64,
@@ -159,7 +159,7 @@ impl Generator {
                 let end = own.submit().await;
                 drop(permit);
                 let ms = ms(due.elapsed());
-                Sent {
+                SubmitOutcome {
                     due_us,
                     lag_ms,
                     ms,
@@ -167,7 +167,7 @@ impl Generator {
                 }
             });
             while let Some(sent) = phase.open.try_join_next() {
-                phase.note(sent);
+                phase.record(sent);
             }
         }
         sleep_until(began + length).await;
@@ -223,7 +223,7 @@ impl Generator {
 }
 
 impl Phase {
-    fn note(&mut self, sent: Result<Sent, JoinError>) {
+    fn record(&mut self, sent: Result<SubmitOutcome, JoinError>) {
         let Ok(sent) = sent else {
             *self.unknown.entry("lost".to_owned()).or_default() += 1;
             return;
@@ -236,7 +236,7 @@ impl Phase {
             End::Taken(job) => {
                 self.taken_ms.push(sent.ms);
                 let due_us = sent.due_us;
-                self.taken.push(Taken { job, due_us });
+                self.taken.push(AcceptedJob { job, due_us });
             }
             End::Refused(why) => {
                 self.refused_ms.push(sent.ms);
@@ -254,7 +254,7 @@ impl Phase {
     /// Waits for the answers that the phase still lacks.
     pub async fn settle(&mut self) {
         while let Some(sent) = self.open.join_next().await {
-            self.note(sent);
+            self.record(sent);
         }
     }
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use rebound_client::Client;
 use rebound_console::exit::Failure;
 use rebound_core::limits::RESULTS_PAGE_MAX;
-use rebound_dev::local::{Quantiles, asked};
+use rebound_dev::local::{Quantiles, call_failed};
 use rebound_proto::v1::{Outcome, job_spec};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::generator::Taken;
+use super::generator::AcceptedJob;
 use crate::bench::drill::joined;
 
 /// Number of jobs whose results are read at the same time.
@@ -39,7 +39,7 @@ impl Photo {
 }
 
 /// Reads the results of these jobs. Photos without a result are left out.
-pub async fn read(client: &Client, taken: &[Taken]) -> Result<Vec<Photo>, Failure> {
+pub async fn read(client: &Client, taken: &[AcceptedJob]) -> Result<Vec<Photo>, Failure> {
     let deadlines = Arc::new(deadlines(client, taken).await?);
     let room = Arc::new(Semaphore::new(READS_AT_ONCE));
     let mut reads: JoinSet<Result<Vec<Photo>, Failure>> = JoinSet::new();
@@ -50,7 +50,7 @@ pub async fn read(client: &Client, taken: &[Taken]) -> Result<Vec<Photo>, Failur
         reads.spawn(async move {
             let page = client.results(one.job, 0, RESULTS_PAGE_MAX).await;
             drop(permit);
-            let results = page.map_err(asked("results"))?.results;
+            let results = page.map_err(call_failed("results"))?.results;
             let due_us = deadlines.get(&one.job).copied().unwrap_or(0);
             let photo = |result: rebound_proto::v1::TaskResult| Photo {
                 submit_us: one.due_us,
@@ -71,12 +71,12 @@ pub async fn read(client: &Client, taken: &[Taken]) -> Result<Vec<Photo>, Failur
 }
 
 /// The deadline of each of these jobs, in µs of the wall clock.
-async fn deadlines(client: &Client, taken: &[Taken]) -> Result<BTreeMap<u64, u64>, Failure> {
+async fn deadlines(client: &Client, taken: &[AcceptedJob]) -> Result<BTreeMap<u64, u64>, Failure> {
     let (client, oldest) = (client.clone(), taken.iter().map(|one| one.job).min().unwrap_or(0));
     let task = tokio::spawn(async move {
         let (mut found, mut before) = (BTreeMap::new(), 0);
         loop {
-            let page = client.list(before, PAGE).await.map_err(asked("list"))?;
+            let page = client.list(before, PAGE).await.map_err(call_failed("list"))?;
             for job in page.jobs {
                 if let Some(job_spec::Deadline::DeadlineAtUs(at)) = job.spec.and_then(|spec| spec.deadline) {
                     found.insert(job.id, at);
@@ -122,13 +122,13 @@ pub fn seconds_of(times_us: &[u64], from_us: u64) -> BTreeSet<usize> {
     times_us.iter().filter_map(second).collect()
 }
 
-/// Finds the first `seconds` consecutive windows whose values are all at most `most`, and in which no submit failed.
+/// Finds the first `seconds` consecutive windows whose values are all at most `max`, and in which no submit failed.
 /// Returns the index of the first of them, which must have photos. Later ones may be empty: there can be less than one
 /// submit a second. `failed` has the indexes of the windows with a failed submit.
-pub fn back(windows: &[Option<f64>], most: f64, seconds: usize, failed: &BTreeSet<usize>) -> Option<usize> {
+pub fn back(windows: &[Option<f64>], max: f64, seconds: usize, failed: &BTreeSet<usize>) -> Option<usize> {
     let is_back = |(at, stretch): (usize, &[Option<f64>])| {
         stretch[0].is_some()
-            && stretch.iter().flatten().all(|p99| *p99 <= most)
+            && stretch.iter().flatten().all(|p99| *p99 <= max)
             && failed.range(at..at + seconds).next().is_none()
     };
     windows.windows(seconds).enumerate().position(is_back)

@@ -9,8 +9,8 @@ use serde::Serialize;
 use super::OverloadArgs;
 use super::generator::{Counts, Phase};
 use super::records;
-use crate::bench::figures::Machine;
 use crate::bench::load::SMALL_TASKS;
+use crate::bench::resources::Machine;
 
 /// Under overload, the rate of photos done in time must be at least this share of the measured peak rate.
 const GOODPUT_MIN: f64 = 0.9;
@@ -30,7 +30,7 @@ const BACK_WITHIN: usize = 30;
 
 /// The report of the whole run.
 #[derive(Debug, Serialize)]
-pub struct Report {
+pub struct OverloadReport {
     pub campaign: &'static str,
     pub held: bool,
     pub machine: Machine,
@@ -39,13 +39,13 @@ pub struct Report {
     pub recogniser: String,
     pub deadline_s: u64,
     pub peak: Peak,
-    pub before: Stretch,
-    pub overload: Stretch,
+    pub before: PhaseFigures,
+    pub overload: PhaseFigures,
     /// Photos done in time per second under overload.
     pub goodput_per_s: f64,
     /// `goodput_per_s` as a share of the peak rate.
     pub of_peak: f64,
-    pub after: Stretch,
+    pub after: PhaseFigures,
     /// Recovery time in seconds: from the end of the overload until photos start with normal latency again, and keep
     /// doing so for [`BACK_FOR`] seconds. `None` if that never happened.
     pub back_after_s: Option<usize>,
@@ -68,7 +68,7 @@ pub struct Peak {
 
 /// The figures of one phase with steady submits.
 #[derive(Debug, Serialize)]
-pub struct Stretch {
+pub struct PhaseFigures {
     pub photos_per_s: f64,
     pub seconds: f64,
     #[serde(flatten)]
@@ -91,17 +91,17 @@ pub struct Process {
 }
 
 /// What a run measured, before it is judged.
-pub struct Done {
+pub struct Measurements {
     pub peak: Peak,
     pub phases: Vec<(Phase, Vec<records::Photo>)>,
     pub processes: Vec<Process>,
     pub drained: bool,
 }
 
-impl Done {
+impl Measurements {
     /// Computes the figures, and checks the conditions.
-    pub fn report(self, args: &OverloadArgs, machine: Machine, kept_by: &'static str) -> Report {
-        let mut stretches: Vec<Stretch> = self
+    pub fn report(self, args: &OverloadArgs, machine: Machine, kept_by: &'static str) -> OverloadReport {
+        let mut stretches: Vec<PhaseFigures> = self
             .phases
             .iter()
             .map(|(phase, photos)| stretch(phase, photos))
@@ -111,9 +111,9 @@ impl Done {
         let goodput = records::in_time(photos, flood.began_us, to_us) as f64 / flood.seconds;
         let (after, photos) = &self.phases[2];
         let windows = records::windows(photos, after.began_us, after.seconds as u64);
-        let most = stretches[0].start_ms.p99 * BACK_TIMES;
+        let max = stretches[0].start_ms.p99 * BACK_TIMES;
         let failed = records::seconds_of(&after.failed_us, after.began_us);
-        let back = records::back(&windows, most, BACK_FOR, &failed);
+        let back = records::back(&windows, max, BACK_FOR, &failed);
         let of_peak = goodput / self.peak.photos_per_s;
         let mut broken = Vec::new();
         let mut must = |holds: bool, otherwise: String| {
@@ -157,12 +157,12 @@ impl Done {
         must(
             back.is_some_and(|first| first + BACK_FOR <= BACK_WITHIN),
             format!(
-                "photos did not start within {most:.1} ms for {BACK_FOR} s within {BACK_WITHIN} s afterwards"
+                "photos did not start within {max:.1} ms for {BACK_FOR} s within {BACK_WITHIN} s afterwards"
             ),
         );
         must(self.drained, "not all that was taken was done".to_owned());
         let mut next = || stretches.remove(0);
-        Report {
+        OverloadReport {
             campaign: "overload",
             held: broken.is_empty(),
             machine,
@@ -184,10 +184,10 @@ impl Done {
     }
 }
 
-fn stretch(phase: &Phase, photos: &[records::Photo]) -> Stretch {
+fn stretch(phase: &Phase, photos: &[records::Photo]) -> PhaseFigures {
     let in_time = photos.iter().filter(|photo| photo.in_time).count() as f64;
     let taken = (phase.taken.len() as u64 * SMALL_TASKS) as f64;
-    Stretch {
+    PhaseFigures {
         photos_per_s: round(phase.submits as f64 * SMALL_TASKS as f64 / phase.seconds, 1),
         seconds: phase.seconds,
         counts: phase.counts(),
@@ -200,7 +200,7 @@ fn stretch(phase: &Phase, photos: &[records::Photo]) -> Stretch {
 }
 
 /// Prints the report of an overload.
-pub fn show(ctx: &mut Context, report: &Report) -> Result<(), Failure> {
+pub fn show(ctx: &mut Context, report: &OverloadReport) -> Result<(), Failure> {
     ctx.out.one(report, |out, report| {
         let mut table = Table::facts();
         let times = |q: &Quantiles| {

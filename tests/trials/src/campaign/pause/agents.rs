@@ -6,17 +6,17 @@ use std::time::Duration;
 use rebound_console::exit::Failure;
 use rebound_core::limits::RESULTS_PAGE_MAX;
 use rebound_core::limits::{FAILOVER_GRACE, PRIORITY_MAX, WORKER_HEARTBEAT, WORKER_LEASE};
-use rebound_dev::local::{House, asked};
+use rebound_dev::local::{LocalCluster, call_failed};
 use rebound_proto::v1::{JobSpec, JobState, TaskResult, Worker};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use super::{Case, PauseArgs};
 use crate::bench::collect::Expected;
-use crate::bench::fill::{Taken, submit_small};
+use crate::bench::fill::{AcceptedJob, submit_small};
 use crate::bench::load::{Answers, JobPart, Photos};
 use crate::bench::scrape::Scrape;
-use crate::campaign::{LOOK, REST, Stage, WITHIN, in_ms};
+use crate::campaign::{POLL_INTERVAL, REST, Stage, WITHIN, in_ms};
 
 /// The name of the slow recogniser: agents are paused while it works.
 pub const SLOW: &str = "slow";
@@ -61,7 +61,7 @@ pub async fn pauses(stage: &mut Stage<'_, '_, Case, Photos>, args: &PauseArgs) -
         let pause = pause(stage, args, at).await?;
         let lost = Duration::from_secs_f64(pause.lost_ms / 1e3);
         let lease = Duration::from_micros(WORKER_LEASE);
-        stage.record.must(lost + EARLIER >= lease, || {
+        stage.record.require(lost + EARLIER >= lease, || {
             format!(
                 "{}: lost after {lost:.1?}, before its lease had run out",
                 pause.worker
@@ -81,7 +81,7 @@ pub async fn pauses(stage: &mut Stage<'_, '_, Case, Photos>, args: &PauseArgs) -
         ));
         stage.record.cases.push(Case::Agent(pause));
     }
-    stage.record.must(args.agent_pauses == 0 || late > 0, || {
+    stage.record.require(args.agent_pauses == 0 || late > 0, || {
         "no agent that had stood still reported a result: nothing was refused".to_owned()
     });
     tokio::time::sleep(REST).await;
@@ -93,34 +93,42 @@ async fn pause(
     args: &PauseArgs,
     at: usize,
 ) -> Result<AgentPause, Failure> {
-    let house = &mut *stage.drill.house;
-    let name = house.agent_name(at).to_owned();
-    let before = stale(house).await?;
-    let job = submit(house, stage.with, args).await?;
-    let working = until(house, "the agents do not work on slow photos", async |house| {
-        let own = active(house, &name).await?;
-        Ok(own.filter(|own| own.running >= args.common.slots.div_ceil(2)))
-    });
+    let cluster = &mut *stage.drill.cluster;
+    let name = cluster.agent_name(at).to_owned();
+    let before = stale(cluster).await?;
+    let job = submit(cluster, stage.with, args).await?;
+    let working = until(
+        cluster,
+        "the agents do not work on slow photos",
+        async |cluster| {
+            let own = active(cluster, &name).await?;
+            Ok(own.filter(|own| own.running >= args.common.slots.div_ceil(2)))
+        },
+    );
     let working = working.await?;
     let begun = Instant::now();
-    house.pause_agent(at).await?;
-    until(house, "a stopped agent's lease does not end", async |house| {
-        let own = active(house, &name).await?;
+    cluster.pause_agent(at).await?;
+    until(cluster, "a stopped agent's lease does not end", async |cluster| {
+        let own = active(cluster, &name).await?;
         Ok(own.is_none_or(|own| own.id != working.id).then_some(()))
     })
     .await?;
     let lost = begun.elapsed();
-    until(house, "a stopped agent's photos are not done", async |house| {
-        let job = house.client().get(job.id).await.map_err(asked("get"))?;
-        Ok((job.state() == JobState::Done).then_some(()))
-    })
+    until(
+        cluster,
+        "a stopped agent's photos are not done",
+        async |cluster| {
+            let job = cluster.client().get(job.id).await.map_err(call_failed("get"))?;
+            Ok((job.state() == JobState::Done).then_some(()))
+        },
+    )
     .await?;
     let done = begun.elapsed();
-    let kept = results(house, job).await?;
-    house.agent_goes_on(at);
+    let kept = results(cluster, job).await?;
+    cluster.resume_agent(at);
     let woken = Instant::now();
-    until(house, "an agent that goes on does not join", async |house| {
-        let own = active(house, &name).await?;
+    until(cluster, "an agent that goes on does not join", async |cluster| {
+        let own = active(cluster, &name).await?;
         Ok(own.filter(|own| own.id != working.id))
     })
     .await?;
@@ -128,8 +136,8 @@ async fn pause(
     // There may be no late result: the agent may have joined again before its recognisers answered.
     let mut refused = 0;
     while refused == 0 && woken.elapsed() < REPORTED_WITHIN {
-        refused = stale(house).await?.saturating_sub(before);
-        tokio::time::sleep(LOOK).await;
+        refused = stale(cluster).await?.saturating_sub(before);
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let expected = Expected {
         photos: stage.with.clone(),
@@ -137,8 +145,8 @@ async fn pause(
     };
     expected.compare(job, 0, &kept)?;
     let whole = kept.len() as u64 == job.part.count.min(u64::from(RESULTS_PAGE_MAX));
-    let same = results(house, job).await? == kept;
-    stage.record.must(whole && same, || {
+    let same = results(cluster, job).await? == kept;
+    stage.record.require(whole && same, || {
         format!(
             "{name}: what was recorded of job {} is not what it was before it went on",
             job.id
@@ -155,7 +163,7 @@ async fn pause(
 }
 
 /// Submits a job with the highest priority, and with enough photos to fill the slots of all agents.
-async fn submit(house: &House, photos: &Photos, args: &PauseArgs) -> Result<Taken, Failure> {
+async fn submit(cluster: &LocalCluster, photos: &Photos, args: &PauseArgs) -> Result<AcceptedJob, Failure> {
     let spec = JobSpec {
         recogniser: SLOW.into(),
         priority: PRIORITY_MAX,
@@ -165,48 +173,48 @@ async fn submit(house: &House, photos: &Photos, args: &PauseArgs) -> Result<Take
         first: 0,
         count: PHOTOS_A_SLOT * args.common.workers * u64::from(args.common.slots),
     };
-    let id = submit_small(&house.client(), photos, part, &spec).await;
-    let id = id.map_err(asked("submit"))?;
-    Ok(Taken { id, part })
+    let id = submit_small(&cluster.client(), photos, part, &spec).await;
+    let id = id.map_err(call_failed("submit"))?;
+    Ok(AcceptedJob { id, part })
 }
 
 /// The first page of a job's results.
-async fn results(house: &House, job: Taken) -> Result<Vec<TaskResult>, Failure> {
-    let page = house.client().results(job.id, 0, RESULTS_PAGE_MAX).await;
-    Ok(page.map_err(asked("results"))?.results)
+async fn results(cluster: &LocalCluster, job: AcceptedJob) -> Result<Vec<TaskResult>, Failure> {
+    let page = cluster.client().results(job.id, 0, RESULTS_PAGE_MAX).await;
+    Ok(page.map_err(call_failed("results"))?.results)
 }
 
 /// The session of the agent with this name, if it has one.
-async fn active(house: &House, name: &str) -> Result<Option<Worker>, Failure> {
-    let workers = house.client().workers().await.map_err(asked("workers"))?;
+async fn active(cluster: &LocalCluster, name: &str) -> Result<Option<Worker>, Failure> {
+    let workers = cluster.client().workers().await.map_err(call_failed("workers"))?;
     let own = |worker: &Worker| worker.name == name && worker.state == "active";
     Ok(workers.into_iter().find(own))
 }
 
 /// Number of results refused as stale so far. Every server counts all of them, so take the maximum and not the sum.
-async fn stale(house: &House) -> Result<u64, Failure> {
-    let mut most = 0;
-    for at in 0..house.addresses().len() {
-        most = most.max(Scrape::of(house.http(at)).await?.count(STALE));
+async fn stale(cluster: &LocalCluster) -> Result<u64, Failure> {
+    let mut max = 0;
+    for at in 0..cluster.addresses().len() {
+        max = max.max(Scrape::of(cluster.http(at)).await?.count(STALE));
     }
-    Ok(most)
+    Ok(max)
 }
 
 /// Repeats `look` until it returns something. Fails with the message `otherwise` if that takes too long.
 async fn until<T>(
-    house: &mut House,
+    cluster: &mut LocalCluster,
     otherwise: &str,
-    look: impl AsyncFn(&House) -> Result<Option<T>, Failure>,
+    look: impl AsyncFn(&LocalCluster) -> Result<Option<T>, Failure>,
 ) -> Result<T, Failure> {
     let end = Instant::now() + LOST_WITHIN;
     loop {
-        if let Some(found) = look(house).await? {
+        if let Some(found) = look(cluster).await? {
             return Ok(found);
         }
-        house.check_alive()?;
+        cluster.check_alive()?;
         if Instant::now() > end {
             return Err(Failure::timeout(otherwise));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

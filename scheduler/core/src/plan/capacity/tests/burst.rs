@@ -21,10 +21,10 @@ fn burst(photos: u64, over: u64, deadline: u64) -> (usize, u32) {
             *open
                 .entry(Time((now.0 + deadline) / SECOND * SECOND))
                 .or_default() += target - come;
-            influx.note(SPEC, now, target - come);
+            influx.record(SPEC, now, target - come);
             (come, fleet.last_work) = (target, Some(now));
         }
-        fleet.haste.soon = influx.soon(now);
+        fleet.urgency.soon = influx.expected(now);
         fleet.needs[0].due = open.iter().map(|(due, photos)| (Some(*due), *photos)).collect();
         let scale = capacity(1, now, &fleet);
         times += usize::from(!scale.buy.is_empty());
@@ -102,9 +102,9 @@ fn a_burst_takes_few_calls_and_about_as_many_machines_as_if_it_had_been_known() 
             );
             // Allow the larger of two limits: 10 % more machines than if all arrivals were known, or 5 % more than the
             // theoretical minimum (`least`). Add one machine for rounding.
-            let most = (least * 105 / 100).max(1_100) * u64::from(known) / 1_000 + 1;
+            let max = (least * 105 / 100).max(1_100) * u64::from(known) / 1_000 + 1;
             assert!(
-                u64::from(machines) <= most,
+                u64::from(machines) <= max,
                 "{machines} machines, {known} had it been known"
             );
         }
@@ -120,13 +120,17 @@ fn what_the_caps_leave_is_bought_at_once() {
     (fleet.last_launch, fleet.last_work) = (Some(NOW), Some(NOW));
     fleet.committed.instances = 10;
     assert_eq!(plan(&fleet).buy, []);
-    fleet.control.scaling.caps.instances = 14;
+    fleet.control.policy.caps.instances = 14;
     let bought: u32 = plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 4, "waiting would only make photos later");
     // If the caps allow no further machine at all, the policy does not skip the delay between purchases. Skipping it
     // would also end the delay for other specs.
-    fleet.control.scaling.caps.instances = 10;
-    assert!(!size::is_time(NOW, &fleet, &size::gaps(NOW, &fleet)));
+    fleet.control.policy.caps.instances = 10;
+    assert!(!shortfall::is_time(
+        NOW,
+        &fleet,
+        &shortfall::shortfalls(NOW, &fleet)
+    ));
 }
 
 #[test]
@@ -139,7 +143,7 @@ fn what_a_pool_did_not_deliver_is_bought_elsewhere_at_once() {
         [],
         "too few are missing for another purchase so soon"
     );
-    fleet.haste.fell_short = true;
+    fleet.urgency.fell_short = true;
     assert_ne!(plan(&fleet).buy, []);
 }
 
@@ -156,7 +160,7 @@ proptest! {
             due[0].1 += extra;
             due.sort();
             let mut fleet = fleet(&due);
-            fleet.control.scaling.caps.instances = instances;
+            fleet.control.policy.caps.instances = instances;
             plan(&fleet).buy.iter().map(|buy| buy.wanted.count).sum::<u32>()
         };
         let (few, many) = (wanted(0), wanted(more));

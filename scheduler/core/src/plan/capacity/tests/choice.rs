@@ -2,7 +2,7 @@
 //! case), and in other pools if the best one has no machines.
 
 use super::*;
-use crate::plan::fleet::Place;
+use crate::plan::fleet::Locality;
 use crate::policy::{Commitment, Escape};
 use crate::types::EnvId;
 
@@ -13,9 +13,9 @@ const ENV: EnvId = EnvId(7);
 /// A fleet whose market has the usual three zones, and one zone in another region. `away`: the price of a machine in
 /// the other region, in thousandths of the price in the cheapest usual zone. `way`: the price of transferring photos to
 /// the other region, in millionths of USD per GB; `None` if unknown.
-fn two_regions(away: u64, way: Option<u64>, place: Place) -> Fleet {
+fn two_regions(away: u64, way: Option<u64>, place: Locality) -> Fleet {
     let mut fleet = fleet(&[(Some(later(180)), 1_000)]);
-    fleet.needs[0].place = place;
+    fleet.needs[0].locality = place;
     fleet.needs[0].env = ENV;
     let mut market = market();
     let there = Pool {
@@ -39,14 +39,16 @@ fn two_regions(away: u64, way: Option<u64>, place: Place) -> Fleet {
         .expect("it is there")
         .insert(there, Speed { machine, ..speed });
     if let Some(way) = way {
-        market.ways.insert((HOME.into(), AWAY.into()), MicroUsd(way));
+        market
+            .transfer_costs
+            .insert((HOME.into(), AWAY.into()), MicroUsd(way));
     }
     fleet.market = Arc::new(market);
     fleet
 }
 
-fn at(home: &str, regions: &[&str]) -> Place {
-    Place {
+fn at(home: &str, regions: &[&str]) -> Locality {
+    Locality {
         home: home.into(),
         regions: regions.iter().map(|one| one.to_string()).collect(),
     }
@@ -89,11 +91,11 @@ fn dry(fleet: &mut Fleet, region: &str) {
 fn photos_of_a_new_recogniser_raise_no_alarm_before_the_market_knows_it() {
     let mut new = fleet(&[(Some(later(180)), 100)]);
     Arc::make_mut(&mut new.market).speeds.clear();
-    assert_eq!(plan(&new).short, None);
+    assert_eq!(plan(&new).shortage, None);
     let market = Arc::make_mut(&mut new.market);
     market.speeds.insert("shelf".into(), BTreeMap::new());
-    let short = plan(&new).short.flatten().expect("no pool can run it");
-    assert_eq!(short.why, Lacking::NoPool);
+    let short = plan(&new).shortage.flatten().expect("no pool can run it");
+    assert_eq!(short.why, ShortageCause::NoPool);
 }
 
 #[test]
@@ -108,7 +110,7 @@ fn photos_stay_in_their_region_unless_another_saves_more_than_their_way_costs() 
         // machines.
         (500, Some(20_000), home(), HOME),
         // The transfer price does not matter if the photos' region is unknown.
-        (950, Some(20_000), Place::default(), AWAY),
+        (950, Some(20_000), Locality::default(), AWAY),
         // The other region's machines cost half, but the transfer price is unknown.
         (500, None, home(), HOME),
     ];
@@ -135,8 +137,8 @@ fn an_environments_regions_are_kept_whatever_it_costs() {
     assert_eq!(region(&fleet).as_deref(), Some(AWAY), "dearer, and far");
     dry(&mut fleet, AWAY);
     assert_eq!(region(&fleet), None, "dry: its photos wait");
-    let short = plan(&fleet).short.flatten().expect("it is said");
-    assert_eq!(short.why, Lacking::AllClosed);
+    let short = plan(&fleet).shortage.flatten().expect("it is said");
+    assert_eq!(short.why, ShortageCause::AllClosed);
     let nowhere = two_regions(500, Some(0), at(HOME, &["ap-south-1"]));
     assert_eq!(region(&nowhere), None);
 }
@@ -155,12 +157,15 @@ fn an_environments_money_buys_no_more_than_it_has() {
     let scale = plan(&fleet);
     let bought: u32 = scale.buy.iter().map(|buy| buy.wanted.count).sum();
     assert_eq!(bought, 2, "of {all}");
-    assert_eq!(scale.buy[0].because.capped, Some(Capped::Environment));
+    assert_eq!(scale.buy[0].reason.capped, Some(Capped::Environment));
     fleet.left.insert(ENV, 0);
     let scale = plan(&fleet);
     assert!(scale.buy.is_empty());
-    let short = scale.short.flatten().expect("that photos will be late is said");
-    assert_eq!(short.why, Lacking::Capped(Capped::Environment));
+    let short = scale
+        .shortage
+        .flatten()
+        .expect("that photos will be late is said");
+    assert_eq!(short.why, ShortageCause::Capped(Capped::Environment));
     // The limit of one environment does not affect another one.
     fleet.needs[0].env = EnvId(8);
     assert_eq!(
@@ -177,13 +182,13 @@ fn what_comes_after_the_best_is_the_policys_to_say() {
     };
     let mut fleet = fleet(&[(Some(later(180)), 1_000)]);
     let open = plan(&fleet);
-    assert_eq!(open.buy[0].because.escape, None, "the best may be had");
+    assert_eq!(open.buy[0].reason.escape, None, "the best may be had");
     fleet.pools.insert(spot("a"), closed);
     let first = |fleet: &Fleet, escape: &[Escape]| {
         let mut fleet = fleet.clone();
-        fleet.control.scaling.escape = escape.to_vec();
+        fleet.control.policy.escape = escape.to_vec();
         let scale = plan(&fleet);
-        let (wanted, because) = (&scale.buy[0].wanted, &scale.buy[0].because);
+        let (wanted, because) = (&scale.buy[0].wanted, &scale.buy[0].reason);
         assert_eq!(
             because.instead_of.as_ref().map(|one| one.2),
             Some(NotChosen::Closed)
@@ -200,7 +205,7 @@ fn what_comes_after_the_best_is_the_policys_to_say() {
 #[test]
 fn what_is_paid_for_comes_first_and_once() {
     let mut fleet = fleet(&[(Some(later(180)), 5_000)]);
-    fleet.control.scaling.commitments = vec![Commitment {
+    fleet.control.policy.commitments = vec![Commitment {
         region: HOME.into(),
         zone_id: String::new(),
         instance_type: "c5.xlarge".into(),
@@ -211,7 +216,7 @@ fn what_is_paid_for_comes_first_and_once() {
         scale
             .buy
             .iter()
-            .map(|buy| (buy.wanted.count, buy.wanted.market, buy.because.committed))
+            .map(|buy| (buy.wanted.count, buy.wanted.market, buy.reason.committed))
             .collect()
     };
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Spare machines for bursts, replacements for expensive machines, and capacity reservations.
 
 use super::*;
-use crate::plan::fleet::{Foreseen, Resting};
+use crate::plan::fleet::{Forecast, StoppedSpare};
 use crate::policy::{Commitment, Foresight, Spares};
 
 const HOUR: u64 = 60 * MINUTE;
@@ -10,10 +10,10 @@ const HOUR: u64 = 60 * MINUTE;
 /// `within` seconds. A stopped machine takes 20 s to start.
 fn keeping(photos: u32, within: u64, instances: u32) -> Fleet {
     let mut fleet = fleet(&[]);
-    let scaling = &mut fleet.control.scaling;
-    scaling.caps.instances = instances;
-    scaling.spare = 0;
-    scaling.spares = Some(Spares {
+    let policy = &mut fleet.control.policy;
+    policy.caps.instances = instances;
+    policy.spare = 0;
+    policy.spares = Some(Spares {
         recogniser: "shelf".into(),
         photos,
         within: within * SECOND,
@@ -22,8 +22,8 @@ fn keeping(photos: u32, within: u64, instances: u32) -> Fleet {
     fleet
 }
 
-fn resting(number: u64, stopped: bool) -> Resting {
-    Resting {
+fn resting(number: u64, stopped: bool) -> StoppedSpare {
+    StoppedSpare {
         machine: InstanceId(format!("i-{number}")),
         pool: pool("a", Market::OnDemand),
         stopped,
@@ -69,7 +69,7 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
     // such machines only if the fleet has no stopped machine yet. Here it has one, so the policy wants stopped
     // machines. This hysteresis keeps a small change of the measured boot time from changing which machines are kept.
     let mut kept = keeping(600, 120, 10);
-    kept.resting = vec![resting(0, true)];
+    kept.stopped = vec![resting(0, true)];
     assert_eq!(grades(&kept), (0, 6, 0));
     assert_eq!(grades(&keeping(600, 119, 100)), (0, 7, 0));
 }
@@ -78,7 +78,7 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
 fn machines_that_cannot_start_promise_nothing() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(40)), 100)];
-    fleet.resting = (1..9).map(|n| resting(n, true)).collect();
+    fleet.stopped = (1..9).map(|n| resting(n, true)).collect();
     fleet.last_launch = Some(NOW);
     let shut = PoolRecord {
         refusals: 1,
@@ -101,7 +101,7 @@ fn machines_that_cannot_start_promise_nothing() {
     );
     fleet.pools.clear();
     assert!(!plan(&fleet).start.is_empty());
-    fleet.control.scaling.caps.instances = 0;
+    fleet.control.policy.caps.instances = 0;
     assert!(plan(&fleet).start.is_empty());
 }
 
@@ -110,11 +110,11 @@ fn machines_on_demand_are_bought_to_stand_still_and_are_stopped_when_idle() {
     let mut fleet = keeping(100, 40, 10);
     let of = |count, zone| (count, Market::OnDemand, vec![zone]);
     assert_eq!(bought(&plan(&fleet)), [of(2, "a"), of(2, "b"), of(1, "c")]);
-    let because = plan(&fleet).buy[0].because.ahead.clone();
-    assert_eq!(because, Some(Ahead::Burst { hot: 0, stopped: 5 }));
+    let because = plan(&fleet).buy[0].reason.ahead.clone();
+    assert_eq!(because, Some(AheadReason::Burst { hot: 0, stopped: 5 }));
     // Five stopped machines are wanted, and three exist. So the two idle on-demand machines stop. The idle spot machine
     // is not released until all five stopped machines exist.
-    fleet.resting = (0..3).map(|n| resting(n, true)).collect();
+    fleet.stopped = (0..3).map(|n| resting(n, true)).collect();
     fleet.units = vec![
         idle(3, Market::OnDemand),
         idle(4, Market::OnDemand),
@@ -122,57 +122,57 @@ fn machines_on_demand_are_bought_to_stand_still_and_are_stopped_when_idle() {
     ];
     let scale = plan(&fleet);
     let rest: Vec<_> = scale
-        .rest
+        .stop
         .iter()
         .map(|one| (one.machine.0.as_str(), one.idle))
         .collect();
     assert_eq!(rest, [("i-3", HOUR), ("i-4", HOUR)]);
-    assert!(scale.let_go.is_empty() && scale.buy.is_empty() && scale.start.is_empty());
+    assert!(scale.release.is_empty() && scale.buy.is_empty() && scale.start.is_empty());
     let mut stopped = keeping(100, 40, 10);
-    stopped.resting = (0..5).map(|n| resting(n, true)).collect();
+    stopped.stopped = (0..5).map(|n| resting(n, true)).collect();
     stopped.units = vec![idle(5, Market::Spot)];
     let scale = plan(&stopped);
     let gone: Vec<_> = scale
-        .let_go
+        .release
         .iter()
         .map(|one| (one.machine.0.as_str(), one.why))
         .collect();
-    assert_eq!(gone, [("i-5", EndWhy::Idle)]);
-    assert!(scale.rest.is_empty() && scale.buy.is_empty());
+    assert_eq!(gone, [("i-5", EndReason::Idle)]);
+    assert!(scale.stop.is_empty() && scale.buy.is_empty());
     fleet.control.frozen = Some(Freeze {
         by: "ann".into(),
         at: NOW,
         why: String::new(),
     });
-    assert!(plan(&fleet).rest.is_empty(), "scale-in is frozen");
+    assert!(plan(&fleet).stop.is_empty(), "scale-in is frozen");
 }
 
 #[test]
 fn hot_ones_stay_and_one_with_work_never_stops() {
     let mut fleet = keeping(1_100, 120, 10);
-    fleet.resting = (0..5).map(|n| resting(n, true)).collect();
+    fleet.stopped = (0..5).map(|n| resting(n, true)).collect();
     fleet.units = (5..10).map(|n| idle(n, Market::OnDemand)).collect();
     let scale = plan(&fleet);
     assert!(scale.is_empty(), "five run and wait, five stand still: {scale:?}");
     let mut fleet = keeping(100, 40, 10);
     fleet.units = vec![working(1, pool("a", Market::OnDemand), None)];
-    assert!(plan(&fleet).rest.is_empty());
+    assert!(plan(&fleet).stop.is_empty());
 }
 
 #[test]
 fn what_stands_still_is_started_before_anything_is_bought() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(180)), 1_000)];
-    fleet.resting = vec![resting(0, true), resting(1, false), resting(2, true)];
+    fleet.stopped = vec![resting(0, true), resting(1, false), resting(2, true)];
     let scale = plan(&fleet);
     let started: Vec<_> = scale.start.iter().map(|one| one.machine.0.as_str()).collect();
     assert_eq!(started, ["i-0", "i-2"], "one has not stopped yet");
-    let because = &scale.start[0].because;
+    let because = &scale.start[0].reason;
     assert_eq!((because.missing, because.ready_in), (1_000, 20 * SECOND));
     // The two started machines do 160 photos each in time. Machines are bought for the other 680, with 112 s to do
     // them.
     assert_eq!(bought(&scale).iter().map(|(count, ..)| count).sum::<u32>(), 7);
-    assert_eq!(scale.buy[0].because.missing, 680);
+    assert_eq!(scale.buy[0].reason.missing, 680);
     // A pool that could not start one machine is closed, so its other stopped machines are not started either.
     let record = PoolRecord {
         refusals: 1,
@@ -186,11 +186,11 @@ fn what_stands_still_is_started_before_anything_is_bought() {
 #[test]
 fn one_that_starts_only_to_save_time_says_so() {
     let mut fleet = keeping(100, 40, 100);
-    fleet.control.scaling.minute = None;
+    fleet.control.policy.minute = None;
     fleet.needs[0].due = vec![(Some(later(3_600)), 1_000)];
     fleet.units = vec![working(9, pool("a", Market::OnDemand), None)];
-    fleet.resting = vec![resting(0, true)];
-    let because = &plan(&fleet).start[0].because;
+    fleet.stopped = vec![resting(0, true)];
+    let because = &plan(&fleet).start[0].reason;
     assert_eq!((because.photos, because.missing), (1_000, 0));
 }
 
@@ -198,7 +198,7 @@ fn one_that_starts_only_to_save_time_says_so() {
 fn the_first_that_starts_does_not_put_the_others_off() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(40)), 100)];
-    fleet.resting = (1..9).map(|n| resting(n, true)).collect();
+    fleet.stopped = (1..9).map(|n| resting(n, true)).collect();
     let pool = pool("a", Market::OnDemand);
     fleet.units = vec![Unit::coming(
         &fleet.market,
@@ -216,17 +216,17 @@ fn the_first_that_starts_does_not_put_the_others_off() {
 #[test]
 fn what_is_kept_no_longer_ends() {
     let mut fleet = keeping(100, 40, 10);
-    fleet.resting = (0..7).map(|n| resting(n, true)).collect();
+    fleet.stopped = (0..7).map(|n| resting(n, true)).collect();
     let gone = |fleet: &Fleet| {
         let scale = plan(fleet);
-        assert!(scale.let_go.iter().all(|one| one.why == EndWhy::Spare));
-        scale.let_go.len()
+        assert!(scale.release.iter().all(|one| one.why == EndReason::Spare));
+        scale.release.len()
     };
     assert_eq!(gone(&fleet), 1, "a quarter more than are wanted stay");
-    fleet.control.scaling.spares = None;
+    fleet.control.policy.spares = None;
     assert_eq!(gone(&fleet), 7);
     let mut deaf = keeping(100, 40, 10);
-    deaf.resting = fleet.resting.clone();
+    deaf.stopped = fleet.stopped.clone();
     deaf.market = Arc::default();
     assert_eq!(gone(&deaf), 0, "who hears no prices knows nothing to be too much");
 }
@@ -234,13 +234,17 @@ fn what_is_kept_no_longer_ends() {
 #[test]
 fn one_that_the_cloud_does_not_stop_ends() {
     let mut fleet = keeping(100, 40, 10);
-    fleet.resting = (0..4)
+    fleet.stopped = (0..4)
         .map(|n| resting(n, true))
         .chain([resting(4, false)])
         .collect();
     assert!(plan(&fleet).is_empty());
-    fleet.resting[4].stopping = Some(Time(NOW.0 - 16 * MINUTE));
-    let gone: Vec<_> = plan(&fleet).let_go.into_iter().map(|one| one.machine.0).collect();
+    fleet.stopped[4].stopping = Some(Time(NOW.0 - 16 * MINUTE));
+    let gone: Vec<_> = plan(&fleet)
+        .release
+        .into_iter()
+        .map(|one| one.machine.0)
+        .collect();
     assert_eq!(gone, ["i-4"]);
 }
 
@@ -263,9 +267,9 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
     assert!(plan(&dear_one(257 * SECOND, 300)).is_empty());
     let scale = plan(&dear_one(259 * SECOND, 300));
     assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
-    assert!(scale.let_go.is_empty(), "replacement first");
+    assert!(scale.release.is_empty(), "replacement first");
     assert!(
-        matches!(&scale.buy[0].because.ahead, Some(Ahead::Cheaper { machine, .. }) if machine.0 == "i-1")
+        matches!(&scale.buy[0].reason.ahead, Some(AheadReason::Cheaper { machine, .. }) if machine.0 == "i-1")
     );
     // While the replacement is on its way nothing more is bought.
     let mut coming = dear_one(HOUR, 300);
@@ -275,16 +279,16 @@ fn a_dearer_machine_is_replaced_when_it_has_cost_much_more_than_that_takes() {
     let mut there = dear_one(HOUR, 300);
     there.units.push(working(2, spot("a"), None));
     let scale = plan(&there);
-    assert_eq!(scale.let_go.len(), 1);
+    assert_eq!(scale.release.len(), 1);
     assert_eq!(
-        (scale.let_go[0].machine.0.as_str(), scale.let_go[0].why),
-        ("i-1", EndWhy::TooDear)
+        (scale.release[0].machine.0.as_str(), scale.release[0].why),
+        ("i-1", EndReason::Overpriced)
     );
     // Both machines are needed: none is released.
     let mut both = dear_one(HOUR, 900);
     both.units.push(working(2, spot("a"), None));
     let scale = plan(&both);
-    assert!(scale.let_go.is_empty() && scale.buy.len() == 1);
+    assert!(scale.release.is_empty() && scale.buy.len() == 1);
 }
 
 #[test]
@@ -298,16 +302,16 @@ fn a_spot_machine_is_replaced_once_its_pool_has_been_dearer_for_long() {
             .get_mut(&spot("c"))
             .unwrap();
         quote.price = MicroUsd(75_000);
-        quote.lately.push((Time(NOW.0 - minutes * MINUTE), quote.price));
+        quote.recent.push((Time(NOW.0 - minutes * MINUTE), quote.price));
         fleet
     };
     assert!(plan(&dearer_for(5)).is_empty(), "a short peak");
     let mut fleet = dearer_for(55);
     let scale = plan(&fleet);
     assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
-    assert!(scale.let_go.is_empty(), "replacement first");
+    assert!(scale.release.is_empty(), "replacement first");
     fleet.units.push(working(2, spot("a"), None));
-    assert_eq!(plan(&fleet).let_go[0].machine.0, "i-1");
+    assert_eq!(plan(&fleet).release[0].machine.0, "i-1");
 }
 
 #[test]
@@ -327,10 +331,10 @@ fn nothing_is_replaced_for_work_that_is_soon_over() {
 fn what_is_kept_on_demand_is_not_replaced() {
     let mut fleet = dear_one(HOUR, 300);
     fleet.units.push(working(2, spot("a"), None));
-    let kept = keeping(1, 40, 10).control.scaling.spares;
-    fleet.control.scaling.spares = kept;
+    let kept = keeping(1, 40, 10).control.policy.spares;
+    fleet.control.policy.spares = kept;
     let scale = plan(&fleet);
-    assert!(scale.let_go.is_empty() && scale.buy.is_empty(), "{scale:?}");
+    assert!(scale.release.is_empty() && scale.buy.is_empty(), "{scale:?}");
 }
 
 #[test]
@@ -345,7 +349,7 @@ fn a_hot_one_on_demand_is_let_go_when_a_spot_one_is_there_instead() {
     assert_eq!(mix(NOW, &fleet).unwrap().hot, 2);
     let scale = plan(&fleet);
     assert_eq!(bought(&scale), [(1, Market::Spot, vec!["a"])]);
-    assert!(scale.let_go.is_empty(), "without it one is lacking");
+    assert!(scale.release.is_empty(), "without it one is lacking");
     let comes = Unit {
         worker: None,
         ..working(3, spot("a"), Some(NOW))
@@ -354,7 +358,7 @@ fn a_hot_one_on_demand_is_let_go_when_a_spot_one_is_there_instead() {
     assert!(plan(&fleet).is_empty(), "what comes is not there");
     fleet.units[2].worker = working(3, spot("a"), None).worker;
     let scale = plan(&fleet);
-    let gone: Vec<_> = scale.let_go.iter().map(|one| one.machine.0.as_str()).collect();
+    let gone: Vec<_> = scale.release.iter().map(|one| one.machine.0.as_str()).collect();
     assert_eq!((gone, scale.buy.len()), (vec!["i-1"], 0), "and once");
 }
 
@@ -362,11 +366,11 @@ fn a_hot_one_on_demand_is_let_go_when_a_spot_one_is_there_instead() {
 fn letting_a_hot_one_go_asks_for_no_other() {
     // Five running and five stopped machines are wanted. A burst has left two more running ones.
     let mut fleet = keeping(1_100, 120, 20);
-    fleet.control.scaling.caps.instances = 10;
-    fleet.resting = (0..5).map(|n| resting(n, true)).collect();
+    fleet.control.policy.caps.instances = 10;
+    fleet.stopped = (0..5).map(|n| resting(n, true)).collect();
     fleet.units = (5..12).map(|n| idle(n, Market::Spot)).collect();
     let scale = plan(&fleet);
-    assert_eq!((scale.let_go.len(), scale.buy.len()), (2, 0));
+    assert_eq!((scale.release.len(), scale.buy.len()), (2, 0));
     fleet.units.truncate(5);
     assert!(plan(&fleet).is_empty());
 }
@@ -376,17 +380,18 @@ fn nothing_is_replaced_by_what_may_not_be_bought() {
     let mut fleet = dear_one(HOUR, 300);
     for zone in ["a", "b", "c"] {
         let record = PoolRecord {
-            dear: Some(NOW),
+            overpriced: Some(NOW),
             flipped: Some(NOW),
             ..PoolRecord::default()
         };
         fleet.pools.insert(spot(zone), record);
     }
     assert!(plan(&fleet).buy.is_empty());
-    // The spot pools stopped being dear ten seconds ago. The on-demand machine's extra cost counts only from then.
+    // The spot pools stopped being overpriced ten seconds ago. The on-demand machine's extra cost counts only from
+    // then.
     for zone in ["a", "b", "c"] {
         let record = fleet.pools.get_mut(&spot(zone)).unwrap();
-        (record.dear, record.flipped) = (None, Some(Time(NOW.0 - 10 * SECOND)));
+        (record.overpriced, record.flipped) = (None, Some(Time(NOW.0 - 10 * SECOND)));
     }
     assert!(plan(&fleet).buy.is_empty());
 }
@@ -405,7 +410,7 @@ fn a_reservation_has_machines_when_its_pool_has_none() {
         }
     }
     assert!(plan(&fleet).buy.is_empty());
-    fleet.control.scaling.commitments = vec![Commitment {
+    fleet.control.policy.commitments = vec![Commitment {
         region: "us-east-1".into(),
         zone_id: "b".into(),
         instance_type: "c5.xlarge".into(),
@@ -413,7 +418,7 @@ fn a_reservation_has_machines_when_its_pool_has_none() {
     }];
     let scale = plan(&fleet);
     assert_eq!(bought(&scale), [(3, Market::OnDemand, vec!["b"])]);
-    assert!(scale.buy[0].because.committed);
+    assert!(scale.buy[0].reason.committed);
     let mut banned = |until| {
         let record = fleet.pools.get_mut(&pool("b", Market::OnDemand)).unwrap();
         record.banned = Some((until, "tester".into()));
@@ -428,9 +433,9 @@ fn a_reservation_has_machines_when_its_pool_has_none() {
 #[test]
 fn the_spare_that_is_bought_for_a_foreseen_wave_stays_until_it_comes() {
     let mut fleet = fleet(&[]);
-    (fleet.control.scaling.foresight, fleet.control.scaling.spare) = (Foresight::Act, 50);
+    (fleet.control.policy.foresight, fleet.control.policy.spare) = (Foresight::Act, 50);
     // The forecast from past weeks says that the work at this time needs three machines.
-    fleet.foreseen = vec![Foreseen {
+    fleet.forecasts = vec![Forecast {
         recogniser: "shelf".into(),
         quarter: 0,
         rate: 3_000_000,
@@ -438,7 +443,7 @@ fn the_spare_that_is_bought_for_a_foreseen_wave_stays_until_it_comes() {
     let machines: u32 = bought(&plan(&fleet)).iter().map(|(count, ..)| count).sum();
     assert_eq!(machines, 4);
     fleet.units = (1..=5).map(|number| idle(number, Market::Spot)).collect();
-    assert_eq!(plan(&fleet).let_go.len(), 1);
+    assert_eq!(plan(&fleet).release.len(), 1);
     fleet.units.truncate(4);
-    assert_eq!(plan(&fleet).let_go, []);
+    assert_eq!(plan(&fleet).release, []);
 }

@@ -44,9 +44,9 @@ fn a_large_machine_that_a_trickle_keeps_busy_is_replaced_by_small_ones() {
     );
     let scale = plan(&trickle(&[24, 20, 24, 5_000]));
     assert_eq!(types(&scale), [("m4.large", 2)]);
-    assert!(scale.let_go.is_empty(), "replacement first");
-    let ahead = scale.buy[0].because.ahead.clone().expect("a reason");
-    let Ahead::Smaller {
+    assert!(scale.release.is_empty(), "replacement first");
+    let ahead = scale.buy[0].reason.ahead.clone().expect("a reason");
+    let AheadReason::Smaller {
         machine,
         photos,
         extra,
@@ -67,11 +67,14 @@ fn a_large_machine_that_a_trickle_keeps_busy_is_replaced_by_small_ones() {
     there.units.extend([small(2), small(3)]);
     let scale = plan(&there);
     let gone: Vec<_> = scale
-        .let_go
+        .release
         .iter()
         .map(|one| (one.machine.0.as_str(), one.why, one.grounds))
         .collect();
-    assert_eq!(gone, [("i-1", EndWhy::TooDear, Grounds::Saves(400_000))]);
+    assert_eq!(
+        gone,
+        [("i-1", EndReason::Overpriced, ReleaseGrounds::Saves(400_000))]
+    );
     assert!(scale.buy.is_empty());
 }
 
@@ -92,7 +95,7 @@ fn a_large_machine_that_is_needed_stays() {
     paid.units[0].pool.market = Market::OnDemand;
     paid.units[0].price = MicroUsd(2_000_000);
     assert!(!plan(&paid).buy.is_empty());
-    paid.control.scaling.commitments = vec![Commitment {
+    paid.control.policy.commitments = vec![Commitment {
         region: "us-east-1".into(),
         zone_id: String::new(),
         instance_type: "m4.10xlarge".into(),
@@ -140,9 +143,9 @@ fn a_commitment_keeps_the_machines_that_it_pays_for_and_no_others() {
             machines,
         }]
     };
-    fleet.control.scaling.commitments = commitment(2);
+    fleet.control.policy.commitments = commitment(2);
     assert_eq!(bought(&plan(&fleet)), [(3, Market::Spot, vec!["a"])]);
-    fleet.control.scaling.commitments = commitment(5);
+    fleet.control.policy.commitments = commitment(5);
     assert!(plan(&fleet).is_empty());
 }
 
@@ -177,7 +180,7 @@ fn a_replacement_is_bought_where_the_photos_may_go() {
     fleet.market = Arc::new(market);
     let region = |fleet: &Fleet| plan(fleet).buy[0].wanted.region.clone();
     assert_eq!(region(&fleet), "eu-west-1");
-    fleet.needs[0].place.regions = vec!["us-east-1".into()];
+    fleet.needs[0].locality.regions = vec!["us-east-1".into()];
     assert_eq!(region(&fleet), "us-east-1");
 }
 
@@ -198,8 +201,8 @@ fn a_time_that_has_passed_is_followed_by_the_next_one() {
     // Plans at second `at` and stores the plan's report of a shortage, as `apply` does. Returns the reported time at
     // which another machine could be ready.
     let says = |fleet: &mut Fleet, at: u64| {
-        let short = capacity(1, later(at), fleet).short?;
-        fleet.control.short = short.map(|short| (short, later(at)));
+        let short = capacity(1, later(at), fleet).shortage?;
+        fleet.control.shortage = short.map(|short| (short, later(at)));
         short?.not_before
     };
     close(&mut fleet, later(60));

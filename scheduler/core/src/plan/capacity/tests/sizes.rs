@@ -9,20 +9,20 @@ struct Kind {
     vcpus: u32,
     /// Spot price in zone `a`, in millionths of USD an hour; zone `b` costs a thousandth more.
     price: u64,
-    most: Option<u32>,
+    max: Option<u32>,
 }
 
 const LARGE: Kind = Kind {
     name: "m4.10xlarge",
     vcpus: 40,
     price: 400_000,
-    most: None,
+    max: None,
 };
 const SMALL: Kind = Kind {
     name: "m4.large",
     vcpus: 2,
     price: 20_000,
-    most: None,
+    max: None,
 };
 
 pub(super) fn pool_of(name: &str, zone: &str, market: Market) -> Pool {
@@ -46,7 +46,7 @@ fn sells(kinds: &[Kind]) -> Arc<Prices> {
                 let quote = Quote {
                     price: MicroUsd(price),
                     on_demand: MicroUsd(5 * kind.price),
-                    lately: vec![(Time(0), MicroUsd(price))],
+                    recent: vec![(Time(0), MicroUsd(price))],
                     vcpus: kind.vcpus,
                     ..Quote::default()
                 };
@@ -56,7 +56,7 @@ fn sells(kinds: &[Kind]) -> Arc<Prices> {
                     slots: kind.vcpus,
                     us_per_photo,
                     machine: MicroUsd(price * us_per_photo / 3_600_000),
-                    most: kind.most,
+                    max_machines: kind.max,
                     ..Speed::default()
                 };
                 speeds.insert(pool, speed);
@@ -92,7 +92,7 @@ fn a_visit_of_a_few_photos_starts_no_large_machine() {
     // A thousand photos cost the same on both types. By cost and name alone, the large one would be chosen.
     let scale = plan(&wants(12));
     assert_eq!(types(&scale), [("m4.large", 1)]);
-    let (instead, _, why) = scale.buy[0].because.instead_of.clone().expect("there is another");
+    let (instead, _, why) = scale.buy[0].reason.instead_of.clone().expect("there is another");
     assert_eq!(
         (instead.instance_type.as_str(), why),
         ("m4.10xlarge", NotChosen::TooLarge)
@@ -131,20 +131,20 @@ fn small_machines_do_not_take_the_places_of_large_ones_where_only_so_many_may_be
     let mut fleet = wants(10_000);
     fleet.market = sells(&[dearer, SMALL]);
     assert_eq!(types(&plan(&fleet)), [("m4.large", 51)]);
-    fleet.control.scaling.caps.instances = 20;
+    fleet.control.policy.caps.instances = 20;
     let scale = plan(&fleet);
     assert_eq!(types(&scale), [("m4.10xlarge", 3)]);
-    let (instead, _, why) = scale.buy[0].because.instead_of.clone().expect("there is another");
+    let (instead, _, why) = scale.buy[0].reason.instead_of.clone().expect("there is another");
     assert_eq!(
         (instead.instance_type.as_str(), why),
         ("m4.large", NotChosen::TooSmall)
     );
     // If not even the largest machines can do all the work, buy as many of them as the caps allow.
-    fleet.control.scaling.caps.instances = 2;
+    fleet.control.policy.caps.instances = 2;
     assert_eq!(types(&plan(&fleet)), [("m4.10xlarge", 2)]);
     // If the caps allow no large machine, small ones are bought.
-    fleet.control.scaling.caps.instances = 20;
-    fleet.control.scaling.caps.vcpus = 32;
+    fleet.control.policy.caps.instances = 20;
+    fleet.control.policy.caps.vcpus = 32;
     assert_eq!(types(&plan(&fleet)), [("m4.large", 16)]);
 }
 
@@ -152,11 +152,11 @@ fn small_machines_do_not_take_the_places_of_large_ones_where_only_so_many_may_be
 fn machines_of_one_size_are_bought_where_they_are_cheap_though_others_would_be_ready_sooner() {
     let mut fleet = wants(20_000);
     fleet.market = sells(&[SMALL]);
-    fleet.control.scaling.caps.instances = 20;
+    fleet.control.policy.caps.instances = 20;
     for (zone, seconds) in [("a", 118), ("b", 120)] {
-        let ready = Ready {
+        let ready = StartupTime {
             boot: seconds * SECOND,
-            ..Ready::default()
+            ..StartupTime::default()
         };
         let record = PoolRecord {
             ready: vec![ready; 9],
@@ -179,7 +179,7 @@ fn a_type_that_was_never_measured_is_tried_with_one_machine_in_all_pools_togethe
         name: "c5.xlarge",
         vcpus: 4,
         price: 10_000,
-        most: Some(1),
+        max: Some(1),
     };
     fleet.market = sells(&[unknown, LARGE]);
     let scale = plan(&fleet);
@@ -201,7 +201,7 @@ fn a_type_that_was_never_measured_is_tried_with_one_machine_in_all_pools_togethe
     fleet.units.push(working(1, there, None));
     let scale = plan(&fleet);
     assert_eq!(tried(&scale), 0);
-    let (pool, _, why) = scale.buy[0].because.instead_of.as_ref().expect("the unknown one");
+    let (pool, _, why) = scale.buy[0].reason.instead_of.as_ref().expect("the unknown one");
     assert_eq!(
         (pool.instance_type.as_str(), *why),
         ("c5.xlarge", NotChosen::Unmeasured)
@@ -237,7 +237,7 @@ fn many_unknown_types_leave_calls_for_the_machines_that_do_the_work() {
     let unknown = names.map(|name| Kind {
         name,
         price: 10_000,
-        most: Some(1),
+        max: Some(1),
         ..SMALL
     });
     let mut fleet = wants(80_000);
@@ -272,30 +272,33 @@ fn from_noon(types: &[&str], at_least: u32) -> Schedule {
 #[test]
 fn a_schedule_says_which_types_are_bought_in_its_hours() {
     let mut fleet = wants(8_400);
-    fleet.control.scaling.schedules = vec![from_noon(&["m4.large"], 0)];
+    fleet.control.policy.schedules = vec![from_noon(&["m4.large"], 0)];
     let scale = plan(&fleet);
     let small = |scale: &Scale| types(scale).iter().all(|(name, _)| *name == "m4.large");
     assert!(small(&scale) && !scale.buy.is_empty(), "{:?}", types(&scale));
-    let why = scale.buy[0].because.instead_of.as_ref().expect("the large one").2;
+    let why = scale.buy[0].reason.instead_of.as_ref().expect("the large one").2;
     assert_eq!(why, NotChosen::Schedule);
     // A schedule for another recogniser has no effect, nor has one that is over.
-    fleet.control.scaling.schedules[0].recogniser = "grocery".into();
+    fleet.control.policy.schedules[0].recogniser = "grocery".into();
     assert!(!small(&plan(&fleet)));
-    fleet.control.scaling.schedules = vec![from_noon(&["m4.large"], 0)];
+    fleet.control.policy.schedules = vec![from_noon(&["m4.large"], 0)];
     let scale = capacity(1, later(2 * 60 * 60), &fleet);
     assert!(!small(&scale), "{:?}", types(&scale));
     // If the wanted type is not available, no other type is bought, and that is reported.
-    fleet.control.scaling.schedules = vec![from_noon(&["r5.large"], 0)];
+    fleet.control.policy.schedules = vec![from_noon(&["r5.large"], 0)];
     let scale = plan(&fleet);
     assert_eq!(scale.buy, []);
-    assert_eq!(scale.short.flatten().expect("it is said").why, Lacking::Schedule);
+    assert_eq!(
+        scale.shortage.flatten().expect("it is said").why,
+        ShortageCause::Schedule
+    );
 }
 
 #[test]
 fn only_a_schedules_types_count_for_its_floor() {
     let mut fleet = wants(0);
     fleet.needs.clear();
-    fleet.control.scaling.schedules = vec![from_noon(&["m4.large"], 2)];
+    fleet.control.policy.schedules = vec![from_noon(&["m4.large"], 2)];
     fleet.units = vec![working(
         1,
         pool_of("m4.10xlarge", "a", Market::Spot),
@@ -303,8 +306,8 @@ fn only_a_schedules_types_count_for_its_floor() {
     )];
     let scale = plan(&fleet);
     assert_eq!(types(&scale), [("m4.large", 2)]);
-    let gone: Vec<_> = scale.let_go.iter().map(|one| one.why).collect();
-    assert_eq!(gone, [EndWhy::Idle], "the large one has nothing to do");
+    let gone: Vec<_> = scale.release.iter().map(|one| one.why).collect();
+    assert_eq!(gone, [EndReason::Idle], "the large one has nothing to do");
 }
 
 #[test]
@@ -319,11 +322,11 @@ fn a_machine_that_may_wait_without_work_is_a_cheap_one() {
             ..LARGE
         };
         fleet.market = sells(&[cheap, SMALL]);
-        fleet.control.scaling.schedules = vec![from_noon(&[], at_least)];
+        fleet.control.policy.schedules = vec![from_noon(&[], at_least)];
         let scale = plan(&fleet);
         assert_eq!(types(&scale), [("m4.large", at_least)]);
         let photos = fleet.market.speeds["shelf"][&pool_of("m4.large", "a", Market::Spot)].total();
-        assert_eq!(scale.buy[0].because.chosen, photos, "what a thousand photos cost");
+        assert_eq!(scale.buy[0].reason.chosen, photos, "what a thousand photos cost");
     }
 }
 
@@ -331,7 +334,7 @@ fn a_machine_that_may_wait_without_work_is_a_cheap_one() {
 fn of_idle_machines_the_cheapest_stays_for_a_schedule() {
     let mut fleet = wants(0);
     fleet.needs.clear();
-    fleet.control.scaling.schedules = vec![from_noon(&[], 1)];
+    fleet.control.policy.schedules = vec![from_noon(&[], 1)];
     let idle = |number, name, price| Unit {
         price: MicroUsd(price),
         ..working(number, pool_of(name, "a", Market::Spot), Some(Time(0)))
@@ -339,7 +342,7 @@ fn of_idle_machines_the_cheapest_stays_for_a_schedule() {
     let (small, large) = (idle(1, "m4.large", 20_000), idle(2, "m4.10xlarge", 400_000));
     for units in [[small.clone(), large.clone()], [large.clone(), small.clone()]] {
         fleet.units = units.to_vec();
-        let gone: Vec<_> = plan(&fleet).let_go.into_iter().map(|one| one.machine).collect();
+        let gone: Vec<_> = plan(&fleet).release.into_iter().map(|one| one.machine).collect();
         assert_eq!(gone, [large.machine.clone().expect("it was bought")]);
     }
 }
@@ -378,9 +381,9 @@ fn machines_that_could_not_do_what_is_missing_go_when_they_are_idle() {
     fleet.needs[0].spec = SpecId(6);
     let long_ago = Time(NOW.0 - 10 * MINUTE);
     fleet.units.push(working(1, spot("a"), Some(long_ago)));
-    assert_eq!(plan(&fleet).let_go.len(), 1);
+    assert_eq!(plan(&fleet).release.len(), 1);
     fleet.units[0].speeds.insert(SpecId(6), SECOND);
-    assert_eq!(plan(&fleet).let_go, [], "it may yet do some of it");
+    assert_eq!(plan(&fleet).release, [], "it may yet do some of it");
 }
 
 #[test]
@@ -388,9 +391,9 @@ fn pools_whose_machines_come_when_most_of_the_time_is_over_take_no_share() {
     let mut fleet = fleet(&[(Some(later(180)), 1_000)]);
     let alike = bought(&plan(&fleet)).iter().map(|(count, ..)| count).sum::<u32>();
     let slow = PoolRecord {
-        ready: vec![Ready {
+        ready: vec![StartupTime {
             boot: 165 * SECOND,
-            ..Ready::default()
+            ..StartupTime::default()
         }],
         ..PoolRecord::default()
     };

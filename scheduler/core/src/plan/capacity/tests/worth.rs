@@ -1,12 +1,12 @@
 //! Tests of buying extra machines to finish photos sooner than their deadlines require.
 
 use super::*;
-use crate::plan::fleet::Foreseen;
+use crate::plan::fleet::Forecast;
 
 /// A fleet without machines whose policy pays for finishing photos sooner. `minute` sets [`BuyingPolicy::minute`].
 fn valued(due: &[(Option<Time>, u64)], minute: Option<u64>) -> Fleet {
     let mut fleet = fleet(due);
-    fleet.control.scaling.minute = minute.map(MicroUsd);
+    fleet.control.policy.minute = minute.map(MicroUsd);
     fleet
 }
 
@@ -23,11 +23,11 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
     let large = valued(&hour(30_000), None);
     assert!((120..=123).contains(&machines(&large)));
     assert_eq!(
-        plan(&large).buy[0].because.missing,
+        plan(&large).buy[0].reason.missing,
         30_000,
         "without machines, all would be late"
     );
-    assert_eq!(plan(&large).buy[0].because.due, later(3_600), "their deadline");
+    assert_eq!(plan(&large).buy[0].reason.due, later(3_600), "their deadline");
     // By default, finishing a minute sooner is worth 15 % of the photos' cost. A thousand photos cost 0.016 USD on the
     // cheapest machine, so the default is 2 400 millionths of USD. Four times that value buys twice as many machines,
     // which halves the time.
@@ -38,7 +38,7 @@ fn a_burst_takes_as_long_as_a_minute_is_worth_whatever_its_size() {
         "only the deadline counts"
     );
     let mut own = valued(&hour(30_000), None);
-    own.haste.minutes.insert(EnvId(1), MicroUsd(9_600));
+    own.urgency.minutes.insert(EnvId(1), MicroUsd(9_600));
     assert!(
         (239..=243).contains(&machines(&own)),
         "the environment has its own value"
@@ -66,7 +66,7 @@ fn a_value_of_time_never_hides_a_deadline() {
 fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
     let expecting = |due: &[(Option<Time>, u64)], minute, photos| {
         let mut fleet = valued(due, minute);
-        fleet.haste.soon.insert(SPEC, photos);
+        fleet.urgency.soon.insert(SPEC, photos);
         fleet
     };
     let due = [(Some(later(300)), 3_000)];
@@ -76,7 +76,7 @@ fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
         "as many again are expected"
     );
     assert_eq!(
-        plan(&fleet).buy[0].because.missing,
+        plan(&fleet).buy[0].reason.missing,
         3_000,
         "only present photos are missing"
     );
@@ -94,7 +94,7 @@ fn a_burst_that_still_arrives_gets_machines_for_its_next_seconds_too() {
     // photos.
     fleet.units.extend((0..12).map(|n| working(n, spot("a"), None)));
     assert!(machines(&fleet) > 0);
-    assert_eq!(plan(&fleet).buy[0].because.missing, 0);
+    assert_eq!(plan(&fleet).buy[0].reason.missing, 0);
     // One urgent job does not make the expected photos urgent.
     let mixed = [(Some(later(100)), 200), (None, 12_000)];
     let bought = machines(&expecting(&mixed, None, 12_000));
@@ -106,7 +106,7 @@ fn a_job_may_lower_what_a_minute_is_worth_and_raise_it_a_little() {
     let due = [(Some(later(3_600)), 30_000)];
     let asks = |minute: Option<u64>, asked: u64| {
         let mut fleet = valued(&due, minute);
-        fleet.haste.asked.insert(SPEC, MicroUsd(asked));
+        fleet.urgency.asked.insert(SPEC, MicroUsd(asked));
         machines(&fleet)
     };
     let plain = |minute| machines(&valued(&due, Some(minute)));
@@ -133,14 +133,14 @@ fn machines_for_photos_that_keep_coming_leave_no_queue() {
     let mut fleet = valued(&[(Some(later(900)), 100)], None);
     fleet.units.extend((0..10).map(|n| working(n, spot("a"), None)));
     assert_eq!(machines(&fleet), 0, "ten machines do the photos in ten seconds");
-    let coming = |a_second: u64| Foreseen {
+    let coming = |a_second: u64| Forecast {
         recogniser: "shelf".into(),
-        quarter: Foreseen::NOW,
+        quarter: Forecast::NOW,
         rate: a_second * 1_000_000,
     };
-    fleet.foreseen = vec![coming(10)];
+    fleet.forecasts = vec![coming(10)];
     assert_eq!(machines(&fleet), 0, "and as many as come");
-    fleet.foreseen = vec![coming(20)];
+    fleet.forecasts = vec![coming(20)];
     assert!((8..=12).contains(&machines(&fleet)), "{}", machines(&fleet));
 }
 

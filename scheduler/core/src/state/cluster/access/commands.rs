@@ -3,7 +3,7 @@
 use super::{Access, Holder, Purpose, Role, Secret, Subject};
 use crate::event::Fact;
 use crate::limits::{HOLDERS_MAX, SECRETS_MAX, WORKER_KNOWN_FOR};
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, Time};
 use crate::validate;
@@ -15,26 +15,27 @@ impl State {
     }
 
     /// The role of a user who exists and is not revoked.
-    fn role_of(&self, user: &Subject) -> Result<Option<Role>, Rejected> {
+    fn role_of(&self, user: &Subject) -> Result<Option<Role>, CommandError> {
         match self.access.holder(user) {
             Some(holder) if !holder.revoked => Ok(holder.role),
             Some(_) => {
                 let why = format!("{user} is revoked; `rebound user add` makes the user valid again");
                 Err(invalid("name", why))
             }
-            None => Err(Rejected::NoSuchUser { user: user.clone() }),
+            None => Err(CommandError::NoSuchUser { user: user.clone() }),
         }
     }
 
     /// Rejects a new user or worker if the limit on the number of users and workers is reached.
-    fn room_for(&self, subject: &Subject) -> Result<(), Rejected> {
-        match self.access.holder(subject).is_some() || self.access.holders.len() < HOLDERS_MAX {
-            true => Ok(()),
-            false => Err(Rejected::TooMany {
+    fn check_holder_limit(&self, subject: &Subject) -> Result<(), CommandError> {
+        if self.access.holder(subject).is_some() || self.access.holders.len() < HOLDERS_MAX {
+            Ok(())
+        } else {
+            Err(CommandError::TooMany {
                 field: "name",
                 limit: HOLDERS_MAX as u64,
                 what: "users and workers",
-            }),
+            })
         }
     }
 
@@ -44,14 +45,14 @@ impl State {
         environment: &str,
         name: &str,
         role: Role,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let user = Subject::user(environment, name);
         validate::subject(&user)?;
-        self.room_for(&user)?;
+        self.check_holder_limit(&user)?;
         let is_so = |holder: &Holder| !holder.revoked && holder.role == Some(role);
         if !self.access.holder(&user).is_some_and(is_so) {
-            self.access.hold(context, &user, Some(role));
-            context.tell(EnvId::default(), None, Fact::UserSet { user, role });
+            self.access.put_holder(context, &user, Some(role));
+            context.emit(EnvId::default(), None, Fact::UserSet { user, role });
         }
         Ok(Reply::Done)
     }
@@ -61,14 +62,14 @@ impl State {
         context: &mut Context,
         environment: &str,
         name: &str,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let user = Subject::user(environment, name);
         match self.access.holder(&user) {
-            None => Err(Rejected::NoSuchUser { user }),
+            None => Err(CommandError::NoSuchUser { user }),
             Some(holder) if holder.revoked => Ok(Reply::Done),
             Some(_) => {
                 self.access.revoke(context.index, &user);
-                context.tell(EnvId::default(), None, Fact::UserRevoked { user });
+                context.emit(EnvId::default(), None, Fact::UserRevoked { user });
                 Ok(Reply::Done)
             }
         }
@@ -82,17 +83,17 @@ impl State {
         purpose: &Purpose,
         lasts: u64,
         uses: u32,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         validate::secret(purpose, lasts, uses)?;
         purpose.subject().map_or(Ok(None), |user| self.role_of(user))?;
         match self.access.secret(hash) {
             // Reject a valid secret that is added again for another purpose. Otherwise one user could get the
             // certificate of another user.
             Some(one) if one.is_valid(context.at) && one.purpose != *purpose => {
-                return Err(Rejected::Conflict { what: "hash" });
+                return Err(CommandError::Conflict { what: "hash" });
             }
             None if self.access.secrets.len() >= SECRETS_MAX => {
-                return Err(Rejected::TooMany {
+                return Err(CommandError::TooMany {
                     field: "hash",
                     limit: SECRETS_MAX as u64,
                     what: "secrets at once",
@@ -110,19 +111,19 @@ impl State {
         };
         self.access.add(context.index, *hash, secret);
         let purpose = purpose.clone();
-        context.tell(EnvId::default(), None, Fact::SecretAdded { purpose });
+        context.emit(EnvId::default(), None, Fact::SecretAdded { purpose });
         Ok(Reply::Done)
     }
 
     /// The user or worker that gets a certificate in return for a secret. `asked`: the user or worker that the request
     /// names, if any. The error is the same whether the secret has expired, was used up or never existed, so that it
     /// reveals nothing to somebody who guesses secrets.
-    pub(crate) fn redeems(
+    pub(crate) fn redeemer(
         &self,
         at: Time,
         hash: &[u8; 32],
         asked: Option<&Subject>,
-    ) -> Result<Subject, Rejected> {
+    ) -> Result<Subject, CommandError> {
         let Some(secret) = self.access.secret(hash).filter(|secret| secret.is_valid(at)) else {
             let why = "it has expired, was used up or is mistyped; ask an admin for a new one (for users: `rebound user \
                        add`)";
@@ -148,22 +149,23 @@ impl State {
 
     /// Checks that a machine may get a certificate without a secret: the cluster bought the machine, or remembers that
     /// the machine had a certificate before.
-    pub(crate) fn vouches_for(&self, machine: &str) -> Result<(), Rejected> {
+    pub(crate) fn check_machine_enrolment(&self, machine: &str) -> Result<(), CommandError> {
         let known = Subject::Worker {
             machine: machine.to_owned(),
         };
         let is_bought = self.machines.get(&InstanceId(machine.to_owned())).is_some();
-        match is_bought || self.access.holder(&known).is_some() {
-            true => Ok(()),
-            false => Err(invalid(
+        if is_bought || self.access.holder(&known).is_some() {
+            Ok(())
+        } else {
+            Err(invalid(
                 "machine",
                 "this cluster has not bought this machine; join with a token of `rebound worker token create`",
-            )),
+            ))
         }
     }
 
     /// Rejects a bought machine that has ended: it gets no certificate any more.
-    fn is_there(&self, machine: &str) -> Result<(), Rejected> {
+    fn is_there(&self, machine: &str) -> Result<(), CommandError> {
         match self.machines.get(&InstanceId(machine.to_owned())) {
             Some(bought) if !bought.is_live() => Err(invalid("machine", "this machine has ended")),
             _ => Ok(()),
@@ -177,9 +179,9 @@ impl State {
         context: &mut Context,
         hash: Option<&[u8; 32]>,
         subject: Option<&Subject>,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         let subject = match (hash, subject) {
-            (Some(hash), asked) => self.redeems(context.at, hash, asked)?,
+            (Some(hash), asked) => self.redeemer(context.at, hash, asked)?,
             (None, Some(subject)) => subject.clone(),
             (None, None) => {
                 return Err(invalid(
@@ -193,24 +195,24 @@ impl State {
             Subject::Worker { machine } => {
                 validate::subject(&subject)?;
                 self.is_there(machine)?;
-                self.room_for(&subject)?;
+                self.check_holder_limit(&subject)?;
                 // The answer to a renewal may be lost. So the worker's old certificate stays valid until it expires.
                 let is_known = |one: &&Holder| one.made.0.saturating_add(WORKER_KNOWN_FOR) > context.at.0;
                 let renewed = self.access.holder(&subject).filter(is_known);
                 let renewed = renewed.filter(|_| hash.is_none());
                 let since = renewed.map_or(context.id, |holder| holder.since);
-                self.access.hold(context, &subject, None);
-                self.access.keep(&subject, since);
+                self.access.put_holder(context, &subject, None);
+                self.access.set_min_serial(&subject, since);
                 None
             }
         };
         if let Some(hash) = hash {
-            self.access.note_use(context, hash);
+            self.access.record_use(context, hash);
         }
         let fact = Fact::Enrolled {
             subject: subject.clone(),
         };
-        context.tell(EnvId::default(), None, fact);
+        context.emit(EnvId::default(), None, fact);
         Ok(Reply::Enrolled {
             serial: context.id,
             subject,
@@ -219,11 +221,15 @@ impl State {
     }
 
     /// Records the use of a bearer token. The token may have been deleted since.
-    pub(crate) fn secret_used(&mut self, context: &mut Context, hash: &[u8; 32]) -> Result<Reply, Rejected> {
+    pub(crate) fn secret_used(
+        &mut self,
+        context: &mut Context,
+        hash: &[u8; 32],
+    ) -> Result<Reply, CommandError> {
         let purpose = self.access.secret(hash).map(|secret| secret.purpose.clone());
         if let Some(Purpose::Bearer(user)) = purpose {
-            self.access.note_use(context, hash);
-            context.tell(EnvId::default(), None, Fact::SecretUsed { user });
+            self.access.record_use(context, hash);
+            context.emit(EnvId::default(), None, Fact::SecretUsed { user });
         }
         Ok(Reply::Done)
     }
@@ -265,8 +271,8 @@ impl State {
     }
 }
 
-fn invalid(field: &'static str, why: impl Into<String>) -> Rejected {
-    Rejected::Invalid {
+fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
+    CommandError::Invalid {
         field,
         why: why.into(),
     }

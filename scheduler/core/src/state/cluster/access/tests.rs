@@ -4,10 +4,10 @@ use crate::event::Fact;
 use crate::limits::{
     HOLDERS_MAX, MACHINES_GONE_KEPT, SECRET_LASTS_MAX, SECRETS_MAX, SIGHTINGS_PER_ENTRY_MAX,
 };
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::State;
 use crate::state::fleet::buying::Started;
-use crate::state::fleet::sightings::Sighting;
+use crate::state::fleet::observations::MachineObservation;
 use crate::types::{Caller, LaunchId, Pool, SECOND, TraceId};
 use crate::version::{ACCESS, RESUME};
 
@@ -20,7 +20,7 @@ struct Log {
     now: Time,
 }
 
-type Answer = Result<Reply, Rejected>;
+type Answer = Result<Reply, CommandError>;
 
 impl Log {
     fn new() -> Log {
@@ -28,13 +28,13 @@ impl Log {
             state: State::new(),
             now: Time(1_000 * DAY),
         };
-        log.apply(Command::Upgrade { to: ACCESS }).unwrap();
+        log.apply(Command::FinalizeUpgrade { to: ACCESS }).unwrap();
         log
     }
 
     fn apply(&mut self, command: Command) -> Answer {
         let reply = self.apply_only(command);
-        self.state.settle();
+        self.state.take_changes();
         self.state.check();
         let mut records = Vec::new();
         self.state.dump(|key, value| records.push((key, value)));
@@ -109,7 +109,7 @@ impl Log {
     /// Lets time pass, and then deletes what has expired, as a leader does.
     fn wait(&mut self, us: u64) {
         self.now.0 += us;
-        while let Some(expire) = self.state.over(self.now) {
+        while let Some(expire) = self.state.expire_command(self.now) {
             self.apply(expire).unwrap();
         }
     }
@@ -117,7 +117,7 @@ impl Log {
     /// Whether a certificate counts.
     fn takes(&self, subject: &Subject, serial: Index) -> bool {
         let holder = self.state.access().holder(subject);
-        holder.is_some_and(|holder| holder.takes(serial))
+        holder.is_some_and(|holder| holder.accepts_serial(serial))
     }
 }
 
@@ -188,7 +188,7 @@ fn a_code_is_for_nobody_else() {
     assert!(why(log.redeem(1, Some(bob.clone()))).contains("for user ada"));
     // A valid secret must not be added again for another user.
     let twice = log.add(1, Purpose::Login(bob.clone()), MINUTE, 1);
-    assert_eq!(twice, Err(Rejected::Conflict { what: "hash" }));
+    assert_eq!(twice, Err(CommandError::Conflict { what: "hash" }));
     serial(log.redeem(1, None), &ada());
     log.add(1, Purpose::Login(bob.clone()), MINUTE, 1).unwrap();
     serial(log.redeem(1, None), &bob);
@@ -255,7 +255,7 @@ fn users_of_two_environments_are_two_users() {
     log.user("ada", Role::Admin);
     let serial = serial(log.renew(&ada()), &ada());
     let other = Subject::user("night", "ada");
-    let unknown = Rejected::NoSuchUser { user: other.clone() };
+    let unknown = CommandError::NoSuchUser { user: other.clone() };
     assert_eq!(log.renew(&other), Err(unknown.clone()));
     assert_eq!(log.revoke("night", "ada"), Err(unknown.clone()));
     assert_eq!(log.add(1, Purpose::Login(other.clone()), MINUTE, 1), Err(unknown));
@@ -359,7 +359,7 @@ fn a_bought_machines_worker_is_forgotten_with_the_machine() {
                 instance_type: "c7g.large".into(),
             };
             let (launch, pool, machine) = (LaunchId(1), Pool::default(), id);
-            let known = Sighting::Unknown {
+            let known = MachineObservation::Unknown {
                 launch,
                 pool,
                 started,
@@ -367,14 +367,14 @@ fn a_bought_machines_worker_is_forgotten_with_the_machine() {
             let reclaimed = false;
             [
                 known,
-                Sighting::Gone {
+                MachineObservation::Gone {
                     machine,
                     at,
                     reclaimed,
                 },
             ]
         });
-        log.apply(Command::Seen(sightings.collect())).unwrap();
+        log.apply(Command::MachinesObserved(sightings.collect())).unwrap();
     };
     let each = SIGHTINGS_PER_ENTRY_MAX / 2;
     for first in (0..MACHINES_GONE_KEPT).step_by(each) {
@@ -387,7 +387,7 @@ fn a_bought_machines_worker_is_forgotten_with_the_machine() {
     assert_eq!(left, [worker(&name(1))]);
     let refused = why(log.renew(&worker(&name(1))));
     assert!(refused.contains("this machine has ended"), "{refused}");
-    let vouched = log.state.vouches_for("i-of-somebody-else");
+    let vouched = log.state.check_machine_enrolment("i-of-somebody-else");
     assert!(
         vouched.is_err(),
         "no other cluster's machine joins without a token"
@@ -404,7 +404,7 @@ fn what_expires_at_once_goes_in_pieces() {
         log.apply_only(Command::Enrol { hash: None, subject }).unwrap();
     }
     log.now.0 += WORKER_KNOWN_FOR;
-    let expire = log.state.over(log.now).expect("all have expired");
+    let expire = log.state.expire_command(log.now).expect("all have expired");
     log.apply(expire).unwrap();
     assert_eq!(log.state.access().holders().count(), 1);
     log.wait(0);
@@ -423,7 +423,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
     }
     let full = log.apply_only(enrol(HOLDERS_MAX));
     assert!(
-        matches!(full, Err(Rejected::TooMany { limit: 100_000, .. })),
+        matches!(full, Err(CommandError::TooMany { limit: 100_000, .. })),
         "{full:?}"
     );
     log.apply_only(enrol(0)).expect("known workers still renew");
@@ -443,7 +443,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
     }
     let full = log.apply_only(add(SECRETS_MAX));
     assert!(
-        matches!(full, Err(Rejected::TooMany { limit: 10_000, .. })),
+        matches!(full, Err(CommandError::TooMany { limit: 10_000, .. })),
         "{full:?}"
     );
     log.apply(add(0)).expect("a known one is renewed");
@@ -486,7 +486,7 @@ fn each_change_is_seen_and_nothing_else() {
     let changed = |log: &Log| log.state.access().changed();
     assert_eq!(changed(&log), log.state.applied());
     let before = changed(&log);
-    log.apply(Command::Count).unwrap();
+    log.apply(Command::Ping).unwrap();
     log.renew(&ada()).unwrap();
     assert_eq!(
         changed(&log),
@@ -513,7 +513,7 @@ fn no_entry_about_users_is_applied_before_its_version() {
         trace: TraceId::default(),
         command,
     };
-    state.apply(1, 1, Some(&entry(1, Command::Upgrade { to: RESUME })));
+    state.apply(1, 1, Some(&entry(1, Command::FinalizeUpgrade { to: RESUME })));
     let hash = [1; 32];
     state.apply(2, 1, Some(&entry(RESUME, Command::SecretUsed { hash })));
 }

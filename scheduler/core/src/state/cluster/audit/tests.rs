@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use bytes::Bytes;
 
-use crate::command::{Allot, AuditedCall, Finish, Join, Open, Part, Spec};
+use crate::command::{AuditedCall, Finish, Join, Open, Part, SetQuota, Spec};
 use crate::policy::BuyingPolicy;
 use crate::records::photos::Photos;
 use crate::records::table::decode;
@@ -27,12 +27,12 @@ impl Log {
             disk: Vec::new(),
             from: "10.0.0.7".into(),
         };
-        log.apply("root", Command::Upgrade { to: AUDIT }).unwrap();
+        log.apply("root", Command::FinalizeUpgrade { to: AUDIT }).unwrap();
         assert!(log.disk.is_empty(), "the entry is of an older version");
         log
     }
 
-    fn apply(&mut self, actor: &str, command: Command) -> Result<Reply, Rejected> {
+    fn apply(&mut self, actor: &str, command: Command) -> Result<Reply, CommandError> {
         self.at.0 += SECOND;
         let entry = Entry {
             version: self.state.version(),
@@ -56,7 +56,7 @@ impl Log {
             self.disk
                 .retain(|one| audit_key(one.number) < from || audit_key(one.number) >= to);
         }
-        self.state.settle();
+        self.state.take_changes();
         self.state.check();
         self.is_whole();
         applied.reply
@@ -89,7 +89,7 @@ fn changes_and_refusals_are_recorded_with_who_and_from_where() {
     let mut log = Log::new();
     log.apply("ada", user("ben")).unwrap();
     log.apply("ada", Command::Cancel { job: JobId(9) }).unwrap_err();
-    log.apply("ada", Command::Count).unwrap();
+    log.apply("ada", Command::Ping).unwrap();
     let turned = AuditedCall {
         environment: "south".into(),
         actor: "eve".into(),
@@ -137,10 +137,10 @@ fn changes_and_refusals_are_recorded_with_who_and_from_where() {
 fn records_go_when_their_days_are_over() {
     let mut log = Log::new();
     let allot = |weight| {
-        let change = Allot {
+        let change = SetQuota {
             name: "north".into(),
             weight: Some(weight),
-            ..Allot::default()
+            ..SetQuota::default()
         };
         Command::Environment(Box::new(change))
     };
@@ -210,8 +210,11 @@ fn each_command_has_its_words() {
             },
             "server.move: server 2 to a:1",
         ),
-        (Command::Upgrade { to: 4 }, "cluster.upgrade: to version 4"),
-        (Command::Shadow { scaling: None }, "policy.try: no policy"),
+        (
+            Command::FinalizeUpgrade { to: 4 },
+            "cluster.upgrade: to version 4",
+        ),
+        (Command::Shadow { policy: None }, "policy.try: no policy"),
         (
             Command::Freeze { why: None },
             "launches.unfreeze: launches and releases",
@@ -265,7 +268,7 @@ fn each_command_has_its_words() {
         let (action, what) = words::of(&state, &command, &Ok(Reply::Done)).expect("it has words");
         assert_eq!(format!("{action}: {what}"), words);
     }
-    assert_eq!(words::of(&state, &Command::Count, &Ok(Reply::Done)), None);
+    assert_eq!(words::of(&state, &Command::Ping, &Ok(Reply::Done)), None);
 }
 
 /// The audit texts of more commands, including those whose text depends on the command's reply.
@@ -295,12 +298,12 @@ fn jobs_machines_users_and_documents_have_their_words() {
         version: String::new(),
         up: 0,
     };
-    let allot = Allot {
+    let quota = SetQuota {
         name: "north".into(),
         weight: Some(2),
         max_waiting: Some(3),
         max_jobs: Some(4),
-        max_given: Some(5),
+        max_assigned: Some(5),
     };
     let server = Founder {
         id: ReplicaId(2),
@@ -338,8 +341,8 @@ fn jobs_machines_users_and_documents_have_their_words() {
         photos,
     };
     let policy = Box::<BuyingPolicy>::default;
-    let steer = Command::Steer {
-        scaling: policy(),
+    let steer = Command::SetPolicy {
+        policy: policy(),
         check: None,
     };
     let done = || Reply::Done;
@@ -357,7 +360,7 @@ fn jobs_machines_users_and_documents_have_their_words() {
             "worker.resume: worker 5",
         ),
         (
-            &Command::Environment(Box::new(allot)),
+            &Command::Environment(Box::new(quota)),
             done(),
             "environment.set: environment north: weight 2, waiting photos 3, jobs 4, photos with workers 5",
         ),
@@ -372,7 +375,7 @@ fn jobs_machines_users_and_documents_have_their_words() {
         (&steer, done(), "policy.set: the buying policy"),
         (
             &Command::Shadow {
-                scaling: Some(policy()),
+                policy: Some(policy()),
             },
             done(),
             "policy.try: a policy, without buying",
@@ -416,34 +419,34 @@ fn jobs_machines_users_and_documents_have_their_words() {
 fn each_refusal_has_its_words() {
     let (job, what, field) = (JobId(7), "job", "photos");
     let all = [
-        (Rejected::NotFound { what, id: 7 }, "not found"),
-        (Rejected::Missing { what: what.into() }, "not found"),
+        (CommandError::NotFound { what, id: 7 }, "not found"),
+        (CommandError::Missing { what: what.into() }, "not found"),
         (
-            Rejected::NoSuchUser {
+            CommandError::NoSuchUser {
                 user: Subject::user("north", "ada"),
             },
             "not found",
         ),
-        (Rejected::Conflict { what }, "differs from an earlier request"),
+        (CommandError::Conflict { what }, "differs from an earlier request"),
         (
-            Rejected::Changed { field, what },
+            CommandError::Changed { field, what },
             "differs from an earlier request",
         ),
-        (Rejected::NameTaken, "differs from an earlier request"),
-        (Rejected::Gap { expected: 1 }, "earlier photos are missing"),
+        (CommandError::NameTaken, "differs from an earlier request"),
+        (CommandError::Gap { expected: 1 }, "earlier photos are missing"),
         (
-            Rejected::NotOpen {
+            CommandError::NotOpen {
                 job,
                 phase: Phase::Open,
             },
             "the job takes no more photos",
         ),
         (
-            Rejected::WrongTotal { have: 1, said: 2 },
+            CommandError::WrongTotal { have: 1, said: 2 },
             "the job has another number of photos",
         ),
         (
-            Rejected::TooMany {
+            CommandError::TooMany {
                 field,
                 limit: 1,
                 what,
@@ -451,7 +454,7 @@ fn each_refusal_has_its_words() {
             "a limit is reached",
         ),
         (
-            Rejected::Quota {
+            CommandError::Quota {
                 field,
                 what,
                 have: 1,
@@ -463,7 +466,7 @@ fn each_refusal_has_its_words() {
             "a limit of the environment is reached",
         ),
         (
-            Rejected::Full {
+            CommandError::Full {
                 field,
                 what,
                 have: 1,
@@ -474,21 +477,21 @@ fn each_refusal_has_its_words() {
             "the cluster is full",
         ),
         (
-            Rejected::Invalid {
+            CommandError::Invalid {
                 field,
                 why: String::new(),
             },
             "not valid",
         ),
         (
-            Rejected::ResultTooLarge {
+            CommandError::ResultTooLarge {
                 task: 1,
                 bytes: 2,
                 limit: 1,
             },
             "too large",
         ),
-        (Rejected::AlreadyBegun, "the cluster has begun already"),
+        (CommandError::AlreadyBegun, "the cluster has begun already"),
     ];
     for (rejected, words) in all {
         assert_eq!(words::refusal(&rejected), words);
@@ -516,7 +519,7 @@ fn the_address_is_in_the_log() {
             from: from.into(),
         },
         trace: TraceId::default(),
-        command: Command::Count,
+        command: Command::Ping,
     };
     let again = |entry: &Entry| {
         let bytes = crate::replica::encode_entry(entry);

@@ -5,8 +5,8 @@
 //! `Display` or `Debug` of the core's own types. The tests named `…_words` check the wording of nearly all texts.
 
 use super::AuditRecord;
-use crate::command::{Allot, AuditedCall, Command};
-use crate::reply::{Rejected, Reply};
+use crate::command::{AuditedCall, Command, SetQuota};
+use crate::reply::{CommandError, Reply};
 use crate::state::State;
 use crate::state::cluster::access::{Purpose, Role, Subject};
 use crate::types::{Market, Pool};
@@ -16,7 +16,7 @@ use crate::types::{Market, Pool};
 pub(super) fn of(
     state: &State,
     command: &Command,
-    reply: &Result<Reply, Rejected>,
+    reply: &Result<Reply, CommandError>,
 ) -> Option<(&'static str, String)> {
     let worker = |id| match state.workers.get(id) {
         Some(worker) => format!("worker {}", worker.join.name),
@@ -56,9 +56,9 @@ pub(super) fn of(
         Command::MemberMet { server, .. } => ("server.join", format!("server {}", server.0)),
         Command::MemberMove { server, peer, .. } => ("server.move", format!("server {} to {peer}", server.0)),
         Command::MemberRemove { server } => ("server.remove", format!("server {}", server.0)),
-        Command::Upgrade { to } => ("cluster.upgrade", format!("to version {to}")),
-        Command::Steer { .. } => ("policy.set", "the buying policy".to_owned()),
-        Command::Shadow { scaling: None } => ("policy.try", "no policy".to_owned()),
+        Command::FinalizeUpgrade { to } => ("cluster.upgrade", format!("to version {to}")),
+        Command::SetPolicy { .. } => ("policy.set", "the buying policy".to_owned()),
+        Command::Shadow { policy: None } => ("policy.try", "no policy".to_owned()),
         Command::Shadow { .. } => ("policy.try", "a policy, without buying".to_owned()),
         Command::Freeze { why: None } => ("launches.unfreeze", "launches and releases".to_owned()),
         Command::Freeze { why: Some(why) } => ("launches.freeze", format!("launches and releases: {why}")),
@@ -114,26 +114,28 @@ pub(super) fn of(
 }
 
 /// Why a command was rejected. Never change these words: all servers write the same audit log, also during an upgrade.
-pub(super) fn refusal(rejected: &Rejected) -> &'static str {
+pub(super) fn refusal(rejected: &CommandError) -> &'static str {
     match rejected {
-        Rejected::NotFound { .. } | Rejected::NoSuchUser { .. } | Rejected::Missing { .. } => "not found",
-        Rejected::Conflict { .. } | Rejected::Changed { .. } | Rejected::NameTaken => {
+        CommandError::NotFound { .. } | CommandError::NoSuchUser { .. } | CommandError::Missing { .. } => {
+            "not found"
+        }
+        CommandError::Conflict { .. } | CommandError::Changed { .. } | CommandError::NameTaken => {
             "differs from an earlier request"
         }
-        Rejected::Gap { .. } => "earlier photos are missing",
-        Rejected::NotOpen { .. } => "the job takes no more photos",
-        Rejected::WrongTotal { .. } => "the job has another number of photos",
-        Rejected::TooMany { .. } => "a limit is reached",
-        Rejected::Quota { .. } => "a limit of the environment is reached",
-        Rejected::Full { .. } => "the cluster is full",
-        Rejected::Invalid { .. } => "not valid",
-        Rejected::ResultTooLarge { .. } => "too large",
-        Rejected::AlreadyBegun => "the cluster has begun already",
+        CommandError::Gap { .. } => "earlier photos are missing",
+        CommandError::NotOpen { .. } => "the job takes no more photos",
+        CommandError::WrongTotal { .. } => "the job has another number of photos",
+        CommandError::TooMany { .. } => "a limit is reached",
+        CommandError::Quota { .. } => "a limit of the environment is reached",
+        CommandError::Full { .. } => "the cluster is full",
+        CommandError::Invalid { .. } => "not valid",
+        CommandError::ResultTooLarge { .. } => "too large",
+        CommandError::AlreadyBegun => "the cluster has begun already",
     }
 }
 
 /// The audit record of a call that a server refused, or that it answered without writing a command to the log.
-pub(super) fn noted(one: &AuditedCall) -> AuditRecord {
+pub(super) fn audited_call(one: &AuditedCall) -> AuditRecord {
     let what = match one.times {
         1 => one.call.clone(),
         times => format!("{} ({times} times)", one.call),
@@ -166,19 +168,19 @@ fn named(pool: &Pool) -> String {
 }
 
 /// Describes a change of an environment's limits, for the audit log.
-fn limits(change: &Allot) -> String {
-    let Allot {
+fn limits(change: &SetQuota) -> String {
+    let SetQuota {
         name,
         weight,
         max_waiting,
         max_jobs,
-        max_given,
+        max_assigned,
     } = change;
     let changes = [
         ("weight", weight.map(u64::from)),
         ("waiting photos", *max_waiting),
         ("jobs", *max_jobs),
-        ("photos with workers", *max_given),
+        ("photos with workers", *max_assigned),
     ];
     let changes = changes
         .iter()

@@ -20,11 +20,11 @@ impl Log {
             at: Time(1_000_000 * SECOND),
             disk: BTreeMap::new(),
         };
-        log.apply(Command::Upgrade { to: DOCUMENTS }).unwrap();
+        log.apply(Command::FinalizeUpgrade { to: DOCUMENTS }).unwrap();
         log
     }
 
-    fn apply(&mut self, command: Command) -> Result<Reply, Rejected> {
+    fn apply(&mut self, command: Command) -> Result<Reply, CommandError> {
         self.at.0 += SECOND;
         let entry = Entry {
             version: self.state.version(),
@@ -48,7 +48,7 @@ impl Log {
         for (from, to) in applied.kept_gone {
             self.disk.retain(|key, _| *key < from || *key >= to);
         }
-        self.state.settle();
+        self.state.take_changes();
         self.state.check();
         let mut sum = Digest::default();
         self.disk
@@ -61,12 +61,12 @@ impl Log {
         applied.reply
     }
 
-    fn part(&mut self, part: Part) -> Result<Reply, Rejected> {
+    fn part(&mut self, part: Part) -> Result<Reply, CommandError> {
         self.apply(Command::Document(Box::new(part)))
     }
 
     /// Writes a document of one part.
-    fn write(&mut self, name: &str, after: u64, content: &str) -> Result<Reply, Rejected> {
+    fn write(&mut self, name: &str, after: u64, content: &str) -> Result<Reply, CommandError> {
         self.part(part(name, after, (0, 0), content, Some(Finish::default())))
     }
 
@@ -121,7 +121,7 @@ fn a_document_appears_with_its_last_part() {
     };
     assert_eq!(log.newest("a"), Some((1, "old".into())));
     let misfit = log.part(part("a", 1, (upload, 2), "?", Some(Finish::default())));
-    assert!(matches!(misfit, Err(Rejected::Invalid { field: "part", .. })));
+    assert!(matches!(misfit, Err(CommandError::Invalid { field: "part", .. })));
     let last = part("a", 1, (upload, 1), "content", Some(Finish::default()));
     let written = Ok(Reply::Written { upload, revision: 2 });
     assert_eq!(log.part(last.clone()), written);
@@ -153,7 +153,7 @@ fn who_does_not_know_the_newest_revision_is_refused() {
     for after in [0, 1, 3] {
         assert_eq!(
             log.write("a", after, "three"),
-            Err(Rejected::Changed {
+            Err(CommandError::Changed {
                 field: "document",
                 what: "document"
             })
@@ -175,13 +175,13 @@ fn old_revisions_and_lost_uploads_are_deleted() {
         ..Finish::default()
     };
     log.part(part("c", 0, (0, 0), "soon gone", Some(finish))).unwrap();
-    assert_eq!(log.state.over(log.at), None);
+    assert_eq!(log.state.expire_command(log.at), None);
     log.at.0 += UPLOAD_LASTS;
-    let expire = log.state.over(log.at).expect("something has expired");
+    let expire = log.state.expire_command(log.at).expect("something has expired");
     log.apply(expire).unwrap();
     assert_eq!((log.newest("b"), log.newest("c")), (None, None));
     assert_eq!(log.disk.len() as u64, DOCUMENT_REVISIONS_MAX);
-    assert_eq!(log.state.over(log.at), None);
+    assert_eq!(log.state.expire_command(log.at), None);
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn a_report_stays_as_long_as_the_jobs_of_its_visit() {
             .unwrap();
     }
     let expire = |log: &mut Log| {
-        while let Some(expire) = log.state.over(log.at) {
+        while let Some(expire) = log.state.expire_command(log.at) {
             log.apply(expire).unwrap();
         }
         let env = log.state.environments.find("north").unwrap();

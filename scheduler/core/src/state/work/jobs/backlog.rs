@@ -48,7 +48,7 @@ impl Jobs {
         let spec = self.table.get(&(env, id)).expect("a known job").spec;
         let mut from = tasks.start;
         while from < tasks.end {
-            let (first, note) = self.note_of(env, id, from).expect("an append brought the task");
+            let (first, note) = self.append_of(env, id, from).expect("an append brought the task");
             let (due, to) = (note.due, tasks.end.min(first + note.count));
             let photos = self.unended_in(env, id, from..to);
             take_from(&mut self.backlog, spec, due, photos);

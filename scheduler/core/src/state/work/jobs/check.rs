@@ -16,9 +16,9 @@ impl Jobs {
             }
             let all_ended = job.succeeded + job.failed == job.tasks;
             match job.phase {
-                Phase::Done => assert!(all_ended && job.given == 0 && job.ended.is_some()),
+                Phase::Done => assert!(all_ended && job.assigned == 0 && job.ended.is_some()),
                 Phase::Closed => assert!(!all_ended),
-                Phase::Cancelled => assert!(job.given == 0 && job.ended.is_some()),
+                Phase::Cancelled => assert!(job.assigned == 0 && job.ended.is_some()),
                 Phase::Open => assert!(self.closing.contains(&(job.close_at, *id))),
             }
         }
@@ -33,7 +33,11 @@ impl Jobs {
         let ended = self.table.iter().filter(|(_, job)| job.ended.is_some());
         let ended = ended.map(|((_, id), job)| (job.ended.expect("filtered"), *id));
         assert_eq!(ended.collect::<BTreeSet<_>>(), self.ended);
-        assert_eq!(self.costs().collect::<BTreeSet<_>>(), self.dear, "costs of jobs");
+        assert_eq!(
+            self.costs().collect::<BTreeSet<_>>(),
+            self.by_cost,
+            "costs of jobs"
+        );
     }
 
     /// Each page of task outcomes belongs to a job that exists, and a job's pages agree with its counts of succeeded
@@ -81,7 +85,7 @@ impl Jobs {
     /// The queue holds exactly the live jobs that have tasks to give, each at its right position.
     pub(crate) fn check_queue(&self, due_from: impl Fn(JobId, u64) -> Option<u64>) {
         for ((env, id), job) in self.table.iter() {
-            let place = self.next_place(*env, *id, job, |from| due_from(*id, from));
+            let place = self.next_queue_key(*env, *id, job, |from| due_from(*id, from));
             let queued = self.queued_as.get(id).copied();
             assert_eq!(queued, place.map(|key| (job.spec, key)), "job {id} in the queue");
         }

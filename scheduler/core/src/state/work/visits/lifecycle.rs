@@ -8,7 +8,7 @@ use super::{
     VisitRef, label,
 };
 use crate::limits::{ANSWERS_QUIET, VISIT_IDLE_MAX};
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, JobId, SECOND, Time};
 use crate::validate;
@@ -63,7 +63,7 @@ impl VisitCommand {
     /// # Errors
     ///
     /// Names the first field that breaks a rule.
-    pub fn check(&self) -> Result<(), Rejected> {
+    pub fn check(&self) -> Result<(), CommandError> {
         match self {
             VisitCommand::Open(open) => {
                 validate::name("id", &open.id, true)?;
@@ -71,7 +71,7 @@ impl VisitCommand {
                 validate::name("store", &open.store, true)?;
                 validate::name("rep", &open.rep, true)?;
                 if !(SECOND..=VISIT_IDLE_MAX).contains(&open.idle) {
-                    return Err(Rejected::Invalid {
+                    return Err(CommandError::Invalid {
                         field: "close_after",
                         why: "must be between a second and a week".to_owned(),
                     });
@@ -89,7 +89,7 @@ impl State {
         &mut self,
         context: &mut Context,
         command: &VisitCommand,
-    ) -> Result<Reply, Rejected> {
+    ) -> Result<Reply, CommandError> {
         command.check()?;
         let env = self.environment(context)?;
         let id = match command {
@@ -112,7 +112,7 @@ impl State {
         context: &mut Context,
         env: EnvId,
         open: &OpenVisit,
-    ) -> Result<String, Rejected> {
+    ) -> Result<String, CommandError> {
         let new = Visit::new(&open.name, context.at);
         let rep = if open.rep.is_empty() {
             &context.by.actor
@@ -136,7 +136,7 @@ impl State {
             match self.visit(env, &open.id) {
                 Some(visit) if visit.store == new.store => return Ok(open.id.clone()),
                 None if self.addressed(env, &open.id).is_none() => self.room_for_visit()?,
-                _ => return Err(Rejected::Conflict { what: "id" }),
+                _ => return Err(CommandError::Conflict { what: "id" }),
             }
             open.id.clone()
         };
@@ -153,7 +153,7 @@ impl State {
         self.visits.insert(key, visit);
     }
 
-    fn close_visit(&mut self, context: &Context, key: &VisitKey) -> Result<(), Rejected> {
+    fn close_visit(&mut self, context: &Context, key: &VisitKey) -> Result<(), CommandError> {
         let visit = self.visits.table.get(key);
         let visit = visit.ok_or_else(|| VisitRef::Id(key.1.clone()).missing())?;
         if matches!(visit.closing, Closing::WithJobs | Closing::Closed) {

@@ -6,7 +6,7 @@
 
 use super::{ID_LABEL, STORE_LABEL, VISIT_LABEL, Visit, VisitKey, label};
 use crate::limits::{NAME_BYTES_MAX, VISITS_MAX};
-use crate::reply::Rejected;
+use crate::reply::CommandError;
 use crate::state::State;
 use crate::types::{EnvId, JobId};
 use crate::version::VISITS;
@@ -37,7 +37,7 @@ impl State {
     /// # Errors
     ///
     /// If there is no such visit, or if several have that name. The error then lists them.
-    pub fn find_visit(&self, env: EnvId, visit: &VisitRef) -> Result<String, Rejected> {
+    pub fn find_visit(&self, env: EnvId, visit: &VisitRef) -> Result<String, CommandError> {
         let found = match visit {
             VisitRef::Id(id) => self.visit(env, id).map(|_| id.clone()),
             VisitRef::Job(job) => self.visit_of(env, *job).map(|(_, id)| id),
@@ -105,7 +105,7 @@ impl State {
         env: EnvId,
         name: &str,
         visits: impl Iterator<Item = (&'a str, &'a Visit)>,
-    ) -> Result<Option<String>, Rejected> {
+    ) -> Result<Option<String>, CommandError> {
         let visits: Vec<_> = visits.take(LISTED_MAX + 1).collect();
         if visits.len() < 2 {
             return Ok(visits.first().map(|(id, _)| (*id).to_owned()));
@@ -117,7 +117,7 @@ impl State {
         if visits.len() > LISTED_MAX {
             listed.push("and more".to_owned());
         }
-        Err(Rejected::Invalid {
+        Err(CommandError::Invalid {
             field: "visit",
             why: format!(
                 "several visits are named {name}; use one of these instead: {}",
@@ -131,7 +131,7 @@ impl State {
         &self,
         env: EnvId,
         labels: &[(String, String)],
-    ) -> Result<Option<String>, Rejected> {
+    ) -> Result<Option<String>, CommandError> {
         let Some(name) = label(labels, VISIT_LABEL).filter(|_| self.version() >= VISITS) else {
             return Ok(None);
         };
@@ -161,7 +161,7 @@ impl State {
     }
 
     /// An id for a new visit. It fits into a label.
-    pub(super) fn new_visit_id(&self, env: EnvId, name: &str, store: &str) -> Result<String, Rejected> {
+    pub(super) fn new_visit_id(&self, env: EnvId, name: &str, store: &str) -> Result<String, CommandError> {
         self.room_for_visit()?;
         let address = format!("{name}@{store}");
         let numbered = (2u64..).map(|number| {
@@ -179,9 +179,9 @@ impl State {
         Ok(ids.find(is_free).expect("there are fewer visits than numbers"))
     }
 
-    pub(super) fn room_for_visit(&self) -> Result<(), Rejected> {
+    pub(super) fn room_for_visit(&self) -> Result<(), CommandError> {
         if self.visits.table.len() >= VISITS_MAX {
-            return Err(Rejected::TooMany {
+            return Err(CommandError::TooMany {
                 field: "visit",
                 limit: VISITS_MAX as u64,
                 what: "visits in a cluster",
@@ -193,20 +193,20 @@ impl State {
 
 impl VisitRef {
     /// The error if there is no such visit.
-    pub fn missing(&self) -> Rejected {
+    pub fn missing(&self) -> CommandError {
         let what = match self {
             VisitRef::Id(text) | VisitRef::Name(text) => format!("visit {text}"),
             VisitRef::Job(job) => format!("visit with job {job}"),
         };
-        Rejected::Missing { what }
+        CommandError::Missing { what }
     }
 }
 
 impl Visit {
     /// Refuses to change a visit whose report cannot be computed again.
-    pub(super) fn must_have_results(&self, id: &str) -> Result<(), Rejected> {
+    pub(super) fn must_have_results(&self, id: &str) -> Result<(), CommandError> {
         if self.archived {
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "visit",
                 why: format!(
                     "the results of visit {id} are deleted, so its report is final; open a new visit"
@@ -217,9 +217,9 @@ impl Visit {
     }
 
     /// Refuses another store than the visit's. An empty store fits any other.
-    fn must_be_at(&self, id: &str, store: &str) -> Result<(), Rejected> {
+    fn must_be_at(&self, id: &str, store: &str) -> Result<(), CommandError> {
         if !store.is_empty() && !self.store.is_empty() && store != self.store {
-            return Err(Rejected::Invalid {
+            return Err(CommandError::Invalid {
                 field: "store",
                 why: format!("visit {id} is at store {}, not at {store}", self.store),
             });

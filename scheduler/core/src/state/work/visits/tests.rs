@@ -4,7 +4,7 @@ use super::*;
 use crate::command::{Command, Deadline, Entry, Finish, Open, Part, Spec};
 use crate::limits::{ANSWERS_QUIET, OPEN_FOR, REPORT_LASTS, RETENTION, VISIT_IDLE};
 use crate::query::ListVisits;
-use crate::reply::{Rejected, Reply};
+use crate::reply::{CommandError, Reply};
 use crate::types::{Caller, SECOND, TraceId};
 
 /// The log of a cluster with a catalogue, from 2027-01-15 on. It checks the state after each entry, and loads it again.
@@ -19,12 +19,12 @@ impl Log {
             state: State::new(),
             at: Time(1_800_000_000 * SECOND),
         };
-        log.apply(Command::Upgrade { to }).unwrap();
+        log.apply(Command::FinalizeUpgrade { to }).unwrap();
         log.write(CATALOGUE, 0);
         log
     }
 
-    fn apply(&mut self, command: Command) -> Result<Reply, Rejected> {
+    fn apply(&mut self, command: Command) -> Result<Reply, CommandError> {
         self.at.0 += SECOND;
         let entry = Entry {
             version: self.state.version(),
@@ -38,7 +38,7 @@ impl Log {
             command,
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
-        self.state.settle();
+        self.state.take_changes();
         self.state.check();
         let mut records = Vec::new();
         self.state.dump(|key, value| records.push((key, value)));
@@ -70,7 +70,7 @@ impl Log {
     }
 
     /// Opens a job without photos. `labels` is like `visit=monday store=1`.
-    fn open_job(&mut self, labels: &str, key: &str) -> Result<JobId, Rejected> {
+    fn open_job(&mut self, labels: &str, key: &str) -> Result<JobId, CommandError> {
         let labels = labels.split(' ').filter_map(|label| label.split_once('='));
         let open = Open {
             key: key.into(),
@@ -89,20 +89,20 @@ impl Log {
     }
 
     /// Runs a job to its end, and returns the id of its visit.
-    fn submit(&mut self, labels: &str) -> Result<String, Rejected> {
+    fn submit(&mut self, labels: &str) -> Result<String, CommandError> {
         let job = self.open_job(labels, "")?;
         self.apply(Command::Close { job, total: 0 }).unwrap();
         self.state.find_visit(self.env(), &VisitRef::Job(job))
     }
 
-    fn command(&mut self, command: VisitCommand) -> Result<String, Rejected> {
+    fn command(&mut self, command: VisitCommand) -> Result<String, CommandError> {
         match self.apply(Command::Visit(Box::new(command)))? {
             Reply::Visit { id } => Ok(id),
             other => panic!("{other:?}"),
         }
     }
 
-    fn open(&mut self, id: &str, name: &str, store: &str) -> Result<String, Rejected> {
+    fn open(&mut self, id: &str, name: &str, store: &str) -> Result<String, CommandError> {
         self.command(VisitCommand::Open(OpenVisit {
             id: id.into(),
             name: name.into(),
@@ -112,7 +112,7 @@ impl Log {
         }))
     }
 
-    fn close(&mut self, id: &str) -> Result<String, Rejected> {
+    fn close(&mut self, id: &str) -> Result<String, CommandError> {
         self.command(VisitCommand::Close { id: id.into() })
     }
 
@@ -138,7 +138,7 @@ impl Log {
 
     fn wait(&mut self, us: u64) {
         self.at.0 += us;
-        while let Some(expire) = self.state.over(self.at) {
+        while let Some(expire) = self.state.expire_command(self.at) {
             self.apply(expire).unwrap();
         }
     }
@@ -151,7 +151,7 @@ impl Log {
         self.state.visit_state(self.env(), id, &self.visit(id))
     }
 
-    fn find(&self, name: &str) -> Result<String, Rejected> {
+    fn find(&self, name: &str) -> Result<String, CommandError> {
         self.state.find_visit(self.env(), &VisitRef::Name(name.into()))
     }
 
@@ -240,7 +240,7 @@ fn a_client_chooses_an_id_once() {
     }
     assert_eq!(
         log.open("a1", "monday", "2"),
-        Err(Rejected::Conflict { what: "id" })
+        Err(CommandError::Conflict { what: "id" })
     );
     assert_eq!(log.open("a\0", "monday", "2").unwrap_err().field(), "id");
     assert_eq!(log.find("monday").unwrap(), "a1");
@@ -349,7 +349,7 @@ fn visits_of_an_earlier_version_get_records_but_no_new_report() {
     log.report("new");
     assert_eq!(log.list(ListVisits::default()), ["new", "old"]);
 
-    log.apply(Command::Upgrade { to: VISITS }).unwrap();
+    log.apply(Command::FinalizeUpgrade { to: VISITS }).unwrap();
     assert_eq!(log.due(), ["new", "old"]);
     log.summarise("new", "2", date(2027, 1, 22));
     log.summarise("old", "1", date(2027, 1, 14));

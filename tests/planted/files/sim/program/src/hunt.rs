@@ -9,7 +9,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Out, Table};
 use rebound_core::state::State;
-use rebound_world::faults::Choice;
+use rebound_world::faults::FaultFilter;
 use rebound_world::fuzz::{self, Run};
 use rebound_world::world::Outcome;
 use serde::Serialize;
@@ -96,10 +96,11 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
     let threads = args.threads.unwrap_or_else(processors);
     let is_named = |name: &str| args.names.iter().any(|one| one == name);
     // If the user names no bugs, hunt all that the simulator can find. Tests find the others: see gate.sh.
-    let wanted = |name: &str, what: &str| match args.names.is_empty() {
-        true => !what.starts_with(FOR_TESTS),
-        false => is_named(name),
-    };
+    let wanted = |name: &str, what: &str| if args.names.is_empty() {
+!what.starts_with(FOR_TESTS)
+} else {
+is_named(name)
+};
     let mut hunted = Vec::new();
     for (number, &(bug, what)) in BUGS.iter().enumerate().filter(|(_, (bug, what))| wanted(bug, what)) {
         let began = Instant::now();
@@ -127,7 +128,7 @@ fn hunt(seeds: u64, threads: usize) -> Option<Outcome> {
         count: seeds,
         twice: 0,
         threads,
-        choice: Choice::default(),
+        choice: FaultFilter::default(),
     };
     // Stop starting seeds once one has failed. Seeds start in ascending order and each started one runs to its end, so
     // no smaller failing seed is missed.
@@ -187,10 +188,11 @@ fn tell_records(out: &mut Out, records: &[Tripped], some: bool) -> io::Result<()
     let columns = [("RECORD", Align::Left), ("ITS CHECK FOUND", Align::Left)];
     let mut table = Table::new(&columns);
     for one in records.iter().filter(|one| !some || !one.bugs.is_empty()) {
-        let bugs = match one.bugs.is_empty() {
-            true => "NOTHING".to_owned(),
-            false => one.bugs.join(", "),
-        };
+        let bugs = if one.bugs.is_empty() {
+"NOTHING".to_owned()
+} else {
+one.bugs.join(", ")
+};
         table.row(vec![one.record.to_owned(), bugs]);
     }
     out.line("")?;

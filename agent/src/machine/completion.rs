@@ -1,0 +1,115 @@
+//! Handles the end of fetches and attempts, and spools the results.
+
+use bytes::Bytes;
+use rebound_proto::v1;
+
+use super::limits::MAX_MESSAGE_BYTES;
+use super::work::TaskState;
+use super::{Action, Attempt, Failure, Machine, Now, Spooled, TaskKey};
+
+impl Machine {
+    /// Lets later photos pass one whose source has a passing fault.
+    pub(super) fn delayed(&mut self, now: Now, key: TaskKey) {
+        if self.work.state(key) == Some(TaskState::Fetching) {
+            self.timings.record_fetch(key, now.mono_us, false);
+            self.work.set(key, TaskState::Delayed);
+            // Tell the leader at once, so that it can assign other photos.
+            self.next_heartbeat_us = now.mono_us;
+        }
+    }
+
+    /// Handles the end of a photo's fetch.
+    pub(super) fn on_fetched(
+        &mut self,
+        now: Now,
+        key: TaskKey,
+        outcome: Result<(), Failure>,
+        out: &mut Vec<Action>,
+    ) {
+        self.timings.record_fetch(key, now.mono_us, outcome.is_ok());
+        let fetched = match self.work.state(key) {
+            Some(TaskState::Fetching) => TaskState::Ready,
+            Some(TaskState::Delayed) => TaskState::Arrived,
+            _ => return,
+        };
+        match outcome {
+            Ok(()) => self.work.set(key, fetched),
+            Err(failure) => self.spool_result(now, key, now.wall_us, Err(failure), out),
+        }
+    }
+
+    /// Handles the end of an attempt at a task.
+    pub(super) fn on_finished(
+        &mut self,
+        now: Now,
+        key: TaskKey,
+        outcome: Result<Bytes, Failure>,
+        out: &mut Vec<Action>,
+    ) {
+        let Some(held) = self.work.slots.release(key) else {
+            return;
+        };
+        if !held.stopping {
+            self.timings
+                .record_service(held.spec, now.mono_us.saturating_sub(held.started_us));
+            self.spool_result(now, key, held.started_wall_us, outcome, out);
+        }
+    }
+
+    /// Adds the result of a task to the spool, and marks the task as over.
+    pub(super) fn spool_result(
+        &mut self,
+        now: Now,
+        key: TaskKey,
+        started_us: u64,
+        outcome: Result<Bytes, Failure>,
+        out: &mut Vec<Action>,
+    ) {
+        let cluster = self
+            .session
+            .as_ref()
+            .map_or_else(|| "".into(), |session| session.cluster.clone());
+        let (cause, output) = match outcome {
+            Ok(output) if output.len() <= self.result_bytes_max => (v1::Cause::Unspecified, output),
+            Ok(output) => {
+                let message = format!(
+                    "a result of {} bytes; at most {} are allowed",
+                    output.len(),
+                    self.result_bytes_max
+                );
+                (v1::Cause::ResultTooLarge, message.into())
+            }
+            Err(failure) => (failed(failure.cause), truncate_message(failure.message).into()),
+        };
+        let attempt = Attempt {
+            task: key,
+            cause,
+            output,
+            started_us,
+            ended_us: now.wall_us.max(started_us),
+        };
+        let spooled = Spooled { cluster, attempt };
+        self.work.set(key, TaskState::Over);
+        out.push(Action::Spool(spooled.clone()));
+        self.outbox.push(spooled);
+    }
+}
+
+/// Replaces the cause `Unspecified` of a failure by a real cause, because in a result `Unspecified` means success.
+fn failed(cause: v1::Cause) -> v1::Cause {
+    if cause == v1::Cause::Unspecified {
+        v1::Cause::Recogniser
+    } else {
+        cause
+    }
+}
+
+/// Truncates a message to [`MAX_MESSAGE_BYTES`], at a character boundary.
+pub(super) fn truncate_message(mut message: String) -> String {
+    let mut end = message.len().min(MAX_MESSAGE_BYTES);
+    while !message.is_char_boundary(end) {
+        end -= 1;
+    }
+    message.truncate(end);
+    message
+}

@@ -1,0 +1,226 @@
+//! What a baseline sees of the fleet, and the purchases and releases that it requests.
+
+use std::collections::BTreeMap;
+
+use rebound_core::limits::{DRAINS_PER_PLAN_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_PER_LAUNCH_MAX};
+use rebound_core::plan::{Buy, Release, ReleaseGrounds, Scale, Sizing, capacity, finished, within_caps};
+use rebound_core::plan::{Fleet, Unit};
+use rebound_core::plan::{Quote, Speed};
+use rebound_core::state::EndReason;
+use rebound_core::state::{Choice, LaunchSpec};
+use rebound_core::types::{Index, Market, MicroUsd, Pool, Time};
+
+use crate::play::RECOGNISER;
+
+/// Name of the setting that says for how long a baseline avoids a pool that had no machine to give.
+pub const DRY_FOR: &str = "dry";
+
+/// A pool in which machines can be bought now, as far as the cluster knows.
+#[derive(Clone, Copy)]
+pub struct Offer<'a> {
+    /// The offered pool.
+    pub pool: &'a Pool,
+    /// Price and size of the pool's machines.
+    pub quote: &'a Quote,
+    /// Speed of the pool's machines.
+    pub speed: &'a Speed,
+}
+
+impl Offer<'_> {
+    /// A number by which pools can be compared: machine price × time per photo. It is proportional to the cost of a
+    /// photo.
+    fn price_per_photo(&self) -> u128 {
+        u128::from(self.price()) * u128::from(self.speed.us_per_photo)
+    }
+
+    /// Price of a machine, in millionths of USD an hour, capped at the on-demand price.
+    pub fn price(&self) -> u64 {
+        self.quote.price.min(self.quote.on_demand).0
+    }
+}
+
+/// What a baseline sees of the fleet at one moment, and the purchases and releases that it decides on.
+pub struct ScalingRound<'a> {
+    /// The current time.
+    pub now: Time,
+    /// True if a cap made a purchase smaller or prevented it.
+    pub capped: bool,
+    fleet: &'a Fleet,
+    scale: Scale,
+}
+
+impl<'a> ScalingRound<'a> {
+    pub fn new(at: Index, now: Time, fleet: &'a Fleet) -> ScalingRound<'a> {
+        // Always release machines that will do no more work, whatever the baseline decides.
+        let scale = Scale {
+            at,
+            release: finished(fleet),
+            ..Scale::default()
+        };
+        ScalingRound {
+            now,
+            capped: false,
+            fleet,
+            scale,
+        }
+    }
+
+    /// Lets our own policy decide in place of a baseline. It sees a copy of the fleet that `changed` has modified.
+    pub fn delegate_to_policy(&mut self, changed: impl FnOnce(&mut Fleet)) {
+        let mut fleet = self.fleet.clone();
+        changed(&mut fleet);
+        self.scale = capacity(self.scale.at, self.now, &fleet);
+    }
+
+    pub fn scale(mut self) -> Scale {
+        self.scale.buy.truncate(LAUNCHES_PER_PLAN_MAX as usize);
+        self.scale.release.truncate(DRAINS_PER_PLAN_MAX);
+        self.scale
+    }
+
+    /// Number of photos that have arrived and are not finished.
+    pub fn backlog(&self) -> u64 {
+        let due = self.fleet.needs.iter().flat_map(|need| &need.due);
+        due.map(|(_, photos)| photos).sum()
+    }
+
+    /// Bought machines that run or are starting, without those that are leaving.
+    pub fn machines(&self) -> impl Iterator<Item = &'a Unit> + use<'a> {
+        let bought = |unit: &&Unit| unit.pool.market != Market::None && !unit.leaves;
+        self.fleet.units.iter().filter(bought)
+    }
+
+    /// Pools of a market (spot or on demand) in which machines can be bought now, the pool with the cheapest photos
+    /// first.
+    pub fn offers(&self, market: Market) -> Vec<Offer<'a>> {
+        let speeds = self.fleet.market.speeds.get(RECOGNISER).into_iter().flatten();
+        let offer = |(pool, speed): (&'a Pool, &'a Speed)| {
+            let quote = self.fleet.market.pools.get(pool)?;
+            let dry = self
+                .fleet
+                .pools
+                .get(pool)
+                .is_some_and(|record| record.is_closed(self.now));
+            // A pool has no spot machines for us while its price exceeds our bid, which is the on-demand price.
+            let outbid = market == Market::Spot && quote.price > quote.on_demand;
+            (pool.market == market && !dry && !outbid).then_some(Offer { pool, quote, speed })
+        };
+        let mut all: Vec<Offer> = speeds.filter_map(offer).collect();
+        all.sort_by_key(|offer| (offer.price_per_photo(), offer.pool));
+        all
+    }
+
+    /// The pools that a person would put into one Auto Scaling group: those of a market (spot or on demand) in which a
+    /// photo costs at most 10 % more than in the cheapest pool.
+    pub fn group(&self, market: Market) -> Vec<Offer<'a>> {
+        let mut all = self.offers(market);
+        if let Some(least) = all.first().map(Offer::price_per_photo) {
+            all.retain(|offer| offer.price_per_photo() * 10 <= least * 11);
+        }
+        all
+    }
+
+    /// Buys `count` machines of a pool, or fewer if the policy's caps or the largest allowed launch do not permit more.
+    pub fn buy(&mut self, offer: &Offer, count: u32) {
+        let choice = Choice {
+            zone_id: offer.pool.zone_id.clone(),
+            instance_type: offer.pool.instance_type.clone(),
+            vcpus: offer.quote.vcpus,
+            price: MicroUsd(offer.price()),
+            bound: offer.quote.on_demand,
+        };
+        let wanted = LaunchSpec {
+            region: offer.pool.region.clone(),
+            market: offer.pool.market,
+            choices: vec![choice],
+            count: count.min(MACHINES_PER_LAUNCH_MAX),
+            template: self.fleet.control.policy.template,
+        };
+        let asked = self.scale.buy.iter().map(|buy| &buy.wanted);
+        let (wanted, capped) = within_caps(self.now, self.fleet, asked, wanted);
+        self.capped |= capped.is_some();
+        if wanted.count > 0 {
+            let reason = Sizing {
+                photos: self.backlog(),
+                machines: count,
+                capped,
+                have: self.machines().count() as u32,
+                ..Sizing::default()
+            };
+            self.scale.buy.push(Buy { wanted, reason });
+        }
+    }
+
+    /// Buys machines with at least `slots` slots in total, as far as [`ScalingRound::buy`] can. Each machine comes from
+    /// the pool that has the fewest slots so far, so that the fleet is spread evenly over the pools.
+    pub fn add(&mut self, offers: &[Offer], slots: u64) {
+        let mut there: BTreeMap<&Pool, u64> = offers.iter().map(|offer| (offer.pool, 0)).collect();
+        for unit in self.machines() {
+            if let Some(count) = there.get_mut(&unit.pool) {
+                *count += u64::from(unit.slots);
+            }
+        }
+        let (mut more, mut left) = (vec![0u32; offers.len()], slots);
+        while left > 0 {
+            let of = |at: &usize| u64::from(offers[*at].speed.slots.max(1));
+            let held = |at: &usize| there[offers[*at].pool] + u64::from(more[*at]) * of(at);
+            let Some(least) = (0..offers.len()).min_by_key(|at| (held(at), *at)) else {
+                return;
+            };
+            more[least] += 1;
+            left = left.saturating_sub(of(&least));
+        }
+        for (offer, count) in offers.iter().zip(more).filter(|(_, count)| *count > 0) {
+            self.buy(offer, count);
+        }
+    }
+
+    /// Releases machines with at most `slots` slots in total. Idle machines go first, beginning with those that are
+    /// idle longest. Busy machines follow, beginning with the newest.
+    pub fn release(&mut self, units: &[&Unit], mut slots: u64) {
+        let mut all: Vec<&&Unit> = units.iter().collect();
+        all.sort_by_key(|unit| (unit.idle.is_none(), unit.idle, std::cmp::Reverse(unit.since)));
+        for unit in all {
+            let (own, Some(machine)) = (u64::from(unit.slots), &unit.machine) else {
+                continue;
+            };
+            if own > slots {
+                return;
+            }
+            slots -= own;
+            self.scale.release.push(Release {
+                machine: machine.clone(),
+                why: EndReason::Idle,
+                grounds: ReleaseGrounds::Plain,
+            });
+        }
+    }
+
+    /// Adjusts the fleet to `slots` slots: buys in the given pools if there are too few, releases any machines if there
+    /// are too many.
+    pub fn resize_to(&mut self, offers: &[Offer], slots: u64) {
+        let there: Vec<&Unit> = self.machines().collect();
+        let have = sum(&there);
+        if have < slots {
+            self.add(offers, slots - have);
+        } else {
+            self.release(&there, have - slots);
+        }
+    }
+}
+
+/// Total number of slots of these machines.
+pub fn sum(units: &[&Unit]) -> u64 {
+    units.iter().map(|unit| u64::from(unit.slots)).sum()
+}
+
+/// Slots needed to finish `photos` photos within `within` µs. The last photo must start early enough to finish in time,
+/// so its own duration is subtracted from `within`.
+pub fn slots_for(photos: u64, speed: &Speed, within: u64) -> u64 {
+    let photo = speed
+        .us_per_photo
+        .saturating_mul(u64::from(speed.slots.max(1)))
+        .max(1);
+    let time = within.saturating_sub(photo).max(photo);
+    u64::try_from((u128::from(photos) * u128::from(photo)).div_ceil(u128::from(time))).unwrap_or(u64::MAX)
+}

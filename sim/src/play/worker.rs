@@ -1,0 +1,290 @@
+//! A worker in a simulated market. It processes its assigned photos slot by slot and reports the results.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
+
+use rand::Rng as _;
+use rebound_core::command::TaskResults;
+use rebound_core::leader::{Cursors, Pace};
+use rebound_core::limits::{TURN_ANSWERS, WORKER_HEARTBEAT};
+use rebound_core::records::{Row, RowsBuilder};
+use rebound_core::replica::WorkerMessage;
+use rebound_core::replica::{Desired, DesiredRun};
+use rebound_core::types::*;
+
+use super::Scenario;
+use crate::rng::Rng;
+
+/// The cluster's response time, as the simulated worker reports it, in µs. The worker adds an allowance for the time in
+/// which it batches results.
+const ANSWER: u64 = 20 * MILLISECOND;
+/// The time to fetch a photo, as the simulated worker reports it, in µs. The simulated fetch itself takes no time.
+const FETCH: u64 = 50 * MILLISECOND;
+/// After an interruption notice, a worker hands back its running photos this many µs before EC2 takes its machine. Real
+/// agents keep the same margin.
+const HANDS_BACK: u64 = rebound_proto::agent::NOTICE_MARGIN_US;
+
+/// A photo that the worker processes in a slot: end time, job, task, fence, start time.
+type Slot = Reverse<(u64, JobId, u64, Fence, u64)>;
+
+/// A run of photos assigned to the worker, and the next photo to start.
+struct AssignedRun {
+    run: DesiredRun,
+    next: u64,
+}
+
+/// A worker in a simulated market. Its times are those of the market's clock, in µs.
+pub struct SimWorker {
+    /// The machine that the worker runs on.
+    pub machine: InstanceId,
+    /// The worker's current session.
+    pub session: Option<WorkerId>,
+    /// When the worker next has something to do.
+    pub wake: u64,
+    /// The time of the worker's next queued event; [`u64::MAX`] if none is queued.
+    pub queued: u64,
+    /// Whether the worker has ended and reports nothing more.
+    pub over: bool,
+    /// When the worker's first session began.
+    pub joined: Option<u64>,
+    /// Machine time spent on finished photos, in µs. On a machine with n slots, a photo counts with an n-th of its
+    /// time.
+    pub worked: u64,
+    /// Machine time spent on photos that were aborted, in µs. It is measured in the same way as `worked`.
+    pub lost: u64,
+    slots: u32,
+    photo: u64,
+    /// How long results are collected before they are reported, in µs.
+    gather: u64,
+    /// How many times faster the market's clock runs than the clock of the cluster.
+    rate: u64,
+    rng: Rng,
+    runs: Vec<AssignedRun>,
+    /// Index of the first run with remaining photos.
+    first: usize,
+    running: BinaryHeap<Slot>,
+    done: Vec<(JobId, Fence, u64, u64, u64)>,
+    heartbeat: u64,
+    service: BTreeMap<SpecId, u64>,
+    taken_at: Option<u64>,
+}
+
+impl SimWorker {
+    /// Creates a worker without a session. `photo` is the median time of a photo in a slot, in µs.
+    pub fn new(machine: InstanceId, slots: u32, photo: u64, scenario: &Scenario, rng: Rng) -> SimWorker {
+        SimWorker {
+            machine,
+            session: None,
+            wake: u64::MAX,
+            queued: u64::MAX,
+            over: false,
+            joined: None,
+            worked: 0,
+            lost: 0,
+            slots,
+            photo,
+            gather: scenario.step,
+            rate: scenario.rate(),
+            rng,
+            runs: Vec::new(),
+            first: 0,
+            running: BinaryHeap::new(),
+            done: Vec::new(),
+            heartbeat: 0,
+            service: BTreeMap::new(),
+            taken_at: None,
+        }
+    }
+
+    /// Starts a session of the worker.
+    pub fn welcome(&mut self, worker: WorkerId, now: u64) {
+        self.session = Some(worker);
+        self.joined.get_or_insert(now);
+        self.heartbeat = now;
+    }
+
+    /// Replaces the worker's assigned runs by the desired set. Runs that stay keep their progress.
+    pub fn on_desired(&mut self, desired: Desired, now: u64) {
+        self.advance(now);
+        // Job and fence do not identify a run, so compare the last task as well. The leader may assign several parts of
+        // a job under one fence, and it splits a run in two when tasks in its middle have ended.
+        let before = self.runs.drain(..);
+        let before = before.map(|held| ((held.run.job, held.run.fence, held.run.last), held.next));
+        let before: BTreeMap<(JobId, Fence, u64), u64> = before.collect();
+        self.first = 0;
+        self.runs.extend(desired.runs.into_iter().map(|run| {
+            let mut of_run = before.range((run.job, run.fence, run.first)..=(run.job, run.fence, u64::MAX));
+            let next = of_run.next().map_or(0, |(_, next)| *next);
+            AssignedRun {
+                next: next.max(run.first),
+                run,
+            }
+        }));
+        for held in &self.runs {
+            self.service.entry(held.run.spec).or_insert(0);
+        }
+    }
+
+    /// Receives the notice that the worker's machine will be taken back at `at`.
+    pub fn on_interruption_notice(&mut self, at: u64, now: u64) -> WorkerMessage {
+        self.advance(now);
+        self.taken_at = Some(at);
+        WorkerMessage::InterruptionNotice {
+            within: Duration::from_micros(at.saturating_sub(now) / self.rate),
+        }
+    }
+
+    /// Processes everything due by `now`, and returns the worker's reports.
+    pub fn work(&mut self, now: u64) -> Vec<WorkerMessage> {
+        let mut says = Vec::new();
+        if self.over || self.session.is_none() {
+            self.wake = u64::MAX;
+            return says;
+        }
+        self.advance(now);
+        if self.taken_at.is_some_and(|at| now + HANDS_BACK >= at) {
+            self.kill(now);
+            says.extend(self.report());
+            says.push(WorkerMessage::Leaving {
+                empty: true,
+                drained: false,
+            });
+            self.wake = u64::MAX;
+            return says;
+        }
+        while self.running.len() < self.slots as usize && self.start_next(now) {}
+        if !self.done.is_empty() {
+            says.extend(self.report());
+        }
+        if now >= self.heartbeat {
+            self.heartbeat = now + WORKER_HEARTBEAT * self.rate;
+            says.push(self.heartbeats());
+        }
+        let leaves = self.taken_at.map_or(u64::MAX, |at| at - HANDS_BACK);
+        self.wake = self.reports_at().min(self.heartbeat).min(leaves).max(now + 1);
+        says
+    }
+
+    /// Returns the time at which the next photo finishes and its result can be reported. The caller rounds this time up
+    /// to a whole time step, so that several results are reported together.
+    fn reports_at(&self) -> u64 {
+        self.running.peek().map_or(u64::MAX, |Reverse(soonest)| soonest.0)
+    }
+
+    /// Processes photos up to `now`. A slot starts its next photo as soon as the previous one ends.
+    fn advance(&mut self, now: u64) {
+        while self.running.peek().is_some_and(|Reverse(one)| one.0 <= now) {
+            let Some(Reverse((ended, job, task, given, began))) = self.running.pop() else {
+                return;
+            };
+            self.worked += (ended - began) / u64::from(self.slots);
+            self.done.push((job, given, task, began, ended));
+            self.start_next(ended);
+        }
+    }
+
+    /// Ends the worker because its machine ends or stops, or soon will. Its running photos are cut off.
+    pub fn kill(&mut self, now: u64) {
+        self.over = true;
+        for Reverse((.., began)) in self.running.drain() {
+            self.lost += now.saturating_sub(began) / u64::from(self.slots);
+        }
+    }
+
+    /// Starts the next photo, if there is one that can be finished.
+    fn start_next(&mut self, now: u64) -> bool {
+        while self
+            .runs
+            .get(self.first)
+            .is_some_and(|held| held.next > held.run.last)
+        {
+            self.first += 1;
+        }
+        if self.first >= self.runs.len() {
+            return false;
+        }
+        let took = self.draw_duration();
+        // Do not start a photo that cannot finish before the machine is taken back.
+        if self.taken_at.is_some_and(|at| now + took + HANDS_BACK > at) {
+            return false;
+        }
+        let held = &mut self.runs[self.first];
+        let (job, fence, task) = (held.run.job, held.run.fence, held.next);
+        held.next += 1;
+        self.service.insert(held.run.spec, self.photo);
+        self.running.push(Reverse((now + took, job, task, fence, now)));
+        true
+    }
+
+    /// Picks a random duration for one photo, in µs, in the same way as the `noop` recogniser of real agents.
+    fn draw_duration(&mut self) -> u64 {
+        let took = rebound_proto::agent::noop_takes(self.photo, || self.rng.draws().random());
+        u64::try_from(took.as_micros()).unwrap_or(u64::MAX).max(1)
+    }
+
+    fn report(&mut self) -> Option<WorkerMessage> {
+        self.done.sort_unstable();
+        let mut results: Vec<(TaskResults, RowsBuilder)> = Vec::new();
+        for (job, fence, task, began, ended) in self.done.drain(..) {
+            let row = Row {
+                started: Time(began),
+                ended: Time(ended),
+                output: b"1",
+            };
+            let next = |(report, builder): &&mut (TaskResults, RowsBuilder)| {
+                report.job == job && report.fence == fence && report.first + builder.len() == task
+            };
+            if let Some((_, builder)) = results.last_mut().as_mut().filter(|last| next(last)) {
+                builder.push(row);
+                continue;
+            }
+            let mut builder = RowsBuilder::default();
+            builder.push(row);
+            let report = TaskResults {
+                job,
+                first: task,
+                fence,
+                cause: None,
+                rows: RowsBuilder::default().finish(),
+            };
+            results.push((report, builder));
+        }
+        let whole = |(report, builder): (TaskResults, RowsBuilder)| TaskResults {
+            rows: builder.finish(),
+            ..report
+        };
+        let results: Vec<TaskResults> = results.into_iter().map(whole).collect();
+        (!results.is_empty()).then(|| WorkerMessage::Results {
+            results,
+            running: self.running.len() as u32,
+            spooled: 0,
+        })
+    }
+
+    fn heartbeats(&self) -> WorkerMessage {
+        let mut cursors = Cursors::default();
+        for held in &self.runs {
+            cursors.record(held.run.job, held.run.fence, held.next);
+        }
+        WorkerMessage::Heartbeat {
+            running: self.running.len() as u32,
+            spooled: 0,
+            spool_full: false,
+            pace: Pace {
+                // The leader assigns enough tasks to keep a worker busy until its results are answered. So the reported
+                // response time must include the time in which the worker batches results.
+                answer: ANSWER + self.gather / self.rate / TURN_ANSWERS,
+                fetch: FETCH,
+                service: self
+                    .service
+                    .iter()
+                    .map(|(spec, us)| (*spec, us / self.rate))
+                    .collect(),
+                running: BTreeMap::new(),
+            },
+            cursors,
+            at_risk: false,
+        }
+    }
+}
