@@ -27,6 +27,13 @@ pub const STALE_KEY: &str = "rebound-stale";
 pub const INDEX_KEY: &str = "rebound-index";
 /// Metadata key of a stale read's answer: how many µs old the answer is at most; missing if unknown.
 pub const AGE_KEY: &str = "rebound-age-us";
+/// Metadata key: the client address of a member that the caller cannot reach. The asked server passes the call on to
+/// that member. It passes an agent's stream on only to the leader, and then sets the same key in its answer.
+pub const RELAY_KEY: &str = "rebound-relay";
+/// A value of [`RELAY_KEY`] for clients: whichever server leads.
+pub const RELAY_TO_LEADER: &str = "leader";
+/// Metadata key of each answer to an admitted client: the members' client addresses, separated by commas.
+pub const SERVERS_KEY: &str = "rebound-servers";
 
 /// Splits a document's content into parts; empty content gives one empty part. Yields each part's number, its
 /// bytes, and whether it is the last part.
