@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::language::Language;
 use crate::price::Price;
 
+pub mod advice;
 pub mod export;
 
 /// Maximum number of products in a catalogue.

@@ -30,7 +30,7 @@ mod words;
 
 pub use index::Index;
 pub(crate) use index::Read;
-pub(crate) use terms::amount_in;
+pub(crate) use terms::{Term, amount_in, terms};
 
 use jiff::civil::Date;
 

@@ -48,7 +48,7 @@ mod warnings;
 
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
-pub use unchecked::{Cause, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
+pub use unchecked::{Cause, MustStockCounts, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
 pub use warnings::{Problem, Warning, is_unknown_store};
 
 /// The version of the report's format.
@@ -108,6 +108,8 @@ pub struct Report {
     /// reports that older versions wrote.
     #[serde(default)]
     pub displays: Vec<DisplayCheck>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub must_stock: Option<MustStockCounts>,
     /// Must-stock products that no photo shows, but that may be in the store, and why.
     pub not_checked: Vec<NotChecked>,
     /// Products on the photos whose agreed price could not be compared with a tag.

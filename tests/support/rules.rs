@@ -31,7 +31,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-proto", ""),
     ("rebound-text", ""),
     ("rebound-jpeg", ""),
-    ("rebound-shelf", "text"),
+    ("rebound-shelf", "needs text"),
     ("rebound-photos", "shelf"),
     ("rebound-tls", "proto"),
     ("rebound-core", "proto"),

@@ -6,6 +6,7 @@ mod bad_input;
 mod bench;
 mod broken_worker;
 mod campaigns;
+mod catalogue;
 mod deploy;
 mod ec2;
 mod failover;

@@ -1,36 +1,63 @@
-//! `rebound catalogue`: what the customer wants on the shelves. This program parses the imported files itself, so that
-//! it can show their errors at once. The cluster gets the finished catalogue.
+//! `rebound catalogue`: what the customer wants on the shelves.
 
-use std::mem::take;
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use rebound_client::ClientError;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, time};
-use rebound_pictures::Outcome;
+use rebound_console::output::{Align, Out, Table, clean, time};
 use rebound_proto::v1;
-use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::catalogue::{Catalogue, export};
 use rebound_shelf::changes::{Change, between};
-use rebound_shelf::import::{File, Kind, TableReport, Warning, read};
+use rebound_shelf::import::{Kind, Warning};
 use rebound_shelf::pack::{pack, unpack};
-use rebound_shelf::report::Language;
 use serde::{Deserialize, Serialize};
 
 use super::select::ask_yes_no;
 
+mod check;
+mod import;
 mod pictures;
-
-/// Maximum size of an imported file, in bytes. An XLSX workbook that holds the largest allowed catalogue is smaller.
-const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The subcommands of `rebound catalogue`.
 #[derive(Debug, Subcommand)]
 pub enum CatalogueCommand {
-    /// Read products, stores, must-stock lists, prices, planograms, targets and displays from CSV, XLSX and PSA files,
-    /// and the products' pictures
-    Import(ImportArgs),
+    /// Read products, stores, must-stock lists, prices, planograms, targets and displays from CSV, XLSX, XLS, ODS and
+    /// PSA files, and the products' pictures
+    Import(import::ImportArgs),
+    /// Say which must-stock products cannot be recognised or told apart, and what would help
+    Check {
+        /// The number of the revision; the newest one if not given
+        revision: Option<u64>,
+    },
+    /// Write each list into a CSV file. Importing these files changes nothing
+    Export {
+        /// The folder for products.csv, stores.csv and so on; it is made if it does not exist
+        folder: PathBuf,
+        /// The number of the revision; the newest one if not given
+        #[arg(long)]
+        revision: Option<u64>,
+    },
+    /// Make a new revision with the content of an earlier one
+    Rollback {
+        /// The number of that revision; the one before the newest if not given
+        revision: Option<u64>,
+        #[command(flatten)]
+        how: ChangeArgs,
+    },
+    /// Make a new revision without one list, or without some planograms
+    Remove {
+        /// The list
+        #[arg(value_enum)]
+        list: List,
+        /// With `planograms`: only those with these names
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
+        #[command(flatten)]
+        how: ChangeArgs,
+    },
     /// List the revisions that are kept
     List,
     /// Show who wrote a revision, when, and how many products, stores and other entries it has
@@ -50,48 +77,58 @@ pub enum CatalogueCommand {
     Pictures(pictures::PicturesCommand),
 }
 
-/// Options of `rebound catalogue import`.
+/// Options of the commands that change the catalogue without files.
 #[derive(Debug, Args)]
-pub struct ImportArgs {
-    /// The files, in any order. What they contain follows from their columns. Lists that are in none of them stay as
-    /// they are
-    ///
-    /// If a column has a name that is not understood, add a table with the columns `column` and `field`, which says
-    /// what the column means.
-    #[arg(required_unless_present = "pictures", value_name = "FILE")]
-    files: Vec<PathBuf>,
-    /// A folder with pictures that are named by SKU or barcode, such as 4711.jpg, 4711_2.png or 4711/front.jpg; may be
-    /// repeated
-    ///
-    /// They replace their products' earlier pictures, and the URLs of these products in the column `picture` are not
-    /// loaded. Other products keep their pictures.
-    #[arg(long, value_name = "FOLDER")]
-    pictures: Vec<PathBuf>,
-    /// The language of the reports; the present one if not given
-    #[arg(long, value_enum)]
-    language: Option<Tongue>,
+pub struct ChangeArgs {
     /// Show what would change, but change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask, even if more than half of a list would be gone
+    /// Do not ask
     #[arg(long)]
     yes: bool,
 }
 
-/// A language of reports.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub enum Tongue {
-    En,
-    De,
+/// A list of the catalogue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum List {
+    Products,
+    Stores,
+    #[value(alias = "must_stock")]
+    MustStock,
+    Prices,
+    #[value(alias = "planogram")]
+    Planograms,
+    Targets,
+    Displays,
 }
 
-impl From<Tongue> for Language {
-    fn from(tongue: Tongue) -> Language {
-        match tongue {
-            Tongue::En => Language::English,
-            Tongue::De => Language::German,
+impl From<List> for Kind {
+    fn from(list: List) -> Kind {
+        match list {
+            List::Products => Kind::Products,
+            List::Stores => Kind::Stores,
+            List::MustStock => Kind::MustStock,
+            List::Prices => Kind::Prices,
+            List::Planograms => Kind::Planograms,
+            List::Targets => Kind::Targets,
+            List::Displays => Kind::Displays,
         }
     }
+}
+
+/// What a rollback or a removal did.
+#[derive(Serialize)]
+struct ChangeView {
+    /// The number of the new revision; `None`: nothing was written.
+    revision: Option<u64>,
+    changes: Vec<Change>,
+}
+
+/// A file that an export wrote.
+#[derive(Serialize)]
+struct ExportView {
+    file: PathBuf,
+    bytes: usize,
 }
 
 /// How many entries each list of a catalogue has. These numbers are stored in the note of each catalogue revision, so
@@ -124,18 +161,6 @@ impl Sizes {
     }
 }
 
-/// What an import did.
-#[derive(Serialize)]
-struct ImportView {
-    /// The number of the new revision; `None`: nothing was written.
-    revision: Option<u64>,
-    tables: Vec<TableReport>,
-    changes: Vec<Change>,
-    warnings: Vec<Warning>,
-    /// `None`: the import has neither products nor pictures.
-    pictures: Option<Outcome>,
-}
-
 #[derive(Serialize)]
 struct RevisionView {
     revision: u64,
@@ -161,7 +186,11 @@ impl From<v1::Revision> for RevisionView {
 /// Runs a `rebound catalogue` command.
 pub async fn run(ctx: &mut Context, command: CatalogueCommand) -> Result<Exit, Failure> {
     match command {
-        CatalogueCommand::Import(args) => import(ctx, args).await,
+        CatalogueCommand::Import(args) => import::run(ctx, args).await,
+        CatalogueCommand::Check { revision } => check::run(ctx, revision).await,
+        CatalogueCommand::Export { folder, revision } => export(ctx, &folder, revision).await,
+        CatalogueCommand::Rollback { revision, how } => rollback(ctx, revision, &how).await,
+        CatalogueCommand::Remove { list, names, how } => remove(ctx, list, &names, &how).await,
         CatalogueCommand::Pictures(command) => pictures::run(ctx, command).await,
         CatalogueCommand::List => {
             let all = ctx.client().catalogues().await?;
@@ -184,99 +213,136 @@ pub async fn run(ctx: &mut Context, command: CatalogueCommand) -> Result<Exit, F
             let changes = between(&old, &new);
             ctx.out.many(&changes, |out, changes| {
                 if changes.is_empty() {
-                    out.line("Both revisions have the same content.")
-                } else {
-                    out.table(&mut changes_table(changes))
+                    return out.line("Both revisions have the same content.");
                 }
+                out.table(&mut changes_table(changes))
             })?;
             Ok(Exit::Ok)
         }
     }
 }
 
-async fn import(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
-    if let Some(wrong) = args.pictures.iter().find(|folder| !folder.is_dir()) {
-        return Err(Failure::usage(format!("{} is not a folder", wrong.display())).at("--pictures"));
+async fn export(ctx: &mut Context, folder: &Path, revision: Option<u64>) -> Result<Exit, Failure> {
+    let (_, catalogue) = open(ctx, revision.unwrap_or(0)).await?;
+    let files = export::files(&catalogue);
+    if let Some(file) = files.iter().find(|file| folder.join(&file.name).exists()) {
+        confirm(&format!(
+            "{} has a file {} already. Replace it?",
+            folder.display(),
+            file.name
+        ))?;
     }
-    let files = args.files.iter().map(|path| load(path));
-    let files: Vec<File> = files.collect::<Result<_, _>>()?;
-    let mut import = read(&files).map_err(|errors| {
-        let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        Failure::usage(lines.join("\n"))
-    })?;
-    let (revision, before) = newest(ctx).await?;
-    let (tables, named) = (take(&mut import.tables), take(&mut import.pictures));
-    let has_pictures = import.kinds.contains(&Kind::Products) || !args.pictures.is_empty();
-    let (mut after, warnings) = before.with(import);
-    if let Some(language) = args.language {
-        after.language = language.into();
+    let mut views = Vec::new();
+    for file in files {
+        let path = folder.join(&file.name);
+        let written = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, &file.bytes));
+        written.map_err(|error| Failure::failed(format!("{} cannot be written: {error}", path.display())))?;
+        views.push(ExportView {
+            file: path,
+            bytes: file.bytes.len(),
+        });
     }
-    if !args.pictures.is_empty() && after.products.is_empty() {
-        let why = "the catalogue has no products to which pictures could belong; give their list too";
-        return Err(Failure::usage(why).at("--pictures"));
-    }
-    if !args.dry_run && !args.yes {
-        confirm(&between(&before, &after))?;
-    }
-    let mut pictures = None;
-    if has_pictures {
-        let client = ctx.client();
-        pictures =
-            Some(rebound_pictures::add(&mut after, &named, &args.pictures, &client, args.dry_run).await?);
-    }
-    let is_same = before == after;
-    let mut view = ImportView {
-        revision: None,
-        tables,
-        changes: between(&before, &after),
-        warnings,
-        pictures,
-    };
-    if !args.dry_run && !is_same {
-        view.revision = Some(write(ctx, revision, &after).await?);
-    }
-    ctx.out.one(&view, |out, view| {
-        if !view.tables.is_empty() {
-            out.table(&mut tables_table(&view.tables))?;
-        }
-        let remarks = view.tables.iter().flat_map(|table| &table.remarks);
-        remarks.into_iter().try_for_each(|remark| out.line(remark))?;
-        if !view.changes.is_empty() {
-            out.line("")?;
-            out.table(&mut changes_table(&view.changes))?;
-        }
-        for warning in &view.warnings {
-            out.line(&format!("Warning: {warning}"))?;
-        }
-        if let Some(outcome) = &view.pictures {
-            pictures::print_outcome(out, outcome, &after)?;
-        }
-        out.line("")?;
-        out.line(&match view.revision {
-            Some(revision) => format!("This is revision {revision} of the catalogue."),
-            None if is_same => "The catalogue has this content already.".to_owned(),
-            None => "Nothing was changed (--dry-run).".to_owned(),
-        })
+    ctx.out.many(&views, |out, views| {
+        views
+            .iter()
+            .try_for_each(|view| out.line(&format!("Wrote {}", view.file.display())))
     })?;
     Ok(Exit::Ok)
 }
 
-/// Asks before more than half of a list is gone.
-fn confirm(changes: &[Change]) -> Result<(), Failure> {
-    let Some(change) = changes.iter().find(|change| change.drops_most()) else {
-        return Ok(());
+async fn rollback(ctx: &mut Context, revision: Option<u64>, how: &ChangeArgs) -> Result<Exit, Failure> {
+    let (newest, before) = open(ctx, 0).await?;
+    let kept = ctx.client().catalogues().await?;
+    let kept: Vec<u64> = kept.iter().map(|one| one.revision).collect();
+    let previous = kept.iter().copied().filter(|kept| *kept < newest).max();
+    let Some(wanted) = revision.or(previous).filter(|wanted| kept.contains(wanted)) else {
+        let which = revision.map_or("earlier revision".to_owned(), |revision| {
+            format!("revision {revision}")
+        });
+        return Err(Failure::not_found(format!(
+            "The catalogue has no {which}. `rebound catalogue list` shows those that are kept."
+        )));
     };
-    let question = format!(
-        "{} of {} {} would be gone. Is the file complete? Go on?",
-        change.removed.count,
-        change.before,
-        change.list.name()
-    );
-    if ask_yes_no(&question)? {
-        Ok(())
-    } else {
-        Err(Failure::failed("Nothing was changed."))
+    let (_, after) = open(ctx, wanted).await?;
+    change(ctx, newest, &before, &after, how).await
+}
+
+async fn remove(ctx: &mut Context, list: List, names: &[String], how: &ChangeArgs) -> Result<Exit, Failure> {
+    if !names.is_empty() && list != List::Planograms {
+        return Err(Failure::usage(
+            "only planograms are removed by name; import the list without these rows",
+        )
+        .at("NAME"));
     }
+    let (newest, before) = open(ctx, 0).await?;
+    if let Some(name) = names.iter().find(|name| before.planogram(name).is_none()) {
+        return Err(Failure::not_found(format!(
+            "The catalogue has no planogram {name:?}."
+        )));
+    }
+    let mut after = before.clone();
+    if names.is_empty() {
+        after.remove(list.into());
+    } else {
+        after.remove_planograms(|name| names.iter().any(|chosen| chosen == name));
+    }
+    change(ctx, newest, &before, &after, how).await
+}
+
+/// Shows what differs from the `newest` revision, asks, and writes the next one.
+async fn change(
+    ctx: &mut Context,
+    newest: u64,
+    before: &Catalogue,
+    after: &Catalogue,
+    how: &ChangeArgs,
+) -> Result<Exit, Failure> {
+    let mut view = ChangeView {
+        revision: None,
+        changes: between(before, after),
+    };
+    if !how.dry_run && before != after {
+        if !how.yes {
+            confirm(&format!(
+                "{}Go on?",
+                changes_table(&view.changes).render(false, None)
+            ))?;
+        }
+        view.revision = Some(write(ctx, newest, after).await?);
+    }
+    ctx.out.one(&view, |out, view| {
+        if !view.changes.is_empty() {
+            out.table(&mut changes_table(&view.changes))?;
+        }
+        print_result(out, view.revision, before == after)
+    })?;
+    Ok(Exit::Ok)
+}
+
+fn has_terminal() -> bool {
+    io::stdin().is_terminal()
+}
+
+/// Fails if a person at a terminal says no. Without a terminal, the command goes on.
+fn confirm(question: &str) -> Result<(), Failure> {
+    if has_terminal() && !ask_yes_no(question)? {
+        return Err(Failure::failed("Nothing was changed."));
+    }
+    Ok(())
+}
+
+fn print_warnings(out: &mut Out, warnings: &[Warning]) -> io::Result<()> {
+    let mut all = warnings.iter();
+    all.try_for_each(|warning| out.line(&format!("Warning: {}", clean(&warning.to_string()))))
+}
+
+fn print_result(out: &mut Out, revision: Option<u64>, is_same: bool) -> io::Result<()> {
+    out.line("")?;
+    out.line(&match revision {
+        Some(revision) => format!("This is revision {revision} of the catalogue."),
+        None if is_same => "The catalogue has this content already.".to_owned(),
+        None => "Nothing was changed (--dry-run).".to_owned(),
+    })
 }
 
 /// Writes the revision that follows `after`, and returns its number.
@@ -294,20 +360,6 @@ async fn newest(ctx: &Context) -> Result<(u64, Catalogue), Failure> {
         Err(failure) if failure.exit == Exit::NotFound => Ok((0, Catalogue::default())),
         found => found,
     }
-}
-
-fn load(path: &Path) -> Result<File, Failure> {
-    let name = path.display().to_string();
-    let unreadable = |why: String| Failure::usage(format!("{name}: cannot be read: {why}")).at("FILE");
-    let about = std::fs::metadata(path).map_err(|error| unreadable(error.to_string()))?;
-    if about.len() > FILE_BYTES_MAX {
-        return Err(unreadable(format!(
-            "it has more than {} MiB",
-            FILE_BYTES_MAX >> 20
-        )));
-    }
-    let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-    Ok(File { name, bytes })
 }
 
 /// Reads a revision of the catalogue; 0 is the newest.
@@ -349,30 +401,6 @@ fn revisions_table(views: &[RevisionView]) -> Table {
         let mut row = vec![view.revision.to_string(), time(view.at_us), view.by.clone()];
         row.extend(sizes.map(|size| size.to_string()));
         table.row(&row);
-    }
-    table
-}
-
-fn tables_table(tables: &[TableReport]) -> Table {
-    let mut table = Table::new(&[
-        ("TABLE", Align::Left),
-        ("CONTAINS", Align::Left),
-        ("ROWS", Align::Right),
-        ("COLUMNS", Align::Left),
-    ]);
-    for one in tables {
-        let columns = one.columns.iter().map(|column| match column.field {
-            Some(field) if column.column.eq_ignore_ascii_case(field.name()) => column.column.clone(),
-            Some(field) => format!("{} = {}", column.column, field.name()),
-            None => format!("{} (ignored)", column.column),
-        });
-        table.row(&[
-            one.table.clone(),
-            one.kind
-                .map_or("nothing known".to_owned(), |kind| kind.name().to_owned()),
-            one.rows.to_string(),
-            columns.collect::<Vec<_>>().join(", "),
-        ]);
     }
     table
 }

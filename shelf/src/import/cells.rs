@@ -436,8 +436,11 @@ impl Cells<'_> {
         let mut named = Vec::new();
         for field in SCOPE_FIELDS {
             let text = self.text(field)?;
+            if text.is_empty() {
+                continue;
+            }
             let listed = self.known.scope(field, &text);
-            if text.is_empty() || listed.is_none() && is_all_stores(&text) {
+            if listed.is_none() && is_all_stores(&text) {
                 continue;
             }
             if field == Field::Store {

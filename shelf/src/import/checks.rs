@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::cells::has_check_digit;
 use super::duplicates::Entry;
+use super::pictures::Named;
 use crate::catalogue::{Catalogue, Scope, Store};
 
 /// Maximum number of examples in a warning.
@@ -163,6 +164,20 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         ),
     ];
     warnings.into_iter().flatten().collect()
+}
+
+/// Warns of products that have nothing to recognise them by. `coming` has the pictures that are yet to be added.
+pub fn thin_products(catalogue: &Catalogue, coming: &[Named]) -> Option<Warning> {
+    let shown: BTreeSet<&String> = coming.iter().map(|named| &named.sku).collect();
+    let thin = catalogue.products.iter().filter(|product| {
+        product.brand.is_empty()
+            && product.aliases.is_empty()
+            && product.pictures.is_empty()
+            && !shown.contains(&product.sku)
+    });
+    let problem =
+        "products have no brand, so without pictures their packs may not be recognised; add a column `brand`";
+    warning(problem, thin.map(|product| product.sku.as_str()))
 }
 
 /// Builds a warning that counts the names in `found` and lists a few as examples. `None` if `found` is empty.

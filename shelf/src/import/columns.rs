@@ -244,7 +244,14 @@ impl Heading {
             let mut names = groups.iter().flat_map(|names| names.split(' '));
             names.any(|name| name.len().abs_diff(self.name.len()) <= 1 && osa_distance(name, &self.name) <= 1)
         };
-        let similar = plan.fields.iter().find(|(_, groups)| is_similar(groups));
+        // `Store 7` and `Cluster A` are no slips of the pen, but columns of a matrix.
+        let is_numbered = self.name.ends_with(|c: char| c.is_ascii_digit())
+            || words(&self.text).last().is_some_and(|word| word.len() == 1);
+        let is_axis = |field: &Field| SCOPE_FIELDS.contains(field) || *field == Field::Sku;
+        let similar = plan
+            .fields
+            .iter()
+            .find(|(field, groups)| is_similar(groups) && !(is_numbered && is_axis(field)));
         similar
             .map(|(field, _)| (usize::MAX, *field))
             .into_iter()

@@ -23,8 +23,8 @@ const MONTHS: [&[&str]; 12] = [
 const SERIAL_ZERO: Date = date(1899, 12, 30);
 /// The numbers that are taken for such days: 2000 to 2099, and 9999-12-31, which stands for "for ever".
 const SERIALS: [std::ops::RangeInclusive<i32>; 2] = [36_526..=73_050, 2_958_465..=2_958_465];
-/// A year of two digits is at least this. In `27-03-01`, `01` is more likely the day than the year 2001.
-const SHORT_YEAR_LEAST: i16 = 20;
+/// In `27-03-01`, a first number from this on may well be the year, and a last one below it the day.
+const SHORT_YEAR_LEAST: &str = "20";
 
 /// Which comes first in a date such as `01/03/2027`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ pub fn read(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
     };
     let date = |year: &str, month: &str, day: &str| {
         let year = match (year.len(), year.parse().ok()?) {
-            (2, year @ SHORT_YEAR_LEAST..) => 2000 + year,
+            (2, year) => 2000 + year,
             (4, year) => year,
             _ => return None,
         };
@@ -80,6 +80,13 @@ pub fn read(text: &str, order: Option<DateOrder>) -> Result<Date, String> {
         [first, second, year] => match (month(first), month(second), order) {
             (Some(month), None, _) => date(year, &month, number(second)),
             (None, Some(month), _) => date(year, &month, number(first)),
+            _ if day.contains('-')
+                && year.len() == 2
+                && *year < SHORT_YEAR_LEAST
+                && *first >= SHORT_YEAR_LEAST =>
+            {
+                None
+            }
             (.., Some(DateOrder::DayFirst)) => date(year, second, first),
             (.., Some(DateOrder::MonthFirst)) => date(year, first, second),
             _ if day.contains('.') => date(year, second, first),

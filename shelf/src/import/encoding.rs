@@ -38,18 +38,25 @@ pub fn decode(file: &File, chosen: Option<&'static Encoding>) -> Result<(String,
     let [ours, theirs] =
         [WINDOWS_1252, guess].map(|encoding| encoding.decode_without_bom_handling(&sample).0);
     let words = |text| str::split(text, |c: char| c.is_ascii() && !c.is_ascii_alphabetic());
-    let example = words(&ours)
-        .zip(words(&theirs))
-        .find(|(ours, theirs)| ours != theirs);
-    let letters = theirs
-        .chars()
-        .filter(|c| !c.is_ascii())
-        .collect::<BTreeSet<char>>();
-    let other_letters = letters.iter().filter(|letter| !ours.contains(**letter)).count();
+    // In western text, signs such as `£` that stand alone mislead the detector.
+    let is_western = is_western(&western);
+    let is_telling = |word: &str| !is_western || word.contains(|c: char| c.is_ascii_alphabetic());
+    let pairs = words(&ours).zip(words(&theirs));
+    let differing: Vec<_> = pairs
+        .filter(|(ours, theirs)| ours != theirs && is_telling(ours))
+        .collect();
+    let letters = differing
+        .iter()
+        .flat_map(|(ours, theirs)| theirs.chars().filter(|letter| !ours.contains(*letter)));
+    let other_letters = letters.collect::<BTreeSet<char>>().len();
+    let example = differing.first();
     let option = format!("add `--encoding {}`", guess.name());
-    if !is_western(&western) || other_letters >= LETTERS_LEAST {
+    if !is_western || other_letters >= LETTERS_LEAST {
         if let Some((_, word)) = example.filter(|_| !file.bytes.contains(&0)) {
-            error.fix = format!("if it has the word `{word}`, {option}; otherwise {}", error.fix);
+            error.fix = format!(
+                "if it has the word `{word}`, {option}; otherwise name another encoding, or {}",
+                error.fix
+            );
         }
         return Err(error);
     }
@@ -145,7 +152,7 @@ mod tests {
             (WINDOWS_1253, "1;Γιαούρτι στραγγιστό\n"),
             (WINDOWS_1250, "1;Masło śmietankowe\n"),
             (WINDOWS_1250, "1;Čerstvé mléko;Kuřecí šunka\n"),
-            (WINDOWS_1254, "1;Süzme yoğurt;Pınar;Kaşar\n"),
+            (WINDOWS_1254, "1;Tam yağlı süzme yoğurt;Kırmızı ışık çayı\n"),
             (SHIFT_JIS, "1;おいしい牛乳\n"),
         ] {
             let bytes = encoding.encode(text).0;

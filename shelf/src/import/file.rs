@@ -42,6 +42,15 @@ impl Sheet {
         }
     }
 
+    /// The sheet's name if the workbook has several, and else the [`Sheet::stem`].
+    pub fn short_name(&self) -> &str {
+        if self.name == self.file {
+            self.stem()
+        } else {
+            &self.tab
+        }
+    }
+
     /// The file's name without its folder and its ending.
     pub fn stem(&self) -> &str {
         let name = self.file.rsplit(['/', '\\']).next().unwrap_or_default();

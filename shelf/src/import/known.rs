@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cells::{check_digit, has_check_digit};
 use super::columns::Columns;
-use super::vocabulary::{CHAIN, GROUP, REGION, STORE, has_word};
+use super::vocabulary::announces_stores;
 use super::words::{Field, Kind};
 use crate::catalogue::{Product, Scope, Store};
 use crate::changes::Filled;
@@ -117,9 +117,7 @@ impl<'a> Known<'a> {
     /// The stores that a text or a part of it names, such as `Prices Tesco` or `0101 Leeds`. The longest name wins, and
     /// then a store.
     pub fn mentioned_in(&self, text: &str) -> Option<Scope> {
-        let is_announced = [STORE, CHAIN, GROUP, REGION]
-            .iter()
-            .any(|names| has_word(names, text));
+        let is_announced = announces_stores(text);
         let is_year = |name: &str| name.len() == 4 && name.starts_with("20");
         let is_telling =
             |name: &String| is_announced || name.chars().count() >= MENTION_LEAST && !is_year(name);

@@ -185,8 +185,14 @@ fn value_columns(
     let has_digit = |name: &str| name.contains(|c: char| c.is_ascii_digit());
     let is_money = |at: usize| table.content(at) == Content::Money;
     if let Some((first, field, name)) = listed.first() {
-        // Words in a single column, such as `Online`, are rather a remark than the marks of a matrix.
-        if listed.len() == 1 && table.content(*first) == Content::Text {
+        // A single column such as `Online` or `Large pack` may just describe the rows.
+        let is_exact = axis != Axis::Stores || known.named_by(&table.columns.all[*first].name).is_some();
+        let is_telling = match table.content(*first) {
+            Content::Empty | Content::Text => false,
+            Content::Money => true,
+            _ => is_exact || has_digit(name),
+        };
+        if listed.len() == 1 && !is_telling {
             return None;
         }
         let is_alike = |at: usize, other: &str| {

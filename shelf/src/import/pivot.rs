@@ -9,7 +9,7 @@ use rebound_text::Row;
 
 use super::noise::{is_total, subject};
 use super::table::Table;
-use super::words::{Field, Kind, SCOPE_FIELDS};
+use super::words::{Field, Kind, PRODUCT_FIELDS, SCOPE_FIELDS};
 use super::{EmptyCells, Notes};
 
 /// The columns whose empty cells repeat the cell above, from left to right, each with its last value.
@@ -51,7 +51,7 @@ impl Pivot {
         let filled = format!("Empty cells of `{name}` were filled from above, as in a pivot table.");
         if is_certain || !shape.headings.is_empty() || is_scope && shape.has_repeats {
             notes.remark(filled);
-        } else if shape.has_gap && (is_scope || shape.empty > shape.named) {
+        } else if PRODUCT_FIELDS.contains(field) || shape.has_gap && (is_scope || shape.empty > shape.named) {
             let meaning = if is_scope {
                 "mean all stores"
             } else {
@@ -127,7 +127,14 @@ fn labels(table: &Table<'_>) -> Vec<(usize, Field, String)> {
                 matches!(field, Planogram | Bay | Shelf) || field == Store && !columns.has(&[Planogram])
             }
             Kind::MustStock | Kind::Prices | Kind::Displays => {
-                SCOPE_FIELDS.contains(&field) || is_left && at > 0 && matches!(field, From | To)
+                let is_only_number = PRODUCT_FIELDS.map(|field| columns.has(&[field])) != [true; 2];
+                let groups_stores = PRODUCT_FIELDS.contains(&field)
+                    && at == 0
+                    && is_only_number
+                    && columns.has(&SCOPE_FIELDS);
+                groups_stores
+                    || SCOPE_FIELDS.contains(&field)
+                    || is_left && at > 0 && matches!(field, From | To)
             }
         }
     };

@@ -22,9 +22,10 @@ use crate::catalogue::Catalogue;
 /// A table with fewer known columns gets no advice on which column it lacks.
 const KNOWN_LEAST: usize = 2;
 
+const NO_TABLE: &str = "has no table with known columns";
 /// What files must have at least.
 const NEEDED: &str = "products need the columns `sku` and `name`; stores need `store`; must-stock products need `sku` \
-     and `store`, `channel` or `min_facings`; prices need `sku` and `price`; planograms need `planogram`, `shelf`, \
+     and `store`, `channel` or `min_facings`; prices need `sku` and `price`; planograms need `shelf`, \
      `position` and `sku`; targets need `category`, `brand` and `facing_share`; displays need `displays` and `store`, \
      `chain`, `channel`, `brand` or `from`; `--as` names the kind of a list with fewer columns";
 
@@ -99,8 +100,6 @@ pub fn read(old: &Catalogue, files: &[File], options: Options) -> Result<Import,
     (import.lists.products, import.lists.stores) = (products, stores);
     Ok(import)
 }
-
-const NO_TABLE: &str = "has no table with known columns";
 
 impl<'a> Reader<'a> {
     fn position(&self, sheet: &Sheet) -> usize {

@@ -141,6 +141,10 @@ impl Rows<'_> {
         {
             given.push((field, name));
         }
+        // A planogram that no column names is called like its sheet or file.
+        if columns.kind == Kind::Planograms && !columns.has(&[Field::Planogram, Field::Store]) {
+            given.push((Field::Planogram, self.table.sheet.short_name()));
+        }
         let cells = Cells {
             row,
             columns,

@@ -10,6 +10,7 @@ use super::cells::{clean, is_all_stores, is_digits};
 use super::columns::MAP;
 use super::known::Known;
 use super::table::{Content, Table};
+use super::vocabulary::{ABOUT_DAYS, announces_stores, has_word};
 use super::words::{Field, Kind, SCOPE_FIELDS};
 use crate::catalogue::Scope;
 
@@ -17,8 +18,18 @@ use crate::catalogue::Scope;
 /// names of the file's other sheets with this kind of list.
 pub fn find(table: &mut Table<'_>, siblings: &[&str], known: &Known<'_>, notes: &mut Notes) -> Option<Scope> {
     let kind = table.columns.kind;
-    if !kind.has_scope() && kind != Kind::Targets {
-        return None;
+    match kind {
+        Kind::Products | Kind::Stores => return None,
+        Kind::Planograms => return known.named_by(&table.sheet.tab),
+        _ => {}
+    }
+    let titles = table.titles();
+    let has_days = table.columns.has(&[Field::From, Field::To]);
+    if let Some(title) = titles
+        .iter()
+        .find(|title| !has_days && has_word(ABOUT_DAYS, title))
+    {
+        notes.doubt(format!("The rules hold on all days, whatever `{title}` says. To limit them, add the columns `from` and `to`."));
     }
     if kind.has_scope() {
         ignore_descriptions(table, known);
@@ -60,11 +71,15 @@ pub fn find(table: &mut Table<'_>, siblings: &[&str], known: &Known<'_>, notes: 
     let mut texts = [tab, table.sheet.stem()]
         .map(str::to_owned)
         .into_iter()
-        .chain(table.titles());
+        .chain(titles.clone());
     if let Some(scope) = texts.find_map(|text| known.mentioned_in(&text)) {
         let name = scope.name();
         notes.doubt(format!(
             "The rules are for all stores, although a name or title mentions {name}. {fix}"
+        ));
+    } else if let Some(title) = titles.iter().find(|title| announces_stores(title)) {
+        notes.doubt(format!(
+            "The rules are for all stores, whatever `{title}` says. {fix}"
         ));
     } else if !siblings.is_empty() {
         notes.doubt(format!(

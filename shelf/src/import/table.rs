@@ -209,6 +209,15 @@ impl<'a> Table<'a> {
                     .has(&[Field::Brand, Field::Category, Field::Chain, Field::Channel])
                 && !known.is_richer_than(&self.columns)
                 && self.rows().count() >= known.count(self.columns.kind);
+            // A full list of products with one column `Online` is just that.
+            if is_both
+                && matrix
+                    .matrix
+                    .as_ref()
+                    .is_some_and(|matrix| matrix.columns.len() == 1)
+            {
+                return Ok(vec![self]);
+            }
             return Ok(is_both.then_some(self).into_iter().chain([matrix]).collect());
         }
         if chosen.is_some() || !self.is_master_list() || !self.is_mostly_known(known) {

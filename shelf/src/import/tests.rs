@@ -4,6 +4,14 @@ use super::*;
 use crate::catalogue::{DisplayRule, MustStock, Period, Place, Planogram, PriceRule, Product, Store, Target};
 use crate::price::Price;
 
+mod cases;
+mod customer;
+mod kinds;
+mod round_trip;
+mod rows;
+mod scopes;
+mod shown;
+
 fn file(name: &str, bytes: impl Into<Vec<u8>>) -> File {
     File {
         name: name.to_owned(),
@@ -538,7 +546,13 @@ fn damaged_files_are_errors_and_never_a_crash() {
     };
     let psa = "Planogram,a\nSegment,,,0,100\nFixture,0,,,0,1,2\nPosition,5,,,1,2,3,4,5,6,7,8,9,1,2\n";
     let mut refused = 0;
-    for bytes in [PRODUCTS.as_bytes().to_vec(), workbook(), psa.into()] {
+    for bytes in [
+        PRODUCTS.as_bytes().to_vec(),
+        workbook(),
+        psa.into(),
+        shown::xls(),
+        shown::ods(),
+    ] {
         for _ in 0..200 {
             let mut bytes = bytes.clone();
             bytes.truncate(bytes.len() - next(2) * next(bytes.len()));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
-use super::checks::{Warning, check, warning};
+use super::checks::{Warning, check, thin_products, warning};
 use super::known::{Known, Spelling};
 use super::words::{Field, Kind};
 use super::{Import, pictures};
@@ -49,6 +49,9 @@ impl Catalogue {
         let mut warnings = import.warnings;
         warnings.extend(new.assign_planograms(self, users, &renewed, is_new_list));
         warnings.extend(check(&new));
+        if import.kinds.contains(&Kind::Products) {
+            warnings.extend(thin_products(&new, &import.pictures));
+        }
         (new, warnings)
     }
 

@@ -21,6 +21,13 @@ pub fn has_word(names: &str, text: &str) -> bool {
     words(text).any(|word| has_name(names, &word))
 }
 
+/// True if the text has a word such as `store` or `cluster`.
+pub fn announces_stores(text: &str) -> bool {
+    [STORE, CHAIN, GROUP, REGION]
+        .iter()
+        .any(|names| has_word(names, text))
+}
+
 /// Names for the number of a product in the customer's own system.
 pub const SKU: &str = "sku articlenumber articleno articleid articlecode itemnumber itemno itemid \
      itemcode productnumber productno productid productcode material materialnumber materialno \
@@ -110,3 +117,5 @@ pub const BOTTOM: &str = "bottom floor unten bas abajo";
 /// Words in the name of a file or sheet that say what it lists.
 pub const ABOUT_MUST_STOCK: &str = "must muststock musthave msl pflichtsortiment pflichtartikel";
 pub const ABOUT_PRICES: &str = "price prices pricelist rrp preise preisliste prix tarif precios";
+/// Words in a title that may limit the days of the rules below it.
+pub const ABOUT_DAYS: &str = "valid effective until promo promotion week gultig aktion kw valable valido";

@@ -371,12 +371,7 @@ pub const PLANS: [Plan; 7] = [
             (Field::SalesRegion, &[REGION]),
             (Field::StoreGroup, &[GROUP]),
         ],
-        needed: &[
-            &[Field::Planogram, Field::Store],
-            &[Field::Shelf],
-            &[Field::Position],
-            &[Field::Sku, Field::Gtin],
-        ],
+        needed: &[&[Field::Shelf], &[Field::Position], &[Field::Sku, Field::Gtin]],
     },
     Plan {
         kind: Kind::Targets,

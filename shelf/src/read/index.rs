@@ -2,7 +2,8 @@
 //!
 //! A pack is named in two steps, because most words of a pack, such as `lemon`, are on the packs of many brands. First,
 //! a phrase that identifies by itself must have been read: a brand, an alias, or the name of a product without a brand.
-//! Then the other words decide between the products of the brand.
+//! Then the other words decide between the products of the brand. Products without a brand whose names begin with the
+//! same word are treated like one brand, but each is named only if all its words were read.
 
 mod fit;
 mod name;
@@ -18,6 +19,8 @@ use crate::catalogue::{Catalogue, PRODUCTS_MAX, Product};
 
 /// Maximum number of words that are compared with the catalogue, per line of text and per pack.
 const READ_MAX: usize = 64;
+/// The first word of a name stands in for a brand only if it has this many letters. `The` and `Bio` do not.
+const BRAND_LETTERS_LEAST: usize = 4;
 
 /// A catalogue, indexed to find products by the words on their packs. It is slow to build, so reuse it.
 #[derive(Clone, Debug, Default)]
@@ -69,8 +72,13 @@ impl Index {
     pub fn new(catalogue: Catalogue) -> Index {
         let mut dictionary = Dictionary::default();
         let mut drafts = Vec::new();
+        let mut beginnings: BTreeMap<Term, u32> = BTreeMap::new();
+        for first in catalogue.products.iter().filter_map(first_word) {
+            *beginnings.entry(first).or_default() += 1;
+        }
         for (number, product) in catalogue.products.iter().take(PRODUCTS_MAX).enumerate() {
-            draft(product, number as u32, &mut dictionary, &mut drafts);
+            let shared = first_word(product).filter(|first| beginnings[first] > 1);
+            draft(product, number as u32, shared, &mut dictionary, &mut drafts);
         }
         dictionary.seal();
         drafts.sort_unstable();
@@ -199,11 +207,26 @@ struct Draft {
     rest: Vec<TermId>,
 }
 
-/// Adds the ways in which a product may be printed: with its brand, name and size, and with each alias alone.
-fn draft(product: &Product, number: u32, dictionary: &mut Dictionary, drafts: &mut Vec<Draft>) {
+/// The word that the name of a product without a brand begins with, if it is long enough to be a brand.
+fn first_word(product: &Product) -> Option<Term> {
+    let name = product.brand.is_empty().then_some(&product.name)?;
+    let first = terms(name).into_iter().next();
+    first.filter(|first| !first.is_amount && first.text.chars().count() >= BRAND_LETTERS_LEAST)
+}
+
+/// Adds the ways in which a product may be printed: with its brand, name and size, and with each alias alone. `shared`
+/// stands in for the brand of a product that has none.
+fn draft(
+    product: &Product,
+    number: u32,
+    shared: Option<Term>,
+    dictionary: &mut Dictionary,
+    drafts: &mut Vec<Draft>,
+) {
+    let shared = shared.map(|term| vec![dictionary.add(term)]);
     let mut ids =
         |text: &str| -> Vec<TermId> { terms(text).into_iter().map(|term| dictionary.add(term)).collect() };
-    let (brand, name) = (ids(&product.brand), ids(&product.name));
+    let (brand, name) = (shared.unwrap_or_else(|| ids(&product.brand)), ids(&product.name));
     let is_brand = !brand.is_empty();
     let mark = if is_brand { brand } else { name.clone() };
     let mut rest = [name, ids(&product.size)].concat();

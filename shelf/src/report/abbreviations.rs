@@ -41,7 +41,7 @@ pub fn is_printed(product: &Product, scene: &Scene, photos: &[&Photo]) -> bool {
     };
     scene
         .counted()
-        .filter(|pack| pack.brand == Some(&product.brand))
+        .filter(|pack| pack.brand.unwrap_or_default() == product.brand)
         .any(is_on)
 }
 

@@ -89,6 +89,7 @@ impl Report {
             figures.perfect_store = None;
         }
 
+        let must_stock = Some(stock.counts(rules.must_stock.len()));
         let mut drafts = stock.drafts;
         drafts.extend(corrections(&prices));
         if complete {
@@ -124,6 +125,7 @@ impl Report {
                 .collect(),
             planograms,
             displays,
+            must_stock,
             not_checked: stock.not_checked,
             prices_not_checked,
             overlaps,

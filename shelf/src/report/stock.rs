@@ -18,7 +18,7 @@ use super::rules::Rules;
 use super::scene::{Pack, Scene};
 use super::unknown::{SURE, Unknown};
 use super::vacancy::{self, Missing, Vacant};
-use super::{Cause, NotChecked, Task, WhyNotChecked};
+use super::{Cause, MustStockCounts, NotChecked, Task, WhyNotChecked};
 
 /// If this percentage of a shelf's packs is surely named, a product that none of them comes near is missing.
 const SURELY_NAMED: usize = 95;
@@ -28,6 +28,8 @@ const SURELY_NAMED: usize = 95;
 pub struct Stock<'a> {
     /// Number of must-stock products that were seen. A product counts only if its absence would have been noticed, too.
     pub seen: u32,
+    /// Number of must-stock products that were seen, also those that `seen` leaves out.
+    present: u32,
     pub missing: u32,
     /// The products of questions, answered or not, the most important first.
     pub asked: Vec<&'a Product>,
@@ -71,6 +73,7 @@ impl<'a> Check<'_, 'a> {
             match self.verdict(product) {
                 Some(Verdict::Yes) => {
                     stock.seen += 1;
+                    stock.present += 1;
                     stock.asked.push(product);
                 }
                 None if self.is_seen(product) => self.count(product, &mut stock),
@@ -114,6 +117,7 @@ impl<'a> Check<'_, 'a> {
         let cover = self.coverage.of(product);
         let is_covered = matches!(cover, Cover::Whole | Cover::Partly | Cover::NoCategory);
         let is_compared = self.scene.recognition.compared(product);
+        stock.present += 1;
         // With pictures, the report would have asked about the product, whatever a retake may hide.
         stock.seen += u32::from(is_covered || (is_compared && cover == Cover::Retake));
         let facings = self.scene.facings(&product.sku);
@@ -234,6 +238,17 @@ impl<'a> Stock<'a> {
             why,
             cause,
         });
+    }
+
+    /// What became of the `total` products of the store's must-stock list.
+    pub fn counts(&self, total: usize) -> MustStockCounts {
+        MustStockCounts {
+            total: total as u32,
+            present: self.present,
+            missing: self.missing,
+            asked: self.open.len() as u32,
+            not_checked: self.not_checked.len() as u32,
+        }
     }
 
     /// How many products may be on the photos, and were neither recognised nor asked about.

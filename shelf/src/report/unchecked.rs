@@ -6,6 +6,18 @@ use crate::price::Price;
 
 use super::{Region, Report, WhyNoDisplays};
 
+/// What a report says about the store's must-stock products. Each is in exactly one of the four groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MustStockCounts {
+    pub total: u32,
+    /// Seen on a photo, or confirmed by the rep. Availability leaves out those whose absence would not have been noticed.
+    pub present: u32,
+    pub missing: u32,
+    /// The products of open questions.
+    pub asked: u32,
+    pub not_checked: u32,
+}
+
 /// A must-stock product that no photo shows, but that is not certain to be missing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NotChecked {

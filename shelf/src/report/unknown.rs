@@ -86,6 +86,8 @@ impl<'a> Unknown<'a> {
             || match self.pack.brand {
                 // A price that no product of the brand should have is just wrong, and excludes none.
                 Some(_) => price != Some(false) || !self.has_known_price,
+                // The pack's brand may well have been read, but the catalogue cannot say that it is this product's.
+                None if product.brand.is_empty() => price != Some(false),
                 None => price == Some(true) && self.pack.category == Some(&product.category),
             }
     }

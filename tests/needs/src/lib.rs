@@ -32,6 +32,7 @@ macro_rules! needs {
 needs! {
     AGE: "age", "install the package age";
     CAMPAIGN_TOOLS: "campaign-tools", "run as root, after `make tools`";
+    CASES: "cases", "see docs/DATA.md";
     CHROMIUM: "chromium", "install the package chromium";
     DATA: "data", "see docs/DATA.md";
     FAKETIME: "faketime", "install the package faketime";
@@ -110,15 +111,31 @@ impl Need {
 #[must_use]
 #[track_caller]
 pub fn data(folder: &str) -> Option<PathBuf> {
+    existing(data_folder().join(folder), Need::DATA)
+}
+
+/// A folder of sample files of customers, such as `catalogue`. It lies in `cases`, beside the folder of [`data`].
+#[must_use]
+#[track_caller]
+pub fn cases(folder: &str) -> Option<PathBuf> {
+    existing(data_folder().with_file_name("cases").join(folder), Need::CASES)
+}
+
+fn data_folder() -> PathBuf {
     let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = env::var_os("REBOUND_SHARED_DATA")
-        .map_or_else(beside, PathBuf::from)
-        .join(folder);
-    if !path.is_dir() {
-        Need::DATA.skip(&format!("no folder {folder}"));
+    env::var_os("REBOUND_SHARED_DATA").map_or_else(beside, PathBuf::from)
+}
+
+#[track_caller]
+fn existing(folder: PathBuf, need: Need) -> Option<PathBuf> {
+    if !folder.is_dir() {
+        need.skip(&format!(
+            "no folder {}",
+            folder.file_name().unwrap_or_default().display()
+        ));
         return None;
     }
-    Some(path)
+    Some(folder)
 }
 
 /// The name of the running test. nextest gives it in a variable, and `cargo test` names the thread after it.

@@ -179,7 +179,9 @@ impl<'a> Candidate<'a> {
         let sure = SURE * less(AFTER_WRONG_LETTER, !is_exact) / 100;
         let of_product = less(AFTER_UNREAD, self.unread > 0) * less(AFTER_SHORTER_NAME, rivals.longer);
         let brand = brand(self.product).filter(|_| !rivals.brand);
-        match (rivals.product, brand) {
+        // Without a brand, only the whole name identifies a product.
+        let is_open = rivals.product || self.product.brand.is_empty() && self.unread > 0;
+        match (is_open, brand) {
             (false, _) => Name {
                 product: Some(self.product),
                 brand,
@@ -244,6 +246,21 @@ mod tests {
             "`light` may just not have been read"
         );
         assert!(certainty("KORVIM ORANGE") < certainty("KORVIN ORANGE"));
+    }
+
+    #[test]
+    fn without_brands_all_words_of_a_name_identify_a_product() {
+        let index = index(&["/ Korvin Lemon 1 l", "/ Korvin Blood Orange 1 l", "/ Milk 1 l"]);
+        for (pack, wanted) in [
+            ("KORVIN LEMON", "0"),
+            ("KORVIN BLOOD ORANGE", "1"),
+            ("KORVIN ORANGE", "?"),
+            ("KORVIN", "?"),
+            ("MILK", "?"),
+            ("MILK 1 l", "2"),
+        ] {
+            assert_eq!(name(&index, pack).0, wanted, "{pack}");
+        }
     }
 
     #[test]

@@ -248,3 +248,19 @@ fn a_move_says_where_the_pack_goes() {
     assert_eq!(to("oat*2\nrice*3 nut"), [200, 0, 300, 200]);
     assert_eq!(to("_ corn*2\nrice*3 nut"), [0, 0, 100, 200]);
 }
+
+#[test]
+fn each_must_stock_product_is_in_one_group() {
+    let all = ["bran", "corn", "nut", "oat", "unlisted"].map(|sku| (sku, 1, 0));
+    let counts = |photo| {
+        let report = Visited::new(catalogue().must_stock(&all), &[photo]).report();
+        let counts = report.must_stock.unwrap();
+        let groups = [counts.present, counts.missing, counts.asked, counts.not_checked];
+        assert_eq!((groups.iter().sum::<u32>(), counts.total), (5, 5), "{photo}");
+        groups
+    };
+    assert_eq!(counts("oat nut corn"), [3, 1, 0, 1]);
+    // One pack does not show that the shelf was photographed, but it is there.
+    assert_eq!(counts("oat"), [1, 0, 0, 4]);
+    assert_eq!(counts("oat ?Holmara corn")[0], 2);
+}
