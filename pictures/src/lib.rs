@@ -29,6 +29,7 @@ use alike::Signature;
 pub use find::{FoundPictures, Source, find};
 pub use load::{Downloader, read};
 pub use prepare::{crop, decode, jpeg, prepare, shrink, upright};
+pub use rebound_jpeg::Upright;
 
 /// How many pictures are loaded at once.
 const LOADS_AT_ONCE: usize = 32;

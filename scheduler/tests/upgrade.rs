@@ -22,6 +22,7 @@ async fn greet(leader: &str, session: &(String, u64)) -> ((String, u64), u32, St
     let Some(Heard::Welcome(welcome)) = heard.message().await.unwrap().unwrap().body else {
         panic!("the first message is the welcome");
     };
+    assert!(welcome.servers.len() == 3 && welcome.servers.iter().any(|one| one == leader));
     ((welcome.cluster, welcome.worker), welcome.result_bytes_max, heard)
 }
 

@@ -22,7 +22,7 @@ mod live;
 mod name;
 mod stream;
 
-pub use accept::{Proof, accept};
+pub use accept::{Proof, Protocol, accept};
 pub use authority::{Authority, Request, SignError};
 pub use certificate::{Certificate, REPLACED, Refusal, fingerprint};
 #[cfg(feature = "grpc")]

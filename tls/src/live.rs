@@ -23,9 +23,6 @@ use crate::name::Who;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 /// gRPC's protocol.
 const GRPC: &[u8] = b"h2";
-/// The protocols that servers accept (ALPN), in order of preference. A client that offers both is taken to want
-/// metrics, which are served only over HTTP/1.1.
-const PROTOCOLS: [&[u8]; 2] = [b"http/1.1", GRPC];
 
 /// The credentials of a process. New connections use the newest ones; open connections stay as they are.
 #[derive(Debug)]
@@ -225,7 +222,7 @@ fn server(
     // A resumed session would skip the check of the certificate, which may have expired meanwhile.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+    config.alpn_protocols = vec![GRPC.to_vec()];
     Ok(config)
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rebound_tls::{
-    Authority, Credentials, Live, Name, Proof, Refusal, Request, Role, Security, Who, accept, connect,
-    fingerprint, root_cause,
+    Authority, Credentials, Live, Name, Proof, Protocol, Refusal, Request, Role, Security, Who, accept,
+    connect, fingerprint, root_cause,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -56,7 +56,7 @@ async fn proof(server: &Live, client: &Security) -> Proof {
     let calling = connect(&endpoint, client, None);
     let accepting = async {
         let (stream, _) = listener.accept().await.unwrap();
-        accept(stream, server).await.unwrap().1
+        accept(stream, server, Protocol::Grpc).await.unwrap().1
     };
     tokio::select! {
         proof = accepting => proof,
@@ -72,7 +72,7 @@ async fn refused(server: &Live, client: &Security, id: Option<u64>) -> String {
     let endpoint = Endpoint::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
     let accepting = async {
         let (stream, _) = listener.accept().await.unwrap();
-        let _ = accept(stream, server).await;
+        let _ = accept(stream, server, Protocol::Grpc).await;
         std::future::pending::<()>().await
     };
     let error = tokio::select! {
@@ -239,7 +239,7 @@ async fn malformed_handshakes_harm_nobody_else() {
         stranger.write_all(&bytes).await.unwrap();
         stranger.shutdown().await.unwrap();
         let (stream, _) = listener.accept().await.unwrap();
-        match accept(stream, &server).await {
+        match accept(stream, &server, Protocol::Grpc).await {
             Ok((_, proof)) => assert_eq!(proof, Proof::Plain, "{bytes:x?}"),
             Err(error) => assert_ne!(error.kind(), ErrorKind::OutOfMemory),
         }

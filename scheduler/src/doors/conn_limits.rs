@@ -20,7 +20,7 @@ use futures_util::Stream;
 use futures_util::stream::unfold;
 use hyper::body::{Frame, SizeHint};
 use rebound_service::ApiError;
-use rebound_tls::{Live, Proof, Stream as Secured, accept};
+use rebound_tls::{Live, Proof, Protocol, Stream as Secured, accept};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -110,7 +110,11 @@ impl Remote {
 /// Identifies the other end of a connection, and encrypts the connection if that end begins a TLS handshake. Without
 /// credentials (`live` is `None`), this server never encrypts. Returns `None` if the handshake fails or times out, or
 /// if the other end is on another machine, has no valid certificate, and too many such connections are open.
-pub async fn handshake(stream: TcpStream, live: Option<&Live>) -> Option<(Secured, Remote)> {
+pub async fn handshake(
+    stream: TcpStream,
+    live: Option<&Live>,
+    protocol: Protocol,
+) -> Option<(Secured, Remote)> {
     let address = stream.peer_addr().ok();
     let Some(live) = live else {
         let remote = Remote {
@@ -119,7 +123,7 @@ pub async fn handshake(stream: TcpStream, live: Option<&Live>) -> Option<(Secure
         };
         return Some((Secured::Plain(stream), remote));
     };
-    match tokio::time::timeout(HANDSHAKE_TIMEOUT, accept(stream, live)).await {
+    match tokio::time::timeout(HANDSHAKE_TIMEOUT, accept(stream, live, protocol)).await {
         Ok(Ok((stream, proof))) => {
             let is_known = matches!(proof, Proof::Certificate(_));
             let mut remote = Remote {
@@ -227,7 +231,7 @@ pub struct Connection<S, I = ConnHandle> {
 impl Connection<TcpStream> {
     /// Finds out who is at the other end; see [`handshake`].
     pub async fn handshake(self, live: Option<&Live>) -> Option<Connection<Secured>> {
-        let (stream, remote) = handshake(self.stream, live).await?;
+        let (stream, remote) = handshake(self.stream, live, Protocol::Grpc).await?;
         let info = ConnHandle { remote, ..self.info };
         Some(Connection { stream, info })
     }
@@ -236,7 +240,7 @@ impl Connection<TcpStream> {
 impl Connection<Secured, Remote> {
     /// A connection on the listener for other servers; see [`handshake`].
     pub async fn of_server(stream: TcpStream, live: Option<&Live>) -> Option<Connection<Secured, Remote>> {
-        let (stream, info) = handshake(stream, live).await?;
+        let (stream, info) = handshake(stream, live, Protocol::Grpc).await?;
         Some(Connection { stream, info })
     }
 }

@@ -11,7 +11,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rebound_service::Principal;
 use rebound_service::backend::Node as _;
-use rebound_tls::{Role, Who};
+use rebound_tls::{Protocol, Role, Who};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 
@@ -62,8 +62,12 @@ pub async fn serve(listener: TcpListener, pages: Pages, mut stop: watch::Receive
         };
         let (pages, mut stop) = (pages.clone(), stop.clone());
         tokio::spawn(async move {
-            let Some((stream, remote)) =
-                handshake(stream, pages.credentials.live().map(|live| &**live)).await
+            let Some((stream, remote)) = handshake(
+                stream,
+                pages.credentials.live().map(|live| &**live),
+                Protocol::Http1,
+            )
+            .await
             else {
                 return;
             };

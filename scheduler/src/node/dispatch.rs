@@ -214,7 +214,13 @@ impl Node {
         } else {
             RESULT_BYTES_BEFORE
         };
-        link.welcome(&cluster, worker, term, now, orphan_for, max);
+        let servers = self
+            .roster
+            .members()
+            .into_values()
+            .map(|member| member.client)
+            .collect();
+        link.welcome(&cluster, worker, term, now, orphan_for, max, servers);
         if let Some(older) = self.links.insert(worker, link) {
             older.close(None);
         }

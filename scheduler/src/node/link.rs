@@ -85,6 +85,7 @@ impl Link {
 
     /// Tells the agent that its worker has a session: a new one, or the worker's previous one. `result_bytes_max` is
     /// the largest result that every server of the cluster accepts.
+    #[allow(clippy::too_many_arguments, reason = "each is a field of the message")]
     pub fn welcome(
         &self,
         cluster: &ClusterId,
@@ -93,12 +94,14 @@ impl Link {
         now: Time,
         orphan_for: Duration,
         result_bytes_max: usize,
+        servers: Vec<String>,
     ) {
         let mut session = self.session();
         (session.cluster, session.worker) = (cluster.clone(), worker);
         drop(session);
         let welcome = v1::Welcome {
             result_bytes_max: result_bytes_max as u32,
+            servers,
             ..agent::welcome(cluster, worker, term, now, orphan_for)
         };
         self.send(Body::Welcome(welcome));

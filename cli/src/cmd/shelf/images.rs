@@ -4,12 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use image::RgbImage;
 use percent_encoding::percent_decode_str;
 use rebound_aws::Access;
 use rebound_aws::s3::{self, Buckets};
 use rebound_client::Client;
-use rebound_pictures::{Downloader, decode, jpeg, shrink};
+use rebound_pictures::{Downloader, Upright, decode, jpeg, shrink};
 use rebound_shelf::page::Images;
 use rebound_shelf::report::Report;
 use rebound_shelf::shelf::Shelf;
@@ -27,7 +26,7 @@ const PICTURE_SIDE: u32 = 264;
 /// How many photos or pictures are loaded at once.
 const AT_ONCE: usize = 4;
 /// Largest photo that is read from S3, in bytes.
-const S3_BYTES_MAX: u64 = 32 << 20;
+const S3_BYTES_MAX: u64 = 128 << 20;
 /// Time limit of one download from S3.
 const S3_TIME_MAX: Duration = Duration::from_secs(60);
 /// Where a bucket is looked for first, unless `AWS_REGION` names a region. S3 then names the right one.
@@ -126,23 +125,26 @@ async fn photos(report: &mut Report) -> (Images, Vec<String>) {
     let loaded = stream::iter(read).map(|(index, uri, shelf)| async move {
         let photo = photos.read(uri).await.and_then(|bytes| upright(&bytes, shelf));
         if let Ok(photo) = &photo {
-            (shelf.width, shelf.height) = photo.dimensions();
+            (shelf.width, shelf.height) = photo.size;
         }
-        (index, uri, photo.map(|photo| jpeg(&shrink(photo, side))))
+        (index, uri, photo.map(|photo| jpeg(&shrink(photo.image, side))))
     });
     for (index, uri, photo) in loaded.buffered(AT_ONCE).collect::<Vec<_>>().await {
         match photo {
             Ok(photo) => drop(images.photos.insert(index, photo)),
-            Err(why) => problems.push(format!("The page has grey boxes for {uri}, which {why}")),
+            Err(why) => {
+                let uri = rebound_text::hide_signature(uri);
+                problems.push(format!("The page has grey boxes for {uri}, which {why}"));
+            }
         }
     }
     (images, problems)
 }
 
 /// Decodes a photo. Refuses one that has another size than `shelf`: the boxes would not fit it.
-pub fn upright(bytes: &[u8], shelf: &Shelf) -> Result<RgbImage, String> {
-    let photo = decode(bytes).map_err(|why| why.to_string())?;
-    let (width, height) = photo.dimensions();
+pub fn upright(bytes: &[u8], shelf: &Shelf) -> Result<Upright, String> {
+    let photo = rebound_pictures::upright(bytes).map_err(|why| why.to_string())?;
+    let (width, height) = photo.size;
     if shelf.width > 0 && (width, height) != (shelf.width, shelf.height) {
         return Err(format!(
             "has {width} × {height} pixels, but the recogniser recorded {} × {}",
@@ -154,6 +156,7 @@ pub fn upright(bytes: &[u8], shelf: &Shelf) -> Result<RgbImage, String> {
 
 #[cfg(test)]
 mod tests {
+    use image::RgbImage;
     use serde_json::json;
 
     use super::*;

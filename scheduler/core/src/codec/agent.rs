@@ -10,7 +10,9 @@ use crate::command::{Join, TaskResults};
 use crate::event::Verdict;
 use crate::leader::Cursors;
 use crate::leader::pace::Pace;
-use crate::limits::{PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT};
+use crate::limits::{
+    DELAYED_JOBS_MAX, PACE_US_MAX, PACES_MAX, RESULTS_PER_REPORT_MAX, STARTED_MAX, WORKER_HEARTBEAT,
+};
 use crate::records::photos::Joined;
 use crate::records::rows::{Row, RowsBuilder};
 use crate::replica::effects::{Desired, DesiredRun};
@@ -89,13 +91,13 @@ pub fn worker_message(wire: v1::AgentMessage) -> Result<Option<WorkerMessage>, C
             started,
             at_risk,
             generation: _,
-            delayed: _,
+            delayed,
         })) => Some(WorkerMessage::Heartbeat {
             running,
             spooled,
             spool_full,
             pace: pace(answer_us, fetch_us, &paces),
-            cursors: cursors(&started),
+            cursors: cursors(&started, &delayed),
             at_risk,
         }),
         Some(Body::Results(results)) => {
@@ -136,11 +138,13 @@ fn pace(answer: u64, fetch: u64, paces: &[v1::Pace]) -> Pace {
 }
 
 /// How far a worker is in its runs, as it reported: for each run, the first task that has not started.
-fn cursors(started: &[v1::Started]) -> Cursors {
+fn cursors(started: &[v1::Started], delayed: &[v1::Delayed]) -> Cursors {
     let mut cursors = Cursors::default();
     for one in started.iter().take(STARTED_MAX) {
         cursors.record(JobId(one.job), Fence(one.given), one.next);
     }
+    let delayed = delayed.iter().take(DELAYED_JOBS_MAX);
+    cursors.delayed = delayed.map(|one| (JobId(one.job), one.count)).collect();
     cursors
 }
 

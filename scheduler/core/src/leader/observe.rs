@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::leader::failing_workers::{FailedPhotos, WorkerFailures};
 use crate::leader::pace::{Pace, credit};
+use crate::limits::{CREDIT_TASKS_MAX, DELAYED_PER_JOB_MAX};
 use crate::plan::PlacementLimits;
 use crate::plan::observation::{Demand, Observation, Share, WorkerView};
 use crate::state::State;
 use crate::state::work::jobs::{Job, QueueKey};
 use crate::state::work::worker_load::in_use;
 use crate::state::work::workers::{SessionState, Worker};
-use crate::types::{EnvId, JobId, SpecId, Time, WorkerId};
+use crate::types::{EnvId, JobId, Resources, SpecId, Time, WorkerId};
 
 pub mod fleet;
 pub mod tails;
@@ -34,6 +35,27 @@ pub struct WorkerInfo<'a> {
 }
 
 impl WorkerInfo<'_> {
+    /// The number of the worker's photos that wait for their source, and the resources that they would need. They take
+    /// no credit, so that they keep no other photos away. At most [`CREDIT_TASKS_MAX`] count as such.
+    fn delayed(&self, state: &State, id: WorkerId) -> (u32, Resources) {
+        let (mut sum, mut resources) = (0, Resources::default());
+        let Some(cursors) = self.cursors.filter(|cursors| !cursors.delayed.is_empty()) else {
+            return (sum, resources);
+        };
+        // The report may be older than the runs, so count only photos that the worker still holds.
+        let mut reported = cursors.delayed.clone();
+        for (key, run) in state.runs.of_worker(id) {
+            if let (Some(left), Some(spec)) = (reported.get_mut(&key.job), state.specs.get(run.spec)) {
+                let in_run = u32::try_from(key.last - run.first + 1).unwrap_or(u32::MAX);
+                let count = in_run.min(*left).min(CREDIT_TASKS_MAX - sum);
+                *left -= count;
+                sum += count;
+                resources = resources.plus(&spec.resources.times(count));
+            }
+        }
+        (sum, resources)
+    }
+
     /// True while the worker gets no photos of a spec because they fail there and succeed elsewhere.
     fn is_paused(&self, spec: SpecId) -> bool {
         self.failures
@@ -53,6 +75,8 @@ struct RetryTargets<'a> {
     able: BTreeMap<SpecId, Vec<WorkerId>>,
     /// The workers in `able` on which several photos of the spec have failed in a row.
     failing: BTreeMap<SpecId, Vec<WorkerId>>,
+    /// The workers that get no new photos of a job, because [`DELAYED_PER_JOB_MAX`] of them wait for their source.
+    stalled: BTreeMap<JobId, Vec<WorkerId>>,
 }
 
 impl RetryTargets<'_> {
@@ -128,6 +152,7 @@ pub fn observe<'a>(
         failed,
         able: BTreeMap::new(),
         failing: BTreeMap::new(),
+        stalled: BTreeMap::new(),
     };
     for (id, worker, known) in workers {
         let view = view(state, policy, (id, worker, known), &specs, &waiting);
@@ -138,6 +163,10 @@ pub fn observe<'a>(
                     targets.failing.entry(*spec).or_default().push(id);
                 }
             }
+        }
+        let delayed = known.cursors.into_iter().flat_map(|all| &all.delayed);
+        for (job, _) in delayed.filter(|(_, count)| **count >= DELAYED_PER_JOB_MAX) {
+            targets.stalled.entry(*job).or_default().push(id);
         }
         let mut takes_some = false;
         for (spec, credit) in &view.can {
@@ -210,14 +239,14 @@ fn find_tails(
     failed: &FailedPhotos,
     seen: &mut Observation,
 ) {
-    let over = |id: WorkerId, worker: &Worker| {
-        let held = state.runs.held_by(id);
+    let over = |(id, worker, known): &(WorkerId, &Worker, WorkerInfo)| {
+        let held = state.runs.held_by(*id) - u64::from(known.delayed(state, *id).0);
         held.cmp(&u64::from(worker.join.slots))
     };
-    if !workers.iter().any(|(id, worker, _)| over(*id, worker).is_lt()) {
+    if !workers.iter().any(|one| over(one).is_lt()) {
         return;
     }
-    let loaded = workers.iter().filter(|(id, worker, _)| over(*id, worker).is_gt());
+    let loaded = workers.iter().filter(|one| over(one).is_gt());
     let loaded: Vec<LoadedWorker> = loaded
         .map(|(id, worker, known)| LoadedWorker {
             id: *id,
@@ -260,12 +289,13 @@ fn view(
         .copied()
         .filter(|spec| can.contains_key(spec) && !probation.contains_key(spec));
     let max = state.runs.specs_of(id).chain(wanted).map(credit).min();
+    let (delayed, unused) = known.delayed(state, id);
     WorkerView {
         id,
         slots: worker.join.slots,
         resources: worker.join.resources,
-        held: u32::try_from(state.runs.held_by(id)).unwrap_or(u32::MAX),
-        in_use: in_use(state, id),
+        held: u32::try_from(state.runs.held_by(id)).unwrap_or(u32::MAX) - delayed,
+        in_use: in_use(state, id).less(&unused, 1),
         failing: known.failures.is_some(),
         at_risk: known.at_risk,
         last_assigned: worker.last_assigned,
@@ -388,7 +418,8 @@ fn pieces(
         }
         for (from, to) in behind.chain((!fresh.is_empty()).then_some((fresh.start, fresh.end))) {
             for (from, to) in alike(state, env, id, job, from, to) {
-                if !push(from, to - from, Vec::new()).0 {
+                let not_on = targets.stalled.get(&id).cloned().unwrap_or_default();
+                if !push(from, to - from, not_on).0 {
                     return room;
                 }
             }

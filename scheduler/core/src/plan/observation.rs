@@ -74,7 +74,7 @@ pub struct WorkerView {
     pub slots: u32,
     /// The resources of the worker's machine.
     pub resources: Resources,
-    /// Number of tasks that the worker holds.
+    /// Number of tasks that the worker holds, except those that wait for their photo's source.
     pub held: u32,
     /// The resources that the worker's tasks need together.
     pub in_use: Resources,

@@ -126,6 +126,9 @@ impl Replica {
             } => {
                 leader.plan_wanted |= !leader.may_assign_to(worker, elapsed);
                 leader.paces.insert(worker, pace);
+                // Photos that wait for their source leave room for others.
+                let before = leader.cursors.get(&worker).map(|before| &before.delayed);
+                leader.plan_wanted |= !cursors.delayed.is_empty() && before != Some(&cursors.delayed);
                 leader.cursors.insert(worker, cursors);
                 leader.heard_from(worker, elapsed, Some((running, spooled)));
                 let heard = leader.heard.get_mut(&worker).expect("just heard");

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rebound_core::state::State;
 use rebound_core::state::access::{Holder, Purpose, Role as CoreRole, Secret, Subject};
 use rebound_core::types::{Index, Time};
-use rebound_tls::{Certificate, Refusal, Role, Who};
+use rebound_tls::{Certificate, REPLACED, Refusal, Role, Who};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
@@ -113,7 +113,7 @@ impl Users {
             serial => serial >= holder.since,
         };
         if !is_current {
-            return Err("the certificate was replaced by a newer one".to_owned());
+            return Err(REPLACED.to_owned());
         }
         Ok(())
     }

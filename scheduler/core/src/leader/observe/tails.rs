@@ -16,19 +16,23 @@ use crate::types::{Fence, JobId, WorkerId};
 /// How far a worker is in its runs, by its last report on its current stream. For each run: the first task that had not
 /// started then.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cursors(BTreeMap<(JobId, Fence), u64>);
+pub struct Cursors {
+    next: BTreeMap<(JobId, Fence), u64>,
+    /// For each job, how many of its photos the worker has passed because their source has a passing fault.
+    pub delayed: BTreeMap<JobId, u32>,
+}
 
 impl Cursors {
     /// Notes that the tasks of a run before `next` may have started. If a run has several parts, the furthest position
     /// counts.
     pub fn record(&mut self, job: JobId, fence: Fence, next: u64) {
-        let at = self.0.entry((job, fence)).or_default();
+        let at = self.next.entry((job, fence)).or_default();
         *at = next.max(*at);
     }
 
     /// The first task of a run that had not started by the last report.
     fn of(&self, job: JobId, fence: Fence) -> u64 {
-        self.0.get(&(job, fence)).copied().unwrap_or(0)
+        self.next.get(&(job, fence)).copied().unwrap_or(0)
     }
 }
 
@@ -80,6 +84,10 @@ fn of_worker(
         let service = pace.at_least(run.spec).unwrap_or(0);
         let from = cursors.of(key.job, run.fence).max(run.first);
         let from = from.max(behind_fixed(state, &key, &run, failed));
+        // Photos that wait for their source would wait on another worker too.
+        if cursors.delayed.contains_key(&key.job) {
+            continue;
+        }
         if from <= key.last && service > 0 {
             let skipped = from - run.first;
             found.push(Tail {

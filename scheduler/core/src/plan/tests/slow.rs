@@ -91,3 +91,62 @@ fn urgent_slow_photos_find_room_on_a_worker_that_is_busy_with_quick_ones() {
         "all quick photos that were held have ended before"
     );
 }
+
+#[test]
+fn photos_that_wait_for_their_source_keep_no_others_away() {
+    let mut log = log();
+    let memory = Resources {
+        memory_mib: 100,
+        ..Resources::default()
+    };
+    let joined = log.apply(Command::WorkerJoined(Box::new(Join {
+        name: "w".into(),
+        nonce: 1,
+        slots: 1,
+        resources: memory,
+        pool: Pool::default(),
+        recognisers: vec![Recogniser {
+            name: "shelf".into(),
+            digest: Vec::new(),
+        }],
+        version: String::new(),
+        up: 0,
+    })));
+    let Reply::Joined { worker } = joined else {
+        panic!("{joined:?}")
+    };
+    let mut open = |photos: usize, priority: u8| {
+        let open = Open {
+            priority,
+            spec: Spec {
+                recogniser: "shelf".into(),
+                resources: memory,
+                ..Spec::default()
+            },
+            photos: vec!["https://a.example/p"; photos].into_iter().collect(),
+            close: true,
+            ..Open::default()
+        };
+        match log.apply(Command::Open(Box::new(open))) {
+            Reply::Opened { job, .. } => job,
+            reply => panic!("{reply:?}"),
+        }
+    };
+    let (busy, healthy) = (open(1_000, 100), open(5, 0));
+    let held = |log: &Log, job| log.state.jobs.get(job).expect("it is there").1.assigned;
+    let mut cursors = Cursors::default();
+    for _ in 0..100 {
+        let known = |_| {
+            Some(WorkerInfo {
+                cursors: Some(&cursors),
+                ..WorkerInfo::default()
+            })
+        };
+        let (limits, purpose) = (PlacementLimits::default(), ObserveFor::Reassign);
+        let seen = observe(&log.state, log.at, &limits, purpose, &[], &log.failed, known);
+        log.apply(Command::ApplyPlan(plan(&limits, &seen)));
+        cursors.delayed = [(busy, held(&log, busy) as u32)].into();
+    }
+    assert_eq!((held(&log, busy), held(&log, healthy)), (64, 2));
+    assert_eq!(log.state.runs.held_by(worker), 66);
+}
