@@ -25,7 +25,7 @@ pub const FULL_SIZE_PIXELS_MAX: u64 = 64_000_000;
 #[derive(Debug, Error)]
 pub enum Error {
     /// A part of the picture is missing.
-    #[error("is cut short: the JPEG ends before its last pixel")]
+    #[error("is cut short")]
     CutShort,
     /// The decoder refuses the data.
     #[error("is a damaged JPEG: {0}")]

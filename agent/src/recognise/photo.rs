@@ -29,6 +29,9 @@ const DECODER_SPARE_BYTES: u64 = 16 * 1024 * 1024;
 /// Maximum size of the pixels of a photo that cannot be reduced while it is decoded, such as a PNG, in bytes.
 const DECODED_BYTES_MAX: u64 = 640 * 1024 * 1024;
 
+/// The default limit on pixels counts on a JPEG being reduced. Under it, other photos may have only this many.
+const UNREDUCED_PIXELS_MAX: u64 = 60_000_000;
+
 /// Size limits of a photo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PhotoLimits {
@@ -133,6 +136,10 @@ pub fn enlarge_places(result: &mut Value, photo: &Upright) {
 }
 
 fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Result<RgbImage, Failure> {
+    let mut limits = limits;
+    if limits.max_pixels == super::manifest::MAX_PIXELS {
+        limits.max_pixels = UNREDUCED_PIXELS_MAX;
+    }
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);
     let mut allowed = Limits::default();
     // Limit only the memory here. `check_dimensions` later refuses photos that are too wide or high, with a message

@@ -335,7 +335,7 @@ fn the_limits_lie_above_what_phones_write() {
             assert_eq!(check_dimensions(size, 0, limits), Ok(()));
         }
         let bomb = decode(&png_claiming(15_500, 15_500), limits).unwrap_err();
-        assert!(bomb.message.contains("bytes in memory"), "{bomb}");
+        assert!(bomb.message.contains("at most 60000000"), "{bomb}");
     }
 }
 
