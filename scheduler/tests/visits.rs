@@ -176,8 +176,9 @@ fn a_finished_report_is_history() {
 
         shop.submit("monday", "1", 1).await;
         assert_eq!(shop.report("monday@1").await, answered);
-        assert_eq!(shop.report("monday@1~2").await.photos.total, 1);
-        assert_eq!(shop.list(|_| true).await.len(), 2);
+        let visits = shop.list(|_| true).await;
+        assert_eq!(visits.len(), 2);
+        assert_eq!(shop.report(&visits[1].visit).await.photos.total, 1);
         shop.stop().await;
     });
 }

@@ -137,6 +137,9 @@ pub const VISITS_SCANNED_MAX: usize = 20_000;
 pub const VISIT_IDLE: u64 = 2 * 3600 * SECOND;
 /// Longest time that a caller may choose instead of [`VISIT_IDLE`], in µs.
 pub const VISIT_IDLE_MAX: u64 = 7 * 24 * 3600 * SECOND;
+/// A job that names no date joins a closed visit of its name up to this many days after the visit's last job. It is
+/// less than a week, so that next week's `monday` is another visit.
+pub const VISIT_JOIN_DAYS: i32 = 5;
 /// A rep's answers go into one revision of the report once she has given none for this time, in µs.
 pub const ANSWERS_QUIET: u64 = 10 * 60 * SECOND;
 /// How long a report is kept, in µs: 90 days.

@@ -9,7 +9,7 @@ use rebound_console::exit::Failure;
 use rebound_console::output::clean;
 use rebound_core::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use rebound_core::state::visits::{
-    DATE_LABEL, REP_LABEL, REPLACES_LABEL, STORE_LABEL, VISIT_LABEL, parse_date,
+    DATE_LABEL, REP_LABEL, REPLACES_LABEL, STORE_LABEL, TODAY_LABEL, VISIT_LABEL, parse_date,
 };
 use rebound_proto::v1::{self, Label};
 use rebound_shelf::report::Report;
@@ -30,7 +30,7 @@ pub struct VisitArgs {
     /// Who visits the store [default: you]
     #[arg(long, value_name = "NAME", requires = "visit")]
     rep: Option<String>,
-    /// The date in the store, such as 2026-12-28 [default: today on this machine]
+    /// The date in the store, such as 2026-12-28. Another date is another visit [default: today on this machine]
     #[arg(long, value_name = "DATE", value_parser = date, requires = "visit")]
     date: Option<Date>,
     /// The photos replace this earlier photo of the visit: its file name or its URI
@@ -84,14 +84,14 @@ pub fn today() -> Date {
 /// Gives the job of a visit today's date, if it has none and the cluster would take another from UTC.
 pub fn add_local_date(labels: &mut Vec<Label>) {
     if value(labels, VISIT_LABEL).is_none()
-        || value(labels, DATE_LABEL).is_some()
+        || value(labels, DATE_LABEL).or(value(labels, TODAY_LABEL)).is_some()
         || labels.len() >= LABELS_MAX
     {
         return;
     }
     let today = today();
     if today != TimeZone::UTC.to_datetime(Timestamp::now()).date() {
-        let (key, value) = (DATE_LABEL.to_owned(), today.to_string());
+        let (key, value) = (TODAY_LABEL.to_owned(), today.to_string());
         labels.push(Label { key, value });
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::jobs::{AppendRecord, Job, Phase, bytes_of, bytes_of_job};
 use super::keys::{Hash, hash};
-use super::visits::{DATE_LABEL, VISIT_LABEL, label};
+use super::visits::{TODAY_LABEL, VISIT_LABEL, label};
 use crate::command::{Deadline, Open};
 use crate::event::Fact;
 use crate::limits::{APPENDS_PER_JOB_MAX, SPECS_MAX};
@@ -49,7 +49,7 @@ impl State {
                 why: "a job has at least one photo".into(),
             });
         }
-        let visit = self.visit_for(env, &open.labels)?;
+        let visit = self.visit_for(env, &open.labels, context.at)?;
         self.check_job_quota(env)?;
         self.check_photo_quota(env, open.photos.len())?;
         let bytes = bytes_of_job(open);
@@ -131,13 +131,13 @@ impl State {
         })
     }
 
-    /// The digest that is kept with a request's idempotency key. It leaves out the date of a visit, which clients take
-    /// from their clock: a retry after midnight is still the same request.
+    /// The digest that is kept with a request's idempotency key. It leaves out the date on the client's clock: a retry
+    /// after midnight is still the same request.
     fn key_digest(&self, open: &Open) -> u128 {
         if self.version() < VISITS || label(&open.labels, VISIT_LABEL).is_none() {
             return open_digest(open, &open.labels);
         }
-        let labels = open.labels.iter().filter(|(key, _)| key != DATE_LABEL);
+        let labels = open.labels.iter().filter(|(key, _)| key != TODAY_LABEL);
         open_digest(open, &labels.cloned().collect::<Vec<_>>())
     }
 

@@ -38,8 +38,11 @@ pub const ID_LABEL: &str = "visit.id";
 pub const STORE_LABEL: &str = "store";
 /// The label that says who visits the store. Without it, that is whoever opened the visit's first job.
 pub const REP_LABEL: &str = "rep";
-/// The label with the date in the store, such as `2026-12-28`. Without a valid one, the date in UTC counts.
+/// The label with the date in the store, such as `2026-12-28`. Jobs with different dates are of different visits.
 pub const DATE_LABEL: &str = "date";
+/// The label with the date on the client's clock. It dates a new visit whose job has no valid [`DATE_LABEL`]. Without
+/// either, the date in UTC counts.
+pub const TODAY_LABEL: &str = "visit.today";
 /// The label that names an earlier photo of the visit, which the job's photos replace.
 pub const REPLACES_LABEL: &str = "replaces";
 /// The name of the document with an environment's catalogue.
@@ -118,15 +121,11 @@ impl VisitState {
 impl Visit {
     /// A visit that closes with its jobs, of an unknown store and rep, on the day of `at` in UTC.
     fn new(name: &str, at: Time) -> Visit {
-        let at = i64::try_from(at.0).ok();
-        let at = at.and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
         Visit {
             name: name.to_owned(),
             store: String::new(),
             rep: String::new(),
-            date: jiff::tz::Offset::UTC
-                .to_datetime(at.unwrap_or(jiff::Timestamp::MAX))
-                .date(),
+            date: utc_date(at),
             closing: Closing::WithJobs,
             archived: false,
             score: None,
@@ -140,11 +139,10 @@ impl Visit {
     fn of_job(job: &Job) -> Visit {
         let label = |key| label(&job.labels, key);
         let visit = Visit::new(label(VISIT_LABEL).unwrap_or_default(), job.opened);
-        let date = label(DATE_LABEL).and_then(parse_date);
         Visit {
             store: label(STORE_LABEL).unwrap_or_default().to_owned(),
             rep: label(REP_LABEL).unwrap_or(&job.actor).to_owned(),
-            date: date.unwrap_or(visit.date),
+            date: job_date(&job.labels, job.opened),
             ..visit
         }
     }
@@ -166,6 +164,22 @@ impl Visit {
 /// Parses a date of the form `2026-12-28`, and of no other: all builds must agree on which labels are dates.
 pub fn parse_date(text: &str) -> Option<Date> {
     text.parse().ok().filter(|date: &Date| date.to_string() == text)
+}
+
+fn utc_date(at: Time) -> Date {
+    let at = i64::try_from(at.0).ok();
+    let at = at.and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
+    jiff::tz::Offset::UTC
+        .to_datetime(at.unwrap_or(jiff::Timestamp::MAX))
+        .date()
+}
+
+/// The date of the visit that a job with these labels begins at `at`.
+fn job_date(labels: &[(String, String)], at: Time) -> Date {
+    let date = |key| label(labels, key).and_then(parse_date);
+    date(DATE_LABEL)
+        .or_else(|| date(TODAY_LABEL))
+        .unwrap_or_else(|| utc_date(at))
 }
 
 /// The value of a label, unless it is empty.

@@ -131,7 +131,7 @@ impl State {
             if let Some((id, _)) = namesakes.find(|(_, visit)| visit.date == new.date && !visit.archived) {
                 return Ok(id.to_owned());
             }
-            self.new_visit_id(env, &new.name, &new.store)?
+            self.new_visit_id(env, &new.name, &new.store, new.date)?
         } else {
             match self.visit(env, &open.id) {
                 Some(visit) if visit.store == new.store => return Ok(open.id.clone()),

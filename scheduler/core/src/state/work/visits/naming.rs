@@ -1,14 +1,19 @@
 //! Ids and names of visits. Start with [`State::find_visit`].
 //!
-//! A visit's id is its name, unless that is taken. Then it is `NAME@STORE`, and after that `NAME@STORE~2` and so on. So
-//! a customer whose names are unique never sees another id. If the first visit's id has become the name of several
-//! visits, `NAME@STORE` stands for that visit.
+//! A visit's id is its name, unless another visit has that name. Then it is `NAME@STORE`, or `NAME@STORE~DATE` if the
+//! other visit is at the same store. So a customer whose names are unique never sees another id, and a name that comes
+//! back each week never gets the id of a deleted visit. If the first visit's id has become the name of several visits,
+//! `NAME@STORE` stands for that visit.
 
-use super::{ID_LABEL, STORE_LABEL, VISIT_LABEL, Visit, VisitKey, label};
-use crate::limits::{NAME_BYTES_MAX, VISITS_MAX};
+use jiff::civil::Date;
+
+use super::{
+    DATE_LABEL, ID_LABEL, STORE_LABEL, VISIT_LABEL, Visit, VisitKey, job_date, label, parse_date, utc_date,
+};
+use crate::limits::{NAME_BYTES_MAX, VISIT_JOIN_DAYS, VISITS_MAX};
 use crate::reply::CommandError;
 use crate::state::State;
-use crate::types::{EnvId, JobId};
+use crate::types::{EnvId, JobId, Time};
 use crate::version::VISITS;
 
 /// How many visits the error about an ambiguous name lists.
@@ -131,6 +136,7 @@ impl State {
         &self,
         env: EnvId,
         labels: &[(String, String)],
+        now: Time,
     ) -> Result<Option<String>, CommandError> {
         let Some(name) = label(labels, VISIT_LABEL).filter(|_| self.version() >= VISITS) else {
             return Ok(None);
@@ -148,7 +154,12 @@ impl State {
             visit.must_be_at(id, store.unwrap_or_default())?;
             return Ok(Some(id.to_owned()));
         }
-        let current = |store| self.named(env, name, store).filter(|(_, visit)| !visit.archived);
+        let date = label(labels, DATE_LABEL).and_then(parse_date);
+        let fits = |(id, visit): &(&str, &Visit)| {
+            !visit.archived
+                && date.map_or_else(|| self.is_recent(env, id, visit, now), |date| date == visit.date)
+        };
+        let current = |store| self.named(env, name, store).filter(fits);
         let latest = |store| current(Some(store)).max_by_key(|(_, visit)| visit.date);
         // A visit without a store takes that of the first job that names one.
         let found = match store.and_then(latest).or_else(|| latest("")) {
@@ -156,16 +167,32 @@ impl State {
             None if store.is_none() => self.only_visit(env, name, current(None))?,
             None => None,
         };
-        let id = found.map_or_else(|| self.new_visit_id(env, name, store.unwrap_or_default()), Ok)?;
-        Ok(Some(id))
+        let new = || self.new_visit_id(env, name, store.unwrap_or_default(), job_date(labels, now));
+        found.map_or_else(new, Ok).map(Some)
+    }
+
+    /// True if a visit is open, or at most [`VISIT_JOIN_DAYS`] have passed since its last job, or else since its date.
+    fn is_recent(&self, env: EnvId, id: &str, visit: &Visit, now: Time) -> bool {
+        let last_job = self.visit_jobs(env, id).last();
+        let last = last_job.map_or(visit.date, |job| utc_date(job.opened));
+        visit.deadline().is_some() || (utc_date(now) - last).get_days() <= VISIT_JOIN_DAYS
     }
 
     /// An id for a new visit. It fits into a label.
-    pub(super) fn new_visit_id(&self, env: EnvId, name: &str, store: &str) -> Result<String, CommandError> {
+    pub(super) fn new_visit_id(
+        &self,
+        env: EnvId,
+        name: &str,
+        store: &str,
+        date: Date,
+    ) -> Result<String, CommandError> {
         self.room_for_visit()?;
         let address = format!("{name}@{store}");
-        let numbered = (2u64..).map(|number| {
-            let suffix = format!("~{number}");
+        let dated = (1u64..).map(|number| {
+            let suffix = match number {
+                1 => format!("~{date}"),
+                _ => format!("~{date}~{number}"),
+            };
             let mut base = address.clone();
             while base.len() + suffix.len() > NAME_BYTES_MAX {
                 // Shorten the name first: the store tells namesakes apart.
@@ -173,8 +200,17 @@ impl State {
             }
             base + &suffix
         });
-        let plain = [name.to_owned(), address.clone()].into_iter();
-        let mut ids = plain.filter(|id| id.len() <= NAME_BYTES_MAX).chain(numbered);
+        // While a namesake exists, a free plain id may be that of a deleted visit, which receivers of reports still know.
+        let is_first = |store| self.named(env, name, store).next().is_none();
+        let plain = [
+            is_first(None).then(|| name.to_owned()),
+            is_first(Some(store)).then(|| address.clone()),
+        ];
+        let mut ids = plain
+            .into_iter()
+            .flatten()
+            .filter(|id| id.len() <= NAME_BYTES_MAX)
+            .chain(dated);
         let is_free = |id: &String| self.record(env, id).is_none() && self.addressed(env, id).is_none();
         Ok(ids.find(is_free).expect("there are fewer visits than numbers"))
     }

@@ -306,12 +306,15 @@ fn a_visit_lasts_as_long_as_its_report_and_a_late_job_begins_another() {
     assert!(log.visit("monday").archived && log.state.jobs.len() == 1);
     log.write(CATALOGUE, 0);
     assert_eq!(log.submit("visit=monday@1").unwrap_err().field(), "visit");
-    assert_eq!(log.submit("visit=monday store=1").unwrap(), "monday@1~2");
-    assert_eq!(log.due(), ["monday@1~2"]);
-    log.report("monday@1~2");
+    assert_eq!(log.submit("visit=monday store=1").unwrap(), "monday@1~2027-01-22");
+    assert_eq!(log.due(), ["monday@1~2027-01-22"]);
+    log.report("monday@1~2027-01-22");
 
     log.wait(REPORT_LASTS - RETENTION);
-    assert_eq!(log.list(ListVisits::default()), ["monday@1", "monday@1~2"]);
+    assert_eq!(
+        log.list(ListVisits::default()),
+        ["monday@1", "monday@1~2027-01-22"]
+    );
     assert_eq!(log.visit("monday").score, Some(7_500));
     log.wait(RETENTION);
     assert!(log.state.visits.table.is_empty());
@@ -396,6 +399,42 @@ fn lists_have_filters_and_pages() {
 fn a_retry_after_midnight_finds_its_job() {
     let mut log = Log::at_version(VISITS);
     let job = log.open_job("visit=monday", "key").unwrap();
-    assert_eq!(log.open_job("date=2027-01-16 visit=monday", "key"), Ok(job));
+    assert_eq!(
+        log.open_job("visit=monday visit.today=2027-01-16", "key"),
+        Ok(job)
+    );
     assert!(log.open_job("store=1 visit=monday", "key").is_err());
+}
+
+#[test]
+fn a_name_that_comes_back_each_week_never_gets_an_earlier_id() {
+    let mut log = Log::at_version(VISITS);
+    let mut ids = BTreeSet::new();
+    for _ in 0..16 {
+        for store in [1, 2] {
+            let id = log.submit(&format!("visit=monday store={store}")).unwrap();
+            log.report(&id);
+            assert!(ids.insert(id), "{ids:?}");
+        }
+        // The rep comes a little earlier, so last week's results still exist.
+        log.wait(RETENTION - 600 * SECOND);
+    }
+    assert!(ids.contains("monday@2~2027-01-22"));
+    assert!(
+        log.state.visit(log.env(), "monday").is_none(),
+        "the first ones are deleted"
+    );
+}
+
+#[test]
+fn a_stated_date_tells_visits_apart_but_midnight_does_not() {
+    let mut log = Log::at_version(VISITS);
+    let mut submit = |date: &str| log.submit(&format!("visit=noon store=1 {date}")).unwrap();
+    assert_eq!(submit("visit.today=2027-01-14"), "noon");
+    assert_eq!(submit("visit.today=2027-01-15"), "noon");
+    assert_eq!(submit("date=2027-01-13"), "noon@1~2027-01-13");
+    assert_eq!(submit("date=2027-01-14"), "noon");
+
+    log.submit("visit=backdated date=2026-06-01").unwrap();
+    assert_eq!(log.submit("visit=backdated").unwrap(), "backdated");
 }
