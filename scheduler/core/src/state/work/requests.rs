@@ -325,7 +325,7 @@ impl State {
         }
         match job.phase {
             Phase::Open => self.close_now(context, env, id, false),
-            Phase::Closed | Phase::Done => {}
+            Phase::Closed | Phase::Done => self.visit_job_confirmed(context, env, id),
             Phase::Cancelled => {
                 return Err(CommandError::NotOpen {
                     job: id,

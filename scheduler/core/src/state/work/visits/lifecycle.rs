@@ -255,6 +255,19 @@ impl State {
         });
     }
 
+    /// Notes that a client closes a job that is closed already. If the cluster had closed the visit's last job, the
+    /// client now says that no photo is lacking.
+    pub(crate) fn visit_job_confirmed(&mut self, context: &Context, env: EnvId, job: JobId) {
+        let Some(key) = self.visit_of(env, job) else {
+            return;
+        };
+        let record = self.visits.table.get(&key);
+        let is_partial = record.is_some_and(|visit| visit.closing == Closing::JobTimedOut && !visit.archived);
+        if is_partial && self.visits.jobs(env, &key.1).last() == Some(job) {
+            self.end_visit(context, &key, Closing::WithJobs);
+        }
+    }
+
     /// Notes that a job has ended, so that its visit may need a report.
     pub(crate) fn visit_job_ended(&mut self, env: EnvId, job: JobId) {
         if let Some(key) = self.visit_of(env, job) {

@@ -438,3 +438,17 @@ fn a_stated_date_tells_visits_apart_but_midnight_does_not() {
     log.submit("visit=backdated date=2026-06-01").unwrap();
     assert_eq!(log.submit("visit=backdated").unwrap(), "backdated");
 }
+
+#[test]
+fn a_client_that_closes_its_job_late_completes_the_visit() {
+    let mut log = Log::at_version(VISITS);
+    let job = log.open_job("visit=monday", "").unwrap();
+    log.wait(OPEN_FOR);
+    log.apply(Command::CloseExpired { job }).unwrap();
+    log.report("monday");
+    for due in [vec!["monday"], vec![]] {
+        log.apply(Command::Close { job, total: 0 }).unwrap();
+        assert_eq!((log.state("monday"), log.due()), (VisitState::Complete, due));
+        log.report("monday");
+    }
+}
