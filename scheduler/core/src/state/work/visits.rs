@@ -197,7 +197,10 @@ pub struct Visits {
     by_name: BTreeSet<(EnvId, Box<str>)>,
     /// Visits by their [`Visit::timer`].
     timers: BTreeSet<(Time, VisitKey)>,
+    /// The visits that need a report.
     due: BTreeSet<VisitKey>,
+    /// The visits whose record lacks the [`Summary`] of their newest report.
+    unsummarised: BTreeSet<VisitKey>,
 }
 
 impl Visits {
@@ -208,6 +211,7 @@ impl Visits {
             by_name: BTreeSet::new(),
             timers: BTreeSet::new(),
             due: BTreeSet::new(),
+            unsummarised: BTreeSet::new(),
         }
     }
 
@@ -217,14 +221,15 @@ impl Visits {
         jobs.into_iter().flatten().copied()
     }
 
-    /// The visits that need a report, or the [`Summary`] of their newest one.
+    /// The visits that need a report, and then those that need only the [`Summary`] of their newest one. After the
+    /// upgrade all stored reports need a summary, and new reports must not wait for those.
     pub fn due(&self) -> impl Iterator<Item = &VisitKey> {
-        self.due.iter()
+        self.due.iter().chain(self.unsummarised.difference(&self.due))
     }
 
     /// True if this visit is among [`Visits::due`].
     pub fn is_due(&self, visit: &VisitKey) -> bool {
-        self.due.contains(visit)
+        self.due.contains(visit) || self.unsummarised.contains(visit)
     }
 
     /// A visit whose timer has run out at `now`.
@@ -361,11 +366,20 @@ impl State {
 
     /// Decides again whether a visit is among [`Visits::due`].
     fn update_due(&mut self, key: &VisitKey) {
-        if self.needs_report(key) {
-            self.visits.due.insert(key.clone());
-        } else {
-            self.visits.due.remove(key);
+        let needs = [self.needs_report(key), self.needs_summary(key)];
+        let indexes = [&mut self.visits.due, &mut self.visits.unsummarised];
+        for (index, needs) in indexes.into_iter().zip(needs) {
+            if needs {
+                index.insert(key.clone());
+            } else {
+                index.remove(key);
+            }
         }
+    }
+
+    fn needs_summary(&self, key: &VisitKey) -> bool {
+        let both = self.visits.table.get(key).zip(self.visit_report(key.0, &key.1));
+        both.is_some_and(|(visit, (revision, _))| revision > visit.summarised)
     }
 
     fn needs_report(&self, (env, id): &VisitKey) -> bool {
@@ -373,9 +387,6 @@ impl State {
             return false;
         };
         let report = self.visit_report(*env, id);
-        if self.version() >= VISITS && report.is_some_and(|(revision, _)| revision > visit.summarised) {
-            return true;
-        }
         let covered = report.map_or(0, |(_, report)| report.basis);
         // Without a catalogue, only a reader makes a first report. It must then get the rep's answers too.
         let is_wanted =
@@ -396,18 +407,19 @@ impl State {
         all
     }
 
-    /// The index `due`, as it follows from the records and the index `jobs`.
-    fn due_visits(&self) -> BTreeSet<VisitKey> {
+    /// The visits that need something, as that follows from the records and the index `jobs`.
+    fn visits_with(&self, needs: fn(&State, &VisitKey) -> bool) -> BTreeSet<VisitKey> {
         let recorded = self.visits.table.iter().map(|(key, _)| key);
         let all = recorded.chain(self.visits.jobs.keys());
-        all.filter(|key| self.needs_report(key)).cloned().collect()
+        all.filter(|key| needs(self, key)).cloned().collect()
     }
 
     /// Builds all indexes of visits from the records.
     pub(crate) fn reindex_visits(&mut self) {
         (self.visits.by_name, self.visits.timers) = self.visits.indexes();
         self.visits.jobs = self.jobs_by_visit();
-        self.visits.due = self.due_visits();
+        self.visits.due = self.visits_with(State::needs_report);
+        self.visits.unsummarised = self.visits_with(State::needs_summary);
     }
 
     /// Asserts that the indexes follow from the records, and that a record lasts exactly as long as it is needed.
@@ -418,7 +430,16 @@ impl State {
         assert_eq!(visits.by_name, by_name, "names of visits");
         assert_eq!(visits.timers, timers, "timers of visits");
         assert_eq!(visits.jobs, self.jobs_by_visit(), "jobs of visits");
-        assert_eq!(visits.due, self.due_visits(), "visits that need a report");
+        assert_eq!(
+            visits.due,
+            self.visits_with(State::needs_report),
+            "visits that need a report"
+        );
+        assert_eq!(
+            visits.unsummarised,
+            self.visits_with(State::needs_summary),
+            "visits that need a summary"
+        );
         if self.version() < VISITS {
             return assert!(visits.table.is_empty(), "records of visits before their version");
         }

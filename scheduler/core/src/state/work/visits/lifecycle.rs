@@ -1,5 +1,7 @@
 //! How a visit opens, gets jobs, closes and ends. Start with [`VisitCommand`].
 
+use std::collections::BTreeSet;
+
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -281,7 +283,7 @@ impl State {
         key.is_some_and(|key| {
             let record = self.visits.table.get(&key);
             record.is_some_and(|visit| {
-                self.visits.is_due(&key) || !self.visit_state(key.0, &key.1, visit).is_finished()
+                self.visits.due.contains(&key) || !self.visit_state(key.0, &key.1, visit).is_finished()
             })
         })
     }
@@ -367,7 +369,7 @@ impl State {
         let reports = self.documents.table.iter();
         let reports =
             reports.filter_map(|((env, name, _), _)| Some((*env, name.strip_prefix(REPORT)?.to_owned())));
-        let all: Vec<VisitKey> = reports.chain(self.visits.jobs.keys().cloned()).collect();
+        let all: BTreeSet<VisitKey> = reports.chain(self.visits.jobs.keys().cloned()).collect();
         for key in all {
             if let Some(visit) = self.derive_visit(key.0, &key.1) {
                 self.visits.table.insert(key, visit);

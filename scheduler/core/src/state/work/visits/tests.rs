@@ -452,3 +452,15 @@ fn a_client_that_closes_its_job_late_completes_the_visit() {
         log.report("monday");
     }
 }
+
+#[test]
+fn after_the_upgrade_new_reports_come_before_the_summaries_of_old_ones() {
+    let mut log = Log::at_version(VISITS - 1);
+    log.submit("visit=a").unwrap();
+    log.report("a");
+    log.apply(Command::FinalizeUpgrade { to: VISITS }).unwrap();
+    log.submit("visit=z").unwrap();
+    assert_eq!(log.due(), ["z", "a"]);
+    log.submit("visit=a").unwrap();
+    assert_eq!(log.due(), ["a", "z"]);
+}
