@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use percent_encoding::percent_decode_str;
+
 use crate::language::Texts;
 use crate::shelf::{Fault, Shelf};
 use crate::visit::{Outcome, Photo, Visit};
 
 use super::actions::answer_to;
-use super::{Overlap, Retake, file_name};
+use super::{Overlap, Retake};
 
 impl Retake {
     /// Whether the photo may show something that was not read. False for a clear photo without a shelf. Also false once
@@ -54,10 +56,17 @@ pub fn retakes(
     retakes
 }
 
-/// True if `name` is the photo's file name, or the end of its URI with at least one slash.
+/// True if `name` is the photo's URI or the end of its path, such as its file name or a relative path.
 pub fn is_named(uri: &str, name: &str) -> bool {
-    let file = uri.rsplit('/').next().unwrap_or_default();
-    name == file || name == file_name(uri) || (name.contains('/') && uri.ends_with(name))
+    let name = name
+        .trim_start_matches("./")
+        .trim_start_matches("../")
+        .trim_start_matches('/');
+    let ends = |uri: &str| {
+        let front = uri.strip_suffix(name);
+        front.is_some_and(|front| front.is_empty() || front.ends_with('/'))
+    };
+    ends(uri) || ends(&percent_decode_str(uri).decode_utf8_lossy())
 }
 
 /// Removes the photos that the rep has replaced by naming them. A photo stays until its replacement was read. If
@@ -153,11 +162,20 @@ impl<'a> Series<'a> {
     /// The bad photos whose place a later, good photo has taken.
     fn retaken(&self) -> BTreeSet<usize> {
         // A photo that the rep has sent for another one by name, or that stands in for one already, is spent.
-        let is_named = |photo: &usize| {
-            let mut replacements = self.visit.replacements.iter();
-            replacements.any(|(job, _)| *job == self.photos[*photo].job)
+        let replaces = |photo: &usize| {
+            let job = self.photos[*photo].job;
+            let exists = |name: &str| {
+                self.visit
+                    .photos
+                    .iter()
+                    .any(|old| old.job < job && is_named(&old.uri, name))
+            };
+            self.visit
+                .replacements
+                .iter()
+                .any(|(of, name)| *of == job && exists(name))
         };
-        let mut spent: BTreeSet<usize> = self.order.iter().copied().filter(is_named).collect();
+        let mut spent: BTreeSet<usize> = self.order.iter().copied().filter(replaces).collect();
         let mut retaken = BTreeSet::new();
         for (at, &bad) in self.order.iter().enumerate() {
             if self.faults(bad).is_empty() {
@@ -170,7 +188,8 @@ impl<'a> Series<'a> {
                     .filter(|new| self.is_good(*new))
             };
             let proven = later().find(|new| self.fills_place(at, *new) || self.shows_same(bad, *new));
-            let likely = || later().find(|new| !spent.contains(new) && self.answers_request(at, *new));
+            let is_likely = |new| self.answers_request(at, new) || self.continues_neighbour(at, new);
+            let likely = || later().find(|new| !spent.contains(new) && is_likely(*new));
             if let Some(new) = proven.or_else(likely) {
                 spent.insert(new);
                 retaken.insert(bad);
@@ -198,6 +217,22 @@ impl<'a> Series<'a> {
             let shared = shared as usize;
             5 * shared >= 4 * facings(bad) && 2 * shared > facings(new)
         })
+    }
+
+    /// True if `new` came in a later job than the photo at `at`, and continues one of its neighbours and no other earlier
+    /// photo. This needs no stored report, which an open visit does not have.
+    fn continues_neighbour(&self, at: usize, new: usize) -> bool {
+        let earlier = self.order.iter().copied().take_while(|photo| *photo != new);
+        let earlier: Vec<usize> = earlier.collect();
+        let mut joined = (0..earlier.len()).filter(|place| self.joins(earlier[*place], new));
+        let (Some(place), None) = (joined.next(), joined.next()) else {
+            return false;
+        };
+        // The photo right after the later neighbour continues the shelf on that neighbour's other side.
+        let is_neighbour = place + 1 == at || (place == at + 1 && place + 1 < earlier.len());
+        is_neighbour
+            && self.photos[new].job > self.photos[self.order[at]].job
+            && !self.shows_same(earlier[place], new)
     }
 
     /// True if `new` came after a report had asked to retake the photo at `at`, and nothing places it elsewhere.

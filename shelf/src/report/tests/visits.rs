@@ -87,9 +87,50 @@ fn a_photo_that_follows_the_request_replaces_the_bad_one_at_the_end_of_a_shelf()
         photos.iter().map(|photo| photo.task).collect::<Vec<_>>(),
         [0, 1, 3]
     );
+}
 
-    visited.visit.reported.clear();
-    assert_eq!(asked_again(&visited.report()), [2], "nobody had asked for it");
+#[test]
+fn in_an_open_visit_a_photo_replaces_the_bad_one_if_it_continues_a_neighbour() {
+    let asked = |photos: &[&str], bad, joins: &[u32], job| {
+        let mut visited = blurred(photos, bad);
+        visited.visit.reported.clear();
+        send_later(&mut visited, "rice wheat", joins);
+        visited.visit.photos[photos.len()].job = job;
+        asked_again(&visited.report())
+    };
+    let (at_end, at_start) = (["oat corn", "corn rice", ""], ["", "wheat oat", "oat corn"]);
+    assert_eq!(asked(&at_end, 2, &[1], 9), [0; 0]);
+    assert_eq!(asked(&at_start, 0, &[1], 9), [0; 0]);
+    assert_eq!(asked(&at_end, 2, &[1], 7), [2], "nobody can have asked for it");
+    assert_eq!(
+        asked(&at_end, 2, &[0, 1], 9),
+        [2],
+        "it shows the neighbour's place"
+    );
+    assert_eq!(asked(&at_end, 2, &[], 9), [2], "it may be the next bay");
+    assert_eq!(asked(&at_start[..2], 0, &[1], 9), [0], "it is the next bay");
+}
+
+#[test]
+fn a_mistyped_name_does_not_keep_the_report_from_inferring() {
+    let mut visited = blurred(&["oat corn", "corn rice", ""], 2);
+    send_later(&mut visited, "rice wheat", &[1]);
+    visited.visit.replacements = vec![(9, "02.jpg".into())];
+    assert_eq!(asked_again(&visited.report()), [0; 0]);
+}
+
+#[test]
+fn a_photo_is_named_by_the_path_that_the_rep_typed() {
+    let is_named = |name| retakes::is_named("file:///home/old%20shelf/IMG%202.jpg", name);
+    for name in [
+        "IMG 2.jpg",
+        "./IMG 2.jpg",
+        "../old shelf/IMG 2.jpg",
+        "/home/old shelf/IMG 2.jpg",
+    ] {
+        assert!(is_named(name), "{name}");
+    }
+    assert!(!is_named("shelf/IMG 2.jpg") && !is_named("2.jpg"));
 }
 
 #[test]
