@@ -13,7 +13,7 @@ use rebound_proto::v1;
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::visit::Verdict;
 
-use crate::authz::{OPERATE, READ, SUBMIT};
+use crate::authz::{OPERATE, READ, SUBMIT, allow};
 use crate::backend::{Consistency, Digest, Name};
 use crate::call::calls;
 use crate::context::CallContext;
@@ -187,6 +187,10 @@ async fn report(
     request: v1::ReportRequest,
 ) -> Result<v1::ReportReply, ApiError> {
     let (reports, environment) = (&service.reports, call.environment());
+    if request.refresh {
+        // It rewrites a finished report, and sends it again.
+        allow(SUBMIT, call).inspect_err(|error| service.audit(call, "Shelf/Report", &error.message))?;
+    }
     if request.refresh && request.revision > 0 {
         return Err(ApiError::invalid("refresh", "cannot change a stored revision"));
     }

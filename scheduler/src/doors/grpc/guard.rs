@@ -198,6 +198,27 @@ mod tests {
         );
     }
 
+    #[tokio::test]
+    async fn a_reader_may_read_a_report_but_not_refresh_it() {
+        let service = guard().service;
+        let ada = Principal::Holder(Who::Client {
+            environment: "north".into(),
+            role: Role::Reader,
+            name: "ada".into(),
+        });
+        let call = CallContext::new(ada, None, Claims::default());
+        for refresh in [false, true] {
+            let request = v1::ReportRequest {
+                refresh,
+                ..Default::default()
+            };
+            let reply = rebound_service::shelf::Shelf(&service)
+                .report(&call, request)
+                .await;
+            assert_eq!(reply.unwrap_err().code == ErrorCode::PermissionDenied, refresh);
+        }
+    }
+
     fn claims_of(key: &'static str, value: &str) -> Claims {
         let mut headers = HeaderMap::new();
         headers.insert(key, value.parse().unwrap());
