@@ -174,5 +174,10 @@ fn pictures_are_imported_learnt_and_removed() {
     assert_eq!((&removed["revision"], learnt(&cluster).len()), (&Value::Null, 0));
     let answered = run(&cluster, "report monday");
     assert_eq!(answered["questions"][0]["answer"]["verdict"], "yes");
+    let note = cluster.rebound(&["report", "monday"]).stderr;
+    assert!(
+        note.contains("`rebound report monday --refresh` uses catalogue 4"),
+        "{note}"
+    );
     cluster.finish();
 }

@@ -123,9 +123,27 @@ async fn show(ctx: &mut Context, args: &ReportArgs, reply: &v1::ReportReply) -> 
             let page = page(ctx, report()?).await;
             std::io::stdout().lock().write_all(page.as_bytes())?;
         }
-        Format::Table => print::report(&mut ctx.out, &report()?)?,
+        Format::Table => {
+            let report = report()?;
+            print::report(&mut ctx.out, &report)?;
+            if reply.revision > 0 && args.revision.is_none() {
+                note_newer_catalogue(ctx, &args.visit, report.catalogue).await;
+            }
+        }
     }
     Ok(())
+}
+
+/// Tells whoever has just imported a catalogue why the report is the same. The report is shown already, so errors are
+/// ignored.
+async fn note_newer_catalogue(ctx: &mut Context, visit: &str, used: u64) {
+    let all = ctx.client().catalogues().await.unwrap_or_default();
+    if let Some(newest) = all.last().filter(|newest| newest.revision > used) {
+        ctx.out.note(&clean(&format!(
+            "This report uses catalogue {used}. While the visit's results are kept, `rebound report {visit} --refresh` uses catalogue {}.",
+            newest.revision
+        )));
+    }
 }
 
 #[derive(Serialize)]
