@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 28] = [
+    pub const CHECKS: [Check; 29] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -40,11 +40,12 @@ impl State {
         (number::HOLDERS, "holders", State::check_holders),
         (number::SECRETS, "secrets", State::check_secrets),
         (number::AUDIT, "audit", State::check_audit),
-        (number::DOCUMENTS, "documents", State::check_documents),
+        (number::DOCUMENTS, "documents", |state| state.documents.check()),
         (number::UPLOADS, "uploads", |state| {
             state.documents.uploads.check()
         }),
         (number::IDS, "ids", State::check_ids),
+        (number::VISITS, "visits", State::check_visits),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.

@@ -301,12 +301,6 @@ fn forget(context: &mut Context, id: EntryId) {
 }
 
 impl State {
-    /// Asserts that the indexes of documents and visits follow from the records.
-    pub(crate) fn check_documents(&self) {
-        self.documents.check();
-        self.check_visits();
-    }
-
     /// Adds a part to a document. The last part completes a new revision.
     pub(crate) fn write_part(&mut self, context: &mut Context, part: &Part) -> Result<Reply, CommandError> {
         check_part(part)?;
