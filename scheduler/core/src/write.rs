@@ -321,7 +321,7 @@ mod tests {
             Ping::output(appended())
                 .unwrap_err()
                 .to_string()
-                .contains("Count")
+                .contains("Ping")
         );
     }
 }

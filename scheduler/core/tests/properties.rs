@@ -309,9 +309,9 @@ fn histories_reach_everything() {
             }
         }
     }
-    let facts = "Began JobOpened TasksQueued JobClosed JobDone JobCancelled RunGiven PieceDropped Recorded Refused \
+    let facts = "Began JobOpened TasksQueued JobClosed JobDone JobCancelled RunAssigned PieceDropped Recorded Refused \
                  Requeued WorkerJoined WorkerLost WorkerLeft WorkerDraining ClockAccepted SettingChanged EnvironmentAllotted KeysForgotten JobDeleted \
-                 RunRegiven TasksLate Dropped";
+                 RunReassigned TasksLate Dropped";
     let verdicts = "Recorded AlreadyRecorded Stale";
     let rejections = "NotFound Conflict Gap NotOpen WrongTotal TooMany Invalid AlreadyBegun Quota Full";
     for wanted in [facts, verdicts, rejections]
