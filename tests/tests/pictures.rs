@@ -67,7 +67,7 @@ fn import(cluster: &Cluster) {
         "read": 3,
         "new": 2,
         "problems": [
-            {"sku": "1", "picture": "shots/1_2.jpg", "problem": "is cut short: the JPEG ends before its last pixel"},
+            {"sku": "1", "picture": "shots/1_2.jpg", "problem": "is cut short"},
             {"sku": "4", "picture": "gone.jpg", "problem": "does not exist"},
         ],
         "unmatched": ["shots/9.png"],
