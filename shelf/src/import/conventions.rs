@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rebound_text::loose_name;
+
 use super::Notes;
 use super::cells::{has_check_digit, is_digits, unquoted};
 use super::date::DateOrder;
 use super::money;
 use super::table::Table;
-use super::vocabulary::{NOT_ON_TAG, has_word};
-use super::words::Field;
+use super::vocabulary::{BESIDE_PRICE, has_name};
+use super::words::{Field, Kind};
 
 /// Barcodes without a check digit have this many digits, besides leading zeros.
 const SHORT_BARCODE: std::ops::RangeInclusive<usize> = 7..=12;
@@ -40,7 +42,8 @@ impl Conventions {
         Conventions {
             dates: dates.or_else(|| date_order(table, notes)),
             has_fractions: has_fractions(table, notes),
-            lacks_check_digits: lacks_check_digits(table, notes),
+            // Other lists find their products with and without check digits.
+            lacks_check_digits: table.columns.kind == Kind::Products && lacks_check_digits(table, notes),
             money: money(table, notes),
         }
     }
@@ -128,7 +131,8 @@ fn money(table: &Table<'_>, notes: &mut Notes) -> BTreeMap<Field, Money> {
     let mut all = BTreeMap::new();
     for field in [Field::Price, Field::MinPrice, Field::MaxPrice, Field::Tolerance] {
         let name = table.columns.name(field);
-        let words = || name.split(|c: char| c.is_whitespace() || "()[]_,/-".contains(c));
+        let is_gap = |c: char| c.is_whitespace() || "()[]_,/-".contains(c);
+        let words = || name.split(is_gap);
         let sign = words().find(|word| !word.is_empty() && money::currency(word).is_some());
         let mut own = Money {
             sign: sign.unwrap_or_default().to_owned(),
@@ -138,7 +142,14 @@ fn money(table: &Table<'_>, notes: &mut Notes) -> BTreeMap<Field, Money> {
         if field == Field::Tolerance && own.sign.is_empty() && !own.is_cents {
             own = all.get(&Field::Price).cloned().unwrap_or_default();
         }
-        if has_word(NOT_ON_TAG, name) {
+        // Brackets may say that it is another price, such as `(net)` or `(per case)`.
+        let is_understood = |word: &str| {
+            has_name(BESIDE_PRICE, &loose_name(word))
+                || money::currency(word).is_some()
+                || money::is_cents(word)
+        };
+        let brackets = name.split_once(['(', '[']).filter(|_| field != Field::Tolerance);
+        if brackets.is_some_and(|(_, inside)| !inside.split(is_gap).all(is_understood)) {
             notes.doubt(format!(
                 "`{name}` was read as the price of one pack on the shelf's tag."
             ));

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cells::{check_digit, has_check_digit};
+use super::cells::{check_digit, has_check_digit, is_digits};
 use super::columns::Columns;
 use super::vocabulary::announces_stores;
 use super::words::{Field, Kind};
@@ -69,7 +69,7 @@ impl<'a> Known<'a> {
     /// The SKU of the product that a number, a barcode or a name stands for. `None` if it is unknown or ambiguous.
     pub fn product(&self, text: &str) -> Option<&'a str> {
         let found = self.skus.find(text);
-        let found = found.or_else(|| self.skus.find(text.strip_suffix(".0")?));
+        let found = found.or_else(|| self.skus.find(&as_whole_number(text)?));
         found.or_else(|| self.product_names.find(text))
     }
 
@@ -118,7 +118,6 @@ impl<'a> Known<'a> {
     /// then a store.
     pub fn mentioned_in(&self, text: &str) -> Option<Scope> {
         let is_announced = announces_stores(text);
-        let is_year = |name: &str| name.len() == 4 && name.starts_with("20");
         let is_telling =
             |name: &String| is_announced || name.chars().count() >= MENTION_LEAST && !is_year(name);
         let parts = text.split(|c: char| c.is_whitespace() || "_:;,()[]/".contains(c));
@@ -299,6 +298,19 @@ impl<'a> Lookup<'a> {
     fn find(&self, text: &str) -> Option<&'a str> {
         *self.0.get(&loose(text))?
     }
+}
+
+/// True for a name such as `2027`, which is more likely a year than the number of a store.
+pub fn is_year(name: &str) -> bool {
+    name.len() == 4 && name.starts_with("20")
+}
+
+/// The digits of a number that was formatted as an amount, such as `4711.0` or `4,711`.
+fn as_whole_number(text: &str) -> Option<String> {
+    let whole = text.strip_suffix(".0").unwrap_or(text);
+    let groups: Vec<&str> = whole.split([',', '.', ' ']).collect();
+    let is_grouped = groups[1..].iter().all(|group| group.len() == 3);
+    Some(groups.concat()).filter(|digits| is_grouped && is_digits(digits))
 }
 
 /// Normalises an identifier for matching: strips leading zeros and lowers the case. Spreadsheets and people change

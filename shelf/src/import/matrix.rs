@@ -5,10 +5,11 @@ use rebound_text::error::FileError;
 
 use super::cells::{Cells, clean, unquoted, yes_or_no};
 use super::columns::Columns;
-use super::known::Known;
+use super::known::{Known, is_year};
 use super::names::Names;
 use super::noise::is_total;
 use super::table::{Content, Table};
+use super::vocabulary::announces_stores;
 use super::words::{Field, Kind, PRODUCT_FIELDS, SCOPE_FIELDS};
 
 /// What the rows or the columns of a matrix stand for.
@@ -182,7 +183,6 @@ fn value_columns(
             None => unlisted.push((at, axis.fields()[0], name)),
         }
     }
-    let has_digit = |name: &str| name.contains(|c: char| c.is_ascii_digit());
     let is_money = |at: usize| table.content(at) == Content::Money;
     if let Some((first, field, name)) = listed.first() {
         // A single column such as `Online` or `Large pack` may just describe the rows.
@@ -190,14 +190,14 @@ fn value_columns(
         let is_telling = match table.content(*first) {
             Content::Empty | Content::Text => false,
             Content::Money => true,
-            _ => is_exact || has_digit(name),
+            _ => is_exact || is_numbered(name),
         };
         if listed.len() == 1 && !is_telling {
             return None;
         }
         let is_alike = |at: usize, other: &str| {
-            (at > *first || has_digit(other))
-                && has_digit(other) == has_digit(name)
+            (at > *first || is_numbered(other))
+                && is_numbered(other) == is_numbered(name)
                 && is_money(at) == is_money(*first)
         };
         unlisted.retain(|(at, _, other)| {
@@ -206,19 +206,32 @@ fn value_columns(
         unlisted.iter_mut().for_each(|(_, unknown, _)| *unknown = *field);
     } else {
         // Without the list of stores or products, only numbers above marks show a matrix.
-        let is_marked = |at: usize| matches!(table.content(at), Content::Mark | Content::Empty);
+        let is_marked = |at: usize, name: &str| match table.content(at) {
+            Content::Mark | Content::Empty => true,
+            Content::Count => !is_year(name),
+            _ => false,
+        };
         let is_asked_for = chosen.is_some() && !table.columns.has(&[Field::Price, Field::MinFacings]);
-        unlisted.retain(|(at, _, name)| is_asked_for || has_digit(name) && is_marked(*at));
+        unlisted.retain(|(at, _, name)| is_asked_for || is_numbered(name) && is_marked(*at, name));
         let has_values = unlisted
             .iter()
             .any(|(at, ..)| table.content(*at) != Content::Empty);
-        if kind != Kind::MustStock || unlisted.len() < 2 || !has_values {
+        let is_most = 2 * unlisted.len() >= table.columns.unknown().count();
+        if kind != Kind::MustStock || unlisted.len() < 2 || !has_values || !is_most {
             return None;
         }
     }
     listed.extend(unlisted);
     listed.sort();
     Some(listed)
+}
+
+/// True for `0101`, `S0101` and `Store 7`, but not for `Vitamin B2`.
+fn is_numbered(name: &str) -> bool {
+    let digits = name.chars().filter(char::is_ascii_digit).count();
+    let letters = name.chars().filter(|c| c.is_alphabetic()).count();
+    digits > 0
+        && (digits >= letters || announces_stores(name) || name.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 /// The first column whose cells are mostly on the axis, for a matrix whose corner has no known name.

@@ -73,5 +73,8 @@ pub fn is_noise(row: &Row<'_>, header: &Row<'_>, columns: &Columns, known: &Know
     // A store `Total Leeds` has a name or a chain beside it, and a total has only numbers.
     let is_alone = || row.cells().filter(|cell| has_letters(cell)).all(is_total);
     let is_sum = || is_alone() || is_bare_total(subject) && columns.kind != Kind::Stores;
-    is_total(subject) && is_sum() && !is_listed()
+    // A spreadsheet may have added up the products' numbers too.
+    let is_label = |cell: &str| is_bare_total(cell) && known.named_by(cell).is_none();
+    let has_label = columns.kind.has_scope() && is_label(row.get(0)) && is_alone();
+    (has_label || is_total(subject) && is_sum()) && !is_listed()
 }

@@ -49,7 +49,11 @@ impl Pivot {
             return Pivot::default();
         };
         let filled = format!("Empty cells of `{name}` were filled from above, as in a pivot table.");
-        if is_certain || !shape.headings.is_empty() || is_scope && shape.has_repeats {
+        if let Some(line) = shape.headings.first() {
+            notes.doubt(format!(
+                "{filled} Rows that have only a label, as in line {line}, were taken for headings."
+            ));
+        } else if is_certain || is_scope && shape.has_repeats {
             notes.remark(filled);
         } else if PRODUCT_FIELDS.contains(field) || shape.has_gap && (is_scope || shape.empty > shape.named) {
             let meaning = if is_scope {

@@ -10,9 +10,12 @@ use super::cells::{clean, is_all_stores, is_digits};
 use super::columns::MAP;
 use super::known::Known;
 use super::table::{Content, Table};
-use super::vocabulary::{ABOUT_DAYS, announces_stores, has_word};
+use super::vocabulary::{ABOUT_DAYS, NOT_ON_TAG, announces_stores, has_word};
 use super::words::{Field, Kind, SCOPE_FIELDS};
 use crate::catalogue::Scope;
+
+/// Maximum number of columns that a doubt names.
+const NAMES_MAX: usize = 5;
 
 /// Gives fields to columns by their cells, and returns the stores that the sheet's name stands for. `siblings` are the
 /// names of the file's other sheets with this kind of list.
@@ -97,7 +100,8 @@ fn ignore_descriptions(table: &mut Table<'_>, known: &Known<'_>) {
             continue;
         };
         let is_listed = table.values(at).any(|name| known.scope(field, name).is_some());
-        let is_uniform = field == Field::SalesRegion && table.values(at).collect::<BTreeSet<_>>().len() == 1;
+        let names: BTreeSet<String> = table.rows().flatten().map(|row| row.get(at).to_owned()).collect();
+        let is_uniform = field == Field::SalesRegion && names.len() == 1;
         let is_described = is_uniform || table.columns.has(&[Field::Chain, Field::Channel]);
         if is_described && !is_listed && !known.has(field) && table.columns.name(field) != field.name() {
             table.columns.all[at].field = None;
@@ -134,10 +138,12 @@ fn name_by_cells(table: &mut Table<'_>, known: &Known<'_>, notes: &mut Notes) {
 pub fn unknown(table: &Table<'_>) -> Vec<usize> {
     let in_matrix = table.matrix.iter().flat_map(|matrix| &matrix.columns);
     let in_matrix: BTreeSet<usize> = in_matrix.map(|(at, ..)| *at).collect();
-    // Further prices in a price list narrow nothing. In another list they may show that it is a price list.
+    // Costs in a price list narrow nothing. In another list, any amounts may show that it is a price list.
     let is_telling = |at: &usize| match table.content(*at) {
         Content::Empty => false,
-        Content::Money => table.columns.kind != Kind::Prices,
+        Content::Money => {
+            table.columns.kind != Kind::Prices || !has_word(NOT_ON_TAG, &table.columns.all[*at].name)
+        }
         _ => true,
     };
     let all = table.columns.unknown().map(|(at, _)| at);
@@ -151,13 +157,15 @@ fn doubt_unknown_columns(table: &Table<'_>, notes: &mut Notes) {
         "" => format!("column {}", at + 1),
         name => format!("`{name}`"),
     };
-    let names: Vec<String> = unknown(table).into_iter().map(name).collect();
+    let all = unknown(table);
+    let mut names: Vec<String> = all.iter().copied().take(NAMES_MAX).map(name).collect();
+    names.extend((all.len() > NAMES_MAX).then(|| format!("{} more", all.len() - NAMES_MAX)));
     if !names.is_empty() {
         notes.doubt(format!(
-            "The {} hold whatever {} may say, so perhaps for more stores or days than you mean. Give each such column \
-             a known name, {MAP}, also to mark it as `ignored`.",
+            "Columns were ignored that may limit the {} to some stores or days: {}. Give them known names, {MAP}; there \
+             you can also mark them as `ignored`.",
             table.columns.kind.name(),
-            names.join(" and "),
+            names.join(", "),
         ));
     }
 }

@@ -209,13 +209,9 @@ impl<'a> Table<'a> {
                     .has(&[Field::Brand, Field::Category, Field::Chain, Field::Channel])
                 && !known.is_richer_than(&self.columns)
                 && self.rows().count() >= known.count(self.columns.kind);
-            // A full list of products with one column `Online` is just that.
-            if is_both
-                && matrix
-                    .matrix
-                    .as_ref()
-                    .is_some_and(|matrix| matrix.columns.len() == 1)
-            {
+            // A full list of products with a few columns such as `Online` among many others is just that.
+            let count = matrix.matrix.as_ref().map_or(0, |matrix| matrix.columns.len());
+            if is_both && (count == 1 || 2 * count < self.columns.unknown().count()) {
                 return Ok(vec![self]);
             }
             return Ok(is_both.then_some(self).into_iter().chain([matrix]).collect());

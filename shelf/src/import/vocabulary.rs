@@ -89,9 +89,9 @@ pub const GROUP: &str = "storegroup cluster storecluster clustername outletclust
 /// Names for a price that count only if no column has one of [`PRICE`].
 pub const OTHER_PRICE: &str =
     "rsp srp msrp aktionspreis sollpreis normalpreis pvc prezzo prijs pris preco cena";
-pub const MIN_PRICE: &str = "minprice minimumprice pricemin lowestprice mindestpreis minpreis preismin prixmin \
+pub const MIN_PRICE: &str = "minprice pricefrom minimumprice pricemin lowestprice mindestpreis minpreis preismin prixmin \
      prixminimum preciominimo preciomin";
-pub const MAX_PRICE: &str = "maxprice maximumprice pricemax highestprice hochstpreis maxpreis preismax prixmax \
+pub const MAX_PRICE: &str = "maxprice priceto maximumprice pricemax highestprice hochstpreis maxpreis preismax prixmax \
      prixmaximum preciomaximo preciomax";
 /// Words that may stand beside the name of a column of prices, as in `Promo price incl. VAT`.
 pub const BESIDE_PRICE: &str = "promo promotion promotional offer sale sales target agreed regular normal standard \
@@ -100,12 +100,11 @@ pub const BESIDE_PRICE: &str = "promo promotion promotional offer sale sales tar
 /// Words that may stand beside the name of a first or last day, as in `Effective from`.
 pub const BESIDE_DAY: &str = "effective eff valid validity active promo promotion offer price listed listing period \
      campaign applies date day on gultig aktion datum de valable validite fecha valido vigente vigencia";
-/// Words in the name of a column whose prices are not those on a shelf's tags.
-pub const NOT_ON_TAG: &str = "net netto ht excl exc ex exkl ohne without cost wholesale case carton kg 100g litre liter \
-     thousands 000 x100 x1000";
+/// Words in the name of a column whose amounts are not those on a shelf's tags.
+pub const NOT_ON_TAG: &str = "net netto cost wholesale purchase margin vat tax ek";
 /// Names of columns that narrow no rule, besides those of the products' and the stores' own fields.
 pub const HARMLESS: &str = "note notes comment comments remark remarks bemerkung kommentar commentaire comentario \
-     observaciones address city town postcode zip ort plz subcategory variant flavour flavor unit uom vat margin cost";
+     observaciones address city town postcode zip ort plz subcategory variant flavour flavor unit uom vat margin cost total";
 /// What people write for "all stores".
 pub const ALL_STORES: &str = "all alle tous toutes todos todas any allstores allchains allchannels allregions \
      allclusters allefilialen allemarkte touslesmagasins todaslastiendas national nationwide";

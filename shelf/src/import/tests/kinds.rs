@@ -30,7 +30,7 @@ fn a_matrix_is_read_either_way_round() {
             .warnings
             .contains("not in the list of stores: 1, for example 555")
     );
-    let (alone, _) = import(&["sku,name,101,102\n11,Kefir,x,\n12,Quark,x,x"]);
+    let (alone, _) = import(&["sku,name,101,102\n11,Kefir,2,\n12,Quark,1,x"]);
     assert_eq!((alone.products.len(), alone.must_stock.len()), (0, 3));
 }
 
@@ -103,7 +103,6 @@ fn lists_of_products_with_further_columns_stay_lists_of_products() {
         "Region,Alps",
         "Vegan,x",
         "Large pack,x",
-        "Kiosk,x",
         "Acme,556677",
     ] {
         let (name, cell) = column.split_once(',').unwrap();
@@ -153,4 +152,20 @@ fn a_list_that_gets_poorer_says_what_it_loses() {
         losses,
         ["products lose their `brand`: 3, for example 11 Kefir, 12 Quark, 13 Muesli"]
     );
+}
+
+#[test]
+fn numbered_columns_of_a_wide_list_of_products_are_no_stores() {
+    let text = "sku,name,brand,vitamin_b2,pack_1_sealed,pack_2_sealed\n1,Skyr,Alm,,x,yes";
+    let import = read(&[file("a", text)]).unwrap();
+    assert_eq!(import.kinds, BTreeSet::from([Kind::Products]));
+}
+
+#[test]
+fn one_column_named_like_a_channel_makes_a_matrix_only_of_some_products() {
+    let some = "sku,gtin,name,brand,category,Kiosk\n11,,Skyr,Alm,Dairy,x\n";
+    assert_eq!(add(some).catalogue.products, customer().products);
+    let all = add(format!("{some}12,,Quark,Alm,Dairy,\n13,,Muesli,Korn,Cereals,x"));
+    assert_eq!(all.catalogue.products[0].name, "Skyr");
+    assert_eq!(all.catalogue.must_stock, []);
 }

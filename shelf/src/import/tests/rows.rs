@@ -31,6 +31,7 @@ fn totals_and_repeated_headers_are_skipped_in_every_list() {
             "store,sku,min_facings\n7,11,2\n7,Subtotal,2\nGrand Total,,2",
             "007 11 2",
         ),
+        ("must_stock", "store,sku\n7,11\nTotal,23", "007 11 1"),
         ("prices", "sku,price\n11,2\nSumme,2 €", "11 2.00 0.00"),
         (
             "targets",

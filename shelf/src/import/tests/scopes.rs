@@ -190,6 +190,10 @@ fn an_ignored_column_that_may_narrow_rules_is_a_warning() {
         ("chain,category,brand,share\nAcme,Dairy,Alm,30", "`chain`"),
         ("Store: 555\nsku,min_facings\n11,2", "`Store: 555`"),
         ("Valid in March\nchain,sku,price\nAcme,11,2", "`Valid in March`"),
+        (
+            "sku,price,Promo price,Promo start\n11,2,1.50,2027-03-01",
+            "`Promo price`",
+        ),
         (",sku,min_facings\nx9,11,2", "column 1"),
     ] {
         assert!(add(text).warnings.contains(column), "{text}");
