@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use rebound_alarms::Alarms;
 use rebound_proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tracing::{info, warn};
 
-use crate::alarms::Alarms;
 use crate::config::Config;
 use crate::credentials;
 use crate::fetch::{Fetcher, Photo};

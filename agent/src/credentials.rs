@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use rebound_alarms::Alarms;
 use rebound_proto::v1;
 use rebound_tls::{
     Credentials, CredentialsError, EnrolError, Enrolled, Live, Security, WorkerClaims, enrol, renew,
@@ -14,7 +15,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::alarms::Alarms;
 use crate::config::{Config, read_invitation};
 use crate::data_dir;
 use crate::link::{Members, Refused};
@@ -120,10 +120,10 @@ impl Keeper {
             return Err(EnrolError::Refused(why.to_owned()));
         };
         let mut invitation = read_invitation(file).map_err(|error| EnrolError::Refused(error.to_string()))?;
-        // The invitation may be older than all present servers.
-        let mut known = self.servers();
-        known.retain(|server| !invitation.servers.contains(server));
-        invitation.servers.extend(known);
+        // The invitation may be older than all present servers, or name servers behind a load balancer.
+        let known = self.servers();
+        invitation.servers.retain(|server| !known.contains(server));
+        invitation.servers.splice(..0, known);
         let enrolled = enrol(&invitation, self.asks.clone(), ATTEMPT).await?;
         self.members.replace(&enrolled.servers);
         Ok(enrolled)

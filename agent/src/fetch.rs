@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_alarms::Alarms;
 use rebound_aws::s3::Buckets;
 use rebound_proto::v1::Cause;
 
-use crate::alarms::Alarms;
 use crate::config::Config;
 use crate::data_dir;
 use crate::machine::Failure;

@@ -14,7 +14,6 @@
 
 pub mod address;
 pub mod agent;
-pub mod alarms;
 pub mod bench;
 pub mod config;
 pub mod credentials;

@@ -17,7 +17,8 @@ use futures_util::StreamExt;
 use prost::Message;
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use rebound_proto::v1;
+use rebound_alarms::Alarms;
+use rebound_proto::{RELAY_KEY, v1};
 use rebound_tls::Security;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -27,7 +28,6 @@ use tonic::transport::Channel;
 use tracing::{info, warn};
 
 use crate::address::{Address, AddressError, AllowedAddresses};
-use crate::alarms::Alarms;
 use connections::{Connection, IdleConnections, connect};
 pub use members::Members;
 pub use trouble::Refused;
@@ -57,12 +57,6 @@ pub const INCOMING_MESSAGES: usize = 64;
 /// Maximum number of redirects that the agent follows in a row, before it tries the next server of its own list. A
 /// server that is not the leader redirects the agent to the leader, if it knows the leader.
 pub const MAX_HINTS_IN_A_ROW: u32 = 2;
-
-/// Key in the gRPC metadata with which the agent asks a server to relay the stream to the leader. The value is the
-/// leader's address, as another server reported it. A server that agrees to relay sets the same key in its response. A
-/// server that follows a different leader refuses, and returns that leader's address. If the server is itself the
-/// leader, it simply accepts the stream.
-pub const RELAY_KEY: &str = "rebound-relay";
 
 /// Initial interval between tries to connect directly to the leader, while another server relays the stream to it.
 pub const DIRECT_AFTER: Duration = Duration::from_secs(10);
@@ -298,7 +292,7 @@ async fn run(
     while !events.is_closed() {
         sleep_until(next_attempt).await;
         next_attempt = Instant::now() + search.backoff();
-        search.servers = members.all();
+        search.servers = members.in_turns();
         search
             .servers
             .retain(|server| server.is_within(AllowedAddresses::of(&search.security)));
@@ -360,7 +354,7 @@ async fn run(
             .as_ref()
             .is_some_and(|status| !status.details().is_empty())
         {
-            search.idle.keep(connection);
+            search.idle.keep_refused(connection);
         }
         if let Some(status) = heard.status {
             search.refused(&server, &status);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rebound_alarms::Alarms;
 use rebound_aws::s3::Buckets;
 
-use crate::alarms::Alarms;
 use crate::machine::TaskKey;
 
 /// Backoff after the first failed attempt to store a result in S3. It doubles with each failure, up to [`RETRY_MAX`].

@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use super::error::{AttemptError, attempt_error};
 use super::{Client, ClientError};
 use crate::limits::{HOPS_WITHOUT_PAUSE, PAUSE_MAX, PAUSE_MIN};
+use crate::route::Target;
 
 /// Whether a request may be sent again after a try with an unknown outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,39 +71,52 @@ impl Client {
             if left.is_zero() {
                 return Err(state.give_up(limits.call));
             }
-            let address = self.route.target();
-            let channel = match self.route.channel(&address, left).await {
+            let target = self.route.target();
+            let address = &target.address;
+            let channel = match self.route.channel(address, left).await {
                 Ok(channel) => channel,
                 Err(why) => {
                     tracing::debug!(%address, %why, "not reached");
                     state.unreached.insert(address.clone(), why);
-                    self.route.rotate_from(&address);
-                    state.pause(Duration::ZERO).await;
+                    self.after_no_connection(&mut state, address).await;
                     continue;
                 }
             };
-            state.unreached.remove(&address);
+            state.unreached.remove(address);
             let limit = if idempotent == Idempotent::Yes {
                 left.min(limits.attempt)
             } else {
                 left
             };
-            let request = self.request(make(as_us(limit)));
-            match tokio::time::timeout(limit + limits.grace, send(channel, request)).await {
+            let request = self.request_to(&target, make(as_us(limit)));
+            let answer = tokio::time::timeout(limit + limits.grace, send(channel, request)).await;
+            match answer.inspect(|answer| self.learn(&target, answer)) {
                 Ok(Ok(answer)) => {
                     self.record_freshness(answer.metadata());
                     return Ok(answer.into_inner());
                 }
                 Ok(Err(status)) => {
-                    self.after_refusal(idempotent, &mut state, &address, &status)
+                    self.after_refusal(idempotent, &mut state, &target, &status)
                         .await?
                 }
-                Err(_) => {
-                    self.after_timeout(idempotent, &mut state, &address, limit)
-                        .await?
-                }
+                Err(_) => self.after_timeout(idempotent, &mut state, address, limit).await?,
             }
         }
+    }
+
+    /// Chooses the next server after `address` could not be reached, and waits until the next try is due.
+    async fn after_no_connection(&self, state: &mut RetryState, address: &str) {
+        if self.route.relay_to(address) {
+            return;
+        }
+        self.route.rotate_from(address);
+        let configured = self.servers();
+        if configured.last().is_some_and(|last| last == address)
+            && configured.iter().all(|one| state.unreached.contains_key(one))
+        {
+            self.route.try_other_member();
+        }
+        state.pause(Duration::ZERO).await;
     }
 
     /// Handles a refused try: waits until the next one is due, or returns the error that ends the call.
@@ -110,10 +124,11 @@ impl Client {
         &self,
         idempotent: Idempotent,
         state: &mut RetryState,
-        address: &str,
+        target: &Target,
         status: &Status,
     ) -> Result<(), ClientError> {
-        tracing::debug!(%address, code = ?status.code(), message = status.message(), "refused");
+        let address = target.address.as_str();
+        tracing::debug!(%address, code = %status.code(), message = status.message(), "refused");
         if status.code() == tonic::Code::Unauthenticated {
             // The credentials may have been renewed: the next call opens a new connection with the newest ones.
             self.route.drop_channel(address);
@@ -124,14 +139,12 @@ impl Client {
                 state.last = Some(ClientError::NoLeader {
                     message: format!("{address}: {message}"),
                 });
-                match leader {
-                    Some(leader) if leader != address && state.hops < HOPS_WITHOUT_PAUSE => {
-                        state.hops += 1;
-                        self.route.follow(leader);
-                        return Ok(());
-                    }
-                    _ => self.route.rotate_from(address),
+                let may_follow = state.hops < HOPS_WITHOUT_PAUSE;
+                if leader.is_some_and(|leader| may_follow && self.route.follow(target, leader)) {
+                    state.hops += 1;
+                    return Ok(());
                 }
+                self.route.rotate_from(address);
                 state.pause(Duration::ZERO).await;
             }
             AttemptError::Overloaded { retry_after, message } => {
@@ -175,7 +188,7 @@ impl Client {
         address: &str,
         limit: Duration,
     ) -> Result<(), ClientError> {
-        tracing::debug!(%address, ?limit, "no answer");
+        tracing::debug!(%address, limit = limit.as_secs_f64(), "no answer");
         self.route.drop_channel(address);
         self.route.rotate_from(address);
         let error = ClientError::Timeout {

@@ -33,6 +33,7 @@
 
 mod access;
 mod actor;
+mod addresses;
 mod backup;
 mod call;
 mod environment;
@@ -66,6 +67,7 @@ use tonic::Request;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 
+use addresses::Observer;
 use call::{Idempotent, Limits, as_us};
 pub use environment::EnvironmentName;
 pub use error::ClientError;
@@ -76,6 +78,7 @@ pub use rebound_tls::{
     Credentials, EnrolError, Invitation, InvitationError, Live, Security, WorkerClaims, enrol, renew,
 };
 pub use results::Results;
+pub use route::Addresses;
 use route::Route;
 pub use submit::{Submission, Submitted, random_key, random_trace_id, submit};
 pub use token::Token;
@@ -108,6 +111,7 @@ pub struct Client {
     /// How up to date the answer to the last read was. `None` unless the client accepts stale reads, which any server
     /// may answer.
     stale: Option<Arc<Mutex<Freshness>>>,
+    observer: Option<Observer>,
 }
 
 /// How up to date the answer to a stale read is. The server that answers such a read may lag behind the leader.
@@ -137,6 +141,7 @@ impl Client {
             environment: None,
             timeout,
             stale: None,
+            observer: None,
         }
     }
 
@@ -482,39 +487,6 @@ impl Client {
         .await
     }
 
-    async fn at<Q, A, Sent>(
-        &self,
-        address: &str,
-        limit: Duration,
-        request: Q,
-        send: impl Fn(Channel, Request<Q>) -> Sent,
-    ) -> Result<A, ClientError>
-    where
-        Sent: Future<Output = Result<tonic::Response<A>, tonic::Status>>,
-    {
-        let asked = async {
-            let unreachable = |why| ClientError::Unreachable {
-                message: format!("{address} ({why})"),
-            };
-            let channel = self.route.channel(address, limit).await.map_err(unreachable)?;
-            send(channel, self.request(request))
-                .await
-                .map_err(|status| one_try(address, &status))
-        };
-        let answer = tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| {
-            Err(ClientError::Timeout {
-                message: format!("{address} said nothing for {limit:.1?}"),
-            })
-        });
-        if matches!(
-            answer,
-            Err(ClientError::Unknown { .. } | ClientError::Timeout { .. })
-        ) {
-            self.route.drop_channel(address);
-        }
-        answer.map(tonic::Response::into_inner)
-    }
-
     fn limits(&self) -> Limits {
         Limits {
             call: self.timeout,
@@ -545,6 +517,12 @@ impl Client {
 fn one_try(address: &str, status: &tonic::Status) -> ClientError {
     match attempt_error(status) {
         AttemptError::Final(error) => error,
+        // The asked server could not pass the call on.
+        AttemptError::NotLeader { message, .. } if status.code() == tonic::Code::Unavailable => {
+            ClientError::Unreachable {
+                message: format!("{address} ({message})"),
+            }
+        }
         AttemptError::NotLeader { message, .. } => ClientError::NoLeader {
             message: format!("{address}: {message}"),
         },

@@ -12,6 +12,10 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const FILE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Longest wait for a connection to a server.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Longest wait for a connection to a member, if a load balancer could pass the call on instead.
+pub const DIRECT_TIMEOUT: Duration = Duration::from_millis(250);
+/// Maximum number of members' addresses that a client takes from a server.
+pub const MEMBERS_MAX: usize = 32;
 /// Longest wait for one server's status.
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest wait for the next part when downloading a backup or flights (recordings of the policy's decisions).

@@ -37,12 +37,14 @@ pub mod link;
 
 mod dispatch;
 mod slow;
+mod watchdog;
 
 pub use inbox::{Control, Handle, Inbox, ReceivedSnapshot, Senders, leads, queues};
 use inbox::{QueuedRequest, ReplySender, Waiter};
 use link::Link;
 pub use rebound_service::backend::NodeStatus;
 use slow::{Call, SlowCallLog};
+use watchdog::Watchdog;
 
 /// The node passes inputs to the replica in batches. Once a batch has this many inputs, further messages from servers
 /// and workers wait for the next batch, and so do requests. This keeps each step of the replica short.
@@ -116,9 +118,7 @@ pub struct Node {
     leader: watch::Sender<Option<ReplicaId>>,
     status_at: Instant,
     metrics_at: Instant,
-    /// True if the cluster's clock and this server's wall clock were too far apart at the last check.
-    /// [`Self::watch_clock`] warns only when this becomes true.
-    clock_is_off: bool,
+    watchdog: Watchdog,
     slow: SlowCallLog,
     next_request: u64,
     waiters: BTreeMap<RequestId, Waiter>,
@@ -201,7 +201,7 @@ impl Node {
             leader,
             status_at: Instant::now(),
             metrics_at: Instant::now(),
-            clock_is_off: false,
+            watchdog: Watchdog::start(),
             slow: SlowCallLog::default(),
             next_request: 0,
             waiters: BTreeMap::new(),
@@ -445,29 +445,19 @@ impl Node {
                 request_bytes: self.inbox.request_bytes.load(Ordering::Relaxed),
             };
             telemetry::status(&standing, &queues);
-            self.watch_clock(standing.status.clock_off);
+            let off_max = CLOCK_OFF_MAX.saturating_mul(self.clock.rate());
+            self.watchdog.check_clock(standing.status.clock_off, off_max);
+            self.watchdog
+                .check(&self.replica, &self.roster.members(), &self.peers.out_of_reach());
         }
         let status = &standing.status;
+        self.watchdog.log_role(status);
         let leader = status
             .leader
             .filter(|_| status.role != RaftRole::Leader || status.ready);
         self.status.send_replace(standing);
         self.leader
             .send_if_modified(|known| std::mem::replace(known, leader) != leader);
-    }
-
-    /// Warns once when the cluster's clock no longer follows this leader's wall clock, because the two are too far
-    /// apart. `off`: wall clock minus cluster's clock, in µs.
-    fn watch_clock(&mut self, off: i64) {
-        let is_off = off.unsigned_abs() > CLOCK_OFF_MAX.saturating_mul(self.clock.rate());
-        if is_off && !self.clock_is_off {
-            tracing::warn!(
-                behind_s = off / 1_000_000,
-                "the cluster's clock is more than ten minutes off this server's: deadlines follow the cluster's clock; \
-                 if the server's clock is right, run `rebound operator accept-clock`, else correct it"
-            );
-        }
-        self.clock_is_off = is_off;
     }
 
     /// Tells the pricer which recognisers have work, and what the cluster has learned by running machines: immediately

@@ -31,6 +31,7 @@ macro_rules! kept {
 
 mod facts;
 mod files;
+mod sentences;
 
 pub use facts::events;
 pub use files::{file_failure, files_bytes, files_lack_copies};

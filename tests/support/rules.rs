@@ -29,6 +29,7 @@ const LINT_OFF: [&str; 2] = [
 const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-needs", ""),
     ("rebound-proto", ""),
+    ("rebound-alarms", ""),
     ("rebound-text", ""),
     ("rebound-jpeg", ""),
     ("rebound-shelf", "needs text"),
@@ -49,11 +50,11 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core"),
     ("rebound-service", "api core ec2 intake proto shelf tls"),
-    ("rebound-sqs", "aws core intake"),
-    ("rebound-agent", "aws jpeg needs proto text tls"),
+    ("rebound-sqs", "alarms aws core intake"),
+    ("rebound-agent", "alarms aws jpeg needs proto text tls"),
     (
         "rebound-scheduler",
-        "api aws cloudwatch core ec2 intake pricer proto service shelf sqs text tls",
+        "alarms api aws cloudwatch core ec2 intake pricer proto service shelf sqs text tls",
     ),
     ("rebound-sim", "core pricer proto text"),
     ("rebound-world", "agent core intake pricer proto sim"),

@@ -17,6 +17,7 @@ mod long;
 mod market;
 mod members;
 mod moto;
+mod network;
 mod old_data;
 mod photos;
 mod pictures;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rebound_alarms::Alarms;
 use rebound_proto::v1::Cause;
 
-use crate::alarms::Alarms;
 use crate::machine::Failure;
 use crate::spool::SpoolError;
 

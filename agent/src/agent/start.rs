@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_alarms::Alarms;
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
 use reqwest::Url;
@@ -15,7 +16,6 @@ use thiserror::Error;
 use tracing::warn;
 
 use super::int8;
-use crate::alarms::Alarms;
 use crate::config::Config;
 use crate::data_dir::{self, CROP_FOLDER, GALLERY_FOLDER, LOCK_FILE, PHOTO_FOLDER};
 use crate::fetch::Fetcher;

@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use rand::Rng;
+use rebound_alarms::Alarms;
 use rebound_proto::v1::Cause;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::FETCH_TIMEOUT;
 use super::web::{Download, Downloader, SpaceRequest, redacted};
-use crate::alarms::Alarms;
 use crate::machine::Failure;
 
 /// Pause before a photo's second try. It doubles with each try, up to [`PAUSE_MAX`], and varies by a quarter.

@@ -1,12 +1,12 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
+use rebound_alarms::Alarms;
 use rebound_aws::Access;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::alarms::Alarms;
 use crate::fetch::retry::Sources;
 
 /// A test server. `answer` turns the path of a request into the raw HTTP/1.1 answer, after which the connection is

@@ -39,6 +39,9 @@ const STANDBY_AFTER: (Duration, Duration) = (Duration::from_secs(4), Duration::f
 /// 30 minutes.
 const STANDBY_FOR: (Duration, Duration) = (Duration::from_secs(300), Duration::from_secs(600));
 
+/// A connection is closed after this many refusals. Behind a load balancer, only a new one reaches another server.
+const REFUSALS_MAX: u32 = 5;
+
 /// A connection to a server, on which the agent can ask for a stream.
 pub(super) struct Connection {
     pub client: AgentsClient<Channel>,
@@ -48,6 +51,7 @@ pub(super) struct Connection {
     pub certificate: Option<Certificate>,
     server: Address,
     replace_at: Instant,
+    refusals: u32,
 }
 
 /// Open connections without a stream, at most one for each server. They save TLS handshakes: after a failover,
@@ -68,6 +72,14 @@ impl IdleConnections {
     pub fn keep(&mut self, connection: Connection) {
         self.0.retain(|one| one.server != connection.server);
         self.0.push(connection);
+    }
+
+    /// Keeps a connection on which a stream was refused, unless that has happened too often.
+    pub fn keep_refused(&mut self, mut connection: Connection) {
+        connection.refusals += 1;
+        if connection.refusals < REFUSALS_MAX {
+            self.keep(connection);
+        }
     }
 
     /// Keeps a standby connection open to each server except `current`, which has the stream. Never returns.
@@ -117,6 +129,7 @@ pub(super) async fn connect(server: &Address, security: &Security) -> Result<Con
         certificate,
         server: server.clone(),
         replace_at: Instant::now() + random(STANDBY_FOR),
+        refusals: 0,
     })
 }
 

@@ -44,6 +44,19 @@ impl Members {
         self.configured.iter().chain(others).cloned().collect()
     }
 
+    /// The order in which to try the addresses. If the only configured one is no member's, it may be a load balancer in
+    /// front of members that are out of reach. It then has every second turn.
+    pub(super) fn in_turns(&self) -> Vec<Address> {
+        let named = self.named().clone();
+        match &self.configured[..] {
+            [balancer] if !named.is_empty() && !named.contains(balancer) => named
+                .into_iter()
+                .flat_map(|member| [balancer.clone(), member])
+                .collect(),
+            _ => self.all(),
+        }
+    }
+
     /// The addresses that are worth a standby connection while the stream is at `current`: those of one list, because
     /// the other list may have the same servers under other names.
     pub(super) fn listed_with(&self, current: &Address) -> Vec<Address> {

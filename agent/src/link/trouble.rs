@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rebound_alarms::Alarms;
 use rebound_proto::v1;
 use rebound_tls::{Certificate, REPLACED, is_distrust, root_cause};
 use tokio::sync::watch;
@@ -11,7 +12,6 @@ use tracing::debug;
 
 use super::{MAX_SERVERS, refusal};
 use crate::address::Address;
-use crate::alarms::Alarms;
 
 /// A search for the leader that takes less than this is normal: an election takes a second or two.
 const SEARCH_GRACE: Duration = Duration::from_secs(5);

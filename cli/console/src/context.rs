@@ -39,6 +39,8 @@ impl Context {
         let Login { security, token, .. } = self.settings.login.clone();
         let servers = self.settings.servers.value.clone();
         let client = Client::secure(servers, self.settings.timeout.value, security, token);
+        let login = self.settings.login.clone();
+        let client = client.on_new_addresses(move |addresses| login.update_servers(addresses));
         client.within(self.settings.environment.value.clone())
     }
 

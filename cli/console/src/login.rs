@@ -10,13 +10,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use rebound_client::{Credentials, Live, Security, Token, WorkerClaims, renew};
+use rebound_client::{Addresses, Credentials, Live, Security, Token, WorkerClaims, renew};
 
 use crate::exit::Failure;
 use crate::settings::{Origin, Setting};
 
 /// The file with the servers' addresses, in the folder of a login.
 const SERVERS: &str = "servers";
+/// The file with the addresses of load balancers, in the folder of a login. Only `rebound login` changes it.
+const BALANCERS: &str = "balancers";
 /// The file with a token, in a folder of credentials without a certificate.
 const TOKEN: &str = "token";
 
@@ -67,10 +69,19 @@ impl Login {
         if let Err(error) = live.replace(enrolled.credentials) {
             tracing::debug!(%error, "the renewed certificate cannot be stored");
         }
-        // Update the stored addresses of the servers: they may have changed since the login.
-        if !remembered(folder).is_empty()
-            && !enrolled.servers.is_empty()
-            && let Err(error) = remember(folder, &enrolled.servers)
+    }
+
+    /// Stores the members that a server has named, if this is a login. So commands find the cluster after all servers
+    /// were replaced.
+    pub fn update_servers(&self, named: &Addresses) {
+        let Some(folder) = &self.folder else { return };
+        let stored = addresses(folder, SERVERS);
+        // Keep a load balancer that the user has written into the file.
+        let kept = stored.iter().filter(|one| named.balancers.contains(*one));
+        let servers: Vec<String> = kept.chain(&named.members).cloned().collect();
+        if !stored.is_empty()
+            && servers != stored
+            && let Err(error) = store(folder, SERVERS, &servers)
         {
             tracing::debug!(%error, "the servers' addresses cannot be stored");
         }
@@ -84,15 +95,37 @@ pub fn folder(env: &dyn Fn(&str) -> Option<String>) -> Option<PathBuf> {
     home.map(|home| home.join("rebound/login"))
 }
 
-/// Remembers the servers' addresses in the folder of a login.
-pub fn remember(folder: &Path, servers: &[String]) -> std::io::Result<()> {
-    std::fs::write(folder.join(SERVERS), servers.join("\n") + "\n")
+/// Remembers the addresses of the load balancers and of the servers in the folder of a login.
+pub fn remember(folder: &Path, balancers: &[String], servers: &[String]) -> std::io::Result<()> {
+    store(folder, BALANCERS, balancers)?;
+    store(folder, SERVERS, servers)
 }
 
-/// The servers' addresses that `rebound login` stored in this folder; empty if there are none.
+/// The addresses that are stored in this folder, those of load balancers first; empty if there are none.
 pub fn remembered(folder: &Path) -> Vec<String> {
-    let text = std::fs::read_to_string(folder.join(SERVERS)).unwrap_or_default();
-    text.lines().map(str::to_owned).collect()
+    [addresses(folder, BALANCERS), addresses(folder, SERVERS)].concat()
+}
+
+/// The addresses that `rebound login` tries before those of the invitation: those in the settings, or else the load
+/// balancers of the earlier login in `folder`.
+pub fn entrances(folder: &Path, servers: &Setting<Vec<String>>) -> Vec<String> {
+    if servers.origin == Origin::Default || servers.origin == Origin::File(folder.join(SERVERS)) {
+        addresses(folder, BALANCERS)
+    } else {
+        servers.value.clone()
+    }
+}
+
+fn addresses(folder: &Path, file: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(folder.join(file)).unwrap_or_default();
+    text.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Replaces a list of addresses in one step: other commands may be reading it.
+fn store(folder: &Path, file: &str, addresses: &[String]) -> std::io::Result<()> {
+    let new = folder.join(format!("{file}.{}", std::process::id()));
+    std::fs::write(&new, addresses.join("\n") + "\n")?;
+    std::fs::rename(new, folder.join(file))
 }
 
 /// Opens the credentials for calls to `servers`. Uses the folder `named`, from the settings, if there is one. Otherwise
@@ -145,4 +178,34 @@ fn read(folder: &Path) -> Result<Login, Failure> {
 fn is_here(address: &str) -> bool {
     let found = address.to_socket_addrs();
     found.is_ok_and(|mut found| found.all(|address| address.ip().to_canonical().is_loopback()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(text: &str) -> Vec<String> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_login_follows_the_replacement_of_all_servers_and_keeps_its_load_balancer() {
+        let dir = tempfile::tempdir().unwrap();
+        let login = Login {
+            folder: Some(dir.path().to_owned()),
+            ..Login::default()
+        };
+        let told = |members| {
+            login.update_servers(&Addresses {
+                members: list(members),
+                balancers: list("once:1").into_iter().collect(),
+            });
+            remembered(dir.path())
+        };
+        assert!(told("a:1").is_empty(), "a folder of credentials is not a login");
+        remember(dir.path(), &list("front:1"), &list("a:1 b:1 c:1")).unwrap();
+        for members in ["b:1 c:1 d:1", "c:1 d:1 e:1", "d:1 e:1 f:1"] {
+            assert_eq!(told(members), list(&format!("front:1 {members}")));
+        }
+    }
 }

@@ -317,11 +317,6 @@ mod tests {
     fn the_answer_to_another_request_is_a_mismatch() {
         let appended = || Answer::applied(Reply::Appended { next_offset: 3 });
         assert_eq!(Append::output(appended()), Ok(3));
-        assert!(
-            Ping::output(appended())
-                .unwrap_err()
-                .to_string()
-                .contains("Ping")
-        );
+        assert!(Ping::output(appended()).unwrap_err().to_string().contains("Ping"));
     }
 }

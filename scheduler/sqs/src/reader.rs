@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _, iter};
+use rebound_alarms::Reminder;
 use rebound_core::reply::RequestError;
 use rebound_intake::batcher::{JobReply, JobRequest};
 use rebound_intake::machine::{BadMessage, Machine, Message};
@@ -72,8 +73,8 @@ pub struct Reader<'a> {
     rounds: usize,
     /// Receipts of messages that must not be deleted: their faulty parts could not be copied to the dead-letter queue.
     stay: BTreeSet<String>,
-    /// The last error of each kind of call that currently fails, so that a repeated error is logged only once.
-    fails: BTreeMap<&'static str, String>,
+    /// The kinds of call that fail at present.
+    fails: BTreeMap<&'static str, Reminder>,
 }
 
 impl<'a> Reader<'a> {
@@ -229,11 +230,11 @@ impl<'a> Reader<'a> {
         let _ = self.machine.ingest(self.now(), &message, true);
     }
 
-    /// Logs when calls of one kind begin to fail, and when they work again.
+    /// Warns for as long as calls of one kind fail, and logs when they work again.
     fn log_health(&mut self, what: &'static str, why: Option<String>) {
         match why {
             None if self.fails.remove(what).is_some() => tracing::info!(what, "the queue answers again"),
-            Some(why) if self.fails.insert(what, why.clone()).as_ref() != Some(&why) => {
+            Some(why) if self.fails.entry(what).or_default().is_due() => {
                 tracing::warn!(what, why, "a call to the queue failed; trying again");
             }
             _ => {}

@@ -142,7 +142,8 @@ pub async fn handshake(
         }
         Ok(Err(error)) => {
             telemetry::refused("handshake");
-            tracing::debug!(?address, %error, "a connection was not accepted");
+            let address = address.map(tracing::field::display);
+            tracing::debug!(address, %error, "a connection was not accepted");
             None
         }
         Err(_) => {

@@ -15,6 +15,7 @@ use crate::drivers::status::to_status;
 
 mod agents;
 mod calls;
+mod forward;
 mod guard;
 pub mod peers;
 pub mod relay;
@@ -37,24 +38,36 @@ const UPLOAD_BYTES_COMING_MAX: u64 = 4 * FILE_BYTES_MAX;
 
 /// The gRPC services for clients and agents with their limits, ready for tonic.
 pub fn routes(guard: &Guard, agents: AgentStreams, limits: &ConnLimits) -> Routes {
+    let galleries = v1::galleries_server::GalleriesServer::new(Calls(guard.service.clone()))
+        .max_decoding_message_size(wire::AGENT_MESSAGE_BYTES_MAX);
+    client_routes(&agents, limits)
+        .add_service(guard.protect(galleries))
+        .add_service(guard.protect(agents))
+}
+
+/// The gRPC services for clients. The port for peers has them too, for forwarded calls.
+fn client_routes(agents: &AgentStreams, limits: &ConnLimits) -> Routes {
+    let (guard, forwarder) = (&agents.guard, agents.relays.forwarder());
     let calls = Calls(guard.service.clone());
     macro_rules! for_clients {
         ($server:ty, $request_bytes_max:expr, $answer_bytes_max:expr, $limits:expr) => {{
             let server = <$server>::new(calls.clone())
                 .max_decoding_message_size($request_bytes_max)
                 .max_encoding_message_size($answer_bytes_max);
-            InterceptedService::new($limits.guard(guard.protect(server)), check_protocol)
+            InterceptedService::new(
+                $limits.guard(guard.protect(forwarder.before(server))),
+                check_protocol,
+            )
         }};
     }
     use v1::{access_server as access, files_server as files, fleet_server as fleet, jobs_server as jobs};
-    use v1::{galleries_server as galleries, operator_server as operator, shelf_server as shelf};
+    use v1::{operator_server as operator, shelf_server as shelf};
     let (request, answer) = (CLIENT_REQUEST_BYTES_MAX, wire::ANSWER_BYTES_MAX);
     let (uploads, enrolments) = (
         limits.apart(UPLOAD_BYTES_COMING_MAX),
         limits.apart(ENROL_BYTES_COMING_MAX),
     );
     let part = wire::AGENT_MESSAGE_BYTES_MAX;
-    let galleries = galleries::GalleriesServer::new(calls.clone()).max_decoding_message_size(part);
     Routes::new(for_clients!(jobs::JobsServer<_>, request, answer, limits))
         .add_service(for_clients!(shelf::ShelfServer<_>, request, answer, limits))
         .add_service(for_clients!(fleet::FleetServer<_>, request, answer, limits))
@@ -66,8 +79,6 @@ pub fn routes(guard: &Guard, agents: AgentStreams, limits: &ConnLimits) -> Route
             usize::MAX,
             enrolments
         ))
-        .add_service(guard.protect(galleries))
-        .add_service(guard.protect(agents))
 }
 
 /// Refuses a client that declares another protocol version, and tells it which one this server speaks.

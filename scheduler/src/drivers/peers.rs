@@ -18,6 +18,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::peers_client::PeersClient;
 use rebound_tls::Security;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
@@ -25,8 +26,10 @@ use tonic::transport::{Channel, Endpoint};
 use crate::telemetry;
 
 pub mod digests;
+mod health;
 pub mod roster;
 
+use health::Health;
 use roster::Roster;
 
 /// Size threshold between the two streams to each other server, in bytes. Longer messages use the bulk stream, the
@@ -82,6 +85,7 @@ struct Peer {
     small: Queue,
     bulk: Queue,
     unreachable: Arc<AtomicBool>,
+    health: Arc<Health>,
 }
 
 /// Name of the stream for messages that must not wait behind entries.
@@ -180,12 +184,14 @@ impl Peers {
 
     fn dial(&self, id: ReplicaId) -> Peer {
         let unreachable = Arc::new(AtomicBool::new(false));
-        let connect = |name| connect(name, id, &self.roster, self.queue_bytes, &unreachable);
+        let health = Arc::new(Health::new(Instant::now()));
+        let connect = |name| connect(name, id, &self.roster, self.queue_bytes, &unreachable, &health);
         let (small, bulk) = (connect(SMALL), connect("bulk"));
         Peer {
             small,
             bulk,
             unreachable,
+            health,
         }
     }
 
@@ -215,6 +221,29 @@ impl Peers {
             .iter()
             .filter(|(_, peer)| peer.unreachable.swap(false, Ordering::Relaxed));
         taken.map(|(id, _)| *id).collect()
+    }
+
+    /// Call this when another server has opened a stream to this one. Streams to it then reconnect without a pause.
+    pub fn connected(&self, id: ReplicaId) {
+        if let Some(peer) = self.all().get(&id) {
+            peer.health.connected();
+        }
+    }
+
+    /// Call this for each frame of another server.
+    pub fn heard(&self, id: ReplicaId) {
+        if let Some(peer) = self.all().get(&id) {
+            peer.health.heard(Instant::now());
+        }
+    }
+
+    /// The servers that this one cannot exchange messages with, each with the reason.
+    pub fn out_of_reach(&self) -> BTreeMap<ReplicaId, String> {
+        let (peers, now) = (self.all(), Instant::now());
+        peers
+            .iter()
+            .filter_map(|(id, peer)| Some((*id, peer.health.fault(now)?)))
+            .collect()
     }
 
     /// Bytes queued for all other servers together.
@@ -295,11 +324,11 @@ impl Progress {
 
     /// Resolves, with the reason, when the transfer exceeds one of the time limits in `timeouts`.
     async fn hangs(self, timeouts: SnapshotTimeouts) -> &'static str {
-        let begun = tokio::time::Instant::now();
+        let begun = Instant::now();
         let (mut seen, mut moved) = (0, begun);
         loop {
             tokio::time::sleep(timeouts.poll).await;
-            let now = tokio::time::Instant::now();
+            let now = Instant::now();
             let chunks = self.chunks.load(Ordering::Relaxed);
             if std::mem::replace(&mut seen, chunks) != chunks {
                 moved = now;
@@ -357,6 +386,7 @@ fn connect(
     roster: &Arc<Roster>,
     max: u64,
     unreachable: &Arc<AtomicBool>,
+    health: &Arc<Health>,
 ) -> Queue {
     let (messages, waiting) = mpsc::unbounded_channel();
     let bytes = Arc::new(AtomicU64::new(0));
@@ -369,6 +399,7 @@ fn connect(
         id,
         roster: roster.clone(),
         unreachable: unreachable.clone(),
+        health: health.clone(),
         beats: name == SMALL,
     };
     tokio::spawn(stream.run(outbox));
@@ -388,6 +419,7 @@ struct PeerStream {
     id: ReplicaId,
     roster: Arc<Roster>,
     unreachable: Arc<AtomicBool>,
+    health: Arc<Health>,
     /// True if this stream sends a frame regularly even without messages.
     beats: bool,
 }
@@ -408,19 +440,22 @@ impl PeerStream {
         let mut pause = PAUSE_MIN;
         let mut said = String::new();
         loop {
-            let begun = tokio::time::Instant::now();
+            let begun = Instant::now();
             let Err(why) = self.stream(&mut outbox).await else {
                 return;
             };
             if begun.elapsed() > PAUSE_MAX {
                 pause = PAUSE_MIN;
             }
+            if self.beats {
+                self.health.failed(&why);
+            }
             if why != said {
                 tracing::info!(peer = %self.id, stream = self.name, %why, "peer stream ended");
                 said = why;
             }
             let jitter = rand::rng().random_range(0.5..1.0);
-            tokio::time::sleep(pause.mul_f64(jitter)).await;
+            self.health.pause(pause.mul_f64(jitter)).await;
             pause = (pause * 2).min(PAUSE_MAX);
             // Messages that were queued during the reconnect backoff are outdated: drop them and report the peer as
             // unreachable. Raft will then send current ones.
@@ -439,6 +474,9 @@ impl PeerStream {
             return Err("its address is not known any more".to_owned());
         };
         let mut client = client(&address, self.id, self.roster.security()).await?;
+        if self.beats {
+            self.health.opened(Instant::now());
+        }
         let (frames, waiting) = mpsc::channel(FRAMES_AHEAD);
         let hello = v1::PeerFrame {
             body: Some(v1::peer_frame::Body::Hello(self.roster.hello(self.id))),
@@ -456,7 +494,7 @@ impl PeerStream {
                     Some(_) => self.roster.dismiss(status.message().to_owned()),
                     None => {}
                 }
-                format!("{:?}: {}", status.code(), status.message())
+                status.message().to_owned()
             }
         };
         let mut beats = tokio::time::interval(BEAT);

@@ -385,14 +385,23 @@ impl Store {
         let (log, archive) = (family(&self.disk.db, LOG), family(&self.disk.db, ARCHIVE));
         let mut batch = WriteBatch::default();
         let mut cut = self.compacted;
+        // Writes wait while this runs, on all servers at about the same time. So scan, instead of looking each entry up.
+        let first = (cut.0 + 1).to_be_bytes();
+        let mut entries = self
+            .disk
+            .db
+            .iterator_cf(log, IteratorMode::From(&first, rocksdb::Direction::Forward));
         while cut.0 < up_to && batch.size_in_bytes() < ARCHIVE_BATCH_BYTES {
             let key = (cut.0 + 1).to_be_bytes();
-            let bytes = match self.disk.db.get_cf(log, key) {
-                Ok(Some(bytes)) => Bytes::from(bytes),
+            let bytes = match entries.next() {
+                Some(Ok((found, bytes))) if *found == key => Bytes::from(bytes),
                 other => panic!(
-                    "data_dir {}: log entry {} cannot be read: {other:?}",
+                    "data_dir {}: log entry {} cannot be read: {}",
                     self.disk.dir.display(),
-                    cut.0 + 1
+                    cut.0 + 1,
+                    other
+                        .and_then(Result::err)
+                        .map_or("it is missing".to_owned(), String::from)
                 ),
             };
             let Ok((index, term, _)) = parse_log_entry(&bytes) else {
@@ -405,6 +414,7 @@ impl Store {
             batch.put_cf(archive, key, &bytes);
             cut = (index, term);
         }
+        drop(entries);
         let end = (cut.0 + 1).to_be_bytes();
         batch.delete_range_cf(log, &0u64.to_be_bytes()[..], &end[..]);
         batch.put_cf(family(&self.disk.db, META), COMPACTED, pair_bytes(cut));

@@ -214,12 +214,7 @@ impl Node {
         } else {
             RESULT_BYTES_BEFORE
         };
-        let servers = self
-            .roster
-            .members()
-            .into_values()
-            .map(|member| member.client)
-            .collect();
+        let servers = self.roster.client_addresses();
         link.welcome(&cluster, worker, term, now, orphan_for, max, servers);
         if let Some(older) = self.links.insert(worker, link) {
             older.close(None);

@@ -121,6 +121,7 @@ pub(crate) async fn serve_peers(
     live: Option<Arc<Live>>,
     stop: watch::Receiver<bool>,
 ) {
+    let forwarded = service.forwarded_calls();
     let service = Arc::new(service);
     let copies = v1::copies_server::CopiesServer::from_arc(service.clone());
     let service = v1::peers_server::PeersServer::from_arc(service).max_decoding_message_size(FRAME_BYTES_MAX);
@@ -131,6 +132,7 @@ pub(crate) async fn serve_peers(
     let greeted = greeted.buffer_unordered(HANDSHAKES_MAX);
     let incoming = greeted.filter_map(|peer| std::future::ready(peer.map(Ok::<_, io::Error>)));
     let served = grpc()
+        .add_routes(forwarded)
         .add_service(service)
         .add_service(copies)
         .serve_with_incoming_shutdown(incoming, stopped(stop));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use rebound_alarms::Reminder;
 use rebound_aws::Access;
 use rebound_cloudwatch::{CloudWatch, Metric, SECONDS, Unit, monthly_usd};
 use rebound_core::types::{MicroUsd, SECOND};
@@ -33,8 +34,8 @@ pub async fn export(config: CloudWatchConfig, cluster: String, handle: Handle) {
     let mut seconds = interval(Duration::from_secs(1));
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let (standing, mut before) = (handle.watch(), None);
-    let (mut gathered, mut call): (Vec<_>, Option<JoinHandle<bool>>) = (Vec::new(), None);
-    let mut is_taken = true;
+    let (mut gathered, mut call): (Vec<_>, Option<JoinHandle<Result<(), String>>>) = (Vec::new(), None);
+    let mut fails = Reminder::default();
     // The channel closes when the server has stopped.
     while standing.has_changed().is_ok() {
         seconds.tick().await;
@@ -58,17 +59,19 @@ pub async fn export(config: CloudWatchConfig, cluster: String, handle: Handle) {
                 call = Some(last);
                 continue;
             }
-            is_taken = last.await.unwrap_or(false);
+            match last.await {
+                Ok(Ok(())) if fails.end() => tracing::info!("CloudWatch accepts the metrics again"),
+                Ok(Err(why)) if fails.is_due() => {
+                    tracing::warn!(why, "CloudWatch did not accept the metrics")
+                }
+                _ => {}
+            }
         }
-        let (cloud, is_news) = (cloud.clone(), is_taken);
+        let cloud = cloud.clone();
         call = Some(tokio::spawn(async move {
             let done = cloud.put(&told).await;
             telemetry::metrics_exported(done.is_ok());
-            match &done {
-                Err(why) if is_news => tracing::warn!(why, "CloudWatch did not accept the metrics"),
-                _ => {}
-            }
-            done.is_ok()
+            done
         }));
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_alarms::Reminder;
 use rebound_core::replica::Input;
 use rebound_core::state::hour_of;
 use rebound_core::types::{SECOND, Time};
@@ -35,6 +36,8 @@ pub struct MarketWatcher {
     billed: u64,
     /// Whether the spot prices were considered reliable at the last check.
     believed: bool,
+    /// Repeats the warning after spot prices have stopped being reliable.
+    unreliable: Option<Reminder>,
 }
 
 impl MarketWatcher {
@@ -58,6 +61,7 @@ impl MarketWatcher {
             heard: Time(0),
             billed: 0,
             believed: false,
+            unreliable: None,
         })
     }
 
@@ -69,7 +73,7 @@ impl MarketWatcher {
     ) {
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut fails = false;
+        let mut fails = Reminder::default();
         loop {
             tokio::select! {
                 _ = ticks.tick() => {
@@ -94,13 +98,19 @@ impl MarketWatcher {
         let health = self.tracker.health(now);
         telemetry::prices_believed(health == Health::Live);
         match self.changes(health) {
-            Some(true) => tracing::info!("spot prices are reliable"),
-            Some(false) => tracing::warn!(
+            Some(true) => {
+                self.unreliable = None;
+                tracing::info!("spot prices are reliable");
+            }
+            Some(false) => self.unreliable = Some(Reminder::default()),
+            None => {}
+        }
+        if self.unreliable.as_mut().is_some_and(Reminder::is_due) {
+            tracing::warn!(
                 %health,
                 since_us = self.tracker.trusted_until(now).0,
                 "spot prices are unreliable: nothing is bought on spot once they are older than the policy's stale_after"
-            ),
-            None => {}
+            );
         }
     }
 
@@ -128,7 +138,7 @@ impl MarketWatcher {
         }
     }
 
-    async fn poll_prices(&mut self, fails: &mut bool) {
+    async fn poll_prices(&mut self, fails: &mut Reminder) {
         // Ask for no prices older than `RECENT_WINDOW`: the pricer does not use them.
         let lately = Time(self.clock.now().wall.0.saturating_sub(RECENT_WINDOW));
         let told = self.cloud.prices(self.heard.max(lately)).await;
@@ -139,14 +149,13 @@ impl MarketWatcher {
                 let intake = self.tracker.ingest(&told, now);
                 if let Some((at, why)) = intake.refused.first() {
                     let pool = told.get(*at).map(|one| rebound_pricer::pool::text(&one.pool));
-                    tracing::warn!(count = intake.refused.len(), ?pool, %why, "ignored implausible spot prices");
+                    tracing::warn!(count = intake.refused.len(), pool, %why, "ignored implausible spot prices");
                 }
-                if std::mem::take(fails) {
+                if fails.end() {
                     tracing::info!("spot prices are received again");
                 }
             }
-            Err(why) if !*fails => {
-                *fails = true;
+            Err(why) if fails.is_due() => {
                 tracing::warn!(
                     why,
                     "no spot prices received: using the last good ones for a while, then on-demand prices"

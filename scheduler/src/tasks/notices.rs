@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use rebound_alarms::Reminder;
 use rebound_aws::Access;
 use rebound_core::replica::Input;
 use rebound_ec2::notices;
@@ -50,23 +51,22 @@ pub async fn list_regions(regions: Vec<String>, handle: Handle, tell: mpsc::Unbo
 
 /// Passes the queue's notices about machines to the replica until the replica stops.
 async fn listen(queue: &Queue, tell: &mpsc::UnboundedSender<Control>) {
-    let mut fails = None;
+    let mut fails = Reminder::default();
     loop {
         let messages = match queue.receive().await {
             Ok(messages) => messages,
             Err(why) => {
-                if fails.as_ref() != Some(&why) {
+                if fails.is_due() {
                     tracing::warn!(
                         why,
                         "the queue of notices about machines cannot be read; trying again"
                     );
-                    fails = Some(why);
                 }
                 tokio::time::sleep(RETRY).await;
                 continue;
             }
         };
-        if fails.take().is_some() {
+        if fails.end() {
             tracing::info!("notices of machines are read again");
         }
         let mut read = Vec::new();

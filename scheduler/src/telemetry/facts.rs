@@ -4,10 +4,13 @@
 use std::sync::LazyLock;
 
 use metrics::{counter, gauge};
+use rebound_core::codec::fleet::describe_shortage;
 use rebound_core::command::Sent;
 use rebound_core::event::{Cause, Event, Fact, Verdict};
 use rebound_core::state::Termination;
 use rebound_core::state::visits::REPORT;
+
+use super::sentences::{kind, sentence};
 
 /// Updates the counters for events from applied log entries, such as a job's end; some events have no counter. The
 /// leader also logs the events. Every server counts each event, so a sum over all servers counts it several times.
@@ -159,12 +162,13 @@ fn log(event: &Event) {
         | Fact::MemberRemoved { .. }
         | Fact::MembersSettled { .. }
         | Fact::MemberBuild { .. }
-        | Fact::Upgraded { .. } => tracing::info!(index, change = ?event.fact, "members change"),
+        | Fact::Restored { .. }
+        | Fact::Upgraded { .. } => tracing::info!(index, change = sentence(event), "members change"),
         Fact::UserSet { .. }
         | Fact::UserRevoked { .. }
         | Fact::SecretAdded { .. }
         | Fact::Enrolled { .. } => {
-            tracing::info!(index, change = ?event.fact, "access changes")
+            tracing::info!(index, change = sentence(event), "access changes")
         }
         Fact::Launched { .. }
         | Fact::LaunchSettled { .. }
@@ -179,22 +183,22 @@ fn log(event: &Event) {
         | Fact::PoolDear { .. }
         | Fact::PoolBanned { .. }
         | Fact::Shadowed { .. }
-        | Fact::PolicyChanged { .. } => tracing::info!(index, change = ?event.fact, "machines change"),
+        | Fact::PolicyChanged { .. } => tracing::info!(index, change = sentence(event), "machines change"),
         Fact::LaunchDropped { .. }
         | Fact::PoolClosed { .. }
         | Fact::Frozen { .. }
         | Fact::Braked { .. }
-        | Fact::Thawed => tracing::warn!(index, change = ?event.fact, "buying changes"),
+        | Fact::Thawed => tracing::warn!(index, change = sentence(event), "buying changes"),
         Fact::Short { short: Some(short) } => tracing::error!(
             index,
-            why = ?short.why,
+            why = describe_shortage(short.why),
             missing = short.missing,
             due_us = short.due.0,
             not_before_us = short.not_before.map(|at| at.0),
             "photos will be late: no machine may be bought for them"
         ),
         Fact::Short { short: None } => tracing::info!(index, "photos are in time again"),
-        fact => tracing::debug!(index, job, %trace, ?fact, "fact"),
+        _ => tracing::debug!(index, job, %trace, kind = kind(&event.fact), fact = sentence(event), "fact"),
     }
 }
 

@@ -8,6 +8,7 @@ use super::fleet::{
 use super::policy::policy_out;
 use super::pool_out;
 use crate::command::{Buy, Sizing};
+use crate::event::Fact;
 use crate::leader::dry_run::{DryRunAction, DryRunLog};
 use crate::leader::trial::{Difference, Tally, TrialLog};
 use crate::policy::bill::HOUR;
@@ -167,7 +168,8 @@ pub(super) fn describe_closure(reason: ClosureReason) -> &'static str {
     }
 }
 
-pub(super) fn describe_pool(pool: &Pool) -> String {
+/// A pool's name for people, such as `c7i.large@euw1-az1/spot`.
+pub fn describe_pool(pool: &Pool) -> String {
     let market = match pool.market {
         Market::Spot => "spot",
         Market::OnDemand => "on-demand",
@@ -218,6 +220,12 @@ fn decision(index: Index, own: &Decision) -> v1::Decision {
         _ => {}
     }
     wire
+}
+
+/// Describes an event that is a decision about machines; `None` for other events. `at` is the event's time.
+pub fn describe_fact(fact: &Fact, at: Time) -> Option<String> {
+    let (name, words) = describe(&DecisionKind::of(fact)?, at);
+    Some(format!("{name}: {words}"))
 }
 
 /// The name of a decision about machines, and its description for people.

@@ -80,6 +80,28 @@ impl fmt::Display for RaftRole {
 }
 
 impl Replica {
+    /// On a leader: the name of each worker that gets little or no work because of a fault, and the fault.
+    pub fn unhealthy_workers(&self) -> impl Iterator<Item = (&str, String)> {
+        self.state.workers.iter_live().filter_map(|(id, worker)| {
+            let leader = self.leader.as_ref()?;
+            let why = match leader
+                .failing_workers
+                .of(id)
+                .and_then(|failures| failures.worst())
+            {
+                Some((spec, count)) => {
+                    let name = self.state.specs.get(spec)?.name();
+                    format!(
+                        "its last {count} photos of {name} failed, and such photos succeed on other workers"
+                    )
+                }
+                None if leader.heard.get(&id)?.full => "its spool is full".to_owned(),
+                None => return None,
+            };
+            Some((worker.join.name.as_str(), why))
+        })
+    }
+
     /// This replica's status, for people and metrics.
     pub fn status(&self) -> Status {
         let raft = &self.raft.raft;

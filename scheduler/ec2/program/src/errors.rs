@@ -22,6 +22,20 @@ pub enum ErrorClass {
     Unknown,
 }
 
+impl ErrorClass {
+    /// The class in words, for the log.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ErrorClass::Lacks(_) => "no such machine is to be had",
+            ErrorClass::Throttled => "too many calls",
+            ErrorClass::Refused => "refused until somebody corrects it",
+            ErrorClass::Later => "a later try may succeed",
+            ErrorClass::OfOne => "one machine of the request is at fault",
+            ErrorClass::Unknown => "the outcome is not known",
+        }
+    }
+}
+
 /// Known error codes of EC2, with their meaning. The meaning of other codes depends on the HTTP status.
 const CODES: [(&str, ErrorClass); 37] = [
     (

@@ -177,7 +177,12 @@ impl Ec2 {
             CloudCall::List { .. } => own.list(&self.cluster).await,
         };
         done.unwrap_or_else(|failed| {
-            tracing::warn!(region, why = failed.why, meaning = ?failed.meaning, "EC2 refused a call, or did not answer");
+            tracing::warn!(
+                region,
+                why = failed.why,
+                meaning = failed.meaning.as_str(),
+                "EC2 refused a call, or did not answer"
+            );
             failed.outcome()
         })
     }

@@ -9,7 +9,7 @@ use futures_util::{Stream, StreamExt as _};
 use rebound_core::codec::agent;
 use rebound_core::replica::Request as Asked;
 use rebound_core::types::TraceId;
-use rebound_proto::v1;
+use rebound_proto::{RELAY_KEY, v1};
 use rebound_service::backend::Origin;
 use rebound_service::{ApiError, CallContext, ErrorCode, Principal};
 use rebound_tls::{Proof, Who};
@@ -19,7 +19,7 @@ use tonic::server::{Grpc, NamedService, StreamingService};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::guard::{Guard, context};
-use super::relay::{Outgoing, RELAY_KEY, Relays};
+use super::relay::{Outgoing, Relays};
 use super::streams::first_message;
 use super::wire::{AGENT_MESSAGE_BYTES_MAX, ANSWER_BYTES_MAX, AgentMessage, RawCodec, decoded};
 use crate::doors::conn_limits::{ConnHandle, Remote};

@@ -14,8 +14,9 @@ use tonic::codegen::{BoxFuture, Service as HttpService};
 use tonic::server::NamedService;
 use tonic::{Extensions, Status};
 
+use super::forward::caller;
 use crate::doors::authn::Authenticator;
-use crate::doors::conn_limits::{ConnHandle, Remote};
+use crate::doors::conn_limits::Remote;
 use crate::drivers::status::to_status;
 
 /// Checks callers; see the module.
@@ -33,8 +34,7 @@ impl Guard {
     }
 
     fn admit(&self, request: &Request<Body>) -> Result<CallContext, ApiError> {
-        let connection = request.extensions().get::<ConnHandle>();
-        let remote = connection.map(ConnHandle::remote).unwrap_or_default();
+        let remote = caller(&self.authn, request)?;
         let name = request.uri().path().trim_start_matches("/rebound.v1.");
         let principal = self.authn.principal(&remote, request.headers());
         let principal = principal.inspect_err(|error| self.audit_stranger(&remote, name, error))?;

@@ -22,13 +22,14 @@ use rebound_service::{ApiError, CallContext, Claims, Principal, Service, peers};
 use rebound_tls::Who;
 use tokio::sync::{mpsc, oneshot};
 use tonic::codegen::http::HeaderMap;
+use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::agents::AgentStreams;
 use super::relay::{of_agent, to_agent};
 use super::streams::first_message;
 use crate::config::Config;
-use crate::doors::conn_limits::Remote;
+use crate::doors::conn_limits::{ConnLimits, Remote};
 use crate::drivers::credentials;
 use crate::drivers::files::Folder;
 use crate::drivers::peers::Peers as Outgoing;
@@ -96,6 +97,11 @@ impl PeerService {
             snapshots: senders.snapshots.clone(),
             control: senders.control.clone(),
         }
+    }
+
+    /// The services for clients, for the calls that other servers forward.
+    pub fn forwarded_calls(&self) -> Routes {
+        super::client_routes(&self.agents, &ConnLimits::default())
     }
 
     /// Accepts another server if it belongs to this cluster, addresses this server, and still has its original disk: a
@@ -405,6 +411,7 @@ impl Peers for PeerService {
             _ => None,
         };
         let (caller, stay) = self.check(hello, &remote)?;
+        self.peers.connected(caller.id);
         let mut changes = self.roster.watch();
         loop {
             // Also wake up when this server shuts down, so that an idle stream does not delay the shutdown.
@@ -427,6 +434,7 @@ impl Peers for PeerService {
                 // reconnects.
                 return Err(Status::aborted("boot: another process speaks under this id"));
             }
+            self.peers.heard(caller.id);
             if !frame.digests.is_empty() {
                 self.roster
                     .judge(&self.roster.digests().record_peer(caller.id, &frame.digests));

@@ -17,9 +17,9 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use prost::Message as _;
 use rebound_core::types::ReplicaId;
-use rebound_proto::v1;
 use rebound_proto::v1::peers_client::PeersClient;
 use rebound_proto::v1::relay_frame::Body;
+use rebound_proto::{RELAY_KEY, v1};
 use rebound_service::ApiError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout_at};
@@ -28,14 +28,12 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
+use super::forward::Forwarder;
 use super::wire::{AgentMessage, decoded};
 use crate::drivers::peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::to_status;
 
-/// The header with which an agent that could not reach the leader asks for a relay. Its value is the leader's address,
-/// as a server reported it. In the response, the same header says that the stream is relayed.
-pub const RELAY_KEY: &str = "rebound-relay";
 /// Maximum number of streams that one server relays at once.
 pub const RELAYS_MAX: usize = 256;
 /// The error for agents beyond [`RELAYS_MAX`].
@@ -73,6 +71,11 @@ impl Relays {
             leader,
             room: Arc::new(Semaphore::new(RELAYS_MAX)),
         }
+    }
+
+    /// A new forwarder, which does for clients' calls what this does for agents' streams.
+    pub(super) fn forwarder(&self) -> Forwarder {
+        Forwarder::new(self.roster.clone(), self.leader.clone())
     }
 
     /// Decides where an agent's new stream goes: through the returned relay, or (`None`) to this server's replica, which

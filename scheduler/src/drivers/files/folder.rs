@@ -187,7 +187,8 @@ impl Folder {
             };
             telemetry::file_failure("damaged");
             let deleted = folder.delete_one(&name);
-            tracing::error!(environment = name.environment, %digest, ?deleted, "a file on this disk is damaged");
+            let deleted = deleted.map_or_else(|why| format!("no: {why}"), |_| "yes".to_owned());
+            tracing::error!(environment = name.environment, %digest, deleted, "a file on this disk is damaged");
             FileError::Unavailable(format!("this server's copy of file {digest} was damaged"))
         });
         Ok(Some(parts.boxed()))

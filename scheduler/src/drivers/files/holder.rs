@@ -70,7 +70,8 @@ impl Bucket {
                 };
                 telemetry::file_failure("damaged");
                 let deleted = s3(bucket.buckets.delete(&bucket.name, &key)).await;
-                tracing::error!(key, ?deleted, "a file in S3 is damaged");
+                let deleted = deleted.map_or_else(|why| format!("no: {why}"), |_| "yes".to_owned());
+                tracing::error!(key, deleted, "a file in S3 is damaged");
                 Err(FileError::Unavailable(format!("file {digest} in S3 was damaged")))
             }
         };

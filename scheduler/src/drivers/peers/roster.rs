@@ -211,6 +211,15 @@ impl Roster {
         known.or_else(contact).unwrap_or_default()
     }
 
+    /// The addresses at which clients reach the members, in the order of their ids.
+    pub fn client_addresses(&self) -> Vec<String> {
+        self.inner()
+            .members
+            .values()
+            .map(|member| member.client.clone())
+            .collect()
+    }
+
     /// All members of the cluster, by id.
     pub fn members(&self) -> BTreeMap<ReplicaId, Member> {
         self.inner().members.clone()

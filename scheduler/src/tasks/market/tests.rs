@@ -54,7 +54,7 @@ async fn watch(said: Vec<Result<Vec<ReportedPrice>, String>>) -> MarketWatcher {
     let mut watch =
         MarketWatcher::new(cloud, Clock::start(None), files, Duration::from_secs(60)).expect("tables");
     for _ in 0..times {
-        watch.poll_prices(&mut false).await;
+        watch.poll_prices(&mut Reminder::default()).await;
     }
     watch
         .tracker

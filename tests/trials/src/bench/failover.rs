@@ -1,6 +1,7 @@
 //! `rebound bench failover`: kills a server again and again under a steady load, by default the leader. Measures how
 //! long writes are interrupted, and audits what was acknowledged.
 
+use std::path::Path;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 use super::baseline::ms;
 use super::cluster::ClusterArgs;
 use super::drill::{Drill, check_rate};
+use super::gaps::{Gap, Witness};
 use super::resources::{Machine, seconds};
 
 /// Maximum number of kills in one run of the benchmark.
@@ -86,6 +88,8 @@ struct Figures {
     election_timeout_ms: f64,
     /// Number of gaps above four election timeouts.
     above_four: usize,
+    /// The longest times without writes in the whole run, also between kills.
+    longest_gaps: Vec<Gap>,
     /// Time from a kill until the killed server has caught up, in milliseconds. It is restarted once another server
     /// leads.
     back_ms: Quantiles,
@@ -131,7 +135,7 @@ pub async fn run(ctx: &mut Context, args: FailoverArgs) -> Result<Exit, Failure>
     };
     let machine = Machine::here(dir.path());
     let mut cluster = LocalCluster::start(&layout, dir.path()).await?;
-    let figures = measured(ctx, &mut cluster, &args, machine).await;
+    let figures = measured(ctx, &mut cluster, &args, machine, dir.path()).await;
     cluster.stop().await;
     let is_good = figures
         .as_ref()
@@ -149,15 +153,21 @@ async fn measured(
     cluster: &mut LocalCluster,
     args: &FailoverArgs,
     machine: Machine,
+    dir: &Path,
 ) -> Result<Figures, Failure> {
     let mut drill = Drill::start(cluster, args.rate).await?;
+    let witness = Witness::start(&drill.cluster.client(), dir);
     let killed = kill(ctx, &mut drill, args).await;
+    let samples = witness.stop().await;
     let ended = drill.end(killed).await?;
     let (killed, audit, load) = (ended.done, ended.audit, ended.load);
     let gaps: Option<Vec<f64>> = killed.iter().map(|one| ended.answers.gap_ms(one.at)).collect();
     let gaps = gaps.ok_or_else(|| Failure::failed("no commit was answered round one of the kills"))?;
     let in_timeouts: Vec<f64> = gaps.iter().map(|gap| gap / ELECTION_MS).collect();
+    let answered: Vec<Instant> = ended.answers.answered.iter().map(|one| one.at).collect();
+    let kills: Vec<Instant> = killed.iter().map(|one| one.at).collect();
     Ok(Figures {
+        longest_gaps: samples?.longest_gaps(&answered, &kills),
         bench: "failover",
         machine,
         servers: args.cluster.servers.count,
@@ -203,7 +213,7 @@ async fn kill(ctx: &mut Context, drill: &mut Drill<'_>, args: &FailoverArgs) -> 
         cluster.kill_server(victim);
         cluster.leader(WITHIN).await?;
         cluster.start_server(victim, false)?;
-        cluster.await_caught_up(victim, WITHIN).await?;
+        await_current(cluster, victim).await?;
         let back = at.elapsed();
         let role = if led { "the leader" } else { "a follower" };
         ctx.out.note(&format!(
@@ -215,6 +225,23 @@ async fn kill(ctx: &mut Context, drill: &mut Drill<'_>, args: &FailoverArgs) -> 
     }
     tokio::time::sleep(REST).await;
     Ok(killed)
+}
+
+/// Waits until a restarted server has what the leader has now. The load goes on while a server starts, so the entries
+/// from before its start are not enough: if the other follower died next, commits would wait for this one.
+async fn await_current(cluster: &mut LocalCluster, at: usize) -> Result<(), Failure> {
+    let until = Instant::now() + WITHIN;
+    while Instant::now() < until {
+        let begun = Instant::now();
+        cluster.await_caught_up(at, WITHIN).await?;
+        if begun.elapsed() < REST {
+            return Ok(());
+        }
+    }
+    Err(Failure::timeout(format!(
+        "server {} stays behind the leader",
+        at + 1
+    )))
 }
 
 fn show(ctx: &mut Context, figures: &Figures) -> Result<(), Failure> {
@@ -264,6 +291,9 @@ fn show(ctx: &mut Context, figures: &Figures) -> Result<(), Failure> {
             table.row([name.to_owned(), value]);
         }
         out.table(&mut table)?;
+        for gap in &figures.longest_gaps {
+            out.line(&format!("long gap: {}", gap.describe()))?;
+        }
         for finding in &audit.findings {
             out.line(&format!("audit: {finding}"))?;
         }

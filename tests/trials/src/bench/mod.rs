@@ -9,6 +9,7 @@ mod command;
 pub mod drill;
 pub mod failover;
 pub mod fill;
+mod gaps;
 pub mod latency;
 mod level;
 pub mod load;

@@ -2,6 +2,20 @@
 
 use serde::Serialize;
 
+/// The `kind` of an event in the leader's log, and its name in a trace.
+const STEPS: [(&str, &str); 10] = [
+    ("tasks_queued", "TasksQueued"),
+    ("tasks_late", "TasksLate"),
+    ("dropped", "Dropped"),
+    ("job_closed", "JobClosed"),
+    ("run_assigned", "RunGiven"),
+    ("run_reassigned", "RunRegiven"),
+    ("piece_dropped", "PieceDropped"),
+    ("recorded", "Recorded"),
+    ("refused", "Refused"),
+    ("requeued", "Requeued"),
+];
+
 /// One step of a job.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Step {
@@ -64,8 +78,11 @@ impl Trace {
 fn read(line: &str) -> Option<(i64, &str)> {
     let (stamp, rest) = line.split_once(' ')?;
     let at: jiff::Timestamp = stamp.parse().ok()?;
-    let kind = match rest.split_once("fact=") {
-        Some((_, fact)) => fact.split([' ', '{']).next()?,
+    let kind = match rest.split_once(" kind=\"") {
+        Some((_, kind)) => {
+            let (kind, _) = kind.split_once('"')?;
+            STEPS.iter().find(|(known, _)| *known == kind)?.1
+        }
         None if rest.contains(": job opened ") => "JobOpened",
         None if rest.contains(": job done ") => "JobDone",
         None => return None,
@@ -81,10 +98,10 @@ mod tests {
     fn log_lines_become_moments() {
         let log = "\
 2026-01-02T00:00:00.001500Z  INFO rebound_scheduler::telemetry: job opened index=7 job=7 trace=ab name=
-2026-01-02T00:00:00.002000Z DEBUG rebound_scheduler::telemetry: fact index=8 job=7 trace=ab fact=RunGiven { x: 1 }
-2026-01-02T00:00:00.002500Z DEBUG rebound_scheduler::telemetry: fact index=9 job=7 trace=ab fact=Recorded { x: 1 }
-2026-01-02T00:00:00.002600Z DEBUG rebound_scheduler::telemetry: fact index=9 job=77 trace=ab fact=Recorded { x: 1 }
-2026-01-02T00:00:00.003000Z DEBUG rebound_scheduler::telemetry: fact index=9 job=7 trace=ab fact=Recorded { x: 2 }
+2026-01-02T00:00:00.002000Z DEBUG rebound_scheduler::telemetry: fact index=8 job=7 trace=ab kind=\"run_assigned\"
+2026-01-02T00:00:00.002500Z DEBUG rebound_scheduler::telemetry: fact index=9 job=7 trace=ab kind=\"recorded\"
+2026-01-02T00:00:00.002600Z DEBUG rebound_scheduler::telemetry: fact index=9 job=77 trace=ab kind=\"recorded\"
+2026-01-02T00:00:00.003000Z DEBUG rebound_scheduler::telemetry: fact index=9 job=7 trace=ab kind=\"recorded\"
 no time job=7 ";
         let mut trace = Trace::of_log(log, 7, 1_767_312_000_001_000);
         trace.add(0.7, "client: knows");

@@ -16,7 +16,9 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::disk::{LoopDisk, TOOLS};
-use super::{Common, REST, Record, SERVERS, Stage, WITHIN, campaign, check_count, in_ms, root, skipped};
+use super::{
+    Common, POLL_INTERVAL, REST, Record, SERVERS, Stage, WITHIN, campaign, check_count, in_ms, root, skipped,
+};
 use crate::bench::drill::joined;
 
 /// Size of a server's disk, in MiB. The disk's file only occupies what is written to it.
@@ -54,7 +56,13 @@ struct Cut {
     /// Number of jobs that were acknowledged before the power cut but are on none of the copied disks. Counted only if
     /// all servers lost power.
     gone: u64,
-    /// Time from pausing the affected servers until they had restarted and caught up, in milliseconds.
+    /// The campaign's own time to pause the servers and copy their disks, in milliseconds.
+    copy_ms: f64,
+    /// The campaign's own time to mount the copies and read their state and whole log, in milliseconds.
+    inspect_ms: f64,
+    /// Time from the start of the servers' processes until all of them answered, in milliseconds.
+    start_ms: f64,
+    /// Time from the start of the servers' processes until they had caught up, in milliseconds.
     back_ms: f64,
 }
 
@@ -168,8 +176,12 @@ async fn cuts(mut stage: Stage<'_, '_, Cut, Disks>, args: &PowerArgs) -> Result<
         let cut = cut(&mut stage, number, &victims).await?;
         let (who, copies, back) = (&cut.servers, cut.copies, cut.back_ms / 1e3);
         stage.ctx.out.note(&format!(
-            "loss of power {number} of {}: servers {who:?}, {copies} copies; all have caught up after {back:.2} s",
-            args.images + args.all
+            "loss of power {number} of {}: servers {who:?}, {copies} copies in {:.2} s, checked in {:.2} s; \
+             started in {:.2} s; all have caught up after {back:.2} s",
+            args.images + args.all,
+            cut.copy_ms / 1e3,
+            cut.inspect_ms / 1e3,
+            cut.start_ms / 1e3
         ));
         stage.record.cases.push(cut);
     }
@@ -199,6 +211,7 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
     for at in victims {
         copies += stage.with.copy(*at)?;
     }
+    let copied = Instant::now();
     let mut images = Vec::new();
     for at in victims {
         cluster.kill_server(*at);
@@ -225,9 +238,15 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
     if let Some(what) = stage.record.broken.first() {
         return Err(Failure::failed(what.clone()));
     }
+    let inspected = Instant::now();
     for at in victims {
         cluster.start_server(*at, false)?;
     }
+    while cluster.statuses().await.len() < SERVERS as usize && inspected.elapsed() < WITHIN {
+        cluster.check_alive()?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let start_ms = in_ms(inspected.elapsed());
     for at in victims {
         cluster.await_caught_up(*at, WITHIN).await?;
     }
@@ -238,7 +257,10 @@ async fn cut(stage: &mut Stage<'_, '_, Cut, Disks>, number: u64, victims: &[usiz
         images,
         acknowledged,
         gone,
-        back_ms: in_ms(begun.elapsed()),
+        copy_ms: in_ms(copied - begun),
+        inspect_ms: in_ms(inspected - copied),
+        start_ms,
+        back_ms: in_ms(inspected.elapsed()),
     })
 }
 

@@ -77,7 +77,7 @@ pub enum DecisionKind {
 }
 
 impl DecisionKind {
-    fn of(fact: &Fact) -> Option<DecisionKind> {
+    pub(crate) fn of(fact: &Fact) -> Option<DecisionKind> {
         Some(match fact.clone() {
             Fact::Launched {
                 launch,

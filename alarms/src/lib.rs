@@ -1,4 +1,5 @@
-//! Warnings that are repeated for as long as their cause lasts. Start with [`Alarms::raise`].
+//! Warnings that are repeated for as long as their cause lasts. Start with [`Alarms::raise`]. A loop that
+//! retries by itself needs only a [`Reminder`].
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -14,7 +15,7 @@ pub const REPEAT_EVERY: Duration = Duration::from_secs(30);
 /// How often [`Alarms::repeat`] looks for warnings that are due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What keeps the agent from its work at present, by topic. Clones share all state.
+/// What keeps a process from its work at present, by topic. Clones share all state.
 #[derive(Clone, Default)]
 pub struct Alarms(Arc<Mutex<BTreeMap<String, Alarm>>>);
 
@@ -49,10 +50,16 @@ impl Alarms {
 
     /// Ends the warnings of a topic.
     pub fn clear(&self, topic: &str) {
-        if let Some(alarm) = self.lock().remove(topic).filter(|alarm| alarm.was_logged) {
-            let seconds = alarm.since.elapsed().as_secs();
-            info!(warning = alarm.message, seconds, "a warning has ended");
+        if let Some(alarm) = self.lock().remove(topic) {
+            alarm.log_end();
         }
+    }
+
+    /// Ends the warnings of all topics for which `lasts` is false.
+    pub fn retain(&self, lasts: impl Fn(&str) -> bool) {
+        let mut all = self.lock();
+        let ended = all.extract_if(.., |topic, _| !lasts(topic));
+        ended.for_each(|(_, alarm)| alarm.log_end());
     }
 
     /// Repeats the warnings for as long as the process runs.
@@ -77,12 +84,50 @@ impl Alarms {
 }
 
 impl Alarm {
+    fn log_end(&self) {
+        if self.was_logged {
+            let seconds = self.since.elapsed().as_secs();
+            info!(
+                warning = self.message,
+                cause = self.cause,
+                seconds,
+                "a warning has ended"
+            );
+        }
+    }
+
     fn log_if_due(&mut self, now: Instant) -> bool {
         let is_due = now >= self.due;
         if is_due {
             let seconds = (now - self.since).as_secs();
             warn!(cause = self.cause, seconds, "{}", self.message);
             (self.due, self.was_logged) = (now + REPEAT_EVERY, true);
+        }
+        is_due
+    }
+}
+
+/// Says when to log a failure that comes again and again: at first, and then every [`REPEAT_EVERY`].
+#[derive(Debug, Default)]
+pub struct Reminder {
+    logged: Option<Instant>,
+}
+
+impl Reminder {
+    /// Call this at each failure. True if this one should be logged.
+    pub fn is_due(&mut self) -> bool {
+        self.is_due_at(Instant::now())
+    }
+
+    /// Call this at each success. True if it ends a failure.
+    pub fn end(&mut self) -> bool {
+        self.logged.take().is_some()
+    }
+
+    fn is_due_at(&mut self, now: Instant) -> bool {
+        let is_due = self.logged.is_none_or(|logged| now - logged >= REPEAT_EVERY);
+        if is_due {
+            self.logged = Some(now);
         }
         is_due
     }
@@ -101,5 +146,21 @@ mod tests {
         assert_eq!([0, 100, 129, 130, 131, 160].map(logged_at), [0, 1, 0, 1, 0, 1]);
         alarms.clear("disk");
         assert_eq!(logged_at(1000), 0);
+        for topic in ["lasts", "ends"] {
+            alarms.raise(topic, "a server is silent", &topic);
+        }
+        alarms.retain(|topic| topic == "lasts");
+        assert_eq!(logged_at(2000), 1);
+    }
+
+    #[test]
+    fn a_failure_that_lasts_is_logged_again() {
+        let (mut reminder, begun) = (Reminder::default(), Instant::now());
+        let due = [0, 29, 30, 31].map(|seconds| reminder.is_due_at(begun + Duration::from_secs(seconds)));
+        assert_eq!(due, [true, false, true, false]);
+        assert_eq!(
+            [reminder.end(), reminder.end(), reminder.is_due()],
+            [true, false, true]
+        );
     }
 }
