@@ -78,6 +78,19 @@ resource "aws_iam_role_policy" "queue" {
   })
 }
 
+# SQS decrypts and encrypts messages with the rights of the caller. So servers need access to the queues' keys.
+resource "aws_iam_role_policy" "messages" {
+  for_each = { for pair in setproduct(["controller", "observe"], tolist(var.queue_keys)) : join(" ", pair) => pair }
+  # A multi-Region key has the same id in each region, so the name also contains the region.
+  name = "messages-${split(":", each.value[1])[3]}-${reverse(split("/", each.value[1]))[0]}"
+  role = aws_iam_role.own[each.value[0]].name
+
+  policy = templatefile("${path.module}/policies/messages.json", {
+    key    = each.value[1]
+    region = split(":", each.value[1])[3]
+  })
+}
+
 # EC2 needs access to the keys of encrypted disks when it starts a machine. For on-demand machines it uses the server's
 # rights; for spot machines, those of its own service role, to which the grant in region/ gives access.
 resource "aws_iam_role_policy" "key" {

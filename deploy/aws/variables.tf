@@ -171,6 +171,17 @@ variable "queue" {
   }
 }
 
+variable "queue_keys" {
+  description = "Your own keys that SQS encrypts the queue and its -dead queue with (SSE-KMS), by their ARNs; none: SQS's own are used."
+  type        = set(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for one in var.queue_keys : can(regex("^arn:[a-z-]+:kms:[a-z0-9-]+:[0-9]{12}:key/[A-Za-z0-9-]+$", one))])
+    error_message = "Write keys by their ARNs, for example arn:aws:kms:eu-west-1:123456789012:key/…, not by an alias: it may name another key tomorrow."
+  }
+}
+
 variable "regions" {
   description = "Regions to buy in: an image for x86_64, arm64 or both, and one subnet for each zone, all in one VPC."
   type = map(object({

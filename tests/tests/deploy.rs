@@ -30,10 +30,11 @@ const FILLED: [(&str, &str); 12] = [
     ("${template_id}", "lt-own"),
     ("${worker_role}", "rebound-worker"),
 ];
-const POLICIES: [&str; 9] = [
+const POLICIES: [&str; 10] = [
     "controller",
     "figures",
     "key",
+    "messages",
     "objects",
     "observe",
     "prices",
@@ -79,6 +80,8 @@ const KEY: &str = "arn:aws:kms:eu-west-1:123456789012:key/k-own";
 const OTHER_KEY: &str = "arn:aws:kms:eu-west-1:123456789012:key/k-payroll";
 const BY_EC2: Said = ("kms:ViaService", "ec2.eu-west-1.amazonaws.com");
 const BY_S3: Said = ("kms:ViaService", "s3.eu-west-1.amazonaws.com");
+const BY_SQS: Said = ("kms:ViaService", "sqs.eu-west-1.amazonaws.com");
+const SHARED_SUBNET: &str = "arn:aws:ec2:eu-west-1:999999999999:subnet/subnet-1";
 const FOR_AWS: Said = ("kms:GrantIsForAWSResource", "true");
 const FIGURES: Said = ("cloudwatch:namespace", "Rebound");
 const ROLE: &str = "arn:aws:iam::123456789012:role/rebound-worker";
@@ -105,6 +108,10 @@ const ROWS: &[Row] = &[
     ("controller", "ec2:CreateTags", "instance/*", &[BY_FLEET], true),
     ("controller", "ec2:CreateTags", "instance/*", &[BY_LAUNCH], true),
     ("controller", "ec2:CreateTags", "volume/*", &[BY_LAUNCH], true),
+    ("controller", "ec2:CreateTags", "volume/*", &[BY_FLEET], true),
+    ("controller", "ec2:CreateTags", "network-interface/*", &[BY_FLEET], true),
+    ("controller", "ec2:CreateFleet", SHARED_SUBNET, &[], true),
+    ("controller", "ec2:RunInstances", SHARED_SUBNET, &[BY_OWN], true),
     ("controller", "iam:PassRole", ROLE, &[TO_EC2], true),
     // A server may not launch machines that lack its cluster's tag or that differ from its cluster's launch template.
     ("controller", "ec2:CreateFleet", "launch-template/lt-other", &[OTHERS], false),
@@ -145,6 +152,8 @@ const ROWS: &[Row] = &[
     ("controller", "ec2:AuthorizeSecurityGroupIngress", "security-group/sg-own", &[], false),
     ("controller", "ec2:RequestSpotFleet", "*", &[], false),
     ("controller", "iam:PutRolePolicy", ROLE, &[], false),
+    ("controller", "ec2:GetSpotPlacementScores", "*", &[], true),
+    ("observe", "ec2:GetSpotPlacementScores", "*", &[], true),
     ("observe", "ec2:DescribeInstances", "*", &[], true),
     ("observe", "ec2:DescribeSpotPriceHistory", "*", &[], true),
     ("observe", "ec2:DescribeInstances", "*", &[ELSEWHERE], false),
@@ -204,6 +213,10 @@ const ROWS: &[Row] = &[
     ("key", "kms:CreateGrant", KEY, &[], false),
     ("key", "kms:CreateGrant", OTHER_KEY, &[FOR_AWS], false),
     ("key", "kms:ScheduleKeyDeletion", KEY, &[], false),
+    ("messages", "kms:Decrypt", KEY, &[BY_SQS], true),
+    ("messages", "kms:GenerateDataKey", KEY, &[BY_SQS], true),
+    ("messages", "kms:Decrypt", KEY, &[BY_S3], false),
+    ("messages", "kms:Decrypt", OTHER_KEY, &[BY_SQS], false),
     ("objects", "kms:Decrypt", KEY, &[BY_S3], true),
     ("objects", "kms:GenerateDataKey", KEY, &[BY_S3], true),
     ("objects", "kms:Decrypt", KEY, &[BY_EC2], false),
