@@ -10,6 +10,8 @@ pub const CALL_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit of one try to send or get a file, unless the client's own time limit is longer.
 pub const FILE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time limit of a test call to a webhook. Servers wait 30 s for the receiver.
+pub const WEBHOOK_TEST_TIMEOUT: Duration = Duration::from_secs(35);
 /// Longest wait for a connection to a server.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Longest wait for a connection to a member, if a load balancer could pass the call on instead.

@@ -7,8 +7,8 @@ use rebound_proto::v1;
 use rebound_proto::v1::shelf_client::ShelfClient;
 use tonic::transport::Channel;
 
-use crate::call::Idempotent;
-use crate::limits::ANSWER_BYTES_MAX;
+use crate::call::{Idempotent, Limits};
+use crate::limits::{ANSWER_BYTES_MAX, WEBHOOK_TEST_TIMEOUT};
 use crate::{Client, ClientError};
 
 impl Client {
@@ -258,7 +258,12 @@ impl Client {
     /// Sends a test call to the webhook. Returns whether the receiver confirmed it, and what it answered.
     pub async fn test_webhook(&self) -> Result<v1::TestWebhookReply, ClientError> {
         let make = |timeout_us| v1::TestWebhookRequest { timeout_us };
-        self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+        let limits = Limits {
+            call: self.timeout.max(WEBHOOK_TEST_TIMEOUT),
+            attempt: WEBHOOK_TEST_TIMEOUT,
+            ..self.limits()
+        };
+        self.call(Idempotent::Yes, limits, make, |c, r| async {
             shelf(c).test_webhook(r).await
         })
         .await

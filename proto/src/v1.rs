@@ -8554,13 +8554,33 @@ pub struct WebhookRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WebhookReply {
-    /// Empty: reports are not sent.
+    /// Empty: reports are not sent. Roles below operator get only scheme, host and port, followed by "/…".
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
     /// Undelivered reports: each visit's newest report, if its delivery is pending or was given up because the receiver
     /// did not accept it in time. At most 1000, in the order of the visits' ids.
     #[prost(message, repeated, tag = "2")]
     pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
+    /// True if the receiver has answered 410 Gone. It gets no reports until the webhook is set again.
+    #[prost(bool, tag = "3")]
+    pub disabled: bool,
+    /// The last failure of a call to the webhook; absent if there was none under this leader.
+    #[prost(message, optional, tag = "4")]
+    pub webhook_error: ::core::option::Option<DeliveryError>,
+    /// The same for the copies of this environment's reports in the servers' bucket.
+    #[prost(message, optional, tag = "5")]
+    pub copy_error: ::core::option::Option<DeliveryError>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeliveryError {
+    /// What went wrong. Roles below operator do not get the receiver's own words.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub at_us: u64,
+    /// True if the receiver has accepted a report since.
+    #[prost(bool, tag = "3")]
+    pub recovered: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delivery {

@@ -1,6 +1,7 @@
 //! Tests shelf reports end to end, from photo results to the webhook, while servers stop and the webhook fails.
 
 use rebound_proto::v1;
+use rebound_scheduler::config::Driver;
 use rebound_shelf::catalogue::{Catalogue, Product};
 use rebound_shelf::pack::{pack, unpack};
 use ring::hmac;
@@ -173,6 +174,115 @@ fn a_report_reaches_its_receiver_once_it_works_whoever_leads() {
             (&body["revision"], &body["report"]["photos"]["total"]),
             (&2.into(), &4.into())
         );
+        agent.stop().await;
+        cluster.stop_all().await;
+    });
+}
+
+/// A stand-in for S3 that refuses everything, and sends the beginning of each request to `requests`.
+async fn refusing_bucket(listener: TcpListener, requests: mpsc::UnboundedSender<String>) {
+    loop {
+        let ((mut stream, _), requests) = (listener.accept().await.unwrap(), requests.clone());
+        tokio::spawn(async move {
+            let mut bytes = Vec::with_capacity(4096);
+            let _ = stream.read_buf(&mut bytes).await;
+            let _ = requests.send(String::from_utf8_lossy(&bytes).into_owned());
+            let body = "<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>";
+            let head = format!(
+                "HTTP/1.1 403 Forbidden\r\ncontent-length: {}\r\nconnection: close",
+                body.len()
+            );
+            let _ = stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await;
+            let _ = stream.read_to_end(&mut bytes).await;
+        });
+    }
+}
+
+#[test]
+fn webhook_and_bucket_fail_on_their_own_and_each_has_its_last_error() {
+    runtime().block_on(async {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let bucket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/hooks/", listener.local_addr().unwrap());
+        let cluster = Cluster::start_with(|config| {
+            // Servers look for S3 at the address of the local cloud.
+            config.cloud.driver = Driver::Local;
+            config.cloud.address = bucket.local_addr().unwrap().to_string();
+            config.reports.copy_to = Some("s3://shelf-results/".into());
+            config.reports.webhooks = vec![url.clone()];
+        });
+        let cluster = cluster.await;
+        let ((tell, mut calls), (tell_copy, mut copies)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        tokio::spawn(receiver(listener, &["200 OK", "410 Gone", "200 OK"], tell));
+        tokio::spawn(refusing_bucket(bucket, tell_copy));
+        let leader = cluster.leader().await;
+        let (mut shelf, mut jobs) = (cluster.shelf(leader).await, cluster.jobs(leader).await);
+        let hook = v1::SetWebhookRequest {
+            url,
+            ..Default::default()
+        };
+        shelf.set_webhook(hook.clone()).await.unwrap();
+        let catalogue = Catalogue {
+            products: vec![Product::default()],
+            ..Catalogue::default()
+        };
+        let write = v1::WriteCatalogueRequest {
+            content: pack(&catalogue).into(),
+            last: true,
+            ..Default::default()
+        };
+        shelf.write_catalogue(write).await.unwrap();
+        let agent = Agent::start(cluster.addresses());
+        let mut reader = shelf.clone();
+        let mut shown_once = async |is_there: fn(&v1::WebhookReply) -> bool| loop {
+            let shown = reader
+                .webhook(v1::WebhookRequest::default())
+                .await
+                .unwrap()
+                .into_inner();
+            if is_there(&shown) {
+                break shown;
+            }
+        };
+        let mut visit_of_next_call = async || {
+            let (_, body) = within("a call", calls.recv()).await.unwrap();
+            serde_json::from_slice::<Value>(&body).unwrap()["visit"].clone()
+        };
+
+        jobs.open(visit_of("monday")).await.unwrap();
+        assert_eq!(visit_of_next_call().await, "monday");
+        let shown = within(
+            "the bucket's error",
+            shown_once(|shown| shown.copy_error.is_some()),
+        )
+        .await;
+        let message = shown.copy_error.unwrap().message;
+        assert!(
+            message.contains("AccessDenied") && shown.webhook_error.is_none(),
+            "{message}"
+        );
+
+        jobs.open(visit_of("tuesday")).await.unwrap();
+        assert_eq!(
+            visit_of_next_call().await,
+            "tuesday",
+            "monday's copy repeats no call"
+        );
+        let shown = within(
+            "the webhook's error",
+            shown_once(|shown| shown.webhook_error.is_some()),
+        )
+        .await;
+        assert!(shown.disabled && shown.webhook_error.unwrap().message.contains("410 Gone"));
+        while !within("a copy", copies.recv())
+            .await
+            .unwrap()
+            .contains("/tuesday/1.json")
+        {}
+
+        shelf.set_webhook(hook).await.unwrap();
+        assert_eq!(visit_of_next_call().await, "tuesday", "the report has waited");
         agent.stop().await;
         cluster.stop_all().await;
     });

@@ -385,7 +385,9 @@ impl Refused {
         };
         Refused {
             status: response.status(),
-            retry_after: retry_after.as_deref().and_then(wait_of).unwrap_or_default(),
+            retry_after: retry_after
+                .and_then(|header| rebound_text::retry_after(&header, SystemTime::now()))
+                .unwrap_or_default(),
             code: element("<Code>").filter(is_word),
             region: region.or_else(|| element("<Region>")).filter(is_word),
         }
@@ -418,17 +420,6 @@ impl Refused {
         );
         Fault { failure, outlook }
     }
-}
-
-/// The wait that a header `Retry-After` asks for, in seconds or as a date.
-fn wait_of(header: &str) -> Option<Duration> {
-    let until_date = || {
-        httpdate::parse_http_date(header)
-            .ok()?
-            .duration_since(SystemTime::now())
-            .ok()
-    };
-    header.parse().ok().map(Duration::from_secs).or_else(until_date)
 }
 
 /// A client for photos. It still loads from `http://` if the system has no certificates of authorities.

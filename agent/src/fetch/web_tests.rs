@@ -367,6 +367,4 @@ async fn a_source_gets_the_pause_that_it_asks_for_until_patience_ends() {
         "{}",
         failure.message
     );
-    let in_an_hour = httpdate::fmt_http_date(SystemTime::now() + 60 * MINUTE);
-    assert!(wait_of(&in_an_hour) > Some(59 * MINUTE));
 }

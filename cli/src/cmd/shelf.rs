@@ -48,7 +48,7 @@ pub struct ReportArgs {
 /// The subcommands of `rebound webhook`.
 #[derive(Debug, Subcommand)]
 pub enum WebhookCommand {
-    /// Show where reports are sent, and which ones the receiver has not accepted
+    /// Show where reports are sent, the last errors, and the reports that a receiver has not accepted
     Show,
     /// Send each new revision of the environment's reports to this address, and print the key with which calls are
     /// signed
@@ -151,6 +151,16 @@ struct WebhookView {
     /// `None`: reports are not sent.
     url: Option<String>,
     deliveries: Vec<DeliveryView>,
+    disabled: bool,
+    webhook_error: Option<DeliveryErrorView>,
+    copy_error: Option<DeliveryErrorView>,
+}
+
+#[derive(Serialize)]
+struct DeliveryErrorView {
+    message: String,
+    at_us: u64,
+    recovered: bool,
 }
 
 #[derive(Serialize)]
@@ -177,10 +187,19 @@ struct TestView {
 pub async fn webhook(ctx: &mut Context, command: WebhookCommand) -> Result<Exit, Failure> {
     match command {
         WebhookCommand::Show => {
-            let v1::WebhookReply { url, deliveries } = ctx.client().webhook().await?;
+            let reply = ctx.client().webhook().await?;
+            let error = |last: v1::DeliveryError| DeliveryErrorView {
+                message: last.message,
+                at_us: last.at_us,
+                recovered: last.recovered,
+            };
             let view = WebhookView {
-                url: Some(url).filter(|url| !url.is_empty()),
-                deliveries: deliveries
+                url: Some(reply.url).filter(|url| !url.is_empty()),
+                disabled: reply.disabled,
+                webhook_error: reply.webhook_error.map(error),
+                copy_error: reply.copy_error.map(error),
+                deliveries: reply
+                    .deliveries
                     .into_iter()
                     .map(|one| DeliveryView {
                         visit: one.visit,
@@ -192,8 +211,17 @@ pub async fn webhook(ctx: &mut Context, command: WebhookCommand) -> Result<Exit,
             };
             ctx.out.one(&view, |out, view| {
                 match &view.url {
+                    Some(url) if view.disabled => out.line(&format!(
+                        "{url} has answered 410 Gone, and gets no reports. `rebound webhook set` enables it again."
+                    ))?,
                     Some(url) => out.line(&format!("Reports are sent to {url}"))?,
                     None => out.line("Reports are not sent.")?,
+                }
+                for (of, last) in [("the webhook", &view.webhook_error), ("the copy to S3", &view.copy_error)] {
+                    let Some(last) = last else { continue };
+                    let (at, message) = (time(last.at_us), clean(&last.message));
+                    let since = if last.recovered { " (it has worked since)" } else { "" };
+                    out.line(&format!("Last error of {of}, {at}{since}: {message}"))?;
                 }
                 if view.deliveries.is_empty() {
                     return Ok(());

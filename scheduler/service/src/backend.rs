@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub use users::Users;
 /// Name and environment of the first admin, who gets a certificate before the cluster has a log.
 pub const FIRST_ADMIN: (&str, &str) = ("root", "default");
 /// How long the certificates of servers and of the first admin are valid.
-pub const SERVER_CERTIFICATE_LASTS: std::time::Duration = std::time::Duration::from_secs(30 * 86_400);
+pub const SERVER_CERTIFICATE_LASTS: Duration = Duration::from_secs(30 * 86_400);
 
 /// All that a [`Service`](crate::Service) stands on.
 pub struct Backend {
@@ -81,7 +81,7 @@ pub trait Receivers: Send + Sync {
     /// True if all reports are copied to a bucket, whether or not their environment has a webhook.
     fn has_bucket(&self) -> bool;
     /// Copies a report to this path in the cluster's folder of the bucket, if there is one. Never overwrites an object.
-    async fn copy(&self, path: &str, json: &[u8]) -> Result<(), String>;
+    async fn copy(&self, path: &str, json: &[u8]) -> Result<(), SendError>;
     /// Checks that a webhook may have this address.
     fn check(&self, url: &str) -> Result<(), String>;
     /// Posts JSON to a webhook, and returns the answer. It is an error unless its status is 200 to 299.
@@ -90,7 +90,36 @@ pub trait Receivers: Send + Sync {
         url: &str,
         headers: Vec<(&'static str, String)>,
         json: Vec<u8>,
-    ) -> Result<String, String>;
+    ) -> Result<String, SendError>;
+}
+
+/// Why a receiver does not have a report.
+#[derive(Clone, Debug, Default)]
+pub struct SendError {
+    /// What went wrong, in words that hold no secret.
+    pub why: String,
+    /// What the receiver said; may be empty. It may quote a webhook's URL.
+    pub detail: String,
+    /// True if the receiver wants no more calls.
+    pub is_gone: bool,
+    /// How long the receiver asks to be left alone.
+    pub retry_after: Duration,
+}
+
+impl From<String> for SendError {
+    fn from(why: String) -> SendError {
+        SendError {
+            why,
+            ..SendError::default()
+        }
+    }
+}
+
+impl std::fmt::Display for SendError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let colon = if self.detail.is_empty() { "" } else { ": " };
+        write!(f, "{}{colon}{}", self.why, self.detail)
+    }
 }
 
 /// The system's wall clock, in µs since 1970.

@@ -32,7 +32,9 @@ pub mod delivery;
 mod indexes;
 pub mod learnt;
 mod revisions;
+pub mod webhook;
 
+use delivery::Lanes;
 use indexes::Indexes;
 pub use revisions::FULL_SCORE;
 
@@ -51,6 +53,7 @@ pub struct Reports {
     /// Held while an answer and what it teaches are written, so that both follow the same answer.
     answering: Arc<Mutex<()>>,
     receivers: Arc<dyn Receivers>,
+    lanes: Lanes,
 }
 
 /// A report and its revision number, which is 0 for a preliminary report.
@@ -70,6 +73,7 @@ impl Reports {
             indexes: Indexes::default(),
             answering: Arc::default(),
             receivers,
+            lanes: Lanes::default(),
         }
     }
 
@@ -79,7 +83,10 @@ impl Reports {
         while let Some(one) = told.recv().await {
             while work.try_join_next().is_some() {}
             match one {
-                ReportWork::StopAll => work.abort_all(),
+                ReportWork::StopAll => {
+                    work.abort_all();
+                    self.lanes.clear();
+                }
                 ReportWork::Do(DocumentTask::Report { environment, visit }) => {
                     let reports = self.clone();
                     work.spawn(async move {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use futures_util::StreamExt as _;
-use rebound_core::command::{Finish, Part, Sent};
+use rebound_core::command::{Finish, Part};
 use rebound_core::limits::LIST_MAX;
-use rebound_core::query::{GetDocument, GetUpload, ListDocuments, ListRevisions};
+use rebound_core::query::{GetDocument, GetUpload, ListRevisions};
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::Document;
-use rebound_core::state::visits::{CATALOGUE, REPORT};
+use rebound_core::state::visits::CATALOGUE;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::visit::Verdict;
@@ -20,18 +20,15 @@ use crate::context::CallContext;
 use crate::error::ApiError;
 use crate::reports::Made;
 use crate::reports::answers::RepAnswer;
-use crate::reports::delivery::Webhook;
 use crate::reports::learnt::Learnt;
 use crate::service::Service;
 
 mod visits;
+mod webhooks;
 
 use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits};
+use webhooks::{set_webhook, test_webhook, webhook};
 
-/// Length of the keys that this server makes for signing calls to webhooks, in characters.
-const KEY_CHARACTERS: usize = 32;
-/// Longest key that a client may choose for signing calls to its webhook, in bytes.
-const KEY_BYTES_MAX: usize = 256;
 /// Longest remark of a rep, in bytes.
 const NOTE_BYTES_MAX: usize = 1_000;
 /// Largest crop that comes with an answer, in bytes.
@@ -266,70 +263,6 @@ async fn remove_pictures(
     Ok(v1::RemovePicturesReply {})
 }
 
-async fn webhook(
-    service: &Service,
-    call: &CallContext,
-    request: v1::WebhookRequest,
-) -> Result<v1::WebhookReply, ApiError> {
-    let hook = service.reports.hook(call.environment()).await?;
-    let query = ListDocuments {
-        prefix: REPORT.to_owned(),
-        after: String::new(),
-        limit: 0,
-        unsent: true,
-    };
-    let unsent = service.view(call, request.timeout_us, query).await?;
-    Ok(v1::WebhookReply {
-        url: hook.map(|hook| hook.url).unwrap_or_default(),
-        deliveries: unsent.into_iter().map(delivery).collect(),
-    })
-}
-
-async fn set_webhook(
-    service: &Service,
-    call: &CallContext,
-    request: v1::SetWebhookRequest,
-) -> Result<v1::SetWebhookReply, ApiError> {
-    let v1::SetWebhookRequest { url, mut key, .. } = request;
-    let reports = &service.reports;
-    if key.len() > KEY_BYTES_MAX {
-        return Err(ApiError::invalid(
-            "key",
-            format!("must have at most {KEY_BYTES_MAX} bytes"),
-        ));
-    }
-    let mut hook = None;
-    if !url.is_empty() {
-        reports.check_hook(&url).map_err(|why| invalid("url", why))?;
-        let before = reports.hook(call.environment()).await?;
-        if key.is_empty() {
-            key = before.map_or_else(new_key, |before| before.key);
-        }
-        hook = Some(Webhook { url, key });
-    }
-    reports.set_hook(&call.caller(), hook.as_ref()).await?;
-    let key = hook.map(|hook| hook.key).unwrap_or_default();
-    Ok(v1::SetWebhookReply { key })
-}
-
-async fn test_webhook(
-    service: &Service,
-    call: &CallContext,
-    _: v1::TestWebhookRequest,
-) -> Result<v1::TestWebhookReply, ApiError> {
-    let (reports, environment) = (&service.reports, call.environment());
-    let what = "webhook".to_owned();
-    let hook = reports
-        .hook(environment)
-        .await?
-        .ok_or(CommandError::Missing { what })?;
-    let (ok, answer) = match reports.test_hook(environment, &hook).await {
-        Ok(answer) => (true, answer),
-        Err(why) => (false, why),
-    };
-    Ok(v1::TestWebhookReply { ok, answer })
-}
-
 fn invalid(field: &'static str, why: impl Into<String>) -> CommandError {
     CommandError::Invalid {
         field,
@@ -393,24 +326,4 @@ fn learnt(one: Learnt, problem: Option<String>, unusable: &BTreeMap<String, Stri
         photo: one.pack.uri,
         problem: problem.unwrap_or_default(),
     }
-}
-
-fn delivery((name, revision, one): (String, u64, Document)) -> v1::Delivery {
-    let state = match one.sent {
-        Some(Sent::GivenUp) => "given-up",
-        _ => "waiting",
-    };
-    v1::Delivery {
-        visit: name.trim_start_matches(REPORT).to_owned(),
-        revision,
-        at_us: one.at.0,
-        state: state.to_owned(),
-    }
-}
-
-/// A new key for signing calls to a webhook.
-fn new_key() -> String {
-    use rand::Rng as _;
-    let letters = rand::rng().sample_iter(rand::distr::Alphanumeric);
-    letters.take(KEY_CHARACTERS).map(char::from).collect()
 }

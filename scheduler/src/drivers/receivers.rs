@@ -4,15 +4,17 @@
 //! So calls go only to URLs under the prefixes that the server's configuration allows, and redirects are not followed.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rebound_aws::allowlist::{self, Refusal};
 use rebound_aws::s3::Buckets;
-use rebound_service::backend::Receivers;
-use reqwest::{Client, Url, redirect};
+use rebound_aws::{Proxy, chain};
+use rebound_service::backend::{Receivers, SendError};
+use reqwest::header::RETRY_AFTER;
+use reqwest::{Client, NoProxy, StatusCode, Url, redirect};
 
-/// Time limit for a receiver's answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for a receiver's answer. Standard Webhooks advises 15 to 30 s.
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest part of a receiver's answer that is shown, in bytes.
 const ANSWER_BYTES: usize = 200;
 
@@ -40,17 +42,8 @@ impl ReportReceivers {
         bucket: Option<(String, String)>,
         buckets: Arc<Buckets>,
     ) -> Result<ReportReceivers, String> {
-        // Ignore the error: it means that a TLS provider is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let client = Client::builder()
-            .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
-            .redirect(redirect::Policy::none())
-            .no_proxy()
-            .timeout(TIMEOUT)
-            .build()
-            .map_err(|error| error.to_string())?;
         Ok(ReportReceivers {
-            client,
+            client: client(&allowed, Proxy::from_env())?,
             allowed,
             bucket,
             buckets,
@@ -68,8 +61,8 @@ impl ReportReceivers {
         match allowlist::check(&url, &self.allowed) {
             Ok(()) => Ok(url),
             Err(Refusal::Elsewhere) => Err(format!(
-                "{}://{} is not below an address that the servers allow; an operator can add it to [reports] webhooks in \
-                 their configuration",
+                "{}://{} is not below an address that the servers allow; whoever runs them can add it to [reports] \
+                 webhooks in their configuration",
                 url.scheme(),
                 url.host_str().unwrap_or_default()
             )),
@@ -78,18 +71,54 @@ impl ReportReceivers {
     }
 }
 
+/// A client for webhooks below `allowed`. Only calls over https use the proxy, and only they need the system's
+/// certificates of authorities. So a fault in either is a warning, and does not keep the server from starting.
+fn client(allowed: &[Url], proxy: Option<Proxy>) -> Result<Client, String> {
+    // Ignore the error: it means that a TLS provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let warn = |fix: &str| {
+        if allowed.iter().any(|url| url.scheme() == "https") {
+            tracing::warn!(fix, "calls to webhooks over https may fail");
+        }
+    };
+    let proxy = proxy.and_then(|proxy| {
+        let parsed = reqwest::Proxy::https(&proxy.url).inspect_err(|_| warn("HTTPS_PROXY is not a URL"));
+        Some(parsed.ok()?.no_proxy(NoProxy::from_string(&proxy.except)))
+    });
+    let builder = || {
+        let builder = Client::builder()
+            .user_agent(concat!("rebound/", env!("CARGO_PKG_VERSION")))
+            .redirect(redirect::Policy::none())
+            .no_proxy()
+            .timeout(TIMEOUT);
+        match proxy.clone() {
+            Some(proxy) => builder.proxy(proxy),
+            None => builder,
+        }
+    };
+    let built = builder().build().or_else(|_| {
+        warn("install the package ca-certificates, and restart the server");
+        builder().tls_certs_only([]).build()
+    });
+    built.map_err(|error| chain(&error))
+}
+
 #[tonic::async_trait]
 impl Receivers for ReportReceivers {
     fn has_bucket(&self) -> bool {
         self.bucket.is_some()
     }
 
-    async fn copy(&self, path: &str, json: &[u8]) -> Result<(), String> {
+    async fn copy(&self, path: &str, json: &[u8]) -> Result<(), SendError> {
         let Some((bucket, prefix)) = &self.bucket else {
             return Ok(());
         };
         let key = format!("{prefix}{}/{path}", self.cluster);
-        self.buckets.put_once(bucket, &key, json).await.map(drop)
+        let put = self.buckets.put_once(bucket, &key, json).await;
+        put.map(drop).map_err(|detail| SendError {
+            detail,
+            ..SendError::from("the bucket did not take the copy".to_owned())
+        })
     }
 
     fn check(&self, url: &str) -> Result<(), String> {
@@ -101,7 +130,7 @@ impl Receivers for ReportReceivers {
         url: &str,
         headers: Vec<(&'static str, String)>,
         json: Vec<u8>,
-    ) -> Result<String, String> {
+    ) -> Result<String, SendError> {
         let mut request = self
             .client
             .post(self.allowed_url(url)?)
@@ -110,12 +139,71 @@ impl Receivers for ReportReceivers {
             request = request.header(name, value);
         }
         let answer = request.body(json).send().await;
-        let mut answer = answer.map_err(|error| rebound_aws::chain(&error.without_url()))?;
+        let mut answer = answer.map_err(|error| chain(&error.without_url()))?;
         let status = answer.status();
         let text = answer.chunk().await.ok().flatten().unwrap_or_default();
         let text =
             String::from_utf8_lossy(&text[..text.len().min(ANSWER_BYTES)]).replace(char::is_control, " ");
-        let said = format!("{status} {text}").trim_end().to_owned();
-        if status.is_success() { Ok(said) } else { Err(said) }
+        if status.is_success() {
+            return Ok(format!("{status} {text}").trim_end().to_owned());
+        }
+        let header = answer.headers().get(RETRY_AFTER);
+        let wait =
+            header.and_then(|value| rebound_text::retry_after(value.to_str().ok()?, SystemTime::now()));
+        Err(SendError {
+            why: status.to_string(),
+            detail: text.trim().to_owned(),
+            is_gone: status == StatusCode::GONE,
+            retry_after: wait.unwrap_or_default(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn calls_over_https_go_through_the_proxy_unless_their_host_is_excepted() {
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let receiver = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for (except, is_proxied) in [("a.example", true), ("a.example,127.0.0.1", false)] {
+            let setting = Proxy {
+                url: format!("http://{}", proxy.local_addr().unwrap()),
+                except: except.to_owned(),
+            };
+            let url = format!("https://{}/", receiver.local_addr().unwrap());
+            let calling = tokio::spawn(client(&[], Some(setting)).unwrap().post(url).send());
+            let (mut stream, _) = tokio::select! {
+                accepted = proxy.accept() => accepted.unwrap(),
+                accepted = receiver.accept() => accepted.unwrap(),
+            };
+            let mut first = [0; 7];
+            stream.read_exact(&mut first).await.unwrap();
+            assert_eq!(first == *b"CONNECT", is_proxied, "{except}");
+            calling.abort();
+        }
+    }
+
+    /// The test starts itself again, because the environment says where certificates are.
+    #[test]
+    fn a_system_without_certificates_gets_a_client() {
+        const NOWHERE: &str = "/dev/null/none";
+        if std::env::var("SSL_CERT_FILE").is_ok_and(|file| file == NOWHERE) {
+            client(&[], None).unwrap();
+            return;
+        }
+        let again = Command::new(std::env::current_exe().unwrap())
+            .arg("a_system_without_certificates_gets_a_client")
+            .envs([("SSL_CERT_FILE", NOWHERE), ("SSL_CERT_DIR", NOWHERE)])
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&again.stdout);
+        assert!(said.contains("ok. 1 passed"), "{said}");
     }
 }

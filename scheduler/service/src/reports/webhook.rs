@@ -1,0 +1,300 @@
+//! An environment's webhook: how it is stored, and how calls to it are signed. Start with [`Webhook`].
+//!
+//! Each call has two signatures made with one key: ours, and that of Standard Webhooks
+//! (<https://www.standardwebhooks.com>), which that project's libraries verify.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use rebound_core::command::Finish;
+use rebound_core::reply::RequestError;
+use rebound_core::types::{Caller, SECOND};
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::Reports;
+use super::delivery::Receiver;
+use crate::backend::{SendError, wall_us};
+
+/// Name of the document that stores an environment's webhook.
+const WEBHOOK: &str = "webhook";
+/// What Standard Webhooks puts before the base64 of a key.
+const KEY_PREFIX: &str = "whsec_";
+/// How long calls are also signed with a key that was replaced, so that the receiver can change over at its own time.
+const OLD_KEY_LASTS: Duration = Duration::from_secs(24 * 3600);
+/// Reads base64 with or without padding, as the libraries of Standard Webhooks do.
+const LENIENT: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true),
+);
+
+/// An environment's webhook: where its reports are sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Webhook {
+    pub url: String,
+    /// The key with which calls are signed, so that the receiver knows that they come from this cluster.
+    pub key: String,
+    #[serde(default)]
+    old_key: Option<OldKey>,
+    /// True once the receiver has answered 410 Gone. It gets no reports until somebody sets the webhook again.
+    #[serde(default)]
+    pub disabled: bool,
+}
+
+/// A key that was replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct OldKey {
+    key: String,
+    /// Until when it signs calls, in seconds since 1970.
+    until: u64,
+}
+
+impl Webhook {
+    /// The webhook that takes the place of `before`. If `key` is empty, the key stays, or a first one is made.
+    pub fn new(url: String, key: String, before: Option<Webhook>) -> Webhook {
+        let (key, old_key) = match before {
+            None if key.is_empty() => (new_key(), None),
+            None => (key, None),
+            Some(before) if key.is_empty() || key == before.key => (before.key, before.old_key),
+            Some(before) => {
+                let until = now() + OLD_KEY_LASTS.as_secs();
+                let old = OldKey {
+                    key: before.key,
+                    until,
+                };
+                (key, Some(old))
+            }
+        };
+        Webhook {
+            url,
+            key,
+            old_key,
+            disabled: false,
+        }
+    }
+
+    /// Scheme, host and port of the URL. Its path and its query often are a password.
+    pub fn origin(&self) -> String {
+        url::Url::parse(&self.url).map_or_else(|_| String::new(), |url| url.origin().ascii_serialization())
+    }
+
+    /// The headers that sign a call at `now`, in seconds since 1970. A receiver that rejects old times is safe from
+    /// replayed calls.
+    fn signatures(&self, id: &str, now: u64, body: &[u8]) -> Vec<(&'static str, String)> {
+        let ours = hex::encode(sign(self.key.as_bytes(), &format!("{now}."), body));
+        let old = self.old_key.iter().filter(|old| now < old.until);
+        let standard: Vec<String> = std::iter::once(&self.key)
+            .chain(old.map(|old| &old.key))
+            .map(|key| sign(&standard_key(key), &format!("{id}.{now}."), body))
+            .map(|tag| format!("v1,{}", STANDARD.encode(tag)))
+            .collect();
+        vec![
+            ("rebound-signature", format!("t={now},v1={ours}")),
+            ("webhook-id", id.to_owned()),
+            ("webhook-timestamp", now.to_string()),
+            ("webhook-signature", standard.join(" ")),
+        ]
+    }
+}
+
+fn new_key() -> String {
+    format!("{KEY_PREFIX}{}", STANDARD.encode(rand::random::<[u8; 32]>()))
+}
+
+/// The bytes that the libraries of Standard Webhooks make of a key. A key that is no base64 counts as it is.
+fn standard_key(key: &str) -> Vec<u8> {
+    let decoded = LENIENT.decode(key.strip_prefix(KEY_PREFIX).unwrap_or(key)).ok();
+    let decoded = decoded.filter(|bytes| !bytes.is_empty());
+    decoded.unwrap_or_else(|| key.as_bytes().to_vec())
+}
+
+/// The HMAC-SHA-256 of `head` followed by `body`.
+fn sign(key: &[u8], head: &str, body: &[u8]) -> hmac::Tag {
+    let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
+    context.update(head.as_bytes());
+    context.update(body);
+    context.sign()
+}
+
+/// Seconds since 1970.
+fn now() -> u64 {
+    wall_us() / SECOND
+}
+
+/// The body of a call to a webhook.
+#[derive(Serialize)]
+pub(super) struct Message<'a> {
+    /// `report`, or `test` for a test call.
+    pub kind: &'static str,
+    pub environment: &'a str,
+    pub visit: &'a str,
+    pub revision: u64,
+    /// The report as JSON; `None` in a test call.
+    #[serde(skip)]
+    pub report: Option<&'a [u8]>,
+}
+
+impl Message<'_> {
+    /// The call's body. It contains the report's bytes as they are, so that a repeated call has the same body.
+    fn body(&self) -> Result<Vec<u8>, serde_json::Error> {
+        let mut body = serde_json::to_vec(self)?;
+        if let Some(report) = self.report {
+            body.pop();
+            body.extend_from_slice(b",\"report\":");
+            body.extend_from_slice(report);
+            body.push(b'}');
+        }
+        Ok(body)
+    }
+
+    /// The id by which a receiver drops repeated calls. So each test call has a new one.
+    fn id(&self, body: &[u8]) -> String {
+        let bytes: [u8; 32] = match self.report {
+            Some(_) => Sha256::digest(body).into(),
+            None => rand::random(),
+        };
+        format!("msg_{}", hex::encode(&bytes[..16]))
+    }
+}
+
+impl Reports {
+    /// The environment's webhook; `None`: it has none.
+    pub async fn hook(&self, environment: &str) -> Result<Option<Webhook>, RequestError> {
+        Ok(self.stored_hook(environment).await?.1)
+    }
+
+    /// The newest revision of the webhook's document, and what it says.
+    async fn stored_hook(&self, environment: &str) -> Result<(u64, Option<Webhook>), RequestError> {
+        let found = self.open(environment, WEBHOOK, 0).await?;
+        Ok(found.map_or((0, None), |found| {
+            (found.revision, serde_json::from_slice(&found.content).ok())
+        }))
+    }
+
+    /// Sets the environment's webhook; `None` removes it. Reports that wait are tried again at once.
+    pub async fn set_hook(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
+        let (after, _) = self.stored_hook(&by.environment).await?;
+        let content = serde_json::to_vec(&webhook).map_err(|_| RequestError::Unknown)?;
+        let finish = Finish::default();
+        self.put(&by.environment, &by.actor, WEBHOOK, after, content, finish)
+            .await?;
+        self.lanes.get(&by.environment, Receiver::Webhook).reset();
+        Ok(())
+    }
+
+    /// Disables a webhook whose receiver is gone, unless somebody has changed it meanwhile.
+    pub(super) async fn disable_hook(
+        &self,
+        environment: &str,
+        mut gone: Webhook,
+    ) -> Result<(), RequestError> {
+        let (after, stored) = self.stored_hook(environment).await?;
+        if stored.as_ref() != Some(&gone) {
+            return Ok(());
+        }
+        gone.disabled = true;
+        let content = serde_json::to_vec(&gone).map_err(|_| RequestError::Unknown)?;
+        let finish = Finish {
+            note: format!("disabled, because {} answered 410 Gone", gone.origin()),
+            ..Finish::default()
+        };
+        let written = self.put(environment, &self.actor, WEBHOOK, after, content, finish);
+        written.await.map(drop)
+    }
+
+    /// Checks the address of a webhook.
+    pub fn check_hook(&self, url: &str) -> Result<(), String> {
+        self.receivers.check(url)
+    }
+
+    /// Sends a test call to a webhook. Returns what the receiver answered.
+    pub async fn test_hook(&self, environment: &str, webhook: &Webhook) -> Result<String, SendError> {
+        let message = Message {
+            kind: "test",
+            environment,
+            visit: "",
+            revision: 0,
+            report: None,
+        };
+        self.call(webhook, &message).await
+    }
+
+    /// Makes one signed call to a webhook.
+    pub(super) async fn call(&self, webhook: &Webhook, message: &Message<'_>) -> Result<String, SendError> {
+        let body = message.body().map_err(|error| error.to_string())?;
+        let mut headers = webhook.signatures(&message.id(&body), now(), &body);
+        let delivery = format!("{}/{}/{}", message.environment, message.visit, message.revision);
+        headers.push(("rebound-delivery", delivery.escape_default().to_string()));
+        self.receivers.post(&webhook.url, headers, body).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
+    fn webhook(key: &str, before: Option<Webhook>) -> Webhook {
+        Webhook::new(
+            "https://a.example:8443/T0/secret?code=1".into(),
+            key.into(),
+            before,
+        )
+    }
+
+    fn standard_signature(webhook: &Webhook, now: u64) -> String {
+        let headers = webhook.signatures("msg_1", now, "{\"visit\":\"Müller\"}".as_bytes());
+        let mut named = headers
+            .into_iter()
+            .filter(|(name, _)| *name == "webhook-signature");
+        named.next().unwrap().1
+    }
+
+    /// The signatures are what `Webhook(key).sign` of the Python package standardwebhooks 1.4.2 returns. It got the last
+    /// key as bytes.
+    #[test]
+    fn signatures_are_those_of_a_library_for_standard_webhooks() {
+        for (key, signature) in [
+            (KEY, "v1,+T/4WOfUweTgaBs4jO++UFQTq4gLnpnoIi64Vxv0Oz0="),
+            (
+                "k3Zr8QwLm2Xv7TnB5yHc9JdF4sGp6AeU",
+                "v1,5/vXErmIaRPr6HGD/TlnO4VazMQT5NRr1ufvqfwwS5Q=",
+            ),
+            (
+                "a key of my own",
+                "v1,0w3LIFPH51ui589WZAi71TQ81zGBGCu531hipOLHRg8=",
+            ),
+        ] {
+            assert_eq!(standard_signature(&webhook(key, None), 1_800_000_000), signature);
+        }
+        let made = webhook("", None).key;
+        assert!(
+            made.starts_with("whsec_") && standard_key(&made).len() == 32,
+            "{made}"
+        );
+    }
+
+    #[test]
+    fn a_replaced_key_signs_too_for_a_day() {
+        let (old, new) = (webhook(KEY, None), webhook("another key", None));
+        let both = webhook("", Some(webhook("another key", Some(old.clone()))));
+        let (today, later) = (now(), now() + OLD_KEY_LASTS.as_secs());
+        let expected = [&new, &old].map(|one| standard_signature(one, today));
+        assert_eq!(standard_signature(&both, today), expected.join(" "));
+        assert_eq!(standard_signature(&both, later), standard_signature(&new, later));
+    }
+
+    #[test]
+    fn a_webhook_of_an_earlier_build_is_read_and_its_origin_has_no_secret() {
+        let stored = r#"{"url":"https://a.example:8443/T0/secret?code=1","key":"k"}"#;
+        let read: Webhook = serde_json::from_str(stored).unwrap();
+        assert_eq!(read, webhook("k", None));
+        assert_eq!(read.origin(), "https://a.example:8443");
+    }
+}
