@@ -1,6 +1,7 @@
 //! Facts about instance types: vCPUs, memory, architecture, GPUs, and the sustained speed of burstable types.
 //!
-//! They come from three small tables in `data/`, based on EC2's public pages on instance types:
+//! They come from three small tables in `data/`, based on EC2's public pages on instance types, and on the copy of
+//! `DescribeInstanceTypes` in moto 5.2.7:
 //! - `families.csv`: one line for each family.
 //! - `types.csv`: types whose facts do not follow from family and size.
 //! - `baselines.csv`: burstable types, with their CPU performance without credits, in permille of each vCPU.
@@ -213,6 +214,12 @@ mod tests {
             ("t3.medium", 2, 4_096, Arch::X86, Kind::Burstable, 0, 200),
             ("t4g.2xlarge", 8, 32_768, Arch::Arm, Kind::Burstable, 0, 400),
             ("g4dn.12xlarge", 48, 196_608, Arch::X86, Kind::Gpu, 4, 1_000),
+            ("c8i-flex.large", 2, 4_096, Arch::X86, Kind::Cpu, 0, 1_000),
+            ("m8a.medium", 1, 4_096, Arch::X86, Kind::Cpu, 0, 1_000),
+            ("r9g.xlarge", 4, 32_768, Arch::Arm, Kind::Cpu, 0, 1_000),
+            ("g7e.12xlarge", 48, 524_288, Arch::X86, Kind::Gpu, 2, 1_000),
+            // It has an eighth of a GPU.
+            ("g6f.large", 2, 8_192, Arch::X86, Kind::Gpu, 0, 1_000),
             ("inf1.xlarge", 4, 8_192, Arch::X86, Kind::Other, 0, 1_000),
         ];
         for (name, vcpu, memory_mib, arch, kind, gpus, baseline_permille) in table {

@@ -42,13 +42,19 @@ pub fn regions() -> impl Iterator<Item = (&'static str, &'static str)> {
     ALL.iter().copied()
 }
 
-/// Whether `zone` is a zone id, which means the same in every account.
+/// Whether `zone` is a zone id, which means the same in every account. Its region may be newer than [`regions`].
 pub fn is_zone_id(zone: &str) -> bool {
     zone.split_once("-az").is_some_and(|(prefix, number)| {
-        regions().any(|(short, _)| short == prefix)
+        prefix.ends_with(|c: char| c.is_ascii_digit())
+            && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric())
             && !number.is_empty()
             && number.bytes().all(|byte| byte.is_ascii_digit())
     })
+}
+
+/// Whether `zone` is a zone id in one of the known [`regions`].
+fn is_known_zone_id(zone: &str) -> bool {
+    is_zone_id(zone) && region_of(zone).is_some()
 }
 
 /// Reads a table of zone names and their ids, with or without a header. The first row with a zone id shows which
@@ -76,7 +82,7 @@ pub fn zone_names(file: &str, text: &str) -> Result<ZoneNames, FileError> {
         columns = columns.or_else(|| zone_columns(&row));
         let zone = columns.map(|(name, id)| (row.get(name), row.get(id)));
         let (name, id) = zone
-            .filter(|(_, id)| is_zone_id(id))
+            .filter(|(_, id)| is_known_zone_id(id))
             .ok_or_else(|| row.error("id", "is not a zone id", fix))?;
         if !is_plain(name) {
             return Err(row.error("name", "is not a zone name", fix));
@@ -99,7 +105,7 @@ fn is_plain(name: &str) -> bool {
 /// Finds the columns of `row` that hold a zone's name and its id. If no cell looks like a zone name and the row has two
 /// columns, the one without the id counts as the name.
 fn zone_columns(row: &Row<'_>) -> Option<(usize, usize)> {
-    let id = row.cells().position(is_zone_id)?;
+    let id = row.cells().position(is_known_zone_id)?;
     let is_name = |cell: &str| !cell.contains("-az") && region_of(cell).is_some();
     let other = (row.width() == 2 && id < 2).then(|| 1 - id);
     Some((row.cells().position(is_name).or(other)?, id))
@@ -252,6 +258,8 @@ mod tests {
             assert_eq!(region_of(zone).as_deref(), region, "{zone}");
         }
         assert!(is_zone_id("use1-az4") && !is_zone_id("us-east-1a") && !is_zone_id("use1-az"));
+        assert!(is_zone_id("xxw9-az1") && !is_zone_id("use1-bos1-az1"));
+        assert_eq!(region_of("apse6-az2").as_deref(), Some("ap-southeast-6"));
     }
 
     #[test]

@@ -278,7 +278,7 @@ impl SimCloud {
             CloudCall::Terminate { machines, .. } => self.terminate(now, machines),
             CloudCall::Stop { machines, .. } => self.stop(now, machines),
             CloudCall::Start { machine, .. } => self.start_again(now, machine),
-            CloudCall::List { region } => CloudOutcome::Listed(self.list(now, region, wall)),
+            CloudCall::List { region, .. } => CloudOutcome::Listed(self.list(now, region, wall)),
         }
     }
 

@@ -113,7 +113,7 @@ resource "aws_launch_template" "worker" {
     }
   }
 
-  # Tag only network interfaces and volumes here: servers tag the machines when they launch them. Do not add
+  # Servers add their own tags to machines, network interfaces and volumes when they launch them. Do not add
   # `spot-instances-request`: EC2 would then refuse every on-demand launch.
   dynamic "tag_specifications" {
     for_each = toset(["network-interface", "volume"])

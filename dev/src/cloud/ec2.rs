@@ -132,7 +132,10 @@ pub fn call(
             let machine = machine.ok_or_else(|| missing("InstanceId.1"))?;
             CloudCall::Start { region, machine }
         }
-        "DescribeInstances" => CloudCall::List { region },
+        "DescribeInstances" => CloudCall::List {
+            region,
+            known: BTreeMap::new(),
+        },
         _ => return Ok(None),
     }))
 }
@@ -244,7 +247,7 @@ pub fn answer(asked: &Fields, outcome: &CloudOutcome) -> Result<String, Refusal>
             let words = "An internal error has occurred".to_owned();
             Err((StatusCode::INTERNAL_SERVER_ERROR, "InternalError", words))
         }
-        CloudOutcome::Listed(found) => {
+        CloudOutcome::Listed(found) | CloudOutcome::PartlyListed(found) => {
             let cluster = asked.get("Filter.1.Value.1").map_or("", String::as_str);
             let all: Vec<String> = found.iter().map(|one| instance(cluster, one)).collect();
             Ok(response(action, &page(asked, "reservationSet", &all)))

@@ -1,6 +1,8 @@
 //! Calls to a cloud, as data: the leader's requests ([`CloudCall`]) and their results ([`CloudOutcome`]). Cloud drivers
 //! make the real calls. A simulated cloud answers the same requests as EC2 would.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::state::fleet::buying::Started;
@@ -35,7 +37,12 @@ pub enum CloudCall {
     /// Starts a stopped machine.
     Start { region: String, machine: InstanceId },
     /// Lists all machines of a region that have this cluster's tag.
-    List { region: String },
+    List {
+        region: String,
+        /// After a failed list: the live machines by zone id. While one zone is disrupted, EC2 answers only questions
+        /// about given machines of the other zones.
+        known: BTreeMap<String, Vec<InstanceId>>,
+    },
 }
 
 /// Tags for machines in the cloud: the environment for which they are bought, and the buying policy that was in force
@@ -82,6 +89,9 @@ pub enum CloudOutcome {
     Lacked,
     /// The answer to [`CloudCall::List`]: all machines of the region that have this cluster's tag.
     Listed(Vec<ListedMachine>),
+    /// The answer to [`CloudCall::List`] if the cloud could describe only some of the known machines. It says nothing
+    /// about the others.
+    PartlyListed(Vec<ListedMachine>),
     /// The call had no effect. The leader may retry after `after` µs; if that is 0, the leader chooses the backoff. For
     /// a call to start machines, a value above 0 means that the cloud throttled the call.
     Retry { after: u64 },

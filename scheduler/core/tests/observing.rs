@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rebound_core::cloud::{CallFailure, CloudCall, CloudOutcome, ListedMachine, MachineNotice, NoticeKind};
 use rebound_core::codec::fleet::status;
 use rebound_core::command::{Command, Deadline, Open, Spec};
-use rebound_core::limits::RECLAIM_LATE;
+use rebound_core::limits::{RECLAIM_LATE, SIGHT_DELAY_MAX};
 use rebound_core::plan::{MarketView as Prices, Quote, Speed};
 use rebound_core::policy::{BuyingPolicy, Mode};
 use rebound_core::query::{FleetView, GetFleet};
@@ -410,4 +410,47 @@ fn a_machine_that_never_joined_is_left_to_the_cloud_after_a_notice() {
         "the cloud may still take it back"
     );
     assert!(is_ended_within(20), "nobody else ends it");
+}
+
+#[test]
+fn a_list_of_some_zones_says_nothing_about_the_machines_of_the_others() {
+    let mut harness = Harness::new();
+    harness.steer(Mode::Act);
+    harness.submit(1_000);
+    let call = launch_call(&mut harness);
+    let started = |id: &str| Started {
+        id: InstanceId(id.into()),
+        zone_id: ZONE.into(),
+        instance_type: TYPE.into(),
+    };
+    let launched = CloudOutcome::Launched {
+        started: vec![started("i-ended"), started("i-unreachable")],
+        lacked: Vec::new(),
+    };
+    harness.answer(call, launched);
+    let ended = ListedMachine {
+        started: started("i-ended"),
+        pool: Pool {
+            region: "us-east-1".into(),
+            zone_id: ZONE.into(),
+            instance_type: TYPE.into(),
+            market: Market::Spot,
+        },
+        launch: LaunchId(0),
+        running: None,
+        stopped: None,
+        ended: Some((Time(EPOCH + 10 * SECOND), true)),
+    };
+    // A machine that is missing from complete lists for this long counts as ended.
+    let mut asked = Vec::new();
+    for _ in 0..2 * SIGHT_DELAY_MAX / SECOND {
+        harness.stage.advance(SECOND);
+        for (call, what) in std::mem::take(&mut harness.stage.calls) {
+            if let CloudCall::List { known, .. } = what {
+                asked = known.into_values().flatten().collect();
+                harness.answer(call, CloudOutcome::PartlyListed(vec![ended.clone()]));
+            }
+        }
+    }
+    assert_eq!(asked, [InstanceId("i-unreachable".into())]);
 }

@@ -81,7 +81,10 @@ fn lists_lag_behind_and_what_is_not_shown_cannot_be_ended() {
     });
     let (started, _) = ids(cloud.call(0, &launch(4, "t"), Time));
     let machines: Vec<InstanceId> = started.into_iter().map(InstanceId).collect();
-    let list = CloudCall::List { region: "r".into() };
+    let list = CloudCall::List {
+        region: "r".into(),
+        known: Default::default(),
+    };
     let shown = |cloud: &mut SimCloud, now| match cloud.call(now, &list, Time) {
         CloudOutcome::Listed(found) => found,
         other => panic!("{other:?}"),
@@ -137,7 +140,10 @@ fn a_spell_is_over_at_its_end_and_what_is_healed_is_well() {
 fn stale_lists_lack_what_is_new_and_show_what_has_ended_until_the_spell_is_over() {
     let mut cloud = cloud(kind());
     let (started, _) = ids(cloud.call(0, &launch(4, "t"), Time));
-    let list = CloudCall::List { region: "r".into() };
+    let list = CloudCall::List {
+        region: "r".into(),
+        known: Default::default(),
+    };
     let live = |cloud: &mut SimCloud, now| match cloud.call(now, &list, Time) {
         CloudOutcome::Listed(found) => found.iter().filter(|one| one.ended.is_none()).count(),
         other => panic!("{other:?}"),

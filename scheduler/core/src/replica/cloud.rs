@@ -163,7 +163,7 @@ impl Replica {
                 leader.calls.list_soon(region, elapsed);
             }
             CloudCall::Start { machine, .. } => self.start_done(machine, &outcome),
-            CloudCall::List { region } => self.on_listed(region, begun, outcome),
+            CloudCall::List { region, .. } => self.on_listed(region, begun, outcome),
         }
     }
 
@@ -207,6 +207,7 @@ impl Replica {
             }
             CloudOutcome::Unknown
             | CloudOutcome::Listed(_)
+            | CloudOutcome::PartlyListed(_)
             | CloudOutcome::Terminating
             | CloudOutcome::Accepted
             | CloudOutcome::Lacked => {

@@ -28,20 +28,8 @@ pub fn reconcile(
     found: &[ListedMachine],
     brings: impl Fn(LaunchId) -> LaunchProspect,
 ) -> Vec<MachineObservation> {
-    let mut told = Vec::new();
-    let mut listed: BTreeSet<&InstanceId> = BTreeSet::new();
-    for one in found {
-        listed.insert(&one.started.id);
-        // This replica may not have applied the machine's launch. If the machine started recently, skip it: another
-        // leader made the launch, and its log entry will arrive. If the machine is older, do not skip it: the entry
-        // will never arrive, because the cluster was restored from an earlier backup.
-        let since = one.running.or(one.stopped);
-        let is_old = since.is_some_and(|since| begun.0 >= since.0.saturating_add(SIGHT_DELAY_MAX));
-        if one.launch.0 / LAUNCHES_PER_PLAN_MAX > state.applied() && !is_old {
-            continue;
-        }
-        of_found(state, one, begun, &mut told);
-    }
+    let mut told = reconcile_listed(state, begun, found);
+    let listed: BTreeSet<&InstanceId> = found.iter().map(|one| &one.started.id).collect();
     for (id, machine) in state
         .machines
         .live()
@@ -69,6 +57,23 @@ pub fn reconcile(
         if over {
             told.push(MachineObservation::Nothing { launch: id });
         }
+    }
+    told
+}
+
+/// The part of [`reconcile`] that needs no complete list: what has changed about the machines that are in it.
+pub fn reconcile_listed(state: &State, begun: Time, found: &[ListedMachine]) -> Vec<MachineObservation> {
+    let mut told = Vec::new();
+    for one in found {
+        // This replica may not have applied the machine's launch. If the machine started recently, skip it: another
+        // leader made the launch, and its log entry will arrive. If the machine is older, do not skip it: the entry
+        // will never arrive, because the cluster was restored from an earlier backup.
+        let since = one.running.or(one.stopped);
+        let is_old = since.is_some_and(|since| begun.0 >= since.0.saturating_add(SIGHT_DELAY_MAX));
+        if one.launch.0 / LAUNCHES_PER_PLAN_MAX > state.applied() && !is_old {
+            continue;
+        }
+        of_found(state, one, begun, &mut told);
     }
     told
 }

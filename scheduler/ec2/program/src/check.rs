@@ -430,7 +430,7 @@ impl RegionClient {
             .filters(here)
             .into_paginator()
             .send();
-        let mut offered = Vec::new();
+        let (mut offered, mut unknown) = (Vec::new(), BTreeSet::new());
         while let Some(page) = pages.next().await {
             let page = match page {
                 Ok(page) => page,
@@ -450,6 +450,9 @@ impl RegionClient {
                     market: Market::Spot,
                 };
                 let facts = ec2.catalogue.spec(kind.as_str());
+                if facts.is_none() && is_selected(pools, &pool) {
+                    unknown.extend(kind.as_str().split('.').next().map(str::to_owned));
+                }
                 let fits =
                     facts.filter(|facts| self.region.archs().any(|arch| arch == facts.arch) && !facts.metal);
                 if let Some(facts) = fits.filter(|_| is_selected(pools, &pool)) {
@@ -463,6 +466,15 @@ impl RegionClient {
                 count => Ok(format!("{count} instance types match the images")),
             };
             report.add(&format!("types in {zone}"), says);
+        }
+        if !unknown.is_empty() {
+            let families = Vec::from_iter(unknown).join(", ");
+            report.add(
+                "unknown types",
+                Ok(format!(
+                    "never bought, because this build does not know them: types of {families}"
+                )),
+            );
         }
         offered
     }

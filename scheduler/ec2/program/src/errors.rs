@@ -119,9 +119,16 @@ const CODES: [(&str, ErrorClass); 37] = [
     ("Unavailable", ErrorClass::Unknown),
 ];
 
-/// The meaning of an error with this code and HTTP status. Errors inside a fleet's answer have no HTTP status: pass 0
+/// The meaning of an error with this code, message and HTTP status. Errors inside a fleet's answer have no HTTP status: pass 0
 /// for them.
-pub fn classify(code: &str, status: u16) -> ErrorClass {
+pub fn classify(code: &str, message: &str, status: u16) -> ErrorClass {
+    // A fleet has one code for a faulty request and for a zone that does not offer the type. Only the words differ.
+    if code == "InvalidFleetConfiguration"
+        && message.contains("Availability Zone")
+        && message.contains("not supported")
+    {
+        return ErrorClass::Lacks(ClosureReason::Capacity);
+    }
     let known = CODES.iter().find(|(known, _)| *known == code);
     known.map_or_else(
         || match status {
@@ -145,21 +152,21 @@ mod tests {
         codes.dedup();
         assert_eq!(codes.len(), CODES.len(), "a code is there twice");
         assert_eq!(
-            classify("InsufficientInstanceCapacity", 500),
+            classify("InsufficientInstanceCapacity", "", 500),
             ErrorClass::Lacks(ClosureReason::Capacity)
         );
         // Two codes look alike. `ResourceLimitExceeded` means that a quota is used up, so other pools must be tried.
         // `RequestLimitExceeded` means that there were too many calls.
         assert_eq!(
-            classify("ResourceLimitExceeded", 400),
+            classify("ResourceLimitExceeded", "", 400),
             ErrorClass::Lacks(ClosureReason::Quota)
         );
-        assert_eq!(classify("RequestLimitExceeded", 503), ErrorClass::Throttled);
-        assert_eq!(classify("UnauthorizedOperation", 403), ErrorClass::Refused);
-        assert_eq!(classify("SomethingNew", 400), ErrorClass::Refused);
-        assert_eq!(classify("SomethingNew", 503), ErrorClass::Unknown);
-        assert_eq!(classify("SomethingNew", 429), ErrorClass::Throttled);
-        assert_eq!(classify("", 200), ErrorClass::Unknown);
-        assert_eq!(classify("", 403), ErrorClass::Unknown);
+        assert_eq!(classify("RequestLimitExceeded", "", 503), ErrorClass::Throttled);
+        assert_eq!(classify("UnauthorizedOperation", "", 403), ErrorClass::Refused);
+        assert_eq!(classify("SomethingNew", "", 400), ErrorClass::Refused);
+        assert_eq!(classify("SomethingNew", "", 503), ErrorClass::Unknown);
+        assert_eq!(classify("SomethingNew", "", 429), ErrorClass::Throttled);
+        assert_eq!(classify("", "", 200), ErrorClass::Unknown);
+        assert_eq!(classify("", "", 403), ErrorClass::Unknown);
     }
 }

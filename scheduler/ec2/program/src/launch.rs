@@ -67,7 +67,8 @@ impl Ec2 {
         let (mut lacked, mut refused, mut is_throttled) = (Vec::new(), Vec::new(), false);
         for error in answer.errors() {
             let code = error.error_code().unwrap_or_default();
-            let lack = match classify(code, 0) {
+            let message = error.error_message().unwrap_or_default();
+            let lack = match classify(code, message, 0) {
                 ErrorClass::Lacks(lack) => lack,
                 // EC2 throttled this part of the launch. Do not report missing capacity, because the pool may have
                 // machines. Do not retry either: a request with the same idempotency token gets the same answer.
@@ -78,7 +79,7 @@ impl Ec2 {
                 // Report any other error as missing capacity, so that the cluster avoids the pool for a while. A retry
                 // would only get the same answer.
                 class => {
-                    let why = format!("{code}: {}", error.error_message().unwrap_or_default());
+                    let why = format!("{code}: {message}");
                     tracing::warn!(why, "a part of a launch failed");
                     if class == ErrorClass::Refused {
                         refused.push(why);
@@ -151,7 +152,7 @@ impl Ec2 {
             .client_token(token)
             .launch_template_configs(config.build())
             .target_capacity_specification(target.build())
-            .tag_specifications(self.tags(launch, labels));
+            .set_tag_specifications(Some(self.tags(launch, labels)));
         // Set no maximum price: EC2's default is the on-demand price, and a lower one would only cause more
         // interruptions.
         Ok(match wanted.market {
@@ -203,7 +204,7 @@ impl Ec2 {
             .launch_template(template.build())
             .min_count(1)
             .max_count(1)
-            .tag_specifications(self.tags(LaunchId(0), &Labels::default())))
+            .set_tag_specifications(Some(self.tags(LaunchId(0), &Labels::default()))))
     }
 
     fn choice(
@@ -241,16 +242,22 @@ impl Ec2 {
         Ok(one.build())
     }
 
-    fn tags(&self, launch: LaunchId, labels: &Labels) -> TagSpecification {
+    /// The same tags for machines, their disks and their network interfaces, so that a bill shows whose they are.
+    fn tags(&self, launch: LaunchId, labels: &Labels) -> Vec<TagSpecification> {
         let tag = |key: &str, value: String| Tag::builder().key(key).value(value).build();
-        TagSpecification::builder()
-            .resource_type(ResourceType::Instance)
+        let tags = TagSpecification::builder()
             .tags(tag(CLUSTER_TAG, self.cluster.clone()))
             .tags(tag(LAUNCH_TAG, launch.0.to_string()))
             .tags(tag(ENVIRONMENT_TAG, plain(&labels.environment)))
             .tags(tag(POLICY_TAG, labels.policy.to_string()))
-            .tags(tag("Name", format!("rebound {}", self.cluster)))
-            .build()
+            .tags(tag("Name", format!("rebound {}", self.cluster)));
+        [
+            ResourceType::Instance,
+            ResourceType::Volume,
+            ResourceType::NetworkInterface,
+        ]
+        .map(|kind| tags.clone().resource_type(kind).build())
+        .into()
     }
 }
 

@@ -72,7 +72,7 @@ impl RequestFailure {
                 let code = said.err().code().unwrap_or_default();
                 let words = said.err().message().unwrap_or_default();
                 RequestFailure {
-                    meaning: classify(code, status),
+                    meaning: classify(code, words, status),
                     why: match code {
                         "" => format!("an answer that is not EC2's, with HTTP status {status}"),
                         _ => format!("{code}: {words}"),
@@ -149,7 +149,7 @@ impl Ec2 {
             CloudCall::Terminate { region, .. }
             | CloudCall::Stop { region, .. }
             | CloudCall::Start { region, .. }
-            | CloudCall::List { region } => region,
+            | CloudCall::List { region, .. } => region,
         };
         let Some(own) = self.regions.get(region) else {
             let why = format!(
@@ -174,7 +174,17 @@ impl Ec2 {
             CloudCall::Terminate { machines, .. } => own.terminate(machines).await,
             CloudCall::Stop { machines, .. } => own.stop(machines).await,
             CloudCall::Start { machine, .. } => own.start(machine).await,
-            CloudCall::List { .. } => own.list(&self.cluster).await,
+            CloudCall::List { known, .. } => match own.list(&self.cluster).await {
+                Err(failed) if failed.meaning == ErrorClass::Unknown && !known.is_empty() => {
+                    tracing::warn!(
+                        region,
+                        why = failed.why,
+                        "EC2 gave no list; asking for known machines zone by zone"
+                    );
+                    Ok(own.list_known(known).await)
+                }
+                listed => listed,
+            },
         };
         done.unwrap_or_else(|failed| {
             tracing::warn!(

@@ -1,6 +1,7 @@
 //! Lists, stops, starts and terminates machines.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws_sdk_ec2::primitives::DateTime;
 use aws_sdk_ec2::types::{Filter, Instance, InstanceLifecycleType, InstanceStateName};
@@ -9,6 +10,7 @@ use rebound_core::state::Started;
 use rebound_core::types::{InstanceId, LaunchId, Market, Pool, Time};
 use rebound_ec2::{CLUSTER_TAG, LAUNCH_TAG};
 use rebound_pricer::feed::parse_time;
+use tokio::time::timeout;
 
 use crate::errors::ErrorClass;
 use crate::{RegionClient, RequestFailure};
@@ -21,6 +23,8 @@ const PART: usize = 100;
 const REFUSED_MAX: usize = 7;
 /// Maximum number of machines in one page of a list.
 const PAGE: i32 = 1_000;
+/// Time limit for describing the known machines of one zone, so that a disrupted zone leaves time for the others.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of machines in a listing. No cluster can have more.
 const LISTED_MAX: usize = 100_000;
 /// EC2's state reasons for a machine that it took back or could not start. Such a machine counts as taken back, not as
@@ -135,6 +139,40 @@ impl RegionClient {
                 return Ok(CloudOutcome::Listed(all));
             }
         }
+    }
+
+    /// Describes the machines in `known` zone by zone, and leaves out those about which EC2 does not answer.
+    pub(super) async fn list_known(&self, known: &BTreeMap<String, Vec<InstanceId>>) -> CloudOutcome {
+        let mut all = Vec::new();
+        for (zone, machines) in known {
+            let why = match timeout(ZONE_TIMEOUT, self.describe(machines, &mut all)).await {
+                Ok(Ok(())) => continue,
+                Ok(Err(failed)) => failed.why,
+                Err(_) => "no answer in time".to_owned(),
+            };
+            tracing::warn!(zone, why, "the machines of a zone cannot be listed");
+        }
+        CloudOutcome::PartlyListed(all)
+    }
+
+    async fn describe(
+        &self,
+        machines: &[InstanceId],
+        all: &mut Vec<ListedMachine>,
+    ) -> Result<(), RequestFailure> {
+        for part in machines.chunks(PART) {
+            let ids = part.iter().map(|id| id.0.clone()).collect();
+            let answer = self
+                .client
+                .describe_instances()
+                .set_instance_ids(Some(ids))
+                .send()
+                .await;
+            let answer = answer.map_err(|error| RequestFailure::of(&error))?;
+            let instances = answer.reservations().iter().flat_map(|one| one.instances());
+            all.extend(instances.filter_map(|one| self.found(one)));
+        }
+        Ok(())
     }
 
     fn found(&self, one: &Instance) -> Option<ListedMachine> {

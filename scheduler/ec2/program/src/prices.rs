@@ -6,10 +6,10 @@ use aws_sdk_ec2::Client;
 use aws_sdk_ec2::primitives::DateTime;
 use aws_sdk_ec2::types::SpotPrice;
 use rebound_aws::Access;
-use rebound_core::types::Time;
+use rebound_core::types::{Market, Pool, Time};
 use rebound_pricer::health::ReportedPrice;
 use rebound_pricer::money::parse_micros;
-use rebound_pricer::pool::{ZoneNames, spot};
+use rebound_pricer::pool::{ZoneNames, is_zone_id, spot};
 use tokio::sync::OnceCell;
 
 use crate::errors::ErrorClass;
@@ -115,6 +115,12 @@ impl History {
     ) -> Result<Vec<ReportedPrice>, RequestFailure> {
         let names = self.zones.get_or_try_init(|| self.zone_names()).await?;
         let date = |time: Time| DateTime::from_millis(i64::try_from(time.0 / 1_000).unwrap_or(i64::MAX));
+        let region = self
+            .client
+            .config()
+            .region()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let (mut all, mut next) = (Vec::new(), None);
         while all.len() < PRICES_MAX {
             let request = self.client.describe_spot_price_history();
@@ -125,7 +131,7 @@ impl History {
             all.extend(
                 page.spot_price_history()
                     .iter()
-                    .filter_map(|row| parse_price(row, names)),
+                    .filter_map(|row| parse_price(row, &region, names)),
             );
             next = page
                 .next_token()
@@ -164,9 +170,20 @@ impl History {
 
 /// Parses one spot price. `None` for another product, and for a row that cannot be read. A zone that was opened after
 /// this program started has its name in place of its id.
-fn parse_price(row: &SpotPrice, names: &ZoneNames) -> Option<ReportedPrice> {
+fn parse_price(row: &SpotPrice, region: &str, names: &ZoneNames) -> Option<ReportedPrice> {
     let zone = row.availability_zone_id().or(row.availability_zone())?;
-    let pool = spot(row.instance_type()?.as_str(), zone, names).ok()?;
+    let instance_type = row.instance_type()?.as_str();
+    // The region that was asked may be newer than the pricer's table of regions.
+    let in_new_region = || {
+        let zone_id = names.get(zone).map_or(zone, String::as_str);
+        is_zone_id(zone_id).then(|| Pool {
+            region: region.to_owned(),
+            zone_id: zone_id.to_owned(),
+            instance_type: instance_type.to_owned(),
+            market: Market::Spot,
+        })
+    };
+    let pool = spot(instance_type, zone, names).ok().or_else(in_new_region)?;
     let is_other = row
         .product_description()
         .is_some_and(|product| ![PRODUCT, PRODUCT_OF_VPC].contains(&product.as_str()));

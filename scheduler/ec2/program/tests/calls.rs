@@ -1,8 +1,12 @@
 //! Calls to EC2 over HTTP, with answers in the format that Amazon documents.
 
+use std::collections::BTreeMap;
+
+use rebound_aws::Access;
 use rebound_core::cloud::{CloudCall, CloudOutcome, Labels};
 use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::{InstanceId, LaunchId, Market, MicroUsd, Time};
+use rebound_ec2_program::prices::History;
 
 use crate::wire::{Answer, REGION, Wire, ec2, refuses, said};
 
@@ -113,6 +117,9 @@ async fn a_launch_is_one_request_that_says_all_and_its_answer_is_read_whole() {
         ("TagSpecification.1.Tag.3.Value", "shop _1"),
         ("TagSpecification.1.Tag.4.Key", "rebound-policy"),
         ("TagSpecification.1.Tag.4.Value", "12"),
+        ("TagSpecification.2.ResourceType", "volume"),
+        ("TagSpecification.2.Tag.3.Value", "shop _1"),
+        ("TagSpecification.3.ResourceType", "network-interface"),
     ] {
         assert_eq!(
             asked[0].get(field).map(String::as_str),
@@ -126,7 +133,14 @@ async fn a_launch_is_one_request_that_says_all_and_its_answer_is_read_whole() {
 
 #[tokio::test]
 async fn what_ec2_says_of_a_launch_that_failed_is_told_apart() {
+    let invalid = |message| lacks("InvalidFleetConfiguration", "subnet-0a").replace("none", message);
+    let not_offered = "Your requested instance type (c5.large) is not supported in your requested Availability Zone (eu-west-1a).";
     let cases = [
+        (
+            fleet(&invalid(not_offered), ""),
+            "(\"euw1-az1\", \"c5.large\", Capacity)",
+        ),
+        (fleet(&invalid("The image does not exist."), ""), "Refused"),
         (fleet("", ""), "Unknown"),
         (
             fleet(&lacks("MaxSpotInstanceCountExceeded", "subnet-0a"), ""),
@@ -187,6 +201,7 @@ async fn what_is_not_in_the_table_is_never_asked_for() {
     assert_eq!(ec2.call(&arm).await, CloudOutcome::Unknown);
     let elsewhere = CloudCall::List {
         region: "us-east-1".to_owned(),
+        known: BTreeMap::new(),
     };
     let outcome = ec2.call(&elsewhere).await;
     assert!(
@@ -374,6 +389,7 @@ async fn a_list_has_all_pages_and_says_what_became_of_each_machine() {
     let wire = Wire::start([instances("more", &first), instances("", &second)]).await;
     let list = CloudCall::List {
         region: REGION.to_owned(),
+        known: BTreeMap::new(),
     };
     let CloudOutcome::Listed(found) = ec2(&wire).await.call(&list).await else {
         panic!("no list");
@@ -402,6 +418,34 @@ async fn a_list_has_all_pages_and_says_what_became_of_each_machine() {
         Some("tag:rebound-cluster")
     );
     assert_eq!(asked[1].get("NextToken").map(String::as_str), Some("more"));
+}
+
+#[tokio::test]
+async fn while_a_zone_is_disrupted_the_machines_of_the_others_are_listed_by_their_ids() {
+    let own = [("rebound-cluster", "shelf"), ("rebound-launch", "7")];
+    let healthy = instance("i-2", "running", &own, "<subnetId>subnet-0b</subnetId>");
+    let down = || refuses(503, "Unavailable");
+    let wire = Wire::start([down(), down(), instances("", &healthy)]).await;
+    let known = [("euw1-az1", "i-1"), ("euw1-az2", "i-2")];
+    let list = CloudCall::List {
+        region: REGION.to_owned(),
+        known: known
+            .map(|(zone, id)| (zone.to_owned(), vec![InstanceId(id.to_owned())]))
+            .into(),
+    };
+    let outcome = ec2(&wire).await.call(&list).await;
+    let CloudOutcome::PartlyListed(found) = &outcome else {
+        panic!("{outcome:?}");
+    };
+    assert!(
+        matches!(&found[..], [one] if one.started.id.0 == "i-2"),
+        "{found:?}"
+    );
+    let asked = wire.asked();
+    let ids = asked
+        .iter()
+        .map(|one| one.get("InstanceId.1").map(String::as_str));
+    assert_eq!(ids.collect::<Vec<_>>(), [None, Some("i-1"), Some("i-2")]);
 }
 
 fn prices(next: &str, rows: &[(&str, &str, &str)]) -> Answer {
@@ -449,4 +493,20 @@ async fn prices_are_of_zones_ids_and_what_was_not_told_is_asked_for_again() {
     let asked = wire.asked();
     let since = |at: usize| asked[at].get("StartTime").cloned().unwrap_or_default();
     assert_eq!(since(4), "2026-02-03T00:02:00Z", "{asked:?}");
+}
+
+#[tokio::test]
+async fn a_region_that_no_table_knows_has_prices() {
+    let zone = "<item><zoneName>xx-west-9a</zoneName><zoneId>xxw9-az2</zoneId></item>";
+    let zones = said(
+        "DescribeAvailabilityZones",
+        &format!("<availabilityZoneInfo>{zone}</availabilityZoneInfo>"),
+    );
+    let wire = Wire::start([zones, prices("", &[("xx-west-9a", "0.03", "00:01:00")])]).await;
+    let history = History::new("xx-west-9", &Access::local(wire.address)).await;
+    let all = history.between(Time(0), Time(1)).await.expect("heard");
+    let pools = all
+        .iter()
+        .map(|one| (one.pool.region.as_str(), one.pool.zone_id.as_str()));
+    assert_eq!(pools.collect::<Vec<_>>(), [("xx-west-9", "xxw9-az2")]);
 }

@@ -127,6 +127,18 @@ async fn a_whole_account_lacks_nothing() {
 }
 
 #[tokio::test]
+async fn types_that_this_build_does_not_know_are_named() {
+    let mut answers = whole();
+    answers[8] = types("c99z.large");
+    let all = found(answers, 5).await;
+    let unknown = all.iter().find(|one| one.of == "unknown types");
+    assert!(
+        unknown.is_some_and(|one| one.says.as_ref().is_ok_and(|says| says.ends_with("c99z"))),
+        "{all:#?}"
+    );
+}
+
+#[tokio::test]
 async fn each_thing_that_is_missing_is_named_with_its_remedy() {
     let profile = "<iamInstanceProfile><name>worker</name></iamInstanceProfile>";
     let cases = [

@@ -1,12 +1,12 @@
 //! Learns what happens to machines: from lists of a region's machines, and from what the cloud reports unasked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cloud::{CloudCall, CloudOutcome, ListedMachine, MachineNotice, NoticeKind};
 use crate::command::Command;
 use crate::leader::calls::CloudCalls;
 use crate::limits::{LIST_EVERY, LIST_SOON, SIGHTINGS_PER_ENTRY_MAX};
-use crate::replica::reconcile::reconcile;
+use crate::replica::reconcile::{reconcile, reconcile_listed};
 use crate::replica::{Output, Replica};
 use crate::state::State;
 use crate::state::fleet::machines::Machine;
@@ -22,6 +22,10 @@ impl Replica {
         let one = leader.calls.lists.entry(region.clone()).or_default();
         let found: Vec<ListedMachine> = match outcome {
             CloudOutcome::Listed(found) => found,
+            CloudOutcome::PartlyListed(found) => {
+                one.schedule_retry(elapsed, 0);
+                return self.propose_observations(&reconcile_listed(&self.state, begun, &found));
+            }
             CloudOutcome::Retry { after } => return one.schedule_retry(elapsed, after),
             _ => return one.schedule_retry(elapsed, 0),
         };
@@ -39,7 +43,11 @@ impl Replica {
             calls.launch_prospect(launch)
         });
         self.end_strays(&region, begun, &found);
-        for part in told.chunks(SIGHTINGS_PER_ENTRY_MAX) {
+        self.propose_observations(&told);
+    }
+
+    fn propose_observations(&mut self, all: &[MachineObservation]) {
+        for part in all.chunks(SIGHTINGS_PER_ENTRY_MAX) {
             self.duty(Command::MachinesObserved(part.to_vec()));
         }
     }
@@ -95,8 +103,22 @@ pub(super) fn list(state: &State, calls: &mut CloudCalls, elapsed: u64, now: Tim
     let may = |region: &&String| calls.lists.get(*region).is_none_or(|one| one.is_due(elapsed));
     let due: Vec<String> = regions.into_iter().filter(may).cloned().collect();
     for region in due {
-        calls.lists.entry(region.clone()).or_default().in_flight = true;
-        calls.issue(CloudCall::List { region }, now, &mut out.calls);
+        let one = calls.lists.entry(region.clone()).or_default();
+        one.in_flight = true;
+        let mut known: BTreeMap<String, Vec<InstanceId>> = BTreeMap::new();
+        if one.failed > 0 {
+            for (id, machine) in state
+                .machines
+                .live()
+                .filter(|(_, machine)| machine.pool.region == region)
+            {
+                known
+                    .entry(machine.pool.zone_id.clone())
+                    .or_default()
+                    .push(id.clone());
+            }
+        }
+        calls.issue(CloudCall::List { region, known }, now, &mut out.calls);
     }
 }
 
