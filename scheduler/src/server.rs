@@ -171,6 +171,7 @@ impl Server {
         for queue in &config.queue {
             tokio::spawn(doors::queues::read(
                 queue.clone(),
+                roster.cluster().to_owned(),
                 service.clone(),
                 handle.clone(),
             ));

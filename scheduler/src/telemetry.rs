@@ -247,6 +247,8 @@ pub(crate) fn queue(counter: Counter, times: usize) {
         Counter::Done => "done",
         Counter::NotUnderstood => "not_understood",
         Counter::PassedOver => "passed_over",
+        Counter::NoPhoto => "no_photo",
+        Counter::NoVisit => "no_visit",
     };
     counter!("rebound_queue_messages_total", "what" => what).increment(times as u64);
 }

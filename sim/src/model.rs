@@ -135,7 +135,7 @@ impl Model {
                     self.on_photos(*job, *offset, photos.len());
                 }
             }
-            Command::Close { job, total } if self.tasks.get(job) == Some(total) => {
+            Command::Close { job, total, .. } if self.tasks.get(job) == Some(total) => {
                 self.closed.insert(*job);
             }
             Command::CloseExpired { job }

@@ -6,6 +6,7 @@ use std::io::Read;
 use std::path::Path;
 
 use rebound_console::photo::{ending, is_photo};
+use rebound_text::NoPhoto;
 
 /// Extensions of photos that the built-in recognisers cannot read, each group with a command that converts such photos.
 const OTHERS: [(&[&str], &str); 2] = [
@@ -21,14 +22,23 @@ const OTHERS: [(&[&str], &str); 2] = [
 
 /// Whether a file is a photo of any format, by its extension or its first bytes.
 pub fn is_any_photo(path: &Path) -> bool {
+    converter(&ending(path)).is_some() || is_readable_photo(path)
+}
+
+/// Whether a file is a JPEG, PNG or WebP, by its extension or its first bytes.
+pub fn is_readable_photo(path: &Path) -> bool {
+    if is_photo(path) {
+        return true;
+    }
     let mut first = [0; 12];
     let read = File::open(path).and_then(|mut file| file.read_exact(&mut first));
     let begins = |bytes: &[u8]| read.is_ok() && first.starts_with(bytes);
-    is_photo(path)
-        || converter(&ending(path)).is_some()
-        || begins(b"\xff\xd8\xff")
-        || begins(b"\x89PNG\r\n\x1a\n")
-        || (begins(b"RIFF") && first.ends_with(b"WEBP"))
+    begins(b"\xff\xd8\xff") || begins(b"\x89PNG\r\n\x1a\n") || (begins(b"RIFF") && first.ends_with(b"WEBP"))
+}
+
+/// Why a file is no photo of the user's, as far as its name tells.
+pub fn no_photo(path: &Path) -> Option<NoPhoto> {
+    NoPhoto::of_file(&path.file_name()?.to_string_lossy())
 }
 
 /// The command that converts photos with this extension. `None` if the built-in recognisers read such photos, or if
@@ -43,7 +53,10 @@ fn converter(ending: &str) -> Option<&'static str> {
 #[derive(Debug, Default)]
 pub struct OddFiles {
     skipped: BTreeMap<String, u64>,
-    hidden: u64,
+    /// Files that are skipped whatever their extension is, by the reason.
+    unwanted: BTreeMap<&'static str, u64>,
+    /// Folders that are not searched, by the reason.
+    folders: BTreeMap<&'static str, u64>,
     unread: BTreeMap<String, u64>,
 }
 
@@ -51,14 +64,20 @@ impl OddFiles {
     /// Counts a file that was found in a folder but is left out of the job. Such a file is hidden, is not a photo, or
     /// is a photo that the built-in recognisers cannot read.
     pub fn skip(&mut self, path: &Path) {
-        if path
-            .file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
-        {
-            self.hidden += 1;
-        } else {
-            *self.skipped.entry(ending(path)).or_default() += 1;
+        match no_photo(path) {
+            None | Some(NoPhoto::OtherType) => *self.skipped.entry(ending(path)).or_default() += 1,
+            Some(why) => self.skip_as(why),
         }
+    }
+
+    /// Counts a file that is left out of the job for this reason.
+    pub fn skip_as(&mut self, why: NoPhoto) {
+        *self.unwanted.entry(why.as_str()).or_default() += 1;
+    }
+
+    /// Counts a folder that is not searched for this reason.
+    pub fn skip_folder(&mut self, why: &'static str) {
+        *self.folders.entry(why).or_default() += 1;
     }
 
     /// Call this for each photo that the user chose by path, list or pattern. If its extension is in [`OTHERS`], no
@@ -88,11 +107,18 @@ impl OddFiles {
                 (_, Some(_)) => format!("{count} .{ending}, which is not read{}", how(ending)),
             });
         }
-        skipped.extend((self.hidden > 0).then(|| format!("{} hidden", self.hidden)));
+        let counted = |(why, count): (&&str, &u64)| format!("{count} {why}");
+        skipped.extend(self.unwanted.iter().map(counted));
         if !skipped.is_empty() {
-            let count = self.skipped.values().sum::<u64>() + self.hidden;
+            let count = self.skipped.values().chain(self.unwanted.values()).sum::<u64>();
             let files = if count == 1 { "file" } else { "files" };
             notes.push(format!("{count} {files} skipped: {}", skipped.join("; ")));
+        }
+        if !self.folders.is_empty() {
+            let count = self.folders.values().sum::<u64>();
+            let folders = if count == 1 { "folder" } else { "folders" };
+            let reasons: Vec<String> = self.folders.iter().map(counted).collect();
+            notes.push(format!("{count} {folders} skipped: {}", reasons.join("; ")));
         }
         notes
     }

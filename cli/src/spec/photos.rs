@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rebound_client::file_uri;
-use rebound_console::photo::{ENDINGS, is_photo};
+use rebound_console::photo::ENDINGS;
 use rebound_core::limits::URI_BYTES_MAX;
+use rebound_text::NoPhoto;
 
-use super::format::{OddFiles, is_any_photo};
+use super::format::{OddFiles, is_any_photo, is_readable_photo, no_photo};
 use super::{SpecError, ValueError, list, read_file};
 use crate::limits::{PHOTO_FOLDERS_DEEP_MAX, SUBMIT_PHOTOS_MAX};
 
@@ -16,10 +17,10 @@ use crate::limits::{PHOTO_FOLDERS_DEEP_MAX, SUBMIT_PHOTOS_MAX};
 pub enum Photos {
     /// The path of a photo, directory or list, the URI of a photo, or a glob.
     Any(String),
-    /// All photos in a directory and its subdirectories, except hidden files and formats that the built-in recognisers
-    /// cannot read.
+    /// All photos in a directory and its subdirectories, except hidden files, thumbnails and formats that the built-in
+    /// recognisers cannot read.
     Dir(PathBuf),
-    /// All files whose paths match this pattern.
+    /// All files whose paths match this pattern, except those that only a wildcard finds and that are no photos.
     Glob(String),
     /// A file with the paths or URIs of photos, in any form that [`list::entries`] reads.
     List(PathBuf),
@@ -113,16 +114,17 @@ impl PhotoCollector {
         let mut found = Vec::new();
         walk(&root, PHOTO_FOLDERS_DEEP_MAX, &mut found, &mut self.odd)?;
         if found.is_empty() {
-            let notes = self.odd.notes().concat();
-            let why = if notes.is_empty() {
-                notes
-            } else {
-                format!("; {notes}")
-            };
+            let why = self.skipped();
             return Err(format!("{} has no photos ({}){why}", root.display(), ENDINGS.join(", ")).into());
         }
         found.sort();
         found.iter().try_for_each(|path| self.push(file_uri(path)))
+    }
+
+    /// What was skipped so far, as the end of an error message.
+    fn skipped(&self) -> String {
+        let notes = self.odd.notes();
+        notes.iter().flat_map(|note| ["; ", note.as_str()]).collect()
     }
 
     fn add_glob(&mut self, pattern: &str) -> Result<(), ValueError> {
@@ -138,13 +140,20 @@ impl PhotoCollector {
         let before = self.uris.len();
         for path in paths {
             let path = path.map_err(|error| format!("{}: {}", error.path().display(), error.error()))?;
-            if path.is_file() {
-                self.odd.take(&path);
-                self.push(file_uri(&path))?;
+            if !path.is_file() {
+                continue;
+            }
+            match unwanted_match(&self.base.join(pattern), &path) {
+                Some(NoPhoto::OtherType) => self.odd.skip(&path),
+                Some(why) => self.odd.skip_as(why),
+                None => {
+                    self.odd.take(&path);
+                    self.push(file_uri(&path))?;
+                }
             }
         }
         if self.uris.len() == before {
-            return Err(format!("no file matches {pattern}").into());
+            return Err(format!("no file matches {pattern}{}", self.skipped()).into());
         }
         Ok(())
     }
@@ -165,26 +174,38 @@ impl PhotoCollector {
     }
 }
 
+/// Why a file that matches `pattern` is left out. What the pattern spells out is wanted, as in `thumbs/*` or `*.json`.
+fn unwanted_match(pattern: &Path, path: &Path) -> Option<NoPhoto> {
+    let folders = path.parent()?.iter();
+    let mut unnamed = folders.filter(|folder| !pattern.iter().any(|part| part == *folder));
+    let name = pattern.file_name()?.to_string_lossy();
+    let of_file = no_photo(path).filter(|why| match why {
+        NoPhoto::Hidden => !name.starts_with('.'),
+        NoPhoto::OtherType => name.ends_with('*') && !is_readable_photo(path),
+        NoPhoto::Thumbnail | NoPhoto::Unfinished => name.ends_with('*'),
+    });
+    unnamed
+        .find_map(|folder| NoPhoto::of_folder(&folder.to_string_lossy()))
+        .or(of_file)
+}
+
 /// Whether a path has wildcard characters.
 pub fn looks_like_glob(text: &str) -> bool {
     text.contains(['*', '?', '['])
 }
 
 /// Collects the photos in `dir` and its subdirectories. Fails if the subdirectories are nested more than `deep` levels.
-/// Skips hidden directories and links to directories. Other files that it leaves out are counted in `odd`.
+/// All that it leaves out is counted in `odd`: links to directories, and what is no photo of the user's.
 fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut OddFiles) -> Result<(), ValueError> {
     let unreadable = |error: std::io::Error| ValueError(format!("{} cannot be read: {error}", dir.display()));
     for entry in fs::read_dir(dir).map_err(unreadable)? {
         let entry = entry.map_err(unreadable)?;
         let path = entry.path();
         let is_dir = entry.file_type().map_err(unreadable)?.is_dir();
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
-            if !is_dir {
-                odd.skip(&path);
-            }
-            continue;
-        }
-        if is_dir {
+        let may_be_photo = matches!(no_photo(&path), None | Some(NoPhoto::OtherType));
+        if is_dir && let Some(why) = NoPhoto::of_folder(&entry.file_name().to_string_lossy()) {
+            odd.skip_folder(why.as_str());
+        } else if is_dir {
             if deep == 0 {
                 return Err(format!(
                     "{} is more than {PHOTO_FOLDERS_DEEP_MAX} folders deep",
@@ -193,12 +214,14 @@ fn walk(dir: &Path, deep: usize, found: &mut Vec<PathBuf>, odd: &mut OddFiles) -
                 .into());
             }
             walk(&path, deep - 1, found, odd)?;
-        } else if is_photo(&path) && path.is_file() {
+        } else if may_be_photo && path.is_file() && is_readable_photo(&path) {
             if found.len() >= SUBMIT_PHOTOS_MAX {
                 return Err(format!("more than {SUBMIT_PHOTOS_MAX} photos; submit them in parts").into());
             }
             found.push(path);
-        } else if !path.is_dir() {
+        } else if path.is_dir() {
+            odd.skip_folder("link");
+        } else {
             odd.skip(&path);
         }
     }
@@ -405,6 +428,36 @@ mod tests {
         let file = at("list").display().to_string();
         let wanted = format!("{file}:2:1: ftp:// is not supported; file://, http://, https:// and s3:// are");
         assert_eq!(message(&Photos::List("list".into())), wanted);
+    }
+
+    #[test]
+    fn what_is_no_photo_is_counted_and_a_photo_is_taken_whatever_its_extension() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let jpeg = "1.jpg 7f3a9c 2.upload ._1.jpg 3.jpg.part Thumbnails/1.jpg @eaDir/1.jpg".split(' ');
+        let jpeg = jpeg.map(|name| (name, &b"\xff\xd8\xff\xe0\0\x10JFIF\0\x01"[..]));
+        let other = ["visit.json", "Thumbs.db", "1.MOV"].map(|name| (name, &b"something else"[..]));
+        for (name, content) in jpeg.chain(other) {
+            let path = dir.path().join("visit").join(name);
+            fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+            fs::write(path, content).expect("a file");
+        }
+        let collect = |text: &str| {
+            let mut collector = PhotoCollector::new(dir.path().to_path_buf());
+            collector.add(&Photos::Any(text.into())).expect(text);
+            let (uris, notes) = collector.finish();
+            let folder = format!("{}/visit/", file_uri(dir.path()));
+            (uris.join(" ").replace(&folder, ""), notes)
+        };
+        let files = "5 files skipped: 1 .db, no photo; 1 .json, no photo; 1 .mov, no photo; 1 hidden; 1 unfinished copy";
+        let (photos, notes) = collect("visit");
+        assert_eq!(photos, "1.jpg 2.upload 7f3a9c");
+        assert_eq!(notes, [files, "2 folders skipped: 2 thumbnail"]);
+        assert_eq!(collect("visit/*"), (photos, vec![files.to_owned()]));
+        assert_eq!(collect("visit/**/*.jpg").0, "1.jpg");
+        // What the user names is taken.
+        assert_eq!(collect("visit/*.json").0, "visit.json");
+        assert_eq!(collect("visit/Thumbnails/*").0, "Thumbnails/1.jpg");
+        assert_eq!(collect("visit/Thumbnails").0, "Thumbnails/1.jpg");
     }
 
     #[test]

@@ -90,7 +90,11 @@ impl Log {
         let Reply::Opened { job, .. } = self.apply(Command::Open(Box::new(open))) else {
             unreachable!("an open is answered with its job")
         };
-        self.apply(Command::Close { job, total: 0 });
+        self.apply(Command::Close {
+            job,
+            total: 0,
+            partial: false,
+        });
         let env = self.state.environments.find("default").expect("it has a job");
         let id = self
             .state

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
 use crate::policy::BuyingPolicy;
+use crate::records::Added;
 use crate::records::photos::Photos;
 use crate::records::rows::Rows;
 use crate::state::cluster::access::{Purpose, Role, Subject};
@@ -62,7 +63,13 @@ pub enum Command {
     /// Adds photos to an open job.
     Append { job: JobId, offset: u64, photos: Photos },
     /// Closes a job: it takes no more photos. `total` is how many photos the job must have.
-    Close { job: JobId, total: u64 },
+    Close {
+        job: JobId,
+        total: u64,
+        /// True if the job's visit is known to lack photos.
+        #[serde(with = "Added::<8, 110>")]
+        partial: bool,
+    },
     /// Closes a job that was open for too long.
     CloseExpired { job: JobId },
     /// Cancels a job. It keeps the results that it has.

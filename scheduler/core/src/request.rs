@@ -38,6 +38,8 @@ pub enum Request {
     Append { job: JobId, offset: u64, photos: Photos },
     /// Closes a job: no more photos will come.
     Close { job: JobId, total: u64 },
+    /// Closes a job whose visit is known to lack photos. The visit is then partial.
+    ClosePartial { job: JobId, total: u64 },
     /// Cancels a job and keeps the results that it has.
     Cancel { job: JobId },
     /// Gives a worker no new work. `name` identifies the worker when the id is 0.

@@ -347,7 +347,7 @@ impl State {
             } => self.begin(context, cluster, *cluster_version, settings, founders),
             Command::Open(open) => self.open(context, open),
             Command::Append { job, offset, photos } => self.append(context, *job, *offset, photos),
-            Command::Close { job, total } => self.close(context, *job, *total),
+            Command::Close { job, total, partial } => self.close(context, *job, *total, *partial),
             Command::CloseExpired { job } => self.close_expired(context, *job),
             Command::Cancel { job } => self.cancel(context, *job),
             Command::WorkerJoined(join) => self.worker_joined(context, join),

@@ -184,6 +184,8 @@ requests! {
         u64: Reply::Appended { next_offset } => next_offset;
     /// Closes a job: no more photos will come.
     Close { job: JobId, total: u64 } => Request::Close { job, total };
+    /// Closes a job whose visit is known to lack photos. The visit is then partial.
+    ClosePartial { job: JobId, total: u64 } => Request::ClosePartial { job, total };
     /// Cancels a job and keeps the results that it has.
     Cancel { job: JobId } => Request::Cancel { job };
     /// Gives a worker no new work. `name` identifies the worker when the id is 0.

@@ -58,8 +58,8 @@ pub enum JobRequest {
     List { job: JobId, task: u64 },
     /// Add photos to a job.
     Append { job: JobId, offset: u64, photos: Photos },
-    /// Close a job to further photos.
-    Close { job: JobId, total: u64 },
+    /// Close a job to further photos. `partial` is true if the visit has fewer photos than a notice has announced.
+    Close { job: JobId, total: u64, partial: bool },
 }
 
 impl From<JobRequest> for Request {
@@ -68,7 +68,12 @@ impl From<JobRequest> for Request {
             JobRequest::Open(open) => Request::Open(open),
             JobRequest::List { job, task } => Request::read(GetPhotos { job, task }),
             JobRequest::Append { job, offset, photos } => Request::Append { job, offset, photos },
-            JobRequest::Close { job, total } => Request::Close { job, total },
+            JobRequest::Close {
+                job,
+                total,
+                partial: false,
+            } => Request::Close { job, total },
+            JobRequest::Close { job, total, .. } => Request::ClosePartial { job, total },
         }
     }
 }
@@ -284,7 +289,10 @@ impl Batcher {
         let Some(visit) = self.visits.get_mut(&name) else {
             return;
         };
-        visit.total = None;
+        // Photos that are still missing may come late.
+        if !visit.lacks_photos() {
+            visit.total = None;
+        }
         self.early -= std::mem::take(&mut visit.early);
         let (markers, heard) = (std::mem::take(&mut visit.markers), visit.last_heard);
         let kept = std::mem::take(&mut visit.keeps);

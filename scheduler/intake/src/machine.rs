@@ -7,7 +7,8 @@ use rebound_core::reply::RequestError;
 use rebound_core::types::SECOND;
 
 use crate::batcher::{Batcher, JobReply, JobRequest, Rules, Ticket};
-use crate::notice;
+use crate::names::Pattern;
+use crate::notice::{self, Reserved, Skipped};
 
 /// Maximum number of messages that one reader may have received and not yet deleted.
 pub const HELD_MAX: usize = 10_000;
@@ -44,12 +45,19 @@ pub struct Actions {
     pub delete: Vec<String>,
     /// Receipts of messages to hide for another [`HIDDEN`].
     pub hide: Vec<String>,
+    /// Objects to log and count, because they are no photos.
+    pub skipped: Vec<Skipped>,
+    /// Folders to log and count, because they do not fit [`Rules::names`]: their photos are read, but give no visit.
+    pub unmatched: Vec<String>,
 }
 
 /// Reads one queue: tracks each received message, and decides what to ask of the cluster and of the queue.
 pub struct Machine {
     batcher: Batcher,
-    marker: Option<String>,
+    reserved: Reserved,
+    /// True if there is a pattern, so that each folder is meant to be a visit.
+    expects_visits: bool,
+    skipped: Vec<Skipped>,
     leased: BTreeMap<Ticket, LeasedMessage>,
     next_ticket: Ticket,
     /// When to check next which messages need their SQS visibility timeout extended, in µs.
@@ -62,11 +70,13 @@ struct LeasedMessage {
 }
 
 impl Machine {
-    /// Creates a reader without any messages. For `marker` see [`notice::Marker`].
-    pub fn new(rules: Rules, marker: Option<String>) -> Machine {
+    /// Creates a reader without any messages.
+    pub fn new(rules: Rules, reserved: Reserved) -> Machine {
         Machine {
+            expects_visits: rules.names != Pattern::default(),
             batcher: Batcher::new(rules),
-            marker,
+            reserved,
+            skipped: Vec::new(),
             leased: BTreeMap::new(),
             next_ticket: 0,
             next_poll: 0,
@@ -87,7 +97,7 @@ impl Machine {
     /// Why the message, or a part of it, cannot be understood. Such a message is not stored here.
     pub fn ingest(&mut self, now: u64, message: &Message, kept: bool) -> Result<usize, BadMessage> {
         let whole = |why| BadMessage { why, whole: true };
-        let heard = notice::read(&message.body, self.marker.as_deref()).map_err(whole)?;
+        let heard = notice::read(&message.body, &self.reserved).map_err(whole)?;
         if !kept && !heard.errors.is_empty() {
             let why = heard.errors.join("; ");
             return Err(BadMessage { why, whole: false });
@@ -100,6 +110,7 @@ impl Machine {
         };
         self.leased.insert(ticket, held);
         self.batcher.ingest(now, ticket, heard.notices);
+        self.skipped.extend(heard.skipped);
         Ok(heard.ignored)
     }
 
@@ -118,7 +129,13 @@ impl Machine {
         } else {
             Vec::new()
         };
+        let unmatched = requests.iter().filter_map(|(folder, request)| match request {
+            JobRequest::Open(open) if self.expects_visits && open.labels.is_empty() => Some(folder.clone()),
+            _ => None,
+        });
         Actions {
+            unmatched: unmatched.collect(),
+            skipped: std::mem::take(&mut self.skipped),
             requests,
             delete,
             hide,
@@ -150,7 +167,6 @@ mod tests {
     use rebound_core::command::{Deadline, Spec};
 
     use super::*;
-    use crate::names::Pattern;
 
     fn machine() -> Machine {
         let rules = Rules {
@@ -158,9 +174,9 @@ mod tests {
             priority: 0,
             deadline: Deadline::None,
             spec: Spec::default(),
-            names: Pattern::default(),
+            names: "visits/{visit}".parse().expect("a pattern"),
         };
-        Machine::new(rules, None)
+        Machine::new(rules, Reserved::default())
     }
 
     fn message(receipt: &str, body: &str) -> Message {
@@ -198,5 +214,20 @@ mod tests {
         assert_eq!(machine.ingest(0, &test, false), Ok(1));
         assert_eq!(machine.next(0).delete, ["b"]);
         assert_eq!((machine.wake_at(), machine.capacity()), (None, HELD_MAX));
+    }
+
+    #[test]
+    fn what_gives_no_photo_or_no_visit_is_named() {
+        let mut machine = machine();
+        for key in ["visits/17/1.jpg", "visits/17/visit.json", "vists/18/1.jpg"] {
+            let detail = serde_json::json!({"bucket": {"name": "shelf"}, "object": {"key": key}});
+            let body = serde_json::json!({"detail-type": "Object Created", "detail": detail});
+            assert_eq!(machine.ingest(0, &message(key, &body.to_string()), false), Ok(0));
+        }
+        let actions = machine.next(0);
+        assert_eq!(actions.delete, ["visits/17/visit.json"]);
+        assert_eq!(actions.skipped[0].object, "shelf/visits/17/visit.json");
+        assert_eq!(actions.unmatched, ["shelf/vists/18"]);
+        assert_eq!(actions.requests.len(), 2, "the photos of both folders are read");
     }
 }

@@ -2,6 +2,7 @@
 //! notice of how many photos a visit has. Start with [`read`].
 
 use percent_encoding::percent_decode_str;
+use rebound_text::NoPhoto;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -41,14 +42,39 @@ pub struct ParsedMessage {
     pub notices: Vec<Notice>,
     /// Number of the message's irrelevant parts, such as S3's deletion events and test events.
     pub ignored: usize,
+    /// The objects that are no photos of the user's.
+    pub skipped: Vec<Skipped>,
     /// What is wrong with the message's faulty parts. If all parts are faulty, [`read`] fails instead.
     pub errors: Vec<String>,
 }
 
-/// The name of marker objects, if they are used. A marker is an object in a visit's folder whose suffix states the
-/// visit's number of photos, as in `complete.12`. A marker without a number does not count as a photo either, but the
-/// visit then ends only by the idle timeout.
-pub type Marker<'a> = Option<&'a str>;
+/// An object that was uploaded, and is no photo of the user's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skipped {
+    /// Bucket and key.
+    pub object: String,
+    /// The reason in a few words.
+    pub why: &'static str,
+}
+
+/// Names in a bucket that have a meaning of their own.
+#[derive(Clone, Debug, Default)]
+pub struct Reserved {
+    /// The name of marker objects, if they are used. A marker is an object in a visit's folder whose suffix states the
+    /// visit's number of photos, as in `complete.12`. A marker without a number does not count as a photo either, but
+    /// the visit then ends only by the idle timeout.
+    pub marker: Option<String>,
+    /// The cluster's id. Results and reports are written below a folder with this name. If they were taken for photos,
+    /// each would lead to another.
+    pub cluster: Option<String>,
+}
+
+/// What one part of a message says.
+enum Part {
+    Notice(Notice),
+    Skipped(Skipped),
+    Irrelevant,
+}
 
 /// Parses a queue message.
 ///
@@ -56,9 +82,9 @@ pub type Marker<'a> = Option<&'a str>;
 ///
 /// Returns an error text if the message cannot be parsed, if all its parts are faulty, or if it contains more than
 /// `NOTICES_MAX` notices.
-pub fn read(body: &str, marker: Marker) -> Result<ParsedMessage, String> {
+pub fn read(body: &str, reserved: &Reserved) -> Result<ParsedMessage, String> {
     let value: Value = serde_json::from_str(body).map_err(|error| format!("is not JSON: {error}"))?;
-    let heard = heard(value, marker, true)?;
+    let heard = heard(value, reserved, true)?;
     if heard.notices.len() > NOTICES_MAX {
         Err(format!("contains more than {NOTICES_MAX} notices"))
     } else {
@@ -66,29 +92,28 @@ pub fn read(body: &str, marker: Marker) -> Result<ParsedMessage, String> {
     }
 }
 
-fn heard(value: Value, marker: Marker, may_wrap: bool) -> Result<ParsedMessage, String> {
+fn heard(value: Value, reserved: &Reserved, may_wrap: bool) -> Result<ParsedMessage, String> {
     let has = |field: &str| value.get(field).is_some();
     if has("Message") && has("TopicArn") && may_wrap {
         // Unless raw delivery is turned on, SNS wraps the message as text.
         let text = value.get("Message").and_then(Value::as_str);
         let text = text.ok_or("Message: SNS has text there")?;
         let inner = serde_json::from_str(text).map_err(|error| format!("Message: is not JSON: {error}"))?;
-        heard(inner, marker, false)
+        heard(inner, reserved, false)
     } else if has("Records") {
         let records: Records = parse(value)?;
-        collect(records.records, |record| record.notice(marker))
+        collect(records.records, |record| record.notice(reserved))
     } else if has("detail-type") {
         let event: Event = parse(value)?;
-        collect(vec![event], |event| event.notice(marker))
+        collect(vec![event], |event| event.notice(reserved))
     } else if has("visit") {
         let total: VisitTotal = parse(value)?;
-        collect(vec![total], |total| total.notice().map(Some))
+        collect(vec![total], |total| total.notice().map(Part::Notice))
     } else if value.get("Event").and_then(Value::as_str) == Some("s3:TestEvent") {
         // S3 sends this message when somebody turns notifications on.
         Ok(ParsedMessage {
-            notices: Vec::new(),
             ignored: 1,
-            errors: Vec::new(),
+            ..ParsedMessage::default()
         })
     } else {
         Err("is neither a notification of S3 nor {\"visit\": …, \"photos\": …}".to_owned())
@@ -99,19 +124,17 @@ fn parse<T: for<'de> Deserialize<'de>>(value: Value) -> Result<T, String> {
     serde_json::from_value(value).map_err(|error| error.to_string())
 }
 
-fn collect<T>(
-    all: Vec<T>,
-    notice: impl Fn(T) -> Result<Option<Notice>, String>,
-) -> Result<ParsedMessage, String> {
+fn collect<T>(all: Vec<T>, notice: impl Fn(T) -> Result<Part, String>) -> Result<ParsedMessage, String> {
     let mut message = ParsedMessage::default();
     for one in all {
         match notice(one) {
-            Ok(Some(notice)) => message.notices.push(notice),
-            Ok(None) => message.ignored += 1,
+            Ok(Part::Notice(notice)) => message.notices.push(notice),
+            Ok(Part::Skipped(skipped)) => message.skipped.push(skipped),
+            Ok(Part::Irrelevant) => message.ignored += 1,
             Err(why) => message.errors.push(why),
         }
     }
-    if message.notices.is_empty() && message.ignored == 0 {
+    if message.notices.is_empty() && message.skipped.is_empty() && message.ignored == 0 {
         message.errors.pop().map_or(Ok(ParsedMessage::default()), Err)
     } else {
         Ok(message)
@@ -147,6 +170,8 @@ struct Bucket {
 #[derive(Deserialize)]
 struct Object {
     key: String,
+    #[serde(default)]
+    size: Value,
     #[serde(default, alias = "eTag")]
     etag: Option<String>,
     #[serde(default, rename = "version-id", alias = "versionId")]
@@ -171,12 +196,12 @@ struct VisitTotal {
 }
 
 impl Record {
-    fn notice(self, marker: Marker) -> Result<Option<Notice>, String> {
+    fn notice(self, reserved: &Reserved) -> Result<Part, String> {
         // In the configuration of a bucket, event names begin with `s3:`; S3's messages leave this out. Accept both
         // forms.
         let name = self.name.strip_prefix("s3:").unwrap_or(&self.name);
         if !name.starts_with("ObjectCreated:") {
-            return Ok(None);
+            return Ok(Part::Irrelevant);
         }
         let S3Entity { bucket, object } = self.s3;
         // Object keys are URL-encoded as in HTML forms: a plus stands for a space.
@@ -185,17 +210,17 @@ impl Record {
         let key = key
             .map_err(|_| format!("key {:?} is not text", object.key))?
             .into_owned();
-        come(&bucket.name, Object { key, ..object }, marker)
+        come(&bucket.name, Object { key, ..object }, reserved)
     }
 }
 
 impl Event {
-    fn notice(self, marker: Marker) -> Result<Option<Notice>, String> {
+    fn notice(self, reserved: &Reserved) -> Result<Part, String> {
         if self.kind != "Object Created" {
-            return Ok(None);
+            return Ok(Part::Irrelevant);
         }
         let S3Entity { bucket, object } = parse(self.detail)?;
-        come(&bucket.name, object, marker)
+        come(&bucket.name, object, reserved)
     }
 }
 
@@ -218,24 +243,45 @@ impl VisitTotal {
     }
 }
 
-fn come(bucket: &str, object: Object, marker: Marker) -> Result<Option<Notice>, String> {
+fn come(bucket: &str, object: Object, reserved: &Reserved) -> Result<Part, String> {
     let (folder, name) = object.key.rsplit_once('/').unwrap_or(("", &object.key));
     // For a new folder, the AWS console creates an empty object whose key ends with a slash: that is no photo.
     if name.is_empty() {
-        return Ok(None);
+        return Ok(Part::Irrelevant);
     }
     let visit = match folder {
         "" => bucket.to_owned(),
         folder => format!("{bucket}/{folder}"),
     };
-    if let Some(photos) = marker.and_then(|marker| marked(name, marker)) {
-        return VisitTotal { visit, photos }.notice().map(Some);
+    let skip = |why| {
+        let object = format!("{bucket}/{}", object.key);
+        Ok(Part::Skipped(Skipped { object, why }))
+    };
+    if folder
+        .split('/')
+        .any(|folder| reserved.cluster.as_deref() == Some(folder))
+    {
+        return skip("written by this cluster");
+    }
+    if let Some(why) = folder.split('/').find_map(NoPhoto::of_folder) {
+        return skip(why.as_str());
+    }
+    if let Some(photos) = reserved.marker.as_deref().and_then(|marker| marked(name, marker)) {
+        return VisitTotal { visit, photos }.notice().map(Part::Notice);
+    }
+    let judge = if object.size.as_u64() == Some(0) {
+        NoPhoto::of_empty_file
+    } else {
+        NoPhoto::of_file
+    };
+    if let Some(why) = judge(name) {
+        return skip(why.as_str());
     }
     let not_null = |version: &String| version != "null" && !version.is_empty();
     let version = object.version.filter(not_null);
     let uri = uri(bucket, &object.key, version.as_deref(), object.etag.as_deref());
     rebound_core::validate::photos(&[&uri].into_iter().collect()).map_err(|wrong| wrong.to_string())?;
-    Ok(Some(Notice::Photo(Photo { visit, uri })))
+    Ok(Part::Notice(Notice::Photo(Photo { visit, uri })))
 }
 
 /// The URI of an object as it was announced: with its version, if the bucket keeps versions, else with its ETag, which
@@ -282,7 +328,44 @@ mod tests {
     }
 
     fn heard(value: &Value) -> ParsedMessage {
-        read(&value.to_string(), Some("complete")).expect("it is understood")
+        let reserved = Reserved {
+            marker: Some("complete".into()),
+            cluster: Some("shelves-1a2b3c4d".into()),
+        };
+        read(&value.to_string(), &reserved).expect("it is understood")
+    }
+
+    #[test]
+    fn what_lies_beside_the_photos_is_skipped_and_an_odd_name_is_not() {
+        let parse = |key: &str, size: u64| {
+            let mut record = record("ObjectCreated:Put", key);
+            record["s3"]["object"]["size"] = size.into();
+            heard(&json!({"Records": [record]}))
+        };
+        for (key, size, why) in [
+            ("visits/17/visit.json", 5, "no photo"),
+            ("visits/17/clip.MP4", 5, "no photo"),
+            ("visits/17/done", 0, "no photo"),
+            ("visits/17/._1.jpg", 5, "hidden"),
+            ("visits/17/thumbs/1.jpg", 5, "thumbnail"),
+            ("out/shelves-1a2b3c4d/7/0", 5, "written by this cluster"),
+        ] {
+            let (parsed, object) = (parse(key, size), format!("shelf/{key}"));
+            assert_eq!(
+                (parsed.notices, parsed.skipped),
+                (vec![], vec![Skipped { object, why }])
+            );
+        }
+        for (key, size) in [
+            ("visits/17/7f3a9c", 5),
+            ("./17/1.heic", 5),
+            ("visits/17/cut-off.jpg", 0),
+        ] {
+            assert!(
+                matches!(parse(key, size).notices[..], [Notice::Photo(_)]),
+                "{key}"
+            );
+        }
     }
 
     #[test]
@@ -330,7 +413,7 @@ mod tests {
 
     #[test]
     fn what_is_not_understood_says_why() {
-        let wrong = |body: &str| read(body, None).expect_err("it is not");
+        let wrong = |body: &str| read(body, &Reserved::default()).expect_err("it is not");
         for (body, why) in [
             ("\u{1}\u{2}noise", "is not JSON"),
             ("[]", "neither a notification"),

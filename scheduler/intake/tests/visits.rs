@@ -7,16 +7,18 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use rebound_core::command::{Command, Deadline, ENTRY_VERSION, Entry, Spec};
+use rebound_core::command::{Command, Deadline, Entry, Spec};
 use rebound_core::records::Photos;
-use rebound_core::records::photos_key;
 use rebound_core::records::table::decode;
+use rebound_core::records::{is_photo_list, photos_key};
 use rebound_core::replica::Request;
 use rebound_core::reply::{Reply, RequestError};
 use rebound_core::state::Setting;
 use rebound_core::state::State;
+use rebound_core::state::visits::Closing;
 use rebound_core::state::{Job, Phase};
 use rebound_core::types::{Caller, EnvId, JobId, SECOND, Time, TraceId};
+use rebound_core::version::VISITS;
 use rebound_intake::batcher::{Batcher, JobReply, JobRequest, Rules, Ticket};
 use rebound_intake::notice::{Notice, Photo};
 
@@ -46,7 +48,7 @@ struct Cluster {
 impl Cluster {
     fn apply(&mut self, command: Command) -> Result<Reply, RequestError> {
         let entry = Entry {
-            version: ENTRY_VERSION,
+            version: self.state.version(),
             at: self.now,
             by: Caller {
                 environment: "default".into(),
@@ -58,7 +60,7 @@ impl Cluster {
         };
         let applied = self.state.apply(self.state.applied() + 1, 1, Some(&entry));
         self.state.take_changes();
-        for (key, value) in applied.kept {
+        for (key, value) in applied.kept.into_iter().filter(|(key, _)| is_photo_list(key)) {
             self.lists.insert(key, decode(&value).expect("a list"));
         }
         applied.reply.map_err(RequestError::Rejected)
@@ -71,7 +73,9 @@ impl Cluster {
             JobRequest::Append { job, offset, photos } => {
                 applied(self.apply(Command::Append { job, offset, photos }))
             }
-            JobRequest::Close { job, total } => applied(self.apply(Command::Close { job, total })),
+            JobRequest::Close { job, total, partial } => {
+                applied(self.apply(Command::Close { job, total, partial }))
+            }
             JobRequest::List { job, task } => {
                 let up_to = photos_key(EnvId(1), job, task);
                 let (key, photos) = self.lists.range(..=up_to).next_back().expect("a list");
@@ -331,4 +335,45 @@ fn words_that_come_long_before_their_photos_leave_room_for_photos() {
         all as usize,
         "the others' jobs are opened"
     );
+}
+
+/// Gives a reader these messages about visit 1, with a long silence after each. Returns how the visit has closed then.
+fn closings_after(messages: Vec<Vec<Notice>>) -> Vec<Closing> {
+    let mut cluster = Cluster {
+        state: State::new(),
+        now: Time(1_000_000 * SECOND),
+        lists: BTreeMap::new(),
+    };
+    cluster
+        .apply(Command::FinalizeUpgrade { to: VISITS })
+        .expect("a known version");
+    let names = "{visit}".parse().expect("a pattern");
+    let mut batcher = Batcher::new(Rules { names, ..rules() });
+    let mut closings = Vec::new();
+    for (ticket, notices) in (0..).zip(messages) {
+        batcher.ingest(cluster.now.0, ticket, notices);
+        while let Some(at) = batcher.wake_at() {
+            cluster.now.0 = cluster.now.0.max(at);
+            for (visit, request) in batcher.next(cluster.now.0).0 {
+                let reply = cluster.answer(request).expect("it is taken");
+                batcher.on_reply(cluster.now.0, &visit, Ok(reply));
+            }
+        }
+        let env = cluster.state.environments.find("default").expect("it has a job");
+        closings.push(cluster.state.visit(env, "1").expect("a visit").closing);
+    }
+    closings
+}
+
+#[test]
+fn a_visit_with_fewer_photos_than_its_marker_says_is_partial_until_they_come() {
+    let (partial, complete) = (Closing::JobTimedOut, Closing::WithJobs);
+    let marker = || Notice::Whole {
+        visit: "shelf/1".into(),
+        photos: Some(3),
+    };
+    let late = vec![vec![marker(), photo(1, 0)], vec![photo(1, 1)], vec![photo(1, 2)]];
+    assert_eq!(closings_after(late), [partial, partial, complete]);
+    let marker_last = vec![vec![photo(1, 0)], vec![marker()]];
+    assert_eq!(closings_after(marker_last), [complete, partial]);
 }

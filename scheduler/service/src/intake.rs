@@ -2,7 +2,7 @@
 
 use rebound_core::query::GetPhotos;
 use rebound_core::reply::{CommandError, Reply, RequestError};
-use rebound_core::write::{Append, Close};
+use rebound_core::write::{Append, Close, ClosePartial};
 use rebound_intake::batcher::{JobReply, JobRequest};
 
 use crate::authz::SUBMIT;
@@ -34,8 +34,12 @@ impl Service {
                 let next_offset = append_photos(self, call, 0, Append { job, offset, photos }).await?;
                 Reply::Appended { next_offset }
             }
-            JobRequest::Close { job, total } => {
-                close_job(self, call, 0, Close { job, total }).await?;
+            JobRequest::Close { job, total, partial } => {
+                if partial {
+                    self.write(call, 0, ClosePartial { job, total }).await?;
+                } else {
+                    close_job(self, call, 0, Close { job, total }).await?;
+                }
                 Reply::Done
             }
             JobRequest::List { job, task } => {

@@ -20,6 +20,8 @@ const WAIT: Duration = Duration::from_secs(20);
 const HIDDEN_S: i32 = (HIDDEN / SECOND) as i32;
 /// Maximum length, in characters, of the reason that is attached to a message in the dead-letter queue.
 const WHY_MAX: usize = 1_000;
+/// The key that AWS manages for SQS. Whoever may use a queue may use this key.
+const AWS_KEY: &str = "alias/aws/sqs";
 
 /// One SQS queue, and its dead-letter queue, if there is one.
 pub struct Queue {
@@ -118,16 +120,29 @@ impl Queue {
         Ok(true)
     }
 
-    /// Approximate number of messages that wait in the queue.
-    pub async fn waiting(&self) -> Result<u64, String> {
-        let name = QueueAttributeName::ApproximateNumberOfMessages;
+    /// Says for people about how many messages wait, and which key encrypts them. Whether the key may be used shows only
+    /// when a message is received.
+    pub async fn describe(&self) -> Result<String, String> {
+        let names = [
+            QueueAttributeName::ApproximateNumberOfMessages,
+            QueueAttributeName::KmsMasterKeyId,
+        ];
         let call = self.client.get_queue_attributes().queue_url(&self.url);
-        let told = call.attribute_names(name.clone()).send().await;
-        let told = told
+        let answer = call.set_attribute_names(Some(names.to_vec())).send().await;
+        let all = answer
             .map_err(|error| describe_error(&self.url, &error))?
-            .attributes;
-        let waiting = told.as_ref().and_then(|told| told.get(&name)?.parse().ok());
-        Ok(waiting.unwrap_or(0))
+            .attributes
+            .unwrap_or_default();
+        let [waiting, key] = names.map(|name| all.get(&name).filter(|value| !value.is_empty()));
+        let key = key.filter(|key| *key != AWS_KEY);
+        let key = key.map(|key| {
+            format!("; not checked: whether this role may use their key {key} (`queue_keys` of deploy/aws)")
+        });
+        Ok(format!(
+            "{} messages wait{}",
+            waiting.map_or("0", String::as_str),
+            key.unwrap_or_default()
+        ))
     }
 }
 
@@ -143,6 +158,9 @@ where
         }
         Some("QueueDoesNotExist" | "AWS.SimpleQueueService.NonExistentQueue") => {
             ": see whether its URL and its region are right"
+        }
+        Some(code) if code.to_lowercase().starts_with("kms") => {
+            ": see whether the queue's key is enabled, and let this server's role use it (`queue_keys` of deploy/aws)"
         }
         _ => "",
     };
@@ -179,6 +197,8 @@ mod tests {
         for (code, fix) in [
             ("AccessDenied", "must permit it in its own policy"),
             ("QueueDoesNotExist", "its URL and its region"),
+            ("KmsAccessDenied", "`queue_keys`"),
+            ("KMS.AccessDeniedException", "`queue_keys`"),
             ("OverLimit", "no"),
         ] {
             let said = said(code);

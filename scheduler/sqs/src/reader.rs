@@ -7,9 +7,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _, iter};
 use rebound_alarms::Reminder;
-use rebound_core::reply::RequestError;
+use rebound_core::reply::{CommandError, RequestError};
 use rebound_intake::batcher::{JobReply, JobRequest};
 use rebound_intake::machine::{BadMessage, Machine, Message};
+use rebound_intake::notice::Skipped;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::queue::{BATCH_MAX, Queue};
@@ -36,6 +37,10 @@ pub enum Counter {
     NotUnderstood,
     /// Irrelevant parts of messages, such as S3's deletion events and test events.
     PassedOver,
+    /// Objects that are no photos of the user's.
+    NoPhoto,
+    /// Jobs for folders that do not fit the pattern of visits.
+    NoVisit,
 }
 
 /// The cluster that receives the photos.
@@ -123,6 +128,17 @@ impl<'a> Reader<'a> {
             self.work.push(Box::pin(asked));
         }
         self.cluster.count(Counter::Done, todo.delete.len());
+        for Skipped { object, why } in todo.skipped {
+            tracing::info!(object, why, "skipped an object that is no photo");
+            self.cluster.count(Counter::NoPhoto, 1);
+        }
+        for folder in todo.unmatched {
+            tracing::warn!(
+                folder,
+                "a folder does not fit the queue's setting `folders`, or has a name that is too long: its photos give no visit and no report"
+            );
+            self.cluster.count(Counter::NoVisit, 1);
+        }
         self.round("delete", &todo.delete, move |part| {
             Box::pin(async move { queue.delete(&part).await })
         });
@@ -171,7 +187,13 @@ impl<'a> Reader<'a> {
                 self.rounds -= 1;
                 self.copied(copied, message);
             }
-            Completion::Ask(visit, told) => self.machine.on_reply(self.now(), &visit, told),
+            Completion::Ask(visit, told) => {
+                // Other refusals pass, or are part of the usual work. This one lasts until a person acts.
+                if let Err(RequestError::Rejected(why @ CommandError::Invalid { .. })) = &told {
+                    tracing::warn!(folder = visit, %why, "the cluster refuses a folder's photos; they stay in the queue");
+                }
+                self.machine.on_reply(self.now(), &visit, told);
+            }
             Completion::Call(what, outcome) => {
                 self.rounds -= 1;
                 self.log_health(what, outcome.err());

@@ -110,6 +110,15 @@ impl QueueConfig {
                 "write the URL of another queue, or leave it out".to_owned(),
             ));
         }
+        // A reader holds one message of each open visit, and a FIFO queue would hold back all that follow it.
+        for (field, url) in [("url", &self.url), ("dead", &self.dead)] {
+            if url.trim_end_matches('/').ends_with(".fifo") {
+                return Some((
+                    field,
+                    "FIFO queues cannot be used; make a standard queue".to_owned(),
+                ));
+            }
+        }
         if !is_region(&self.region) {
             return Some(("region", "write a region as \"eu-west-1\"".to_owned()));
         }
@@ -200,6 +209,7 @@ mod tests {
         assert_eq!(queue("marker = \"complete\"\ndeadline_s = 60"), Ok(()));
         for (field, more) in [
             ("dead", "dead = \"photos\""),
+            ("dead", "dead = \"https://a/dead.fifo\""),
             ("idle_s", "idle_s = 0"),
             ("priority", "priority = 101"),
             ("environment", "environment = \"\""),
@@ -219,5 +229,12 @@ mod tests {
         let queue: QueueConfig = toml::from_str(text).expect("it is TOML");
         let (field, _) = check(&[queue.clone(), queue]).expect_err("it is there twice");
         assert_eq!(field, "queue[1].url");
+    }
+
+    #[test]
+    fn a_fifo_queue_is_refused() {
+        let text = "url = \"https://a/b.fifo\"\nregion = \"eu-west-1\"\nrecogniser = \"noop\"";
+        let (field, why) = check(&[toml::from_str(text).expect("it is TOML")]).expect_err("it would stall");
+        assert!(field == "queue[0].url" && why.contains("FIFO"), "{field}: {why}");
     }
 }

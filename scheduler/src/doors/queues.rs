@@ -8,6 +8,7 @@ use rebound_core::reply::RequestError;
 use rebound_ec2::driver::Finding;
 use rebound_intake::batcher::{JobReply, JobRequest};
 use rebound_intake::machine::Machine;
+use rebound_intake::notice::Reserved;
 use rebound_service::{CallContext, Service};
 use rebound_sqs::queue::Queue;
 use rebound_sqs::reader::{Cluster, Counter, Reader};
@@ -17,10 +18,19 @@ use crate::node::{Handle, leads};
 use crate::telemetry;
 
 /// Reads one queue whenever this server leads, until the server stops.
-pub async fn read(config: QueueConfig, service: Arc<Service>, handle: Handle) {
+pub async fn read(config: QueueConfig, cluster_id: String, service: Arc<Service>, handle: Handle) {
     let access = Access::or_local(config.address);
     let dead = Some(config.dead.as_str()).filter(|dead| !dead.is_empty());
-    let marker = Some(&config.marker).filter(|marker| !marker.is_empty());
+    let reserved = Reserved {
+        marker: Some(config.marker.clone()).filter(|marker| !marker.is_empty()),
+        cluster: Some(cluster_id),
+    };
+    if config.folders.is_empty() {
+        tracing::info!(
+            queue = config.url,
+            "the queue has no setting `folders`, so its photos give no visits and no reports"
+        );
+    }
     let queue = Queue::new(&config.url, dead, &config.region, &access).await;
     let cluster = LocalIntake {
         call: CallContext::on_behalf_of(config.caller()),
@@ -29,7 +39,7 @@ pub async fn read(config: QueueConfig, service: Arc<Service>, handle: Handle) {
     let mut standing = handle.watch();
     while standing.wait_for(leads).await.is_ok() {
         tracing::info!(queue = config.url, "this server leads, and reads the queue");
-        let machine = Machine::new(config.rules(), marker.cloned());
+        let machine = Machine::new(config.rules(), reserved.clone());
         let reader = Reader::new(&queue, &cluster, machine);
         tokio::select! {
             () = reader.run() => {}
@@ -50,11 +60,11 @@ pub async fn check(config: &Config, only: Option<&str>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (region, url, access) in notices.chain(photos) {
         if only.is_none_or(|only| only == region) {
-            let waiting = Queue::new(url, None, region, &access).await.waiting().await;
+            let says = Queue::new(url, None, region, &access).await.describe().await;
             found.push(Finding {
                 region: region.clone(),
                 of: format!("queue {}", url.rsplit('/').next().unwrap_or_default()),
-                says: waiting.map(|waiting| format!("{waiting} messages wait")),
+                says,
             });
         }
     }

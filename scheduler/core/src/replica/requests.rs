@@ -143,7 +143,16 @@ impl Replica {
                 validate::photos(&photos)?;
                 Command::Append { job, offset, photos }
             }
-            Request::Close { job, total } => Command::Close { job, total },
+            Request::Close { job, total } => Command::Close {
+                job,
+                total,
+                partial: false,
+            },
+            Request::ClosePartial { job, total } => {
+                // An older cluster has no partial visits.
+                let partial = self.state.version() >= crate::version::VISITS;
+                Command::Close { job, total, partial }
+            }
             Request::Cancel { job } => Command::Cancel { job },
             Request::Drain { worker, name } => Command::WorkerDrain {
                 worker: self.drain_target(worker, &name)?,

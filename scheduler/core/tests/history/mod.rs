@@ -288,7 +288,11 @@ impl History {
             Step::Close { job, off } => {
                 let job = self.job(*job);
                 let total = state.jobs.get(job).map_or(0, |(_, job)| job.tasks) + off;
-                Command::Close { job, total }
+                Command::Close {
+                    job,
+                    total,
+                    partial: false,
+                }
             }
             Step::Overdue => state.overdue_at(Time(self.now)).unwrap_or(Command::Ping),
             Step::Late { job, first } => Command::Overdue {

@@ -63,6 +63,8 @@ pub(super) struct Job {
     pub(super) is_open: bool,
     /// The job has reached its size limit and is to be closed.
     is_full: bool,
+    /// The cluster was told that the visit lacks photos after this job.
+    is_partial: bool,
     tasks: u64,
     /// Number of the job's tasks whose photos this reader has added, or read from the cluster.
     listed: u64,
@@ -73,7 +75,7 @@ pub(super) enum InFlight {
     Open,
     List,
     Append(usize),
-    Close,
+    Close { partial: bool },
 }
 
 /// What to do next for a visit.
@@ -123,6 +125,11 @@ impl Visit {
         }
     }
 
+    /// True if a notice has announced more photos than are in the visit's jobs.
+    pub(super) fn lacks_photos(&self) -> bool {
+        self.total.is_some_and(|total| self.appended < total)
+    }
+
     pub(super) fn next(&mut self, now: u64, name: &str, rules: &Rules) -> Next {
         let Some(job) = &self.job else {
             let is_done = self.waits.is_empty() && self.markers.is_empty() && self.keeps.is_empty();
@@ -142,11 +149,13 @@ impl Visit {
                 },
             );
         }
+        let partial = self.lacks_photos();
         let close = Next::Request(
-            InFlight::Close,
+            InFlight::Close { partial },
             JobRequest::Close {
                 job: id,
                 total: job.tasks,
+                partial,
             },
         );
         match (self.waits.is_empty(), job.is_open) {
@@ -180,7 +189,8 @@ impl Visit {
         };
         let idle = self.last_heard.saturating_add(silence);
         let is_over = is_whole || now >= idle;
-        if is_over && job.is_open {
+        // A notice of missing photos may come after the job was closed.
+        if is_over && (job.is_open || (partial && !job.is_partial)) {
             close
         } else if !is_over && (job.is_open || !self.markers.is_empty()) {
             Next::At(idle)
@@ -206,6 +216,7 @@ impl Visit {
                     id: job,
                     is_open: phase == Phase::Open,
                     is_full: false,
+                    is_partial: false,
                     tasks: next_offset,
                     listed: 0,
                 });
@@ -223,7 +234,9 @@ impl Visit {
                 self.max = (self.max * 2).min(APPEND_PHOTOS_MAX);
                 inside.extend(self.waits.drain(..count).map(|(photo, _)| photo));
             }
-            (InFlight::Close, JobReply::Applied(_), Some(job)) => job.is_open = false,
+            (InFlight::Close { partial }, JobReply::Applied(_), Some(job)) => {
+                (job.is_open, job.is_partial) = (false, partial);
+            }
             // The cluster's answer does not fit the request: read the job again.
             _ => self.job = None,
         }
@@ -234,8 +247,10 @@ impl Visit {
         let wait = (RETRY_MIN << self.refused.min(16)).min(RETRY_MAX);
         self.refused += 1;
         match (refused, in_flight, &mut self.job) {
-            (RequestError::Rejected(CommandError::NotOpen { .. }), _, Some(job)) => {
+            (RequestError::Rejected(CommandError::NotOpen { .. }), in_flight, Some(job)) => {
                 job.is_open = false;
+                // A cancelled job refuses every close, so do not ask again.
+                job.is_partial = matches!(in_flight, InFlight::Close { .. });
                 0
             }
             (RequestError::Rejected(CommandError::TooMany { .. }), InFlight::Append(_), Some(job))
@@ -251,12 +266,16 @@ impl Visit {
                 self.max = count / 2;
                 0
             }
-            (RequestError::Rejected(CommandError::WrongTotal { have, .. }), InFlight::Close, Some(job)) => {
+            (
+                RequestError::Rejected(CommandError::WrongTotal { have, .. }),
+                InFlight::Close { .. },
+                Some(job),
+            ) => {
                 job.tasks = *have;
                 0
             }
             // Closing a job twice is harmless, so repeat the request.
-            (RequestError::Unknown | RequestError::Timeout, InFlight::Close, _) => wait,
+            (RequestError::Unknown | RequestError::Timeout, InFlight::Close { .. }, _) => wait,
             // The job's key is taken by a job with other settings: the configuration has changed since that job was
             // opened. Open a further job for the visit, with the next number in its key.
             (RequestError::Rejected(CommandError::Conflict { .. }), InFlight::Open, _) => {

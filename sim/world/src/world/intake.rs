@@ -15,6 +15,7 @@ use rebound_core::reply::RequestError;
 use rebound_core::types::*;
 use rebound_intake::batcher::{JobReply, JobRequest, Rules};
 use rebound_intake::machine::{HIDDEN, Machine};
+use rebound_intake::notice::Reserved;
 use rebound_sim::rng::Rng;
 
 use super::{Requester, SimEvent, World};
@@ -278,7 +279,7 @@ impl World {
             (true, None) if !stands_still => {
                 let number = intake.next_reader;
                 intake.next_reader += 1;
-                let machine = Machine::new(intake.rules.clone(), None);
+                let machine = Machine::new(intake.rules.clone(), Reserved::default());
                 intake.readers.insert(
                     server,
                     Reader {

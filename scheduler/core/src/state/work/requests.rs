@@ -314,6 +314,7 @@ impl State {
         context: &mut Context,
         id: JobId,
         total: u64,
+        partial: bool,
     ) -> Result<Reply, CommandError> {
         let env = self.own_job(context, id)?;
         let job = self.jobs.get_in(env, id).expect("just found");
@@ -325,7 +326,7 @@ impl State {
         }
         match job.phase {
             Phase::Open => self.close_now(context, env, id, false),
-            Phase::Closed | Phase::Done => self.visit_job_confirmed(context, env, id),
+            Phase::Closed | Phase::Done => {}
             Phase::Cancelled => {
                 return Err(CommandError::NotOpen {
                     job: id,
@@ -333,6 +334,7 @@ impl State {
                 });
             }
         }
+        self.visit_job_confirmed(context, env, id, partial);
         Ok(Reply::Job { job: id })
     }
 

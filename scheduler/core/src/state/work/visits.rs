@@ -88,7 +88,7 @@ pub struct Visit {
 pub enum Closing {
     /// A job made the visit. It is closed whenever its jobs are.
     WithJobs,
-    /// A job made the visit, and its last job was left open until the cluster closed it.
+    /// A job made the visit, and its last job was left open until the cluster closed it, or waited for photos in vain.
     JobTimedOut,
     /// The visit is open until somebody closes it, or until `deadline`. Each job moves that to `idle` µs later.
     Open { deadline: Time, idle: u64 },

@@ -181,7 +181,14 @@ fn each_command_has_its_words() {
     };
     let all = [
         (Command::Cancel { job }, "job.cancel: job 7"),
-        (Command::Close { job, total: 3 }, "job.close: job 7, photos: 3"),
+        (
+            Command::Close {
+                job,
+                total: 3,
+                partial: false,
+            },
+            "job.close: job 7, photos: 3",
+        ),
         (
             Command::WorkerDrain { worker: WorkerId(5) },
             "worker.drain: worker 5",

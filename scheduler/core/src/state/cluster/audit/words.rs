@@ -39,7 +39,7 @@ pub(super) fn of(
                 format!("job {}, photos: {photos}, from number {offset} on", job.0),
             )
         }
-        Command::Close { job, total } => ("job.close", format!("job {}, photos: {total}", job.0)),
+        Command::Close { job, total, .. } => ("job.close", format!("job {}, photos: {total}", job.0)),
         Command::Cancel { job } => ("job.cancel", format!("job {}", job.0)),
         Command::WorkerJoined(join) => ("worker.join", format!("worker {}", join.name)),
         Command::WorkerDrain { worker: id } => ("worker.drain", worker(*id)),

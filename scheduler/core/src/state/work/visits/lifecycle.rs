@@ -257,16 +257,21 @@ impl State {
         });
     }
 
-    /// Notes that a client closes a job that is closed already. If the cluster had closed the visit's last job, the
-    /// client now says that no photo is lacking.
-    pub(crate) fn visit_job_confirmed(&mut self, context: &Context, env: EnvId, job: JobId) {
+    /// Notes what a client says about a closed job: whether its visit lacks photos. That may differ from what was known
+    /// when the job was closed, and counts only for the visit's last job.
+    pub(crate) fn visit_job_confirmed(&mut self, context: &Context, env: EnvId, job: JobId, partial: bool) {
         let Some(key) = self.visit_of(env, job) else {
             return;
         };
+        let (from, to) = if partial {
+            (Closing::WithJobs, Closing::JobTimedOut)
+        } else {
+            (Closing::JobTimedOut, Closing::WithJobs)
+        };
         let record = self.visits.table.get(&key);
-        let is_partial = record.is_some_and(|visit| visit.closing == Closing::JobTimedOut && !visit.archived);
-        if is_partial && self.visits.jobs(env, &key.1).last() == Some(job) {
-            self.end_visit(context, &key, Closing::WithJobs);
+        let changes = record.is_some_and(|visit| visit.closing == from && !visit.archived);
+        if changes && self.visits.jobs(env, &key.1).last() == Some(job) {
+            self.end_visit(context, &key, to);
         }
     }
 

@@ -91,7 +91,12 @@ impl Log {
     /// Runs a job to its end, and returns the id of its visit.
     fn submit(&mut self, labels: &str) -> Result<String, CommandError> {
         let job = self.open_job(labels, "")?;
-        self.apply(Command::Close { job, total: 0 }).unwrap();
+        self.apply(Command::Close {
+            job,
+            total: 0,
+            partial: false,
+        })
+        .unwrap();
         self.state.find_visit(self.env(), &VisitRef::Job(job))
     }
 
@@ -212,7 +217,12 @@ fn an_open_visit_keeps_its_jobs_and_gets_no_report_until_it_is_closed() {
     let job = log.open_job("visit=monday", "").unwrap();
     log.close("monday").unwrap();
     assert_eq!((log.state("monday"), log.due()), (VisitState::Working, vec![]));
-    log.apply(Command::Close { job, total: 0 }).unwrap();
+    log.apply(Command::Close {
+        job,
+        total: 0,
+        partial: false,
+    })
+    .unwrap();
     log.wait(60 * SECOND);
     assert_eq!(
         (log.state("monday"), log.due()),
@@ -282,6 +292,31 @@ fn a_visit_closes_with_its_job_and_is_partial_if_that_was_forgotten() {
     assert_eq!(log.state("monday"), VisitState::Partial);
     log.submit("visit=monday").unwrap();
     assert_eq!(log.state("monday"), VisitState::Complete);
+}
+
+#[test]
+fn a_visit_that_lacks_photos_is_partial_until_a_later_job_brings_them() {
+    let mut log = Log::at_version(VISITS);
+    let job = log.open_job("visit=monday", "").unwrap();
+    let close = |partial| Command::Close {
+        job,
+        total: 0,
+        partial,
+    };
+    log.apply(close(false)).unwrap();
+    log.report("monday");
+    log.apply(close(true)).unwrap();
+    assert_eq!(
+        (log.state("monday"), log.due()),
+        (VisitState::Partial, vec!["monday"])
+    );
+    log.submit("visit=monday").unwrap();
+    log.apply(close(true)).unwrap();
+    assert_eq!(
+        log.state("monday"),
+        VisitState::Complete,
+        "a late repetition changes nothing"
+    );
 }
 
 #[test]
@@ -447,7 +482,12 @@ fn a_client_that_closes_its_job_late_completes_the_visit() {
     log.apply(Command::CloseExpired { job }).unwrap();
     log.report("monday");
     for due in [vec!["monday"], vec![]] {
-        log.apply(Command::Close { job, total: 0 }).unwrap();
+        log.apply(Command::Close {
+            job,
+            total: 0,
+            partial: false,
+        })
+        .unwrap();
         assert_eq!((log.state("monday"), log.due()), (VisitState::Complete, due));
         log.report("monday");
     }
