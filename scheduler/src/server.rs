@@ -50,8 +50,6 @@ mod error;
 mod host;
 mod join;
 mod listen;
-#[cfg(test)]
-pub(crate) mod testing;
 
 pub use error::StartError;
 use host::ThisServer;
@@ -568,3 +566,6 @@ fn durable(peers: Arc<Peers>, control: mpsc::UnboundedSender<Control>) -> Durabl
         let _ = control.send(Input::Persisted(id).into());
     })
 }
+
+#[cfg(test)]
+pub(crate) mod testing;

@@ -65,6 +65,8 @@ pub struct Checks {
     pub fresh: FreshnessCheck,
     /// When each job ended, by the cluster's clock.
     ended: BTreeMap<JobId, Time>,
+    /// The cluster's clock when it was first seen to keep records of visits; `None` while it keeps none.
+    pub visits_since: Option<Time>,
     /// Jobs that were deleted.
     pub deleted: BTreeSet<JobId>,
     /// Every committed entry, from the first server that applied it.
@@ -110,6 +112,7 @@ impl Checks {
             quorums: Quorums::default(),
             fresh: FreshnessCheck::default(),
             ended: BTreeMap::new(),
+            visits_since: None,
             deleted: BTreeSet::new(),
             entries: BTreeMap::new(),
             committed: 0,

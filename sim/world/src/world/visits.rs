@@ -21,9 +21,15 @@ const IDLE_MAX: u64 = 20;
 impl World {
     /// The operator opens or closes a visit now and then.
     pub(super) fn keeps_visits(&mut self) {
-        let Some(state) = self.newest_state().filter(|state| state.version() >= VISITS) else {
+        let Some((version, now)) = self.newest_state().map(|state| (state.version(), state.now())) else {
             return;
         };
+        if version < VISITS {
+            self.checks.visits_since = None;
+            return;
+        }
+        let since = *self.checks.visits_since.get_or_insert(now);
+        let state = self.newest_state().expect("there was one just now");
         let Some(env) = state.environments.find("default") else {
             return;
         };
@@ -36,8 +42,10 @@ impl World {
                 Closing::WithJobs | Closing::JobTimedOut => {}
             }
             seen.extend((id != visit.name).then_some("visits seen with a namesake"));
+            // Jobs from before the upgrade stay in the one visit that their name stood for, as in its report.
             let mut stores = state
                 .visit_jobs(env, id)
+                .filter(|job| job.opened > since)
                 .filter_map(|job| label(&job.labels, STORE_LABEL));
             if let Some(other) = stores.find(|store| *store != visit.store) {
                 violations.push(format!("V4: visit {id} to {} has a job of {other}", visit.store));
