@@ -14,6 +14,8 @@ pub struct InvitationView {
     pub secret: String,
     pub servers: Vec<String>,
     pub expires_us: u64,
+    /// What `token revoke` takes; none for servers and for machines on EC2.
+    pub id: Option<String>,
 }
 
 impl InvitationView {
@@ -24,8 +26,21 @@ impl InvitationView {
             secret: wire.secret,
             servers: wire.servers,
             expires_us: wire.expires_us,
+            id: Some(wire.id).filter(|id| !id.is_empty()),
         }
     }
+}
+
+/// A user who was just created or changed, with the new invitation or token.
+#[derive(Debug, Serialize)]
+pub struct AddedUserView {
+    #[serde(flatten)]
+    pub invitation: InvitationView,
+    pub environment: String,
+    pub name: String,
+    pub role: String,
+    /// If the user's earlier certificates, tokens and invitations have ended: the role that they had.
+    pub previous_role: Option<String>,
 }
 
 /// A user whose access has just ended.
@@ -47,9 +62,13 @@ pub struct HolderView {
     /// For a user: when the user was created or got another role. For a worker: when it got its last certificate. For
     /// an invitation or a token: when it was last used.
     pub at: Option<String>,
-    /// When the invitation or token expires; none for a user or worker.
+    /// When the invitation, the token or the newest certificate expires.
     pub expires: Option<String>,
     pub by: String,
+    /// Names an invitation or a token for `token revoke`.
+    pub id: Option<String>,
+    /// How many more times an invitation works.
+    pub uses_left: Option<u32>,
 }
 
 impl HolderView {
@@ -62,13 +81,27 @@ impl HolderView {
             role: one.role,
             state: if one.revoked { "revoked" } else { "valid" },
             at: time_opt(one.made_us),
-            expires: None,
+            expires: time_opt(one.expires_us),
             by: one.by,
+            id: None,
+            uses_left: None,
         };
-        let secret = |one: v1::SecretInfo| HolderView {
-            // An invitation has a limited number of uses. A token can be used until it expires.
-            state: if one.left == 0 && one.kind != "token" {
+        let views = reply.holders.into_iter().map(holder);
+        views.chain(reply.secrets.into_iter().map(Self::from)).collect()
+    }
+}
+
+impl From<v1::SecretInfo> for HolderView {
+    fn from(one: v1::SecretInfo) -> Self {
+        // An invitation has a limited number of uses. A token can be used until it expires.
+        let uses_left = (one.kind != "token").then_some(one.left);
+        Self {
+            state: if uses_left == Some(0) {
                 "used up"
+            } else if one.expired {
+                "expired"
+            } else if one.ended {
+                "ended"
             } else {
                 "valid"
             },
@@ -83,9 +116,9 @@ impl HolderView {
             at: time_opt(one.used_us),
             expires: time_opt(one.expires_us),
             by: one.by,
-        };
-        let views = reply.holders.into_iter().map(holder);
-        views.chain(reply.secrets.into_iter().map(secret)).collect()
+            id: Some(one.id).filter(|id| !id.is_empty()),
+            uses_left,
+        }
     }
 }
 

@@ -49,6 +49,8 @@ pub struct StatusView {
     /// Ids of servers whose state differs from this server's state at the same log index. Such a difference means that
     /// one of the two servers is faulty.
     pub differs_from: Vec<u64>,
+    /// Environments that share the cluster and have no places of photos. Only the leader lists them.
+    pub environments_without_places: Vec<String>,
     pub tasks_given: u64,
     pub photos_running: u64,
     pub results_spooled: u64,
@@ -100,6 +102,7 @@ impl From<v1::StatusReply> for StatusView {
             refused_full: status.refused_full,
             refused_proposals: status.refused_proposals,
             differs_from: status.differs_from,
+            environments_without_places: status.environments_without_places,
             tasks_given: status.tasks_given,
             photos_running: status.photos_running,
             results_spooled: status.results_spooled,

@@ -69,6 +69,8 @@ pub struct EnvironmentView {
     pub failed: u64,
     pub cancelled: u64,
     pub deleted: u64,
+    /// The places of the environment's photos.
+    pub photos: Vec<String>,
 }
 
 impl From<Environment> for EnvironmentView {
@@ -88,6 +90,7 @@ impl From<Environment> for EnvironmentView {
             failed: one.failed,
             cancelled: one.cancelled,
             deleted: one.deleted,
+            photos: one.photos,
         }
     }
 }

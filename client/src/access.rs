@@ -21,6 +21,11 @@ impl Client {
     /// Creates a user or changes the user's role. Returns an invitation, which holds the servers' addresses and a
     /// secret. The secret is a login code, or a bearer token if the request asks for one.
     pub async fn set_user(&self, request: v1::SetUserRequest) -> Result<v1::Invitation, ClientError> {
+        Ok(self.add_user(request).await?.invitation.unwrap_or_default())
+    }
+
+    /// Like [`Self::set_user`]. The reply also says whether the user's earlier access has ended.
+    pub async fn add_user(&self, request: v1::SetUserRequest) -> Result<v1::SetUserReply, ClientError> {
         let make = |timeout_us| v1::SetUserRequest {
             timeout_us,
             ..request.clone()
@@ -29,7 +34,7 @@ impl Client {
         let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
             access(c).set_user(r).await
         });
-        Ok(reply.await?.invitation.unwrap_or_default())
+        reply.await
     }
 
     /// Ends a user's access.
@@ -43,6 +48,30 @@ impl Client {
             access(c).revoke_user(r).await
         });
         reply.await.map(|_| ())
+    }
+
+    /// Ends a worker's certificates and its session.
+    pub async fn revoke_worker(&self, name: &str) -> Result<(), ClientError> {
+        let make = |timeout_us| v1::RevokeWorkerRequest {
+            timeout_us,
+            name: name.to_owned(),
+        };
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            access(c).revoke_worker(r).await
+        });
+        reply.await.map(|_| ())
+    }
+
+    /// Ends an invitation or a token, and says which it was. `token` is its id, its secret, or the whole invitation.
+    pub async fn revoke_token(&self, token: &str) -> Result<v1::SecretInfo, ClientError> {
+        let make = |timeout_us| v1::RevokeTokenRequest {
+            timeout_us,
+            token: token.to_owned(),
+        };
+        let reply = self.call(Idempotent::Yes, self.limits(), make, |c, r| async {
+            access(c).revoke_token(r).await
+        });
+        Ok(reply.await?.revoked.unwrap_or_default())
     }
 
     /// Creates an invitation with which workers or a server can join.

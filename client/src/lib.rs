@@ -76,6 +76,7 @@ pub use files::file_digest;
 use limits::{ANSWER_BYTES_MAX, ATTEMPT_TIMEOUT, STATUS_TIMEOUT};
 pub use rebound_tls::{
     Credentials, EnrolError, Invitation, InvitationError, Live, Security, WorkerClaims, enrol, renew,
+    write_private,
 };
 pub use results::Results;
 pub use route::Addresses;

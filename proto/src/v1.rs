@@ -1438,6 +1438,11 @@ pub struct StatusReply {
     /// Until when this server's certificate is valid; 0: it has none.
     #[prost(uint64, tag = "38")]
     pub certificate_until_us: u64,
+    /// Environments that share the cluster and may submit any photo that is in no other's place. Only the leader says so.
+    #[prost(string, repeated, tag = "50")]
+    pub environments_without_places: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -1818,6 +1823,11 @@ pub struct SetEnvironmentRequest {
     pub max_jobs: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "6")]
     pub max_given: ::core::option::Option<u64>,
+    /// Folders, buckets or URL prefixes that only this environment may use. An environment that has some may use no other.
+    #[prost(string, repeated, tag = "7")]
+    pub add_photos: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "8")]
+    pub remove_photos: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EnvironmentsReply {
@@ -1860,6 +1870,9 @@ pub struct Environment {
     /// Photos of jobs that have been deleted, whatever the outcome of the photos was.
     #[prost(uint64, tag = "14")]
     pub deleted: u64,
+    /// The places of the environment's photos.
+    #[prost(string, repeated, tag = "15")]
+    pub photos: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -7328,6 +7341,9 @@ pub struct Holder {
     /// Who made the request at `made_us`.
     #[prost(string, tag = "7")]
     pub by: ::prost::alloc::string::String,
+    /// When the newest certificate expires; 0: not known.
+    #[prost(uint64, tag = "8")]
+    pub expires_us: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretInfo {
@@ -7350,6 +7366,15 @@ pub struct SecretInfo {
     pub used_us: u64,
     #[prost(string, tag = "7")]
     pub by: ::prost::alloc::string::String,
+    /// Names the secret for `RevokeToken`.
+    #[prost(string, tag = "8")]
+    pub id: ::prost::alloc::string::String,
+    /// True if `expires_us` has passed.
+    #[prost(bool, tag = "9")]
+    pub expired: bool,
+    /// True if the user has got another role since, or the invitation names an authority that was replaced.
+    #[prost(bool, tag = "10")]
+    pub ended: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetUserRequest {
@@ -7373,6 +7398,15 @@ pub struct SetUserRequest {
 pub struct SetUserReply {
     #[prost(message, optional, tag = "1")]
     pub invitation: ::core::option::Option<Invitation>,
+    /// If the call has ended the user's earlier certificates, tokens and invitations: the role that they had.
+    #[prost(string, tag = "2")]
+    pub previous_role: ::prost::alloc::string::String,
+    /// The other environments in which a user of this name has access.
+    #[prost(string, repeated, tag = "3")]
+    pub namesakes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The certificates of the cluster's certificate authorities, each in DER.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub authorities: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// What a user, worker or server needs to connect to the cluster for the first time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7389,6 +7423,31 @@ pub struct Invitation {
     /// When `secret` expires; 0 in invitations for machines on EC2.
     #[prost(uint64, tag = "4")]
     pub expires_us: u64,
+    /// Names the secret for `RevokeToken`; empty in invitations for servers and for machines on EC2.
+    #[prost(string, tag = "5")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeWorkerRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeWorkerReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeTokenRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// The secret's id, the secret, or the whole invitation.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeTokenReply {
+    #[prost(message, optional, tag = "1")]
+    pub revoked: ::core::option::Option<SecretInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeUserRequest {
@@ -7604,6 +7663,56 @@ pub mod access_client {
                 .insert(GrpcMethod::new("rebound.v1.Access", "RevokeUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Ends a worker's certificates and its session. The name can join again only with an invitation that is made later.
+        pub async fn revoke_worker(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeWorkerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeWorkerReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/RevokeWorker",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "RevokeWorker"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends one invitation or token. Those who have joined with it keep their certificates.
+        pub async fn revoke_token(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeTokenReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Access/RevokeToken",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Access", "RevokeToken"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Creates an invitation with which workers or a server can join.
         pub async fn add_token(
             &mut self,
@@ -7723,6 +7832,22 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::RevokeUserRequest>,
         ) -> std::result::Result<tonic::Response<super::RevokeUserReply>, tonic::Status>;
+        /// Ends a worker's certificates and its session. The name can join again only with an invitation that is made later.
+        async fn revoke_worker(
+            &self,
+            request: tonic::Request<super::RevokeWorkerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeWorkerReply>,
+            tonic::Status,
+        >;
+        /// Ends one invitation or token. Those who have joined with it keep their certificates.
+        async fn revoke_token(
+            &self,
+            request: tonic::Request<super::RevokeTokenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeTokenReply>,
+            tonic::Status,
+        >;
         /// Creates an invitation with which workers or a server can join.
         async fn add_token(
             &self,
@@ -7978,6 +8103,96 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RevokeUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/RevokeWorker" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeWorkerSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::RevokeWorkerRequest>
+                    for RevokeWorkerSvc<T> {
+                        type Response = super::RevokeWorkerReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeWorkerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::revoke_worker(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeWorkerSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Access/RevokeToken" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeTokenSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::RevokeTokenRequest>
+                    for RevokeTokenSvc<T> {
+                        type Response = super::RevokeTokenReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeTokenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::revoke_token(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeTokenSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

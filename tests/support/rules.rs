@@ -49,7 +49,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-ec2", "core pricer"),
     ("rebound-ec2-program", "aws core dev ec2 pricer sim"),
     ("rebound-intake", "core text"),
-    ("rebound-service", "api core ec2 intake proto shelf tls"),
+    ("rebound-service", "api core ec2 intake proto shelf text tls"),
     ("rebound-sqs", "alarms aws core intake"),
     ("rebound-agent", "alarms aws jpeg needs proto text tls"),
     (

@@ -12,7 +12,7 @@ const TASKS_PER_JOB: usize = 100_000;
 /// appends.
 const PHOTOS_PER_APPEND: usize = 2_000;
 /// Longest URI that a photo may have, in bytes.
-const URI_BYTES: usize = 1_024;
+const URI_BYTES: usize = 4_096;
 /// Longest result that a recogniser may give, in bytes.
 const RESULT_BYTES: usize = 64 * 1_024;
 /// Longest idempotency key that a client may use, in bytes.
@@ -90,7 +90,7 @@ fn uris_keys_and_results_have_their_length_and_no_more() {
     assert_eq!(done.code, Some(2), "{done:?}");
     assert!(
         done.stderr
-            .contains("a URI of 1025 bytes; at most 1024 are allowed"),
+            .contains("a URI of 4097 bytes; at most 4096 are allowed"),
         "{}",
         done.stderr
     );

@@ -35,6 +35,8 @@ fn differences(old: &Value, new: &Value, path: &str) -> Vec<String> {
             .flat_map(|at| differences(&old[at], &new[at], &format!("{path}[{at}]")))
             .collect(),
         _ if old == new || old.is_null() => Vec::new(),
+        // Tokens expire by the wall clock.
+        _ if old == "valid" && new == "expired" => Vec::new(),
         _ => vec![format!("{path}: was {old}, is {new}")],
     }
 }

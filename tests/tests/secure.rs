@@ -124,6 +124,72 @@ fn is_in_the_audit_log(cluster: &Cluster) {
     );
 }
 
+/// An admin gives a program a token and a place, and takes the token back.
+fn a_tenant_is_confined(cluster: &Cluster) {
+    let app = Person::new(cluster, "app");
+    let folder = app.home.join("credentials").display().to_string();
+    let add = [
+        "user",
+        "add",
+        "app",
+        "--in-environment",
+        "south",
+        "--role",
+        "submitter",
+    ];
+    let added = cluster.json(0, &[&add[..], &["--token", "--save", &folder]].concat());
+    assert_eq!(added["environment"], "south");
+    let status = || cluster.rebound(&["operator", "status"]).stdout;
+    cluster.wait_until(
+        || status().contains("environments without photo places"),
+        "the warning",
+    );
+
+    cluster.json(
+        0,
+        &["operator", "environment", "set", "south", "--photos", "/south"],
+    );
+    let submit = |photo| {
+        [
+            "submit",
+            photo,
+            "--recogniser",
+            "noop",
+            "--wait",
+            "--credentials",
+            &folder,
+        ]
+    };
+    app.succeeds(&submit("file:///south/a.jpg"));
+    let refused = app.rebound(&submit("file:///south2/a.jpg"));
+    assert!(
+        refused.stderr.contains("is in no place of environment south"),
+        "{refused:?}"
+    );
+
+    cluster.json(
+        0,
+        &["user", "token", "revoke", added["id"].as_str().expect("an id")],
+    );
+    app.is_refused(
+        &["job", "list", "--credentials", &folder],
+        "the token is not valid",
+    );
+}
+
+/// An admin revokes the worker `secure`, and the invitation in this file.
+fn a_worker_is_revoked(cluster: &Cluster, invitation: &Path) {
+    cluster.json(0, &["worker", "revoke", "secure"]);
+    let is_revoked = |one: &Value| one["name"] == "secure";
+    assert!(!rows(cluster, &["worker", "list"]).iter().any(is_revoked));
+    assert_eq!(rows(cluster, &["worker", "token", "list"]).len(), 1);
+    cluster.json(
+        0,
+        &["worker", "token", "revoke", &invitation.display().to_string()],
+    );
+    assert!(rows(cluster, &["worker", "token", "list"]).is_empty());
+}
+
 #[test]
 fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     let mut cluster = Cluster::start();
@@ -337,7 +403,29 @@ fn a_running_cluster_moves_to_tls_and_people_get_and_lose_access() {
     stranger.succeeds(&["job", "list", "--credentials", &root]);
     cluster.json(0, &["user", "revoke", "root"]);
     stranger.is_refused(&["job", "list", "--credentials", &root], "revoked");
-    cluster.finish();
+
+    // Without any login, a server's own certificate invites a new admin.
+    let server = cluster.data_dir(1).join("tls").display().to_string();
+    stranger.succeeds(&["login", &invite(&cluster, &server, "hope", &["--role", "admin"])]);
+    stranger.succeeds(&["operator", "members"]);
+
+    a_tenant_is_confined(&cluster);
+    let backup = cluster.dir().join("backup").display().to_string();
+    cluster.json(0, &["operator", "snapshot", "save", &backup]);
+    cluster.json(0, &["operator", "transfer-leader"]);
+    let is_recorded = |what: &str| {
+        let fits = |one: &Value| one["what"].as_str().is_some_and(|text| text.contains(what));
+        rows(&cluster, &["audit", "list", "--user", "grace", "--limit", "1000"])
+            .iter()
+            .any(fits)
+    };
+    cluster.wait_until(
+        || is_recorded("a backup of all data") && is_recorded("the lead goes to"),
+        "the backup and the transfer in the audit log",
+    );
+    works(&cluster);
+    a_worker_is_revoked(&cluster, &invitation);
+    cluster.close();
 }
 
 #[test]

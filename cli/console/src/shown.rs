@@ -8,6 +8,7 @@ use percent_encoding::percent_decode_str;
 use rebound_api::decisions::ReasonView;
 use rebound_api::jobs::JobView;
 use rebound_api::policy::{DryRunTotalsView, TallyView};
+use rebound_text::hide_signature;
 use serde_json::Value;
 
 use crate::output::{Align, Out, Table, counted, duration, to_the_second};
@@ -114,22 +115,22 @@ pub fn and_cancelled(job: &JobView) -> String {
     }
 }
 
-/// The URI of a photo for people: a file's plain path, or any other URI unchanged.
+/// The URI of a photo for people: a file's plain path, or any other URI without its signature.
 pub fn photo(uri: &str) -> Cow<'_, str> {
     match uri.strip_prefix("file://") {
         Some(path) => percent_decode_str(path)
             .decode_utf8()
             .unwrap_or(Cow::Borrowed(uri)),
-        None => Cow::Borrowed(uri),
+        None => hide_signature(uri),
     }
 }
 
 /// The name of a photo's file, from its URI: `käse.jpg` for `file:///shelves/k%C3%A4se.jpg`.
-pub fn photo_name(uri: &str) -> Cow<'_, str> {
-    let name = uri.rsplit('/').next().unwrap_or(uri);
-    percent_decode_str(name)
-        .decode_utf8()
-        .unwrap_or(Cow::Borrowed(name))
+pub fn photo_name(uri: &str) -> String {
+    let uri = hide_signature(uri);
+    let name = uri.rsplit('/').next().unwrap_or_default();
+    let decoded = percent_decode_str(name).decode_utf8();
+    decoded.map_or_else(|_| name.to_owned(), Cow::into_owned)
 }
 
 /// The most likely label and its probability, if the recogniser's output is of the kind `labels`.
@@ -189,6 +190,8 @@ mod tests {
         );
         let uri = "https://photos.example/a%20b.jpg";
         assert_eq!((&*photo(uri), &*photo_name(uri)), (uri, "a b.jpg"));
+        let signed = "https://ada:pw@photos.example/a%20b.jpg?token=x/y";
+        assert_eq!((&*photo(signed), &*photo_name(signed)), (uri, "a b.jpg"));
         assert_eq!(photo_name("s3://b/%ff.jpg"), "%ff.jpg", "it is not UTF-8");
     }
 }

@@ -28,6 +28,7 @@ pub mod set;
 pub mod shelf;
 pub mod submit;
 pub mod task;
+mod token;
 pub mod user;
 pub mod version;
 pub mod whoami;

@@ -34,7 +34,7 @@ pub enum OperatorCommand {
     /// Settings of the whole cluster, such as attempts, leases and limits: show, set
     #[command(subcommand)]
     Settings(settings::SettingsCommand),
-    /// Environments, their shares of the workers, and their limits: list, set
+    /// Environments, their shares of the workers, their limits and their photos: list, set
     #[command(subcommand)]
     Environment(environment::EnvironmentCommand),
     /// Show the servers of the cluster, as the leader sees them
@@ -133,6 +133,13 @@ async fn status(ctx: &mut Context) -> Result<Exit, Failure> {
             ))?;
             if let Some(words) = clock_warning(status) {
                 out.line(&words)?;
+            }
+            if !status.environments_without_places.is_empty() {
+                out.line(&format!(
+                    "Warning: environments without photo places share the cluster: {}. Others may read their photos. Next: \
+                     rebound operator environment set NAME --photos PREFIX",
+                    clean(&status.environments_without_places.join(", "))
+                ))?;
             }
             let certificates = view.servers.iter().filter_map(|v| v.status.as_ref()?.certificate_until.as_deref());
             if let Some(first) = certificates.min() {

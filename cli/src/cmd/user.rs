@@ -1,13 +1,17 @@
 //! `rebound user`: people and programs that may use the cluster, and their roles.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use rebound_api::access::{HolderView, InvitationView, RevokedView};
+use rebound_api::access::{AddedUserView, HolderView, InvitationView, RevokedView};
+use rebound_client::{Credentials, write_private};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table, parse_duration, time};
+use rebound_console::output::{Align, Table, clean, parse_duration, time};
 use rebound_proto::v1;
+
+use super::token;
 
 /// The subcommands of `rebound user`.
 #[derive(Debug, Subcommand)]
@@ -20,10 +24,22 @@ pub enum UserCommand {
     Revoke {
         /// The user's name
         name: String,
-        /// The user's environment
-        #[arg(long, value_name = "NAME", default_value = "default")]
-        environment: String,
+        /// The user's environment [default: that of --in-environment, or else default]
+        #[arg(long, value_name = "NAME")]
+        environment: Option<String>,
     },
+    /// Single tokens and invitations of users: list, revoke
+    #[command(subcommand)]
+    Token(TokenCommand),
+}
+
+/// The subcommands of `rebound user token`.
+#[derive(Debug, Subcommand)]
+pub enum TokenCommand {
+    /// List the tokens and invitations of users, with their ids
+    List,
+    /// End one token or invitation; the user keeps the others
+    Revoke(token::RevokeArgs),
 }
 
 /// Options of `rebound user add`.
@@ -31,15 +47,18 @@ pub enum UserCommand {
 pub struct AddArgs {
     /// The user's name
     pub name: String,
-    /// The environment that the user belongs to
-    #[arg(long, value_name = "NAME", default_value = "default")]
-    pub environment: String,
+    /// The environment that the user belongs to [default: that of --in-environment, or else default]
+    #[arg(long, value_name = "NAME")]
+    pub environment: Option<String>,
     /// What the user may do
     #[arg(long, value_enum)]
     pub role: Role,
     /// Print a token instead, for programs: they present it with each call and need no certificate
     #[arg(long)]
     pub token: bool,
+    /// Also write the token and the cluster's `ca.pem` into this new folder, for --credentials
+    #[arg(long, value_name = "DIR", requires = "token")]
+    pub save: Option<PathBuf>,
     /// How long the invitation or the token is valid [default: 1h for an invitation, 90 days for a token]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub ttl: Option<Duration>,
@@ -73,14 +92,30 @@ pub fn show(ctx: &mut Context, invitation: v1::Invitation, next: &str) -> Result
     let line = line(&invitation);
     let view = InvitationView::new(invitation, line);
     ctx.out.one(&view, |out, view| out.line(&view.invitation))?;
-    ctx.out.note(&match view.expires_us {
+    ctx.out.note(&advice(&view, next));
+    Ok(())
+}
+
+/// `next`, and what else the holder of a new secret must know.
+fn advice(view: &InvitationView, next: &str) -> String {
+    let id = view
+        .id
+        .as_ref()
+        .map(|id| format!(" Its id is {id}."))
+        .unwrap_or_default();
+    match view.expires_us {
         0 => next.to_owned(),
         until => format!(
-            "{next} It is valid until {}, and is not shown again.",
+            "{next} It is valid until {}, and is not shown again.{id}",
             time(until)
         ),
-    });
-    Ok(())
+    }
+}
+
+/// The environment of the user whom a command names: that of `--environment`, or else the one in which the command acts.
+fn environment_of(ctx: &Context, named: Option<String>) -> String {
+    let acts_in = ctx.settings.environment.value.as_ref();
+    named.unwrap_or_else(|| acts_in.map_or("default", |name| name.as_str()).to_owned())
 }
 
 /// Runs a `rebound user` command.
@@ -88,7 +123,10 @@ pub async fn run(ctx: &mut Context, command: UserCommand) -> Result<Exit, Failur
     match command {
         UserCommand::Add(args) => add(ctx, args).await,
         UserCommand::List => list(ctx).await,
+        UserCommand::Token(TokenCommand::List) => token::list(ctx, token::Of::Users).await,
+        UserCommand::Token(TokenCommand::Revoke(args)) => token::revoke(ctx, args).await,
         UserCommand::Revoke { name, environment } => {
+            let environment = environment_of(ctx, environment);
             ctx.client().revoke_user(&environment, &name).await?;
             let view = RevokedView {
                 environment,
@@ -111,24 +149,77 @@ async fn add(ctx: &mut Context, args: AddArgs) -> Result<Exit, Failure> {
         .role
         .to_possible_value()
         .map(|role| role.get_name().to_owned());
+    let (name, role) = (args.name, role.unwrap_or_default());
+    let environment = environment_of(ctx, args.environment);
+    if let Some(folder) = args.save.as_ref().filter(|folder| Credentials::are_in(folder)) {
+        let why = format!(
+            "--save: {} has a certificate; name a new folder",
+            folder.display()
+        );
+        return Err(Failure::usage(why));
+    }
     let request = v1::SetUserRequest {
         timeout_us: 0,
-        environment: args.environment,
-        name: args.name.clone(),
-        role: role.unwrap_or_default(),
+        environment: environment.clone(),
+        name: name.clone(),
+        role: role.clone(),
         lasts_us: args
             .ttl
             .map_or(0, |ttl| u64::try_from(ttl.as_micros()).unwrap_or(u64::MAX)),
         token: args.token,
     };
-    let invitation = ctx.client().set_user(request).await?;
-    let next = if args.token {
-        "Store it as `token` beside the cluster's `ca.pem`, or send the part after the last / as a bearer token.".to_owned()
-    } else {
-        format!("Give it to {}, for `rebound login`. It works once.", args.name)
+    let reply = ctx.client().add_user(request).await?;
+    let invitation = reply.invitation.unwrap_or_default();
+    let line = line(&invitation);
+    let view = AddedUserView {
+        invitation: InvitationView::new(invitation, line),
+        environment: environment.clone(),
+        name: name.clone(),
+        role: role.clone(),
+        previous_role: Some(reply.previous_role).filter(|role| !role.is_empty()),
     };
-    show(ctx, invitation, &next)?;
+    ctx.out
+        .one(&view, |out, view| out.line(&view.invitation.invitation))?;
+    ctx.out.note(&format!(
+        "{name} of environment {environment} has the role {role}."
+    ));
+    if let Some(previous) = &view.previous_role {
+        ctx.out.note(&format!(
+            "The certificates, tokens and invitations that {name} had as {} have ended.",
+            clean(previous)
+        ));
+    }
+    for other in &reply.namesakes {
+        ctx.out.note(&clean(&format!(
+            "{name} of environment {other} is another user, and keeps access. To end it: rebound user revoke {name} \
+             --environment {other}"
+        )));
+    }
+    let next = match (&args.save, args.token) {
+        (Some(folder), _) => {
+            let credentials = Credentials {
+                authorities: reply.authorities.iter().map(|one| one.to_vec().into()).collect(),
+                chain: Vec::new(),
+                key: None,
+            };
+            save_token(folder, &credentials, &view.invitation.secret)
+                .map_err(|why| Failure::failed(format!("--save: {why}")))?;
+            format!("Use it with --credentials {}.", folder.display())
+        }
+        (None, true) => "Send the part after the last / as a bearer token. --save DIR stores it with the cluster's `ca.pem`.".to_owned(),
+        (None, false) => format!("Give it to {name}, for `rebound login`. It works once."),
+    };
+    ctx.out.note(&advice(&view.invitation, &next));
     Ok(Exit::Ok)
+}
+
+/// Writes a folder that `--credentials` can name.
+fn save_token(folder: &Path, trusted: &Credentials, token: &str) -> Result<(), Box<dyn std::error::Error>> {
+    if trusted.authorities.is_empty() {
+        return Err("the leader's build does not send `ca.pem`; copy it from a server's tls folder".into());
+    }
+    trusted.save(folder)?;
+    Ok(write_private(&folder.join("token"), &format!("{token}\n"))?)
 }
 
 async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
@@ -142,6 +233,7 @@ async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
             ("STATE", Align::Left),
             ("EXPIRES", Align::Left),
             ("BY", Align::Left),
+            ("ID", Align::Left),
         ]);
         for view in views {
             table.row([
@@ -152,6 +244,7 @@ async fn list(ctx: &mut Context) -> Result<Exit, Failure> {
                 view.state,
                 view.expires.as_deref().unwrap_or_default(),
                 &view.by,
+                view.id.as_deref().unwrap_or_default(),
             ]);
         }
         out.table(&mut table)

@@ -1,4 +1,4 @@
-//! `rebound worker`: lists, shows, explains and drains workers, and cancels drains.
+//! `rebound worker`: lists, shows, explains, drains and revokes workers, and manages their invitations.
 
 use std::time::Duration;
 
@@ -9,6 +9,8 @@ use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, duration, parse_duration};
 use rebound_proto::v1;
+
+use super::token;
 
 /// The remark on a worker whose machine EC2 may soon take back.
 pub const AT_RISK: &str =
@@ -47,7 +49,14 @@ pub enum WorkerCommand {
         /// The worker's id or name
         worker: String,
     },
-    /// Tokens with which machines join as workers
+    /// End a worker's certificates and its connection at once, for example if its machine was stolen
+    ///
+    /// The name can join again only with an invitation that is made afterwards.
+    Revoke {
+        /// The worker's name
+        name: String,
+    },
+    /// Invitations with which machines join as workers: create, list, revoke
     #[command(subcommand)]
     Token(TokenCommand),
 }
@@ -67,6 +76,10 @@ pub enum TokenCommand {
         #[arg(long, conflicts_with_all = ["ttl", "uses"])]
         ec2: bool,
     },
+    /// List the invitations for workers, with their ids
+    List,
+    /// End an invitation; workers that have joined with it keep working
+    Revoke(token::RevokeArgs),
 }
 
 /// Runs a `rebound worker` command.
@@ -80,6 +93,9 @@ pub async fn run(ctx: &mut Context, command: WorkerCommand) -> Result<Exit, Fail
         }
         WorkerCommand::Drain { worker } => drain(ctx, &worker).await,
         WorkerCommand::Resume { worker } => resume(ctx, &worker).await,
+        WorkerCommand::Revoke { name } => revoke(ctx, &name).await,
+        WorkerCommand::Token(TokenCommand::List) => token::list(ctx, token::Of::Workers).await,
+        WorkerCommand::Token(TokenCommand::Revoke(args)) => token::revoke(ctx, args).await,
         WorkerCommand::Token(TokenCommand::Create { ttl, uses, ec2 }) => {
             let request = v1::AddTokenRequest {
                 lasts_us: u64::try_from(ttl.as_micros()).unwrap_or(u64::MAX),
@@ -198,6 +214,20 @@ async fn resume(ctx: &mut Context, worker: &str) -> Result<Exit, Failure> {
             rebound_console::output::clean(worker)
         ))
     })?;
+    Ok(Exit::Ok)
+}
+
+async fn revoke(ctx: &mut Context, name: &str) -> Result<Exit, Failure> {
+    ctx.client().revoke_worker(name).await?;
+    let answer = serde_json::json!({ "worker": name, "state": "revoked" });
+    ctx.out.one(&answer, |out, _| {
+        out.line(&format!(
+            "Worker {} has no access any more.",
+            rebound_console::output::clean(name)
+        ))
+    })?;
+    ctx.out
+        .note("The invitation on its disk may still work for other names. Next: rebound worker token list");
     Ok(Exit::Ok)
 }
 

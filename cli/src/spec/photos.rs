@@ -471,6 +471,6 @@ mod tests {
         let error = collector
             .add(&Photos::Any(format!("{longest}x")))
             .expect_err("one over");
-        assert_eq!(error.to_string(), "a URI of 1025 bytes; at most 1024 are allowed");
+        assert_eq!(error.to_string(), "a URI of 4097 bytes; at most 4096 are allowed");
     }
 }

@@ -208,7 +208,7 @@ fn show_photos(out: &mut rebound_console::output::Out, results: &[Vec<TaskResult
             }
             _ => continue,
         };
-        seen.entry(photo_name(&result.uri).into_owned()).or_insert(told);
+        seen.entry(photo_name(&result.uri)).or_insert(told);
     }
     for (photo, told) in seen.iter().take(PHOTOS_SHOWN) {
         out.line(&format!("{}: {}", clean(photo), clean(told)))?;

@@ -4,11 +4,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Cause;
+use crate::place::Place;
 use crate::policy::BuyingPolicy;
 use crate::records::Added;
 use crate::records::photos::Photos;
 use crate::records::rows::Rows;
-use crate::state::cluster::access::{Purpose, Role, Subject};
+use crate::state::cluster::access::{Purpose, Revocation, Role, Subject};
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::{Setting, Settings};
 use crate::state::fleet::buying::Settled;
@@ -193,6 +194,9 @@ pub enum Command {
         purpose: Purpose,
         lasts: u64,
         uses: u32,
+        /// The fingerprint of the authority that the secret's invitation names; empty: not known.
+        #[serde(with = "Added::<8, 50>")]
+        authority: String,
     },
     /// Authorises a certificate, whose serial number is this entry's id. If `hash` is set, the secret with this hash is
     /// redeemed. Otherwise the server that received the request has already authenticated the caller: either the holder
@@ -200,6 +204,9 @@ pub enum Command {
     Enrol {
         hash: Option<[u8; 32]>,
         subject: Option<Subject>,
+        /// When the certificate expires, by the wall clock.
+        #[serde(with = "Added::<8, 51>")]
+        until: Option<Time>,
     },
     /// Records that a bearer token was used. Servers write this about once an hour while a token is in use.
     SecretUsed { hash: [u8; 32] },
@@ -225,6 +232,8 @@ pub enum Command {
     },
     /// Opens, closes or summarises a visit.
     Visit(Box<VisitCommand>),
+    /// Revokes a worker or a secret.
+    Revoke { what: Revocation },
 }
 
 /// A part of a new revision of a document. A small document has a single part, which is both first and last.
@@ -318,10 +327,14 @@ impl Command {
             Command::SecretAdd { hash, purpose, .. } => {
                 hash.len() + purpose.subject().map_or(0, Subject::bytes)
             }
-            Command::Enrol { hash, subject } => {
+            Command::Enrol { hash, subject, .. } => {
                 hash.map_or(0, |hash| hash.len()) + subject.as_ref().map_or(0, Subject::bytes)
             }
             Command::SecretUsed { hash } => hash.len(),
+            Command::Environment(change) => change
+                .places()
+                .map(|place| place.uri.len() + place.key.len())
+                .sum(),
             Command::Document(part) => part.content.len() + part.name.len(),
             _ => 0,
         }
@@ -342,6 +355,13 @@ impl Command {
             Command::MemberMove { .. } => version::MOVE,
             Command::Document(_) | Command::DocumentSent { .. } => version::DOCUMENTS,
             Command::Visit(_) => version::VISITS,
+            Command::Revoke { .. } => version::REVOCATION,
+            Command::Environment(change) if change.places().next().is_some() => version::PLACES,
+            Command::Settings(changes)
+                if changes.iter().any(|(one, _)| *one == Setting::RequirePhotoPlaces) =>
+            {
+                version::PLACES
+            }
             Command::SetPolicy { policy, .. } | Command::Shadow { policy: Some(policy) }
                 if policy.has_minutes() =>
             {
@@ -353,7 +373,7 @@ impl Command {
     }
 }
 
-/// Changes to an environment's weight and limits. Fields that are `None` stay as they are.
+/// Changes to an environment's weight, limits and places. Fields that are `None` stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetQuota {
     /// The environment's name.
@@ -367,6 +387,19 @@ pub struct SetQuota {
     pub max_jobs: Option<u64>,
     /// Maximum number of the environment's photos that workers may hold at once; 0: the setting `given_max` applies.
     pub max_assigned: Option<u64>,
+    /// Places of photos that the environment gets.
+    #[serde(with = "Added::<8, 52>")]
+    pub add_places: Vec<Place>,
+    /// Places of photos that the environment loses.
+    #[serde(with = "Added::<8, 53>")]
+    pub remove_places: Vec<Place>,
+}
+
+impl SetQuota {
+    /// The places that are added or removed.
+    pub(crate) fn places(&self) -> impl Iterator<Item = &Place> {
+        self.add_places.iter().chain(&self.remove_places)
+    }
 }
 
 /// A job to open.

@@ -414,6 +414,11 @@ impl Leader {
             .is_some_and(|heard| is_recent(heard, elapsed))
     }
 
+    /// True if the worker was heard recently, or this leader is too new to tell.
+    pub fn may_be_running(&self, worker: WorkerId, elapsed: u64) -> bool {
+        self.heard_recently(worker, elapsed) || elapsed.saturating_sub(self.ready_at) <= QUIET
+    }
+
     /// Workers whose lease has ended. The lease is counted from a worker's last message or from when this leader became
     /// ready, whichever is later. A worker that has not spoken to this leader yet gets the grace on top.
     pub fn expired_workers(&self, state: &State, elapsed: u64, lease: u64, grace: u64) -> Vec<WorkerId> {

@@ -18,6 +18,7 @@
 //! | [`leader`] | what a leader keeps besides the state |
 //! | [`plan`] | what a leader decides, as one pure function of an observation: placement, buying |
 //! | [`policy`] | the operator's policy for buying machines |
+//! | [`place`] | where the URI of a photo leads, however it is spelt |
 //! | [`records`] | the format of records on disk and in the log |
 //! | [`codec`] | conversion between the wire format and the domain types |
 
@@ -28,6 +29,7 @@ pub mod event;
 pub mod leader;
 pub mod limits;
 mod money;
+pub mod place;
 pub mod plan;
 pub mod policy;
 pub mod query;

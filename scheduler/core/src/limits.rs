@@ -114,6 +114,12 @@ pub const HOLDERS_MAX: usize = 100_000;
 pub const WORKER_KNOWN_FOR: u64 = 7 * 24 * 3600 * SECOND;
 /// Maximum number of secrets (login codes, bearer tokens and workers' tokens) at once.
 pub const SECRETS_MAX: usize = 10_000;
+/// Maximum number of places of photos, in all environments together.
+pub const PLACES_MAX: usize = 10_000;
+/// Maximum number of places that one request adds or removes.
+pub const PLACES_AT_ONCE_MAX: usize = 100;
+/// Longest place of photos, in bytes.
+pub const PLACE_BYTES_MAX: usize = 1_024;
 /// Longest time for which a secret is valid, in µs: a year.
 pub const SECRET_LASTS_MAX: u64 = 365 * 24 * 3600 * SECOND;
 /// Longest name of a document, in bytes: enough for `report/` and the longest name of a visit.

@@ -22,6 +22,7 @@ pub(crate) mod work;
 
 use cluster::environments::Environments;
 use cluster::members::Members;
+use cluster::places::OwnedPlace;
 use fleet::control::Controls;
 use fleet::decisions::Decisions;
 use fleet::launches::Launches;
@@ -44,6 +45,7 @@ pub use cluster::access::{self, Access, Holder, Purpose, Secret, Subject};
 pub use cluster::audit::{self, AuditRecord, AuditTrail};
 pub use cluster::environments::{Counts, Environment, Quota};
 pub use cluster::members::{Founder, Member, PeerRefusal, Role, Voters, admits};
+pub use cluster::places::PLACE_FIELD;
 pub use cluster::settings::{Setting, Settings};
 pub use fleet::buying::{Settled, Started};
 pub use fleet::control::{Brake, Control, Trial};
@@ -91,6 +93,7 @@ mod number {
     pub const UPLOADS: u8 = 27;
     pub const IDS: u8 = 28;
     pub const VISITS: u8 = 29;
+    pub const PLACES: u8 = 35;
 }
 
 /// The error for a state whose cluster version this build does not know.
@@ -186,6 +189,8 @@ pub struct State {
     pub documents: Documents,
     /// Visits to stores, and which jobs belong to them.
     pub visits: Visits,
+    /// The places of photos that belong to environments, by their keys.
+    places: Table<String, OwnedPlace>,
     /// The time from which ids are counted, in µs since 1970. While this table is empty, ids are log indexes. See
     /// [`State::id_of`].
     ids_from: Table<(), u64>,
@@ -254,6 +259,7 @@ impl State {
             audit: AuditTrail::new(number::AUDIT),
             documents: Documents::new(number::DOCUMENTS, number::UPLOADS),
             visits: Visits::new(number::VISITS),
+            places: Table::new(number::PLACES),
             ids_from: Table::new(number::IDS),
         }
     }
@@ -397,8 +403,12 @@ impl State {
                 purpose,
                 lasts,
                 uses,
-            } => self.secret_add(context, hash, purpose, *lasts, *uses),
-            Command::Enrol { hash, subject } => self.enrol(context, hash.as_ref(), subject.as_ref()),
+                authority,
+            } => self.secret_add(context, hash, purpose, *lasts, *uses, authority),
+            Command::Enrol { hash, subject, until } => {
+                self.enrol(context, hash.as_ref(), subject.as_ref(), *until)
+            }
+            Command::Revoke { what } => self.revoke(context, what),
             Command::SecretUsed { hash } => self.secret_used(context, hash),
             Command::AuditCalls(_) => Ok(Reply::Done),
             Command::AuditFor { days } => self.audit_for(*days),

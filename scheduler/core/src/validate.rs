@@ -145,9 +145,16 @@ pub(crate) fn packed_photos(photos: &Photos) -> Result<(), CommandError> {
     }
 }
 
-/// Checks the name and the new weight of an environment. Its new limits need no check: all values are valid.
+/// Checks the name, the new weight and the number of new places of an environment. Its new limits need no check: all values are valid.
 pub fn quota(change: &SetQuota) -> Result<(), CommandError> {
     name("name", &change.name, false)?;
+    if change.places().count() > PLACES_AT_ONCE_MAX {
+        return Err(too_many(
+            "add_photos",
+            PLACES_AT_ONCE_MAX,
+            "places in one request",
+        ));
+    }
     match change.weight {
         Some(weight) if !(1..=WEIGHT_MAX).contains(&weight) => {
             Err(invalid("weight", format!("must be 1 to {WEIGHT_MAX}")))

@@ -58,6 +58,13 @@ pub const JOB_MINUTES: u16 = 7;
 pub const STARTS: u16 = 7;
 /// From this version on, each visit to a store has a record ([`crate::state::visits`]).
 pub const VISITS: u16 = 8;
+/// From this version on, environments can have places of photos ([`crate::place`]).
+pub const PLACES: u16 = 8;
+/// From this version on, a worker or a single secret can be revoked. The state also knows when certificates expire, and
+/// which authority an invitation names.
+pub const REVOCATION: u16 = 8;
+/// From this version on, the audit log has restores and visits, and says what a document is.
+pub const AUDIT_DETAILS: u16 = 8;
 /// The version after the newest one that a release offers. To test upgrades, the Cargo feature `next` makes a build
 /// that offers this version too. The version brings nothing new yet.
 pub const NEXT: u16 = 9;

@@ -7,7 +7,7 @@ use crate::policy::BuyingPolicy;
 use crate::records::Photos;
 use crate::reply::{CommandError, Reply};
 use crate::request::{Answer, Mismatch, Request};
-use crate::state::cluster::access::{Purpose, Role, Subject};
+use crate::state::cluster::access::{Purpose, Revocation, Role, Subject};
 use crate::state::cluster::members::Founder;
 use crate::state::cluster::settings::Setting;
 use crate::state::work::jobs::Phase;
@@ -170,9 +170,10 @@ commands! {
     Ban { pool: Pool, until: Option<Time>, why: String };
     UserSet { environment: String, name: String, role: Role };
     UserRevoke { environment: String, name: String };
-    SecretAdd { hash: [u8; 32], purpose: Purpose, lasts: u64, uses: u32 };
+    SecretAdd { hash: [u8; 32], purpose: Purpose, lasts: u64, uses: u32, authority: String };
+    Revoke { what: Revocation };
     SecretUsed { hash: [u8; 32] };
-    Enrol { hash: Option<[u8; 32]>, subject: Option<Subject> }
+    Enrol { hash: Option<[u8; 32]>, subject: Option<Subject>, until: Option<Time> }
         -> Enrolled: Reply::Enrolled { serial, subject, role } => Enrolled { serial, subject, role };
     AuditFor { days: u32 };
     DocumentSent { environment: String, name: String, revision: u64, sent: Sent };

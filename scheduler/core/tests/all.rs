@@ -14,6 +14,7 @@ mod limits;
 mod minutes;
 mod observing;
 mod peers;
+mod places;
 mod pools;
 mod properties;
 mod ready;

@@ -64,7 +64,7 @@ fn switched_off(seconds: u64, ahead: &[u64]) -> Stage {
     stage
 }
 
-fn switch_off(stage: &mut Stage, seconds: u64, ahead: &[u64]) {
+pub fn switch_off(stage: &mut Stage, seconds: u64, ahead: &[u64]) {
     for id in 1..=3 {
         stage.crash(id);
     }

@@ -120,6 +120,7 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
         purpose: Purpose::Login(user),
         lasts: 3_600 * SECOND,
         uses: 2,
+        authority: String::new(),
     };
     admin(&mut stage, code);
     for _ in 0..2 {
@@ -127,6 +128,7 @@ fn seen_by_north(version: u16, others: [usize; TIMES]) -> Vec<String> {
         let enrol = Command::Enrol {
             hash: Some(CODE),
             subject: None,
+            until: None,
         };
         seen.push(format!("{:?}", admin(&mut stage, enrol)));
     }

@@ -300,7 +300,7 @@ fn of_appends() {
     assert_eq!(field(ask(&mut stage, append(APPENDS_PER_JOB_MAX))), "photos");
 }
 
-fn join(adjust: impl FnOnce(&mut Join)) -> Request {
+pub fn join(adjust: impl FnOnce(&mut Join)) -> Request {
     let mut join = Join {
         name: "w".into(),
         nonce: 1,

@@ -435,11 +435,11 @@ mod tests {
             let said = wrong(body);
             assert!(said.contains(why), "{body}: {said}");
         }
-        let long = || record("ObjectCreated:Put", &"k".repeat(1_020));
-        assert!(wrong(&json!({"Records": [long()]}).to_string()).contains("longer than 1024 bytes"));
+        let long = || record("ObjectCreated:Put", &"k".repeat(4_090));
+        assert!(wrong(&json!({"Records": [long()]}).to_string()).contains("longer than 4096 bytes"));
         // Valid photos in the same message are still used.
         let all = heard(&json!({"Records": [record("ObjectCreated:Put", "a.jpg"), long()]}));
         assert_eq!(all.notices, [photo("shelf", "s3://shelf/a.jpg?etag=0a1b")]);
-        assert!(matches!(&all.errors[..], [why] if why.contains("longer than 1024 bytes")));
+        assert!(matches!(&all.errors[..], [why] if why.contains("longer than 4096 bytes")));
     }
 }

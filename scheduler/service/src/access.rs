@@ -5,13 +5,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::codec;
 use rebound_core::query::{GetAccess, GetAudit};
-use rebound_core::state::access::{Holder, Purpose, Secret, Subject};
+use rebound_core::state::access::{Purpose, Subject, secret_id};
+use rebound_core::version::REVOCATION;
 use rebound_core::write::{AuditFor, SecretAdd, UserRevoke, UserSet};
 use rebound_proto::v1;
 use rebound_tls::{Authority, EC2, Role, Who, fingerprint};
 
 use crate::authz::{ADMIN, READ, Rule};
-use crate::backend::users::{core_role, hash, role_of};
+use crate::backend::users::{core_role, hash};
 use crate::backend::{FIRST_ADMIN, wall_us};
 use crate::call::calls;
 use crate::context::{CallContext, Login, Principal};
@@ -19,6 +20,9 @@ use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
 
 mod certificates;
+mod holders;
+
+use holders::{holders, revoke_token, revoke_worker};
 
 /// How long a login code, a joining token or an added server's invitation is valid by default, in µs.
 const SECRET_LASTS: u64 = 3_600_000_000;
@@ -35,6 +39,8 @@ calls! {
     "Access/Holders", ADMIN => holders(v1::HoldersRequest) -> v1::HoldersReply;
     "Access/SetUser", ADMIN => set_user(v1::SetUserRequest) -> v1::SetUserReply;
     "Access/RevokeUser", ADMIN => revoke_user(v1::RevokeUserRequest) -> v1::RevokeUserReply;
+    "Access/RevokeWorker", ADMIN => revoke_worker(v1::RevokeWorkerRequest) -> v1::RevokeWorkerReply;
+    "Access/RevokeToken", ADMIN => revoke_token(v1::RevokeTokenRequest) -> v1::RevokeTokenReply;
     "Access/AddToken", ADMIN => add_token(v1::AddTokenRequest) -> v1::AddTokenReply;
     "Access/Audit", ADMIN => audit(v1::AuditRequest) -> v1::AuditReply;
     "Access/KeepAudit", ADMIN => keep_audit(v1::KeepAuditRequest) -> v1::KeepAuditReply;
@@ -45,10 +51,13 @@ async fn enrol(
     call: &CallContext,
     request: v1::EnrolRequest,
 ) -> Result<v1::EnrolReply, ApiError> {
-    use ErrorCode::{InvalidArgument, PermissionDenied, Unauthenticated};
+    use ErrorCode::{Aborted, InvalidArgument, PermissionDenied, Unauthenticated};
     let enrolled = certificates::enrol(service, call, request).await;
     enrolled.inspect_err(|error| {
-        if matches!(error.code, InvalidArgument | PermissionDenied | Unauthenticated) {
+        if matches!(
+            error.code,
+            Aborted | InvalidArgument | PermissionDenied | Unauthenticated
+        ) {
             service.audit(call, "Access/Enrol", &error.message);
         }
     })
@@ -81,54 +90,6 @@ async fn who_am_i(
     })
 }
 
-async fn holders(
-    service: &Service,
-    call: &CallContext,
-    request: v1::HoldersRequest,
-) -> Result<v1::HoldersReply, ApiError> {
-    let all = service.read(call, request.timeout_us, GetAccess).await?;
-    let named = |subject: &Subject| match subject {
-        Subject::User { environment, name } => ("user", environment.clone(), name.clone()),
-        Subject::Worker { machine } => ("worker", String::new(), machine.clone()),
-    };
-    let holder = |(subject, holder): (Subject, Holder)| {
-        let (kind, environment, name) = named(&subject);
-        v1::Holder {
-            kind: kind.to_owned(),
-            environment,
-            name,
-            role: holder
-                .role
-                .map(|role| role_of(role).name().to_owned())
-                .unwrap_or_default(),
-            revoked: holder.revoked,
-            made_us: holder.made.0,
-            by: holder.by,
-        }
-    };
-    let secret = |(_, secret): ([u8; 32], Secret)| {
-        let (kind, of) = match &secret.purpose {
-            Purpose::Login(of) => ("login", Some(of)),
-            Purpose::Bearer(of) => ("token", Some(of)),
-            Purpose::Workers => ("workers", None),
-        };
-        let (_, environment, name) = of.map(named).unwrap_or_default();
-        v1::SecretInfo {
-            kind: kind.to_owned(),
-            environment,
-            name,
-            expires_us: secret.expires.0,
-            left: secret.left,
-            used_us: secret.used.map_or(0, |time| time.0),
-            by: secret.by,
-        }
-    };
-    Ok(v1::HoldersReply {
-        holders: all.holders.into_iter().map(holder).collect(),
-        secrets: all.secrets.into_iter().map(secret).collect(),
-    })
-}
-
 async fn set_user(
     service: &Service,
     call: &CallContext,
@@ -151,6 +112,8 @@ async fn set_user(
         name: name.clone(),
     };
     let role = core_role(role);
+    let before = service.read(call, timeout_us, GetAccess).await?.holders;
+    let reply = holders::effects_of_setting(&before, &environment, &name, role);
     service
         .write(
             call,
@@ -169,7 +132,11 @@ async fn set_user(
     };
     let lasts = if lasts_us == 0 { default } else { lasts_us };
     let invitation = Some(add_secret(service, call, timeout_us, purpose, lasts, 1).await?);
-    Ok(v1::SetUserReply { invitation })
+    Ok(v1::SetUserReply {
+        invitation,
+        authorities: service.host.trusted_authorities(),
+        ..reply
+    })
 }
 
 async fn revoke_user(
@@ -262,7 +229,10 @@ async fn add_secret(
     lasts: u64,
     uses: u32,
 ) -> Result<v1::Invitation, ApiError> {
-    service.authority()?;
+    let mut authority = fingerprint(service.authority()?.certificate());
+    if service.users.version() < REVOCATION {
+        authority.clear();
+    }
     let secret = hex::encode(rand::random::<[u8; SECRET_BYTES]>());
     let hash = hash(&secret);
     service
@@ -274,10 +244,14 @@ async fn add_secret(
                 purpose,
                 lasts,
                 uses,
+                authority,
             },
         )
         .await?;
-    service.invitation(secret, wall_us().saturating_add(lasts))
+    Ok(v1::Invitation {
+        id: secret_id(&hash),
+        ..service.invitation(secret, wall_us().saturating_add(lasts))?
+    })
 }
 
 impl Service {
@@ -300,6 +274,7 @@ impl Service {
             fingerprint: fingerprint(self.authority()?.certificate()),
             secret,
             expires_us,
+            id: String::new(),
         })
     }
 }

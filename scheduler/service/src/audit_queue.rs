@@ -57,7 +57,7 @@ impl Pending {
 }
 
 impl AuditQueue {
-    /// AuditQueue a call that was refused, or one that this server answers without writing a command to the log.
+    /// Notes a call that was refused, or one that this server answers without writing a command to the log.
     pub fn call(&self, call: AuditedCall) {
         self.waiting().add(AuditedCall { times: 1, ..call });
         self.0.news.notify_one();

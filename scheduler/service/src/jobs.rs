@@ -3,6 +3,8 @@
 use rebound_core::codec::client;
 use rebound_core::command::Open;
 use rebound_core::query::{GetJob, GetResults, GetTask, ListAllJobs, ListJobs};
+use rebound_core::reply::RequestError;
+use rebound_core::state::PLACE_FIELD;
 use rebound_core::types::{JobId, TraceId};
 use rebound_core::write::{Append, Cancel, Close, Opened};
 use rebound_proto::v1;
@@ -43,6 +45,7 @@ pub(crate) async fn open_job(
         .node
         .write(origin, open)
         .await
+        .inspect_err(|error| audit_place(service, call, "Jobs/Open", error))
         .map_err(|error| call.node_error(error))?;
     (opened.placeable, opened.outlook) = call.prospects(opened.placeable, opened.outlook);
     Ok(opened)
@@ -55,7 +58,15 @@ pub(crate) async fn append_photos(
     timeout_us: u64,
     append: Append,
 ) -> Result<u64, NodeError> {
-    service.write(call, timeout_us, append).await
+    let appended = service.write(call, timeout_us, append).await;
+    appended.inspect_err(|error| audit_place(service, call, "Jobs/Append", error))
+}
+
+/// Records a call that was refused because of a photo's place. The record leaves out the photo's address.
+fn audit_place(service: &Service, call: &CallContext, name: &str, error: &NodeError) {
+    if matches!(error, NodeError::Refused(RequestError::Rejected(why)) if why.field() == PLACE_FIELD) {
+        service.audit(call, name, "a photo is in no place of the environment");
+    }
 }
 
 /// Closes a job to further photos.
@@ -187,7 +198,7 @@ async fn results(
     };
     let page = service.load(call, request.timeout_us, query).await?;
     let results = page.results.into_iter().map(|(task, uri, record)| {
-        let mut result = client::result(task, uri, record);
+        let mut result = client::result(task, call.uri(uri), record);
         result.given = call.fence(result.given);
         result
     });
@@ -212,7 +223,7 @@ async fn task(
         record,
         attempts,
     } = service.load(call, request.timeout_us, query).await?;
-    let mut reply = client::task(&view, uri, record, attempts);
+    let mut reply = client::task(&view, call.uri(uri), record, attempts);
     let attempts = reply.attempts_made.iter_mut().map(|one| &mut one.given);
     let result = reply.result.iter_mut().map(|one| &mut one.given);
     for fence in attempts.chain(result).chain([&mut reply.given]) {

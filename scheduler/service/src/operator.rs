@@ -1,7 +1,9 @@
 //! The calls about members, workers, settings, backups and diagnosis of the cluster.
 
+use std::time::Duration;
+
 use rebound_core::codec::{self, client, settings};
-use rebound_core::query::{GetSettings, ListEnvironments, ListMembers, ListWorkers, WorkerView};
+use rebound_core::query::{GetSettings, ListEnvironments, ListMembers, ListTenants, ListWorkers, WorkerView};
 use rebound_core::state::{Founder, Member};
 use rebound_core::types::{ReplicaId, WorkerId};
 use rebound_core::write::{
@@ -11,6 +13,7 @@ use rebound_core::write::{
 use rebound_proto::v1;
 
 use crate::authz::{ADMIN, READ, Rule};
+use crate::backend::{Consistency, Origin};
 use crate::call::calls;
 use crate::context::{CallContext, Scope};
 use crate::error::ApiError;
@@ -23,6 +26,8 @@ pub use backup::BackupFrames;
 /// The environment of pings, which only increment a counter to test whether the cluster commits. A caller who sees only
 /// its own environment pings in that environment instead.
 const PROBE_ENVIRONMENT: &str = "_probe";
+/// How long a status waits for the replica. A server must give its status also while its replica hangs.
+const STATUS_WAIT: Duration = Duration::from_millis(200);
 
 calls! {
     /// The calls about the cluster itself.
@@ -49,9 +54,10 @@ calls! {
 
 async fn status(
     service: &Service,
-    _: &CallContext,
+    call: &CallContext,
     _: v1::StatusRequest,
 ) -> Result<v1::StatusReply, ApiError> {
+    let environments_without_places = environments_without_places(service, call).await;
     let (node, host) = (service.node.status(), &service.host);
     let status = &node.status;
     let member = |(id, member): (ReplicaId, Member)| v1::Member {
@@ -95,11 +101,38 @@ async fn status(
         refused_proposals: status.refusals.proposals,
         certificate_until_us: host.certificate_until_us(),
         differs_from: host.differs_from().into_iter().map(|id| id.0).collect(),
+        environments_without_places,
     })
 }
 
-async fn backup(service: &Service, _: &CallContext, _: v1::BackupRequest) -> Result<BackupFrames, ApiError> {
-    backup::stream(service).await
+/// The tenants that are not confined to places, if this server leads and the cluster has several tenants.
+async fn environments_without_places(service: &Service, call: &CallContext) -> Vec<String> {
+    if service.must_lead().is_err() {
+        return Vec::new();
+    }
+    let origin = Origin::internal(call.home(), call.actor());
+    let read = service.node.read(origin, Consistency::Stale, ListTenants);
+    let Ok(Ok((mut tenants, _))) = tokio::time::timeout(STATUS_WAIT, read).await else {
+        return Vec::new();
+    };
+    tenants.remove(PROBE_ENVIRONMENT);
+    let is_shared = tenants.len() > 1;
+    tenants.retain(|_, is_confined| is_shared && !*is_confined);
+    tenants.into_keys().collect()
+}
+
+async fn backup(
+    service: &Service,
+    call: &CallContext,
+    _: v1::BackupRequest,
+) -> Result<BackupFrames, ApiError> {
+    let frames = backup::stream(service).await?;
+    let what = format!(
+        "Operator/Backup: a backup of all data, from server {}",
+        service.host.id()
+    );
+    service.audit_now(call, &what).await;
+    Ok(frames)
 }
 
 async fn ping(
@@ -198,7 +231,7 @@ async fn set_environment(
     request: v1::SetEnvironmentRequest,
 ) -> Result<v1::EnvironmentsReply, ApiError> {
     let timeout_us = request.timeout_us;
-    service.write(call, timeout_us, settings::allot(request)).await?;
+    service.write(call, timeout_us, settings::allot(request)?).await?;
     environments(service, call, v1::EnvironmentsRequest { timeout_us })
         .await
         .map_err(ApiError::after_write)
@@ -309,6 +342,8 @@ async fn transfer_leader(
 ) -> Result<v1::TransferLeaderReply, ApiError> {
     let to = (request.to != 0).then_some(ReplicaId(request.to));
     let leader = service.write(call, request.timeout_us, Transfer { to }).await?;
+    let what = format!("Operator/TransferLeader: the lead goes to server {leader}");
+    service.audit_now(call, &what).await;
     Ok(v1::TransferLeaderReply { leader: leader.0 })
 }
 

@@ -1,6 +1,8 @@
 //! What followers pass on to the leader. They pass on requests for certificates and workers' questions, because the
 //! caller may be unable to reach the leader. They also pass on what their [audit queue](crate::audit_queue) holds.
 
+use std::time::Duration;
+
 use rebound_core::command::Command;
 use rebound_core::records::table::{decode, encode};
 use rebound_core::reply::{Reply, RequestError};
@@ -15,10 +17,12 @@ use crate::call::calls;
 use crate::context::{CallContext, DEFAULT_ENVIRONMENT};
 use crate::error::{ApiError, ErrorCode};
 use crate::files::answer_worker;
-use crate::service::Service;
+use crate::service::{Service, audited};
 
 /// Maximum number of commands that this server passes on to the leader at once: each needs a connection.
 static PASSED_ON: Semaphore = Semaphore::const_new(16);
+/// How long a call waits for its audit record to be written.
+const AUDIT_WAIT: Duration = Duration::from_secs(1);
 
 calls! {
     /// The calls of other servers.
@@ -135,6 +139,16 @@ impl Service {
     /// Writes what the audit queue collects to the cluster's log. Runs as long as this server.
     pub async fn write_audit_queue(&self) {
         self.audit_queue().run(|command| self.write_note(command)).await;
+    }
+
+    /// Records a rare call at once, so that the record neither waits behind refused calls nor is lost with this server.
+    /// Without a leader, the record goes into the audit queue.
+    pub(crate) async fn audit_now(&self, call: &CallContext, name: &str) {
+        let note = audited(call, name, "");
+        let written = self.write_note(Command::AuditCalls(vec![note.clone()]));
+        if tokio::time::timeout(AUDIT_WAIT, written).await != Ok(true) {
+            self.audit_queue().call(note);
+        }
     }
 
     /// False if the note must be sent again.

@@ -14,12 +14,13 @@ use rebound_core::query::{GetDocument, GetPhotos, GetResults, GetVisit, JobView,
 use rebound_core::replica::DocumentTask;
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::state::visits::{CATALOGUE, REPLACES_LABEL, VisitRef, VisitState, label};
-use rebound_core::types::JobId;
+use rebound_core::types::{Caller, JobId};
 use rebound_core::write::DocumentSent;
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Report, is_unknown_store};
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Answer, Outcome, Photo, Visit};
+use rebound_text::hide_signature;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
@@ -282,6 +283,21 @@ impl Reports {
         content: Vec<u8>,
         finish: Finish,
     ) -> Result<u64, RequestError> {
+        let by = Origin::internal(environment, actor).by;
+        self.put_for(&by, name, after, content, finish).await
+    }
+
+    /// Like [`Self::put`], for a caller whose address the audit log must have.
+    pub async fn put_for(
+        &self,
+        by: &Caller,
+        name: &str,
+        after: u64,
+        content: Vec<u8>,
+        finish: Finish,
+    ) -> Result<u64, RequestError> {
+        let mut origin = Origin::internal(&by.environment, &by.actor);
+        origin.by.from.clone_from(&by.from);
         let (mut upload, mut revision, mut finish) = (0, 0, Some(finish));
         for (number, content, is_last) in Part::split(&Bytes::from(content)) {
             let part = Part {
@@ -292,10 +308,7 @@ impl Reports {
                 content,
                 finish: if is_last { finish.take() } else { None },
             };
-            let written = self
-                .node
-                .write(Origin::internal(environment, actor), part)
-                .await?;
+            let written = self.node.write(origin.clone(), part).await?;
             (upload, revision) = (written.upload, written.revision);
         }
         Ok(revision)
@@ -349,7 +362,11 @@ fn photo(job: JobId, task: u64, uri: &str, outcome: Outcome) -> Photo {
     Photo {
         job: job.0,
         task,
-        uri: uri.split('?').next().unwrap_or_default().to_owned(),
+        uri: hide_signature(uri)
+            .split('?')
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
         outcome,
     }
 }

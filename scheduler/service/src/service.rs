@@ -96,18 +96,7 @@ impl Service {
 
     /// Records a call in the audit log. `why` is the reason why it was refused; it is empty if the call was answered.
     pub fn audit(&self, call: &CallContext, name: &str, why: &str) {
-        let mut name = name.to_owned();
-        if call.home() != call.environment() {
-            name = format!("{name} in environment {}", call.environment());
-        }
-        self.audit.call(AuditedCall {
-            environment: call.home().to_owned(),
-            actor: call.actor().to_owned(),
-            from: call.address().to_owned(),
-            call: name,
-            why: why.to_owned(),
-            times: 1,
-        });
+        self.audit.call(audited(call, name, why));
     }
 
     /// Adds the leader's address to an error that says "not leader".
@@ -187,6 +176,22 @@ impl Service {
                 .load(call.origin(timeout_us), consistency(call), query)
                 .await,
         )
+    }
+}
+
+/// The note of a call for the audit log; see [`Service::audit`].
+pub(crate) fn audited(call: &CallContext, name: &str, why: &str) -> AuditedCall {
+    let mut name = name.to_owned();
+    if call.home() != call.environment() {
+        name = format!("{name} in environment {}", call.environment());
+    }
+    AuditedCall {
+        environment: call.home().to_owned(),
+        actor: call.actor().to_owned(),
+        from: call.address().to_owned(),
+        call: name,
+        why: why.to_owned(),
+        times: 1,
     }
 }
 

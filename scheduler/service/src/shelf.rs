@@ -138,7 +138,8 @@ async fn keep_pack_shots(
         note: last.note.clone(),
         ..Finish::default()
     };
-    let written = reports.put(environment, call.actor(), CATALOGUE, last.after, content, finish);
+    let by = call.caller();
+    let written = reports.put_for(&by, CATALOGUE, last.after, content, finish);
     let revision = written.await?;
     reports.expect_catalogue(environment, revision);
     Ok(Some(revision))

@@ -5,9 +5,11 @@ use rebound_core::query::JobView;
 use rebound_core::replica::Outlook;
 use rebound_core::reply::{CommandError, RequestError};
 use rebound_core::types::Index;
+use rebound_text::hide_signature;
+use rebound_tls::{Role, Who};
 
 use crate::backend::NodeError;
-use crate::context::{CallContext, Scope};
+use crate::context::{CallContext, Principal, Scope};
 
 impl CallContext {
     /// A position in the log as the caller may see it. All environments share the log, so positions tell how much others
@@ -23,6 +25,16 @@ impl CallContext {
     /// positions get 1 for every attempt, because 0 means that there is no attempt.
     pub(crate) fn fence(&self, given: Index) -> Index {
         self.position(given).max(given.min(1))
+    }
+
+    /// A photo's URI as the caller may see it. Only those who may submit get its signature, which opens the photo.
+    pub(crate) fn uri(&self, uri: String) -> String {
+        match self.principal() {
+            Principal::Holder(Who::Client {
+                role: Role::Reader, ..
+            }) => hide_signature(&uri).into_owned(),
+            _ => uri,
+        }
     }
 
     /// A job as the caller may see it. For a tenant, the job's estimated end and its reason for waiting are filtered,
@@ -60,11 +72,18 @@ impl CallContext {
 #[cfg(test)]
 mod tests {
     use rebound_proto::v1;
-    use rebound_tls::Role;
 
     use super::*;
     use crate::context::tests::{ada, naming};
     use crate::error::ApiError;
+
+    #[test]
+    fn readers_get_no_signature() {
+        let signed = "https://img.example/1.jpg?sig=f00";
+        let seen_by = |role| naming(&ada(role), None).uri(signed.to_owned());
+        assert_eq!(seen_by(Role::Reader), "https://img.example/1.jpg");
+        assert_eq!(seen_by(Role::Submitter), signed);
+    }
 
     #[test]
     fn callers_of_one_environment_do_not_learn_what_all_do_together() {

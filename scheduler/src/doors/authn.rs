@@ -4,7 +4,7 @@ use http::HeaderMap;
 use rebound_service::audit_queue::AuditQueue;
 use rebound_service::backend::Users;
 use rebound_service::{ApiError, Login, Principal};
-use rebound_tls::{Certificate, Proof, Refusal};
+use rebound_tls::{Certificate, Proof, Refusal, Who};
 
 use super::conn_limits::Remote;
 use crate::config::TlsMode;
@@ -32,7 +32,7 @@ impl Authenticator {
                 admitted.map(|()| Principal::Holder(certificate.name.who.clone()))
             }
             Proof::Refused(why @ Refusal::Expired(_)) => Err(format!(
-                "{why}; get a new one with `rebound login` and a new invitation; agents need --invitation"
+                "{why}; people run `rebound login` with a new invitation; agents join again with their --invitation"
             )),
             Proof::Refused(why) => Err(why.to_string()),
             Proof::Plain if !is_open => Err(
@@ -46,6 +46,14 @@ impl Authenticator {
             Proof::Plain | Proof::Anonymous => Ok(Principal::Stranger),
         };
         principal.map_err(ApiError::unauthenticated)
+    }
+
+    /// Refuses a server that was removed from the cluster, and passes everybody else on.
+    pub fn unless_removed(&self, principal: Principal) -> Result<Principal, ApiError> {
+        if let Principal::Holder(Who::Server(id)) = principal {
+            self.users.check_member(id).map_err(ApiError::unauthenticated)?;
+        }
+        Ok(principal)
     }
 
     /// What a caller whom [`Self::principal`] has accepted presents.

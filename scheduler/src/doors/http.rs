@@ -118,7 +118,8 @@ fn may_see(pages: &Pages, remote: &Remote, headers: &HeaderMap) -> Result<(), St
     if remote.is_local() {
         return Ok(());
     }
-    match pages.authn.principal(remote, headers) {
+    let principal = pages.authn.principal(remote, headers);
+    match principal.and_then(|principal| pages.authn.unless_removed(principal)) {
         Ok(
             Principal::Local
             | Principal::Holder(

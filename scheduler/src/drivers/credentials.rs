@@ -67,6 +67,7 @@ impl ServerCredentials {
             tokio::spawn(live.clone().follow());
             tokio::spawn(keep_renewed(
                 credentials.signer.clone(),
+                live.clone(),
                 config.tls.folder(&config.data_dir),
             ));
         }
@@ -281,13 +282,19 @@ fn reload_and_renew(signer: &Signer, folder: &Path) -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Calls [`reload_and_renew`] periodically to renew certificates that expire soon. [`Live::follow`] loads the renewed
-/// ones.
-async fn keep_renewed(signer: Signer, folder: PathBuf) {
+/// Like [`reload_and_renew`], and presents a renewed certificate at once: new invitations already name its authority.
+fn refresh(signer: &Signer, live: &Live, folder: &Path) -> Result<(), SetupError> {
+    reload_and_renew(signer, folder)?;
+    live.reload()?;
+    Ok(())
+}
+
+/// Calls [`refresh`] periodically.
+async fn keep_renewed(signer: Signer, live: Arc<Live>, folder: PathBuf) {
     let mut said = String::new();
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
-        let failed = reload_and_renew(&signer, &folder)
+        let failed = refresh(&signer, &live, &folder)
             .err()
             .map(|error| error.to_string())
             .unwrap_or_default();
@@ -327,8 +334,14 @@ mod tests {
             held.authorities.push(new.certificate().clone());
             held.save(&folder).unwrap();
         }
-        reload_and_renew(&signer, &folder).unwrap();
+        let live = Live::open(&folder).unwrap();
+        refresh(&signer, &live, &folder).unwrap();
         assert_eq!(signed_by(&folder), *new.certificate());
+        assert_eq!(
+            live.credentials().chain[1],
+            *new.certificate(),
+            "it is presented at once"
+        );
         assert_eq!(signed_by(&folder.join(ADMIN)), *new.certificate());
         assert_eq!(
             Credentials::load(&folder).unwrap().authorities.len(),

@@ -64,6 +64,7 @@ impl Access {
                 purpose,
                 lasts,
                 uses,
+                ..
             } => {
                 let other = self.usable(hash).is_some_and(|one| one.0 != *purpose);
                 if !other && purpose.subject().is_none_or(|user| self.is_valid(user)) {
@@ -71,7 +72,7 @@ impl Access {
                     self.secrets.insert(*hash, kept);
                 }
             }
-            Command::Enrol { hash, subject } => self.enrol(id, hash.as_ref(), subject.as_ref()),
+            Command::Enrol { hash, subject, .. } => self.enrol(id, hash.as_ref(), subject.as_ref()),
             _ => {}
         }
     }

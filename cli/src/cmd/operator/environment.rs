@@ -1,10 +1,10 @@
-//! `rebound operator environment`: each environment's share of the workers, and its limits.
+//! `rebound operator environment`: each environment's share of the workers, its limits, and the places of its photos.
 
 use clap::{Args, Subcommand};
 use rebound_api::settings::EnvironmentView;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::{Align, Table};
+use rebound_console::output::{Align, Table, clean};
 use rebound_core::limits::WEIGHT_MAX;
 use rebound_proto::v1::SetEnvironmentRequest;
 
@@ -13,7 +13,7 @@ use rebound_proto::v1::SetEnvironmentRequest;
 pub enum EnvironmentCommand {
     /// List environments with their usage and limits: all of them for admins, only their own for others
     List,
-    /// Change an environment's share or limits, or create it; a limit of 0 restores the default from
+    /// Change an environment's share, limits or photo places, or create it; a limit of 0 restores the default from
     /// `rebound operator settings`
     Set(SetArgs),
 }
@@ -35,6 +35,13 @@ pub struct SetArgs {
     /// Maximum number of photos assigned to workers at the same time
     #[arg(long, value_name = "N")]
     max_given: Option<u64>,
+    /// Add a place of photos: a folder, a bucket or a URL. Only this environment may use it, and the environment may
+    /// use only its places. Repeatable
+    #[arg(long, value_name = "PREFIX")]
+    photos: Vec<String>,
+    /// Remove a place of photos. Repeatable
+    #[arg(long, value_name = "PREFIX")]
+    remove_photos: Vec<String>,
 }
 
 /// Runs a `rebound operator environment` command.
@@ -50,19 +57,39 @@ pub async fn run(ctx: &mut Context, command: EnvironmentCommand) -> Result<Exit,
                 max_waiting: args.max_waiting,
                 max_jobs: args.max_jobs,
                 max_given: args.max_given,
+                add_photos: args.photos,
+                remove_photos: args.remove_photos,
             };
             let limits = [change.max_waiting, change.max_jobs, change.max_given];
-            if change.weight.is_none() && limits == [None; 3] {
+            let has_places = !change.add_photos.is_empty() || !change.remove_photos.is_empty();
+            if change.weight.is_none() && limits == [None; 3] && !has_places {
                 return Err(Failure::usage(
-                    "nothing to change; name --weight, --max-waiting, --max-jobs or --max-given",
+                    "nothing to change; name --weight, --max-waiting, --max-jobs, --max-given, --photos or --remove-photos",
                 ));
             }
-            client.set_environment(change).await?
+            let (name, adds) = (change.name.clone(), !change.add_photos.is_empty());
+            let all = client.set_environment(change).await?;
+            // A server of an earlier build ignores the fields that it does not know.
+            if adds && all.iter().any(|one| one.name == name && one.photos.is_empty()) {
+                return Err(Failure::failed(
+                    "the leader's build knows no photo places; upgrade the servers",
+                ));
+            }
+            all
         }
     };
     let views: Vec<EnvironmentView> = environments.into_iter().map(Into::into).collect();
-    ctx.out
-        .many(&views, |out, views| out.table(&mut environments_table(views)))?;
+    ctx.out.many(&views, |out, views| {
+        out.table(&mut environments_table(views))?;
+        for view in views.iter().filter(|view| !view.photos.is_empty()) {
+            out.line(&clean(&format!(
+                "Photos of {}: {}",
+                view.name,
+                view.photos.join(" ")
+            )))?;
+        }
+        Ok(())
+    })?;
     Ok(Exit::Ok)
 }
 

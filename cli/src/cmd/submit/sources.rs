@@ -55,7 +55,7 @@ pub fn read(args: &JobArgs) -> Result<JobFile, Failure> {
                 let named = |error: SpecError| {
                     if error.file.is_empty() {
                         SpecError {
-                            file: source.clone(),
+                            file: rebound_text::hide_signature(&source).into_owned(),
                             ..error
                         }
                     } else {

@@ -3,8 +3,9 @@
 use rebound_proto::v1;
 
 use crate::command::SetQuota;
+use crate::place::Place;
+use crate::query::EnvironmentView;
 use crate::reply::CommandError;
-use crate::state::cluster::environments::{Environment, Quota};
 use crate::state::cluster::settings::{Setting, Settings, Unit};
 
 /// Converts requested changes of settings, in their order. Each must name an existing setting.
@@ -49,20 +50,28 @@ pub fn settings(own: &Settings) -> Vec<v1::Setting> {
     Setting::ALL.iter().map(setting).collect()
 }
 
-/// Converts a request to change an environment's allotment (its weight and limits).
-pub fn allot(wire: v1::SetEnvironmentRequest) -> SetQuota {
-    SetQuota {
+/// Converts a request to change an environment's weight, limits and places.
+pub fn allot(wire: v1::SetEnvironmentRequest) -> Result<SetQuota, CommandError> {
+    let places = |field, texts: &[String]| -> Result<Vec<Place>, CommandError> {
+        let places = texts.iter().map(|text| Place::parse(text));
+        places
+            .map(|place| place.map_err(|why| CommandError::Invalid { field, why }))
+            .collect()
+    };
+    Ok(SetQuota {
+        add_places: places("add_photos", &wire.add_photos)?,
+        remove_places: places("remove_photos", &wire.remove_photos)?,
         name: wire.name,
         weight: wire.weight,
         max_waiting: wire.max_waiting,
         max_jobs: wire.max_jobs,
         max_assigned: wire.max_given,
-    }
+    })
 }
 
-/// The protobuf message of an environment, with its weight and limits, and with the number of idempotency keys that are
-/// remembered for it.
-pub fn environment((own, may, keys): &(Environment, Quota, u64)) -> v1::Environment {
+/// The protobuf message of an environment.
+pub fn environment(view: &EnvironmentView) -> v1::Environment {
+    let (own, may) = (&view.record, &view.quota);
     let counts = own.counts;
     v1::Environment {
         name: own.name.clone(),
@@ -73,7 +82,8 @@ pub fn environment((own, may, keys): &(Environment, Quota, u64)) -> v1::Environm
         waiting: counts.waiting,
         given: counts.assigned,
         jobs: own.jobs,
-        keys: *keys,
+        keys: view.keys,
+        photos: view.places.clone(),
         submitted: counts.submitted,
         succeeded: counts.succeeded,
         failed: counts.failed,

@@ -1,9 +1,11 @@
 //! Reads of the cluster itself: its settings, environments and servers.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Context, Query};
 use crate::reply::CommandError;
+use crate::state::cluster::access::{Role, Subject};
 use crate::state::cluster::environments::{Environment, Quota};
 use crate::state::cluster::members::Member;
 use crate::state::cluster::settings::Settings;
@@ -22,17 +24,60 @@ impl Query for GetSettings {
     }
 }
 
-/// All environments: each with its allotment and the number of idempotency keys it remembers.
+/// All environments.
 #[derive(Clone, Debug)]
 pub struct ListEnvironments;
 
 impl Query for ListEnvironments {
-    type Output = Vec<(Environment, Quota, u64)>;
+    type Output = Vec<EnvironmentView>;
 
     fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
         let state = cx.state;
-        let view = |(id, one): (EnvId, &Environment)| (one.clone(), state.quota(id), state.keys.count(id));
+        let view = |(id, one): (EnvId, &Environment)| EnvironmentView {
+            record: one.clone(),
+            quota: state.quota(id),
+            keys: state.keys.count(id),
+            places: state.places_of(id).map(str::to_owned).collect(),
+        };
         Ok(state.environments.iter().map(view).collect())
+    }
+}
+
+/// An environment, with the limits that apply to it.
+#[derive(Clone, Debug)]
+pub struct EnvironmentView {
+    /// The environment's record in the state.
+    pub record: Environment,
+    /// Its weight and limits.
+    pub quota: Quota,
+    /// How many idempotency keys it remembers.
+    pub keys: u64,
+    /// The places of its photos.
+    pub places: Vec<String>,
+}
+
+/// The names of all environments that exist or have a user below admin. With each: true if it may use only places of
+/// its own.
+#[derive(Clone, Debug)]
+pub struct ListTenants;
+
+impl Query for ListTenants {
+    type Output = BTreeMap<String, bool>;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        let state = cx.state;
+        let users = state
+            .access()
+            .holders()
+            .map_while(|(subject, holder)| match subject {
+                Subject::User { environment, .. } => Some((environment, holder)),
+                Subject::Worker { .. } => None,
+            });
+        let of_users = users.filter(|(_, user)| !user.revoked && user.role != Some(Role::Admin));
+        let existing = state.environments.iter().map(|(_, one)| &one.name);
+        let names: BTreeSet<&String> = existing.chain(of_users.map(|(name, _)| name)).collect();
+        let tenant = |name: &String| (name.clone(), state.is_confined(name));
+        Ok(names.into_iter().map(tenant).collect())
     }
 }
 

@@ -2,13 +2,14 @@
 
 use super::Replica;
 use crate::command::{Command, Open};
+use crate::limits::SECRET_LASTS_MAX;
 use crate::records::added;
 use crate::reply::CommandError;
 use crate::state::access::Subject;
 use crate::state::work::documents::check_part;
-use crate::types::WorkerId;
+use crate::types::{SECOND, WorkerId};
 use crate::validate;
-use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, RESUME, VISITS};
+use crate::version::{ACCESS, AUDIT, DOCUMENTS, JOB_MINUTES, MINUTES, RESUME, REVOCATION, VISITS};
 
 /// Ends the sentence "the cluster runs at version 7, and …" for something that needs a newer version.
 const NEW_FIELD: &str = "it knows all fields of this request";
@@ -21,6 +22,7 @@ impl Replica {
             AUDIT => "it has an audit log",
             DOCUMENTS => "it keeps catalogues and reports",
             MINUTES => "a policy can say what time is worth",
+            _ if matches!(command, Command::Revoke { .. }) => "workers and tokens can be revoked",
             VISITS => "visits can be opened and closed",
             _ => "it takes this request",
         };
@@ -32,6 +34,31 @@ impl Replica {
             _ if matches!(command.since(), ACCESS | AUDIT) => self.check_access(command),
             _ => Ok(()),
         }
+    }
+
+    /// Refuses a change of settings or of an environment that the cluster's version does not know.
+    pub(super) fn known_to_all(&self, command: Command) -> Result<Command, CommandError> {
+        self.must_run_at(command.since(), "it knows this change")?;
+        Ok(command)
+    }
+
+    /// Makes a new secret expire by the wall clock: adds the whole seconds by which the cluster's clock lags, as it does
+    /// after a long outage.
+    pub(super) fn in_real_time(&self, mut command: Command) -> Result<Command, CommandError> {
+        if let Command::SecretAdd { lasts, .. } = &mut command {
+            let lag = self.now.wall.0.saturating_sub(self.clock_now().0) / SECOND * SECOND;
+            *lasts = lasts.saturating_add(lag);
+            if lag >= SECRET_LASTS_MAX {
+                self.must_run_at(
+                    REVOCATION,
+                    "it makes invitations while its clock is a year behind",
+                )?;
+            }
+            if self.state.version() < REVOCATION {
+                *lasts = SECRET_LASTS_MAX.min(*lasts);
+            }
+        }
+        Ok(command)
     }
 
     /// Checks that the cluster's version knows all that a new job says.
@@ -50,16 +77,42 @@ impl Replica {
             Command::Enrol {
                 hash: Some(hash),
                 subject,
-            } => self
-                .state
-                .redeemer(self.state.now(), hash, subject.as_ref())
-                .map(drop),
+                ..
+            } => self.check_redemption(hash, subject.as_ref()),
             Command::Enrol {
                 hash: None,
                 subject: Some(Subject::Worker { machine }),
-            } => self.state.check_machine_enrolment(machine),
+                ..
+            } => {
+                self.state.check_not_revoked(machine, None)?;
+                self.state.check_machine_enrolment(machine)
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Checks an invitation against the state, and against what only the leader knows: the real time, and which workers
+    /// run.
+    fn check_redemption(&self, hash: &[u8; 32], asked: Option<&Subject>) -> Result<(), CommandError> {
+        let (state, access) = (&self.state, self.state.access());
+        let subject = state.redeemer(state.now().max(self.now.wall), hash, asked)?;
+        let Subject::Worker { machine } = &subject else {
+            let both = access.holder(&subject).zip(access.secret(hash));
+            if both.is_some_and(|(user, secret)| !user.accepts_secret(secret)) {
+                return Err(CommandError::Invalid {
+                    field: "secret",
+                    why: "its user has got another role since; ask an admin for a new one".to_owned(),
+                });
+            }
+            return Ok(());
+        };
+        state.check_not_revoked(machine, Some(hash))?;
+        // A new certificate would end that of the running worker.
+        let namesake = state.workers.named(machine).zip(self.leader.as_ref());
+        if namesake.is_some_and(|(worker, leader)| leader.may_be_running(worker, self.elapsed)) {
+            return Err(CommandError::NameTaken);
+        }
+        Ok(())
     }
 
     pub(super) fn drain_target(&self, worker: WorkerId, name: &str) -> Result<WorkerId, CommandError> {

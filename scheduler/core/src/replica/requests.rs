@@ -127,7 +127,7 @@ impl Replica {
             Request::Hello { join, session } => self.on_hello(id, by, join, session, out),
             Request::Open(open) => self.request_open(id, by, is_tenant, trace, open, out),
             Request::Transfer(to) => self.request_transfer(id, to, out),
-            request => match self.command_for(request) {
+            request => match self.command_for(&by, request) {
                 Ok(Some(command)) => self.propose_for(Origin::Request(id), by, trace, command, out),
                 Ok(None) => self.answer(id, Ok(Answer::applied(Reply::Done)), out),
                 Err(refused) => self.answer(id, Err(refused), out),
@@ -137,10 +137,11 @@ impl Replica {
 
     /// Checks a request that [`Self::serve`] has no special way for, and makes its command; `None` if nothing needs to
     /// change.
-    fn command_for(&mut self, request: Request) -> Result<Option<Command>, RequestError> {
+    fn command_for(&mut self, by: &Caller, request: Request) -> Result<Option<Command>, RequestError> {
         Ok(Some(match request {
             Request::Append { job, offset, photos } => {
                 validate::photos(&photos)?;
+                self.state.check_places(&by.environment, offset, &photos)?;
                 Command::Append { job, offset, photos }
             }
             Request::Close { job, total } => Command::Close {
@@ -162,15 +163,15 @@ impl Replica {
             },
             Request::Settings(changes) => {
                 self.state.meta().settings.with(&changes)?;
-                Command::Settings(changes)
+                self.known_to_all(Command::Settings(changes))?
             }
             Request::Environment(change) => {
                 validate::quota(&change)?;
-                Command::Environment(change)
+                self.known_to_all(Command::Environment(change))?
             }
             Request::Command(command) => {
                 self.check_command(&command.0)?;
-                *command.0
+                self.in_real_time(*command.0)?
             }
             Request::Ping => Command::Ping,
             Request::AcceptClock => Command::AcceptClock { wall: self.now.wall },

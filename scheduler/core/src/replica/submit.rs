@@ -38,6 +38,7 @@ impl Replica {
         if let Err(rejected) = self
             .check_version_of(&open)
             .and_then(|()| validate::open(&open, now, known))
+            .and_then(|()| self.state.check_places(&by.environment, 0, &open.photos))
         {
             return self.answer(request_id, Err(rejected.into()), out);
         }

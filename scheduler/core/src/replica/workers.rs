@@ -27,7 +27,9 @@ impl Replica {
         session: Option<(ClusterId, WorkerId)>,
         out: &mut Output,
     ) {
-        if let Err(rejected) = validate::join(&join) {
+        if let Err(rejected) =
+            validate::join(&join).and_then(|()| self.state.check_not_revoked(&join.name, None))
+        {
             return self.answer(request_id, Err(rejected.into()), out);
         }
         if self.config.own_machines && !self.is_own(&join) {

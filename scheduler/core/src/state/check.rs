@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 29] = [
+    pub const CHECKS: [Check; 30] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
@@ -46,6 +46,7 @@ impl State {
         }),
         (number::IDS, "ids", State::check_ids),
         (number::VISITS, "visits", State::check_visits),
+        (number::PLACES, "places", State::check_owners_of_places),
     ];
 
     /// Asserts all invariants. Call [`State::take_changes`] first: it updates the digests that are checked here.

@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 29] {
+    fn tables(&mut self) -> [&mut dyn Settles; 30] {
         [
             &mut self.meta,
             &mut self.environments.table,
@@ -52,6 +52,7 @@ impl State {
             &mut self.documents.uploads,
             &mut self.ids_from,
             &mut self.visits.table,
+            &mut self.places,
         ]
     }
 
@@ -88,6 +89,7 @@ impl State {
             self.documents.uploads.digest(),
             self.ids_from.digest(),
             self.visits.table.digest(),
+            self.places.digest(),
         ];
         let mut sum = Digest::default();
         tables.iter().for_each(|digest| sum.add(digest.0));
@@ -176,6 +178,7 @@ impl State {
             number::UPLOADS => self.documents.uploads.load(key, value),
             number::IDS => self.ids_from.load(key, value),
             number::VISITS => self.visits.table.load(key, value),
+            number::PLACES => self.places.load(key, value),
             _ => Err(corrupt("unknown table")),
         }
     }
@@ -212,5 +215,6 @@ impl State {
         self.documents.uploads.dump(&mut each);
         self.ids_from.dump(&mut each);
         self.visits.table.dump(&mut each);
+        self.places.dump(&mut each);
     }
 }

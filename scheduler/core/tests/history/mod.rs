@@ -375,6 +375,7 @@ impl History {
                 max_waiting: Some(*max * 4),
                 max_jobs: Some(*max),
                 max_assigned: Some(*max),
+                ..SetQuota::default()
             })),
             Step::Expire => state.expire_command(Time(self.now)).unwrap_or(Command::Ping),
             Step::Delete { job } => Command::Expire {

@@ -39,6 +39,7 @@ pub fn asked(command: &Command) -> Result<(String, Asked), String> {
                 purpose: user.map_or(Purpose::Workers, Purpose::Login),
                 lasts: lasts.0,
                 uses: *uses,
+                authority: String::new(),
             };
             (format!("secret {secret}"), asked)
         }
@@ -46,6 +47,7 @@ pub fn asked(command: &Command) -> Result<(String, Asked), String> {
             let asked = Asked::Enrol {
                 hash: Some(hash(secret)),
                 subject: worker.clone().map(|machine| Subject::Worker { machine }),
+                until: None,
             };
             (format!("enrol {secret}"), asked)
         }

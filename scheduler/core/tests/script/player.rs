@@ -296,6 +296,7 @@ fn client(stage: &mut Stage, command: &Command) -> Played {
                 max_waiting: *waiting,
                 max_jobs: *jobs,
                 max_assigned: *given,
+                ..SetQuota::default()
             };
             let request = Request::Environment(Box::new(change));
             (format!("allot {name}"), None, None, 0, request)

@@ -1,13 +1,13 @@
 //! Describes what happens in the simulated cluster, in one short line for each event.
 
 use rebound_core::event::{Event, Fact};
+use rebound_core::query::EnvironmentView;
 use rebound_core::query::{AccessView, JobPage, JobView, MemberView, MembersView, TaskView, WorkerView};
 use rebound_core::replica::Answer;
 use rebound_core::replica::Desired;
 use rebound_core::replica::Outlook;
 use rebound_core::reply::{CommandError, Reply, RequestError, RunVerdict};
 use rebound_core::state::access::{Holder, Purpose, Subject};
-use rebound_core::state::{Environment, Quota};
 use rebound_core::state::{Setting, Settings};
 use rebound_core::types::{SECOND, micros};
 
@@ -228,8 +228,9 @@ fn output(names: &Names, answer: &Answer) -> String {
         };
         let list: Vec<String> = list.iter().map(one).collect();
         list.join("; ")
-    } else if let Some(all) = answer.output::<Vec<(Environment, Quota, u64)>>() {
-        let one = |(one, may, keys): &(Environment, Quota, u64)| {
+    } else if let Some(all) = answer.output::<Vec<EnvironmentView>>() {
+        let one = |view: &EnvironmentView| {
+            let (one, may, keys) = (&view.record, &view.quota, view.keys);
             let counts = one.counts;
             format!(
                 "{}: weight {}, {} waiting, {} given, {} jobs, {keys} keys, at most {} {} {}",

@@ -3,13 +3,14 @@
 use std::time::{Duration, SystemTime};
 
 use rebound_core::state::access::Subject;
-use rebound_core::types::{Caller, ReplicaId};
+use rebound_core::types::{Caller, ReplicaId, Time, micros};
+use rebound_core::version::REVOCATION;
 use rebound_core::write::{Enrol, Enrolled};
 use rebound_proto::v1;
 use rebound_tls::{Name, Role, Who};
 
-use crate::backend::SERVER_CERTIFICATE_LASTS;
 use crate::backend::users::{hash, role_of, subject};
+use crate::backend::{SERVER_CERTIFICATE_LASTS, wall_us};
 use crate::context::CallContext;
 use crate::error::{ApiError, ErrorCode};
 use crate::service::Service;
@@ -45,10 +46,16 @@ pub(super) async fn enrol(
         let worker = (!machine.is_empty()).then_some(Subject::Worker { machine });
         (Some(hash(&request.secret)), worker)
     };
+    let lasts = match subject {
+        Some(Subject::Worker { .. }) if request.identity.is_some() => EC2_WORKER_LASTS,
+        Some(Subject::Worker { .. }) => WORKER_LASTS,
+        _ => USER_LASTS,
+    };
+    let until = (service.users.version() >= REVOCATION).then(|| Time(wall_us() + micros(lasts)));
     let mut origin = call.origin(request.timeout_us);
     name_redeemer(service, &mut origin.by, hash.as_ref(), subject.as_ref());
     let enrolled = service
-        .write_anywhere(origin, Enrol { hash, subject }.into())
+        .write_anywhere(origin, Enrol { hash, subject, until }.into())
         .await?;
     let unnamed = || {
         ApiError::new(
@@ -61,20 +68,13 @@ pub(super) async fn enrol(
         subject,
         role,
     } = enrolled.ok_or_else(unnamed)?;
-    let (who, lasts) = match subject {
-        Subject::Worker { machine } if request.identity.is_some() => (Who::Worker(machine), EC2_WORKER_LASTS),
-        Subject::Worker { machine } => (Who::Worker(machine), WORKER_LASTS),
-        Subject::User { environment, name } => {
-            let role = role.map_or(Role::Reader, role_of);
-            (
-                Who::Client {
-                    environment,
-                    role,
-                    name,
-                },
-                USER_LASTS,
-            )
-        }
+    let who = match subject {
+        Subject::Worker { machine } => Who::Worker(machine),
+        Subject::User { environment, name } => Who::Client {
+            environment,
+            role: role.map_or(Role::Reader, role_of),
+            name,
+        },
     };
     sign(service, &request.request, who, serial, lasts)
 }
@@ -88,6 +88,7 @@ fn enrol_server(
     request: &[u8],
     id: u64,
 ) -> Result<v1::EnrolReply, ApiError> {
+    service.users.check_member(id).map_err(ApiError::denied)?;
     if service.host.has_joined(ReplicaId(id)) {
         let why = format!("server {id} has its certificate already; an invitation works once");
         return Err(ApiError::denied(why));

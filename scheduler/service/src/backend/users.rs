@@ -2,19 +2,22 @@
 //! updates it when the state changes, so a revoked user is refused on every server as soon as that server has applied
 //! the entry.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rebound_core::state::State;
 use rebound_core::state::access::{Holder, Purpose, Role as CoreRole, Secret, Subject};
-use rebound_core::types::{Index, Time};
+use rebound_core::types::{Index, ReplicaId, Time};
 use rebound_tls::{Certificate, REPLACED, Refusal, Role, Who};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
 /// The error for a token that is not valid. It does not reveal whether the token was ever valid.
 const NO_TOKEN: &str = "the token is not valid (any more); ask an admin for a new one";
+/// The error for a user's certificate from before a change of the user.
+const USER_CHANGED: &str = "the certificate has ended: its user has got another role, or was revoked and added again; ask \
+                            an admin for an invitation, and run `rebound login`";
 
 /// Shortest pause between two checks of an open stream's certificate.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -36,19 +39,29 @@ struct Shared {
 struct Applied {
     /// Log index of the last entry that changed `holders` or `secrets`.
     changed: Index,
+    /// Log index of the last entry that changed the members, and the cluster's version.
+    cluster: (Index, u16),
+    members: BTreeSet<ReplicaId>,
+    /// The greatest id that a server ever had.
+    last_member: ReplicaId,
     holders: BTreeMap<Subject, Holder>,
     secrets: BTreeMap<[u8; 32], Secret>,
 }
 
 impl Users {
-    /// Copies the state's users and secrets, if they have changed.
+    /// Copies the state's users, secrets and members, if they have changed.
     pub fn update(&self, state: &State) {
         let access = state.access();
-        if self.read().changed == access.changed() {
+        let cluster = (state.meta().members_changed, state.version());
+        let is_current = |known: &Applied| known.changed == access.changed() && known.cluster == cluster;
+        if is_current(&self.read()) {
             return;
         }
         let applied = Applied {
             changed: access.changed(),
+            cluster,
+            members: state.members.iter().map(|(id, _)| id).collect(),
+            last_member: state.meta().last_member,
             holders: access
                 .holders()
                 .map(|(subject, holder)| (subject.clone(), holder.clone()))
@@ -60,6 +73,20 @@ impl Users {
         };
         *self.0.applied.write().unwrap_or_else(PoisonError::into_inner) = applied;
         self.0.changes.send_replace(());
+    }
+
+    /// The version at which the cluster runs, as far as this server knows.
+    pub fn version(&self) -> u16 {
+        self.read().cluster.1
+    }
+
+    /// Refuses a server that was removed from the cluster. An id that this server does not know yet passes.
+    pub fn check_member(&self, id: u64) -> Result<(), String> {
+        let known = self.read();
+        if ReplicaId(id) <= known.last_member && !known.members.contains(&ReplicaId(id)) {
+            return Err(format!("server {id} was removed from the cluster"));
+        }
+        Ok(())
     }
 
     /// Waits until a certificate is no longer valid, and returns the reason.
@@ -103,8 +130,12 @@ impl Users {
         let Some(holder) = known.holders.get(&subject) else {
             return Ok(());
         };
+        let (kind, ended) = match subject {
+            Subject::User { .. } => ("user", USER_CHANGED),
+            Subject::Worker { .. } => ("worker", REPLACED),
+        };
         if holder.revoked {
-            return Err("the access of this user was revoked; ask an admin".to_owned());
+            return Err(format!("the access of this {kind} was revoked; ask an admin"));
         }
         // A certificate's serial number is the id of the log entry that ordered it, or 0 if no entry did. A certificate
         // with serial 0 counts only if its validity begins after `holder.made`, such as a user's last change of role.
@@ -113,7 +144,7 @@ impl Users {
             serial => serial >= holder.since,
         };
         if !is_current {
-            return Err(REPLACED.to_owned());
+            return Err(ended.to_owned());
         }
         Ok(())
     }
@@ -140,16 +171,21 @@ impl Users {
         let known = self.read();
         let hash = hash(token);
         let found = known.secrets.get(&hash);
-        let Some(Secret {
-            purpose: Purpose::Bearer(subject),
-            expires,
-            used,
-            ..
-        }) = found
+        let Some(
+            secret @ Secret {
+                purpose: Purpose::Bearer(subject),
+                expires,
+                used,
+                ..
+            },
+        ) = found
         else {
             return Err(NO_TOKEN.to_owned());
         };
-        let holder = known.holders.get(subject).filter(|holder| !holder.revoked);
+        let holder = known
+            .holders
+            .get(subject)
+            .filter(|holder| holder.accepts_secret(secret));
         let (Some(holder), Subject::User { environment, name }) = (holder, subject) else {
             return Err(NO_TOKEN.to_owned());
         };
@@ -216,7 +252,8 @@ fn time(at: Time) -> SystemTime {
 #[cfg(test)]
 mod tests {
     use rebound_core::command::{Command, Entry};
-    use rebound_core::types::{Caller, TraceId};
+    use rebound_core::state::Founder;
+    use rebound_core::types::{Caller, ClusterId, TraceId};
     use rebound_core::version::ACCESS;
     use rebound_tls::Name;
 
@@ -239,6 +276,62 @@ mod tests {
             .admits(&valid_until(SystemTime::now() - minute))
             .unwrap_err();
         assert!(refused.contains("expired"), "{refused}");
+    }
+
+    /// Applies a command to `state`, and shows the result to `users`.
+    fn apply(state: &mut State, users: &Users, command: Command) {
+        let index = state.applied() + 1;
+        let entry = Entry {
+            version: command.since(),
+            at: Time(crate::backend::wall_us().max(state.now().0 + 1)),
+            by: Caller::default(),
+            trace: TraceId::default(),
+            command,
+        };
+        state.apply(index, 1, Some(&entry)).reply.expect("it is applied");
+        users.update(state);
+    }
+
+    #[test]
+    fn a_token_ends_with_its_users_role() {
+        let (mut state, users) = (State::new(), Users::default());
+        let set = |role| Command::UserSet {
+            environment: "north".into(),
+            name: "ada".into(),
+            role,
+        };
+        let token = Command::SecretAdd {
+            hash: hash("secret"),
+            purpose: Purpose::Bearer(Subject::user("north", "ada")),
+            lasts: 3_600_000_000,
+            uses: 1,
+            authority: String::new(),
+        };
+        let upgrade = Command::FinalizeUpgrade { to: ACCESS };
+        for command in [upgrade, set(CoreRole::Reader), token, set(CoreRole::Reader)] {
+            apply(&mut state, &users, command);
+        }
+        assert!(users.bearer("secret", |_| {}).is_ok());
+        apply(&mut state, &users, set(CoreRole::Admin));
+        assert_eq!(users.bearer("secret", |_| {}), Err(NO_TOKEN.to_owned()));
+    }
+
+    #[test]
+    fn a_removed_server_is_refused() {
+        let (mut state, users) = (State::new(), Users::default());
+        let begin = Command::Begin {
+            cluster: ClusterId("c-1".into()),
+            cluster_version: ACCESS,
+            settings: Box::default(),
+            founders: vec![Founder::named(ReplicaId(1))],
+        };
+        let (new, replaces) = (Founder::named(ReplicaId(2)), None);
+        apply(&mut state, &users, begin);
+        apply(&mut state, &users, Command::MemberAdd { new, replaces });
+        assert_eq!(users.check_member(2), Ok(()));
+        apply(&mut state, &users, Command::MemberRemove { server: ReplicaId(2) });
+        let accepted = [1, 2, 3].map(|id| users.check_member(id).is_ok());
+        assert_eq!(accepted, [true, false, true], "server 3 may be new");
     }
 
     /// After a restart, a server has its state from disk or from another server.

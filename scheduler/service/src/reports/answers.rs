@@ -145,7 +145,7 @@ impl Reports {
                 lasts,
                 ..Finish::default()
             };
-            let written = self.put(&by.environment, &by.actor, &name, after, content, finish);
+            let written = self.put_for(by, &name, after, content, finish);
             match written.await {
                 // Another answer was written concurrently: read the answers again, and retry.
                 Err(RequestError::Rejected(CommandError::Changed { .. })) => {}

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{LEVEL, Reports};
+use crate::backend::Origin;
 
 /// The prefix of the documents' names; the shard follows it.
 const LEARNT: &str = "learnt/";
@@ -181,7 +182,8 @@ impl Reports {
                 drop_oldest(all, &sku);
             }
         };
-        self.change(environment, &self.actor, shard_of_id(id), note).await
+        let by = Origin::internal(environment, &self.actor).by;
+        self.change(&by, shard_of_id(id), note).await
     }
 
     /// Removes learnt pictures. Unknown ids are skipped.
@@ -189,7 +191,7 @@ impl Reports {
         for shard in self.shards(&by.environment).await?.keys() {
             if ids.iter().any(|id| shard_of_id(id) == shard) {
                 let remove = |all: &mut Vec<Learnt>| all.retain(|one| !ids.contains(&one.id));
-                self.change(&by.environment, &by.actor, shard, remove).await?;
+                self.change(by, shard, remove).await?;
             }
         }
         Ok(())
@@ -204,20 +206,19 @@ impl Reports {
         new: Option<&Learnt>,
     ) -> Result<(), RequestError> {
         let learn = |all: &mut Vec<Learnt>| replace(all, visit, sku, new);
-        self.change(&by.environment, &by.actor, &shard(sku), learn).await
+        self.change(by, &shard(sku), learn).await
     }
 
     /// Changes one document of the list. Writes nothing if `change` changes nothing.
     async fn change(
         &self,
-        environment: &str,
-        actor: &str,
+        by: &Caller,
         shard: &str,
         change: impl Fn(&mut Vec<Learnt>),
     ) -> Result<(), RequestError> {
         let name = format!("{LEARNT}{shard}");
         loop {
-            let (after, before) = self.open_shard(environment, shard).await?;
+            let (after, before) = self.open_shard(&by.environment, shard).await?;
             let mut all = before.clone();
             change(&mut all);
             if all == before {
@@ -225,7 +226,7 @@ impl Reports {
             }
             let json = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
             let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
-            let written = self.put(environment, actor, &name, after, content, Finish::default());
+            let written = self.put_for(by, &name, after, content, Finish::default());
             match written.await {
                 Err(RequestError::Rejected(CommandError::Changed { .. })) => {}
                 written => return written.map(drop),

@@ -180,9 +180,14 @@ impl Reports {
     pub async fn set_hook(&self, by: &Caller, webhook: Option<&Webhook>) -> Result<(), RequestError> {
         let (after, _) = self.stored_hook(&by.environment).await?;
         let content = serde_json::to_vec(&webhook).map_err(|_| RequestError::Unknown)?;
-        let finish = Finish::default();
-        self.put(&by.environment, &by.actor, WEBHOOK, after, content, finish)
-            .await?;
+        // The audit log shows the note.
+        let finish = Finish {
+            note: webhook.map_or("removed".to_owned(), |one| {
+                format!("reports are sent to {}", one.origin())
+            }),
+            ..Finish::default()
+        };
+        self.put_for(by, WEBHOOK, after, content, finish).await?;
         self.lanes.get(&by.environment, Receiver::Webhook).reset();
         Ok(())
     }

@@ -21,7 +21,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use super::guard::{Guard, context};
 use super::relay::{Outgoing, Relays};
 use super::streams::first_message;
-use super::wire::{AGENT_MESSAGE_BYTES_MAX, ANSWER_BYTES_MAX, AgentMessage, RawCodec, decoded};
+use super::wire::{AGENT_MESSAGE_BYTES_MAX, AgentMessage, DESIRED_BYTES_MAX, RawCodec, decoded};
 use crate::doors::conn_limits::{ConnHandle, Remote};
 use crate::drivers::status::to_status;
 use crate::node::Handle;
@@ -226,7 +226,7 @@ where
             }
             let mut grpc = Grpc::new(RawCodec)
                 .max_decoding_message_size(AGENT_MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(ANSWER_BYTES_MAX);
+                .max_encoding_message_size(DESIRED_BYTES_MAX);
             Ok(grpc.streaming(service, request).await)
         })
     }

@@ -93,6 +93,8 @@ pass_on! {
     holders(HoldersRequest) -> HoldersReply;
     set_user(SetUserRequest) -> SetUserReply;
     revoke_user(RevokeUserRequest) -> RevokeUserReply;
+    revoke_worker(RevokeWorkerRequest) -> RevokeWorkerReply;
+    revoke_token(RevokeTokenRequest) -> RevokeTokenReply;
     add_token(AddTokenRequest) -> AddTokenReply;
     audit(AuditRequest) -> AuditReply;
     keep_audit(KeepAuditRequest) -> KeepAuditReply;

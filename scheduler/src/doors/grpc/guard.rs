@@ -36,7 +36,11 @@ impl Guard {
     fn admit(&self, request: &Request<Body>) -> Result<CallContext, ApiError> {
         let remote = caller(&self.authn, request)?;
         let name = request.uri().path().trim_start_matches("/rebound.v1.");
-        let principal = self.authn.principal(&remote, request.headers());
+        let mut principal = self.authn.principal(&remote, request.headers());
+        // `Peers/Raft` refuses a removed server itself, with an answer that makes the server stop.
+        if name != "Peers/Raft" {
+            principal = principal.and_then(|principal| self.authn.unless_removed(principal));
+        }
         let principal = principal.inspect_err(|error| self.audit_stranger(&remote, name, error))?;
         let call = CallContext::new(principal, remote.ip(), claims(request.headers()));
         self.service.authorize(&call, name)?;

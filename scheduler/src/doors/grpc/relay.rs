@@ -29,7 +29,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use super::forward::Forwarder;
-use super::wire::{AgentMessage, decoded};
+use super::wire::{AgentMessage, DESIRED_BYTES_MAX, decoded};
 use crate::drivers::peers;
 use crate::drivers::peers::roster::Roster;
 use crate::drivers::status::to_status;
@@ -129,7 +129,7 @@ impl Relays {
             .map_err(|why| to_status(ApiError::unavailable(&why)))?;
         Ok(Relay {
             leader,
-            client,
+            client: client.max_decoding_message_size(DESIRED_BYTES_MAX),
             permit,
         })
     }

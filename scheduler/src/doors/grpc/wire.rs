@@ -3,13 +3,16 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message as _;
+use rebound_core::limits::{CREDIT_TASKS_MAX, URI_BYTES_MAX};
 use rebound_proto::v1;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 /// Longest message from an agent to this server, in bytes.
 pub const AGENT_MESSAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Longest answer or message from this server to a client or an agent, in bytes. Only the `Access` service has no such
+/// Longest message from this server to an agent, in bytes: a desired set of the most photos with the longest URIs fits.
+pub const DESIRED_BYTES_MAX: usize = ANSWER_BYTES_MAX + CREDIT_TASKS_MAX as usize * URI_BYTES_MAX;
+/// Longest answer from this server to a client, in bytes. Only the `Access` service has no such
 /// limit.
 pub const ANSWER_BYTES_MAX: usize = 8 * 1024 * 1024;
 

@@ -17,7 +17,7 @@ fn brought_by(command: &Command) -> u16 {
         | Command::SecretUsed { .. } => 3,
         Command::AuditCalls(_) | Command::AuditFor { .. } | Command::MemberMove { .. } => 4,
         Command::Document(_) | Command::DocumentSent { .. } => 5,
-        Command::Visit(_) => 8,
+        Command::Visit(_) | Command::Revoke { .. } => 8,
         Command::Begin { .. }
         | Command::Open(_)
         | Command::Append { .. }

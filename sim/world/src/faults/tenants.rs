@@ -49,6 +49,7 @@ impl Tenant {
             max_waiting: Some(self.quota.waiting),
             max_jobs: Some(self.quota.jobs),
             max_assigned: Some(self.quota.assigned),
+            ..SetQuota::default()
         }
     }
 }

@@ -51,10 +51,12 @@ impl World {
                 },
                 lasts: rng.scaled(LASTS.0, LASTS.1),
                 uses: rng.within(1, 2) as u32,
+                authority: String::new(),
             },
             6 | 7 => Command::Enrol {
                 hash: Some(hash),
                 subject: rng.chance(500_000).then_some(Subject::Worker { machine }),
+                until: None,
             },
             8 => Command::Enrol {
                 hash: None,
@@ -63,6 +65,7 @@ impl World {
                 } else {
                     Subject::Worker { machine }
                 }),
+                until: None,
             },
             _ => Command::SecretUsed { hash },
         };

@@ -6,7 +6,7 @@
 //! what it has applied, so a change counts on a server as soon as the server has applied it. Lists of revoked
 //! certificates are not needed.
 //!
-//! Records of users are never deleted, not even when a user is revoked. Other records are deleted automatically. The
+//! Records of users and of revoked workers are never deleted. Other records are deleted automatically. The
 //! leader's [`Command::Expire`] deletes secrets that have expired, and workers that have got no certificate for
 //! [`WORKER_KNOWN_FOR`]. So workers must renew their certificates more often. The record of a bought machine's worker
 //! is deleted no later than the machine's own record, so that thousands of short-lived machines leave nothing behind.
@@ -20,12 +20,16 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::WORKER_KNOWN_FOR;
+use crate::records::Added;
 use crate::records::key::Key;
 use crate::records::table::Table;
 use crate::state::Context;
 use crate::types::{EntryId, Index, InstanceId, Time};
 
 mod commands;
+mod revocation;
+
+pub use revocation::{Revocation, secret_id};
 
 /// What a user may do. Each role may do everything that the ones before it may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,19 +117,27 @@ pub struct Holder {
     /// the user, changed the role or ended a revocation. For a worker, it is the id of the last entry that ordered a
     /// certificate other than a renewal: the worker's first one, or one for which it redeemed a secret.
     pub since: EntryId,
-    /// True if the user is revoked: all of the user's certificates are invalid, whatever their serial numbers.
+    /// True if the holder is revoked: all of its certificates are invalid, whatever their serial numbers.
     pub revoked: bool,
     /// A time by the cluster's clock. For a user: the time of the entry whose id is in `since`. For a worker: when its
-    /// last certificate was ordered.
+    /// last certificate was ordered, or when it was revoked.
     pub made: Time,
     /// Who sent the request that set `made`.
     pub by: String,
+    /// When the newest certificate expires, by the wall clock; `None`: not known.
+    #[serde(with = "Added::<8, 55>")]
+    pub until: Option<Time>,
 }
 
 impl Holder {
     /// True if the holder's certificate with this serial number is accepted.
     pub fn accepts_serial(&self, serial: EntryId) -> bool {
         !self.revoked && serial >= self.since
+    }
+
+    /// True if a secret of this user is accepted. Like certificates, secrets end when the user gets another role.
+    pub fn accepts_secret(&self, secret: &Secret) -> bool {
+        !self.revoked && secret.made >= self.made
     }
 }
 
@@ -155,7 +167,7 @@ impl Purpose {
 pub struct Secret {
     /// What the secret is for.
     pub purpose: Purpose,
-    /// When the secret expires, by the cluster's clock.
+    /// When the secret expires: as soon as the wall clock or the cluster's clock shows this time.
     pub expires: Time,
     /// How many times the secret can still be redeemed. Means nothing for a bearer token.
     pub left: u32,
@@ -165,6 +177,9 @@ pub struct Secret {
     pub made: Time,
     /// Who added the secret.
     pub by: String,
+    /// The fingerprint of the authority that the secret's invitation names; empty: not known.
+    #[serde(with = "Added::<8, 56>")]
+    pub authority: String,
 }
 
 impl Secret {
@@ -178,7 +193,7 @@ impl Secret {
 pub struct Access {
     pub(crate) holders: Table<Subject, Holder>,
     pub(crate) secrets: Table<[u8; 32], Secret>,
-    /// Workers by the time of their last certificate.
+    /// Workers that are not revoked, by the time of their last certificate.
     workers: BTreeSet<(Time, Subject)>,
     /// Secrets by the time at which they expire.
     ends: BTreeSet<(Time, [u8; 32])>,
@@ -234,6 +249,7 @@ impl Access {
             revoked: false,
             made: context.at,
             by: context.by.actor.clone(),
+            until: None,
         };
         self.holders.insert(subject.clone(), holder);
     }
@@ -242,6 +258,14 @@ impl Access {
     fn set_min_serial(&mut self, subject: &Subject, since: EntryId) {
         if let Some(holder) = self.holders.get_mut(subject) {
             holder.since = since;
+        }
+    }
+
+    /// Notes when the holder's newest certificate expires.
+    fn set_until(&mut self, index: Index, subject: &Subject, until: Time) {
+        if let Some(holder) = self.holders.get_mut(subject) {
+            holder.until = Some(until);
+            self.changed = index;
         }
     }
 
@@ -265,10 +289,10 @@ impl Access {
         self.changed = index;
     }
 
-    /// Deletes the record of a worker, if there is one.
+    /// Deletes the record of a worker, unless it is revoked.
     pub(crate) fn forget_worker(&mut self, index: Index, machine: InstanceId) {
         let subject = Subject::Worker { machine: machine.0 };
-        if self.holder(&subject).is_some() {
+        if self.holder(&subject).is_some_and(|holder| !holder.revoked) {
             self.forget(index, &subject);
         }
     }
@@ -340,7 +364,9 @@ impl Access {
     }
 
     fn by_last_certificate(&self) -> BTreeSet<(Time, Subject)> {
-        let workers = self.holders().filter(|(_, holder)| holder.role.is_none());
+        let workers = self
+            .holders()
+            .filter(|(_, holder)| holder.role.is_none() && !holder.revoked);
         workers.map(|(one, holder)| (holder.made, one.clone())).collect()
     }
 

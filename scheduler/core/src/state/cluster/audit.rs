@@ -227,6 +227,11 @@ impl State {
         entry: &Entry,
         reply: &Result<Reply, CommandError>,
     ) {
+        if let (Command::Restore { cluster, .. }, Ok(_)) = (&entry.command, reply)
+            && let Some(record) = words::restore(self, &cluster.0)
+        {
+            return self.audit.add(context, record, None);
+        }
         if entry.version < AUDIT {
             return;
         }

@@ -299,7 +299,9 @@ impl State {
             limit,
             what: "environments",
         };
+        self.check_new_places(change)?;
         let id = self.environments.named(&change.name).ok_or(too_many)?;
+        self.change_places(id, change);
         let own = &mut self.environments.get_mut(id).own;
         *own = Quota {
             weight: change

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Fact;
 use crate::limits;
+use crate::records::Added;
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, SECOND};
@@ -38,7 +39,7 @@ pub struct SettingInfo {
 }
 
 macro_rules! settings {
-    ($($(#[doc = $what:literal])+ $field:ident $setting:ident: $unit:ident, $default:expr, $min:expr, $max:expr;)*) => {
+    ($($(#[doc = $what:literal])+ $field:ident $setting:ident: $unit:ident, $default:expr, $min:expr, $max:expr $(, $added:tt)?;)*) => {
         /// One field of [`Settings`]. Add new ones at the end only: the log stores them by position.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum Setting {
@@ -48,7 +49,7 @@ macro_rules! settings {
         /// The values of all settings. Durations are in µs.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub struct Settings {
-            $($(#[doc = $what])+ pub $field: u64,)*
+            $($(#[doc = $what])+ $(#[serde(with = $added)])? pub $field: u64,)*
         }
 
         impl Setting {
@@ -99,7 +100,7 @@ macro_rules! settings {
 const YEAR: u64 = 366 * 24 * 3600 * SECOND;
 
 // Do not change these descriptions: servers send them to programs, which may compare them. For people, `rebound
-// operator settings` has plainer words.
+// operator settings` has plainer words. A new setting ends with its `Added`, and its default is 0.
 settings! {
     // At most this many attempts of a photo may fail, unless its job sets another number.
     /// attempts a photo may fail, for jobs that do not say
@@ -151,6 +152,8 @@ settings! {
     // a worker for them has a free slot or the cluster buys machines.
     /// a submit that cannot make its deadline is refused while what waits takes longer than this to work off
     shed_after ShedAfter: Duration, limits::SHED_AFTER, 0, YEAR;
+    /// 1: an environment without places of photos may submit nothing
+    require_photo_places RequirePhotoPlaces: Count, 0, 0, 1, "Added::<8, 54>";
 }
 
 impl Setting {

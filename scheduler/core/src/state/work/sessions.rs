@@ -15,6 +15,7 @@ impl State {
         context: &mut Context,
         join: &Join,
     ) -> Result<Reply, CommandError> {
+        self.check_not_revoked(&join.name, None)?;
         if let Some(earlier) = self.workers.named(&join.name) {
             let same = self
                 .workers
@@ -58,7 +59,7 @@ impl State {
         Ok(Reply::Done)
     }
 
-    fn lose(&mut self, context: &mut Context, worker: WorkerId, why: &str) {
+    pub(crate) fn lose(&mut self, context: &mut Context, worker: WorkerId, why: &str) {
         let tasks = self.free_worker(context, worker);
         self.workers.end(worker, SessionState::Lost, why, context.at);
         context.emit(

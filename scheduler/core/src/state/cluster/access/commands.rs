@@ -2,11 +2,12 @@
 
 use super::{Access, Holder, Purpose, Role, Secret, Subject};
 use crate::event::Fact;
-use crate::limits::{HOLDERS_MAX, SECRETS_MAX, WORKER_KNOWN_FOR};
+use crate::limits::{HOLDERS_MAX, SECRET_LASTS_MAX, SECRETS_MAX, WORKER_KNOWN_FOR};
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
 use crate::types::{EnvId, InstanceId, Time};
 use crate::validate;
+use crate::version::REVOCATION;
 
 impl State {
     /// Users, workers and secrets.
@@ -27,7 +28,7 @@ impl State {
     }
 
     /// Rejects a new user or worker if the limit on the number of users and workers is reached.
-    fn check_holder_limit(&self, subject: &Subject) -> Result<(), CommandError> {
+    pub(super) fn check_holder_limit(&self, subject: &Subject) -> Result<(), CommandError> {
         if self.access.holder(subject).is_some() || self.access.holders.len() < HOLDERS_MAX {
             Ok(())
         } else {
@@ -83,8 +84,15 @@ impl State {
         purpose: &Purpose,
         lasts: u64,
         uses: u32,
+        authority: &str,
     ) -> Result<Reply, CommandError> {
-        validate::secret(purpose, lasts, uses)?;
+        // The leader has added the lag of the cluster's clock, which may exceed the limit.
+        let limit = if self.version() < REVOCATION {
+            u64::MAX
+        } else {
+            SECRET_LASTS_MAX
+        };
+        validate::secret(purpose, lasts.min(limit), uses)?;
         purpose.subject().map_or(Ok(None), |user| self.role_of(user))?;
         match self.access.secret(hash) {
             // Reject a valid secret that is added again for another purpose. Otherwise one user could get the
@@ -108,6 +116,7 @@ impl State {
             used: None,
             made: context.at,
             by: context.by.actor.clone(),
+            authority: authority.to_owned(),
         };
         self.access.add(context.index, *hash, secret);
         let purpose = purpose.clone();
@@ -179,6 +188,7 @@ impl State {
         context: &mut Context,
         hash: Option<&[u8; 32]>,
         subject: Option<&Subject>,
+        until: Option<Time>,
     ) -> Result<Reply, CommandError> {
         let subject = match (hash, subject) {
             (Some(hash), asked) => self.redeemer(context.at, hash, asked)?,
@@ -194,6 +204,7 @@ impl State {
             Subject::User { .. } => self.role_of(&subject)?,
             Subject::Worker { machine } => {
                 validate::subject(&subject)?;
+                self.check_not_revoked(machine, hash)?;
                 self.is_there(machine)?;
                 self.check_holder_limit(&subject)?;
                 // The answer to a renewal may be lost. So the worker's old certificate stays valid until it expires.
@@ -206,6 +217,9 @@ impl State {
                 None
             }
         };
+        if let Some(until) = until {
+            self.access.set_until(context.index, &subject, until);
+        }
         if let Some(hash) = hash {
             self.access.record_use(context, hash);
         }
@@ -247,7 +261,10 @@ impl State {
         for (subject, holder) in access.holders() {
             let is_user = matches!(subject, Subject::User { .. });
             assert_eq!(holder.role.is_some(), is_user, "{subject}");
-            assert!(is_user || !holder.revoked, "{subject}");
+            assert!(
+                is_user || !holder.revoked || self.version() >= REVOCATION,
+                "{subject}"
+            );
             assert!(
                 holder.since <= self.last_id() && holder.made <= self.now(),
                 "{subject}"

@@ -89,6 +89,7 @@ impl Log {
             purpose,
             lasts,
             uses,
+            authority: String::new(),
         })
     }
 
@@ -96,6 +97,7 @@ impl Log {
         self.apply(Command::Enrol {
             hash: Some([secret; 32]),
             subject,
+            until: None,
         })
     }
 
@@ -103,6 +105,7 @@ impl Log {
         self.apply(Command::Enrol {
             hash: None,
             subject: Some(subject.clone()),
+            until: None,
         })
     }
 
@@ -245,6 +248,7 @@ fn a_certificate_with_an_old_role_does_not_count() {
         revoked: false,
         made: log.now,
         by: "root".into(),
+        until: None,
     };
     assert_eq!(holder, Some(expected));
 }
@@ -401,7 +405,12 @@ fn what_expires_at_once_goes_in_pieces() {
     let rows = log.state.meta().settings.expire_rows as usize;
     for n in 0..rows + 1 {
         let subject = Some(worker(&format!("w{n}")));
-        log.apply_only(Command::Enrol { hash: None, subject }).unwrap();
+        log.apply_only(Command::Enrol {
+            hash: None,
+            subject,
+            until: None,
+        })
+        .unwrap();
     }
     log.now.0 += WORKER_KNOWN_FOR;
     let expire = log.state.expire_command(log.now).expect("all have expired");
@@ -417,6 +426,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
     let enrol = |n: usize| Command::Enrol {
         hash: None,
         subject: Some(worker(&format!("w{n}"))),
+        until: None,
     };
     for n in 0..HOLDERS_MAX {
         log.apply_only(enrol(n)).unwrap();
@@ -436,6 +446,7 @@ fn there_is_a_most_of_users_workers_and_secrets() {
             purpose: Purpose::Workers,
             lasts: DAY,
             uses: 1,
+            authority: String::new(),
         }
     };
     for n in 0..SECRETS_MAX {
@@ -475,6 +486,7 @@ fn bad_names_and_secrets_are_refused() {
     let nobody = log.apply(Command::Enrol {
         hash: None,
         subject: None,
+        until: None,
     });
     assert!(why(nobody).starts_with("subject: "));
 }
@@ -516,4 +528,19 @@ fn no_entry_about_users_is_applied_before_its_version() {
     state.apply(1, 1, Some(&entry(1, Command::FinalizeUpgrade { to: RESUME })));
     let hash = [1; 32];
     state.apply(2, 1, Some(&entry(RESUME, Command::SecretUsed { hash })));
+}
+
+#[test]
+fn a_revoked_worker_is_never_forgotten() {
+    let mut log = Log::new();
+    let to = crate::version::REVOCATION;
+    log.apply(Command::FinalizeUpgrade { to }).unwrap();
+    log.add(1, Purpose::Workers, 90 * DAY, 9).unwrap();
+    let old = serial(log.redeem(1, Some(worker("w1"))), &worker("w1"));
+    let what = Revocation::Worker("w1".into());
+    log.apply(Command::Revoke { what }).unwrap();
+    log.wait(30 * DAY);
+    assert!(why(log.redeem(1, Some(worker("w1")))).contains("was revoked"));
+    let holder = log.state.access().holder(&worker("w1"));
+    assert!(holder.is_some_and(|holder| !holder.accepts_serial(old)));
 }

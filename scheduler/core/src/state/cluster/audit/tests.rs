@@ -178,6 +178,7 @@ fn each_command_has_its_words() {
         purpose,
         lasts: 1,
         uses: 1,
+        authority: String::new(),
     };
     let all = [
         (Command::Cancel { job }, "job.cancel: job 7"),
@@ -266,6 +267,7 @@ fn each_command_has_its_words() {
             Command::Enrol {
                 hash: None,
                 subject: Some(ada),
+                until: None,
             },
             "certificate.renew: user ada of environment north",
         ),
@@ -311,6 +313,7 @@ fn jobs_machines_users_and_documents_have_their_words() {
         max_waiting: Some(3),
         max_jobs: Some(4),
         max_assigned: Some(5),
+        ..SetQuota::default()
     };
     let server = Founder {
         id: ReplicaId(2),
@@ -325,6 +328,7 @@ fn jobs_machines_users_and_documents_have_their_words() {
     let login = Command::Enrol {
         hash: Some([0; 32]),
         subject: None,
+        until: None,
     };
     let enrolled = Reply::Enrolled {
         subject: Subject::Worker {
@@ -543,4 +547,46 @@ fn the_address_is_in_the_log() {
     assert!(crate::replica::decode_entry(&cut).is_err());
     assert_eq!(audit_key(1)[..8], JobId::default().0.to_be_bytes());
     assert_eq!(EnvId::default().0, 0);
+}
+
+#[test]
+fn documents_and_restores_have_their_words() {
+    let mut log = Log::new();
+    let begin = Command::Begin {
+        cluster: crate::types::ClusterId("c-1".into()),
+        cluster_version: crate::version::AUDIT_DETAILS,
+        settings: Box::default(),
+        founders: vec![Founder::named(ReplicaId(1))],
+    };
+    log.apply("root", begin).unwrap();
+    for (name, note) in [
+        ("webhook", "reports are sent to hooks.example"),
+        ("answers/v1", ""),
+    ] {
+        let part = Part {
+            name: name.into(),
+            after: 0,
+            upload: 0,
+            number: 0,
+            content: Bytes::from_static(b"[]"),
+            finish: Some(Finish {
+                note: note.into(),
+                ..Finish::default()
+            }),
+        };
+        let said = words::of(&log.state, &Command::Document(Box::new(part)), &Ok(Reply::Done));
+        let expected = match name {
+            "webhook" => "webhook, revision 1: reports are sent to hooks.example",
+            _ => "answers/v1, revision 1: an answer to an action of visit v1",
+        };
+        assert_eq!(said, Some(("document.write", expected.to_owned())));
+    }
+    let restore = Command::Restore {
+        cluster: crate::types::ClusterId("c-2".into()),
+        founders: vec![Founder::named(ReplicaId(1))],
+    };
+    log.apply("restore", restore).unwrap();
+    let last = log.disk.last().expect("it has a record");
+    assert_eq!(last.action, "cluster.restore");
+    assert_eq!(last.what, "a backup that ends here is restored as cluster c-2");
 }

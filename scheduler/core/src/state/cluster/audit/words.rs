@@ -5,11 +5,13 @@
 //! `Display` or `Debug` of the core's own types. The tests named `…_words` check the wording of nearly all texts.
 
 use super::AuditRecord;
-use crate::command::{AuditedCall, Command, SetQuota};
+use crate::command::{AuditedCall, Command, Part, SetQuota};
 use crate::reply::{CommandError, Reply};
 use crate::state::State;
-use crate::state::cluster::access::{Purpose, Role, Subject};
+use crate::state::cluster::access::{Purpose, Revocation, Role, Subject, secret_id};
+use crate::state::work::visits::VisitCommand;
 use crate::types::{Market, Pool};
+use crate::version::AUDIT_DETAILS;
 
 /// What a command did or asked for: a machine-readable action name, and a text for people. `None` for commands that
 /// need no audit record.
@@ -22,6 +24,7 @@ pub(super) fn of(
         Some(worker) => format!("worker {}", worker.join.name),
         None => format!("worker {}", id.0),
     };
+    let has_details = state.version() >= AUDIT_DETAILS;
     Some(match command {
         Command::Open(open) => {
             let job = match reply {
@@ -86,12 +89,22 @@ pub(super) fn of(
         Command::UserRevoke { environment, name } => {
             ("user.revoke", format!("user {name} of environment {environment}"))
         }
-        Command::SecretAdd { purpose, .. } => match purpose {
-            Purpose::Login(user) => ("invitation.add", holder(user)),
-            Purpose::Bearer(user) => ("token.add", holder(user)),
-            Purpose::Workers => ("invitation.add", "workers".to_owned()),
+        Command::SecretAdd { hash, purpose, .. } => {
+            let (action, mut what) = match purpose {
+                Purpose::Login(user) => ("invitation.add", holder(user)),
+                Purpose::Bearer(user) => ("token.add", holder(user)),
+                Purpose::Workers => ("invitation.add", "workers".to_owned()),
+            };
+            if has_details {
+                what = format!("{what}, id {}", secret_id(hash));
+            }
+            (action, what)
+        }
+        Command::Revoke { what } => match what {
+            Revocation::Worker(machine) => ("worker.revoke", format!("worker {machine}")),
+            Revocation::Secret(hash) => ("token.revoke", format!("id {}", secret_id(hash))),
         },
-        Command::Enrol { hash, subject } => {
+        Command::Enrol { hash, subject, .. } => {
             let subject = match reply {
                 Ok(Reply::Enrolled { subject, .. }) => Some(subject),
                 _ => subject.as_ref(),
@@ -105,11 +118,43 @@ pub(super) fn of(
         }
         Command::AuditFor { days } => ("audit.keep", format!("{days} days")),
         // Servers write reports themselves.
-        Command::Document(part) if part.finish.is_some() && !part.name.starts_with("report/") => (
-            "document.write",
-            format!("{}, revision {}", part.name, part.after + 1),
-        ),
+        Command::Document(part) if part.finish.is_some() && !part.name.starts_with("report/") => {
+            let meaning = meaning(part).filter(|_| has_details).unwrap_or_default();
+            (
+                "document.write",
+                format!("{}, revision {}{meaning}", part.name, part.after + 1),
+            )
+        }
+        Command::Visit(command) => match (&**command, reply) {
+            (VisitCommand::Open(_), Ok(Reply::Visit { id })) => ("visit.open", format!("visit {id}")),
+            (VisitCommand::Open(open), _) => ("visit.open", format!("visit {}", open.name)),
+            (VisitCommand::Close { id }, _) => ("visit.close", format!("visit {id}")),
+            _ => return None,
+        },
         _ => return None,
+    })
+}
+
+/// What the last part of a document changes, as the end of a sentence.
+fn meaning(part: &Part) -> Option<String> {
+    let note = &part.finish.as_ref()?.note;
+    Some(match part.name.split_once('/').unwrap_or((&part.name, "")) {
+        ("catalogue", _) => ": the catalogue is replaced".to_owned(),
+        ("webhook", _) => format!(": {note}"),
+        ("answers", visit) => format!(": an answer to an action of visit {visit}"),
+        ("asked", visit) => format!(": an answer to a question of visit {visit}"),
+        ("learnt", _) => ": the pictures that answers have taught are changed".to_owned(),
+        _ => return None,
+    })
+}
+
+/// The audit record of a restore. Somebody with access to the servers' disks makes it, so there is no caller.
+pub(super) fn restore(state: &State, cluster: &str) -> Option<AuditRecord> {
+    (state.version() >= AUDIT_DETAILS).then(|| AuditRecord {
+        actor: "restore".to_owned(),
+        action: "cluster.restore".to_owned(),
+        what: format!("a backup that ends here is restored as cluster {cluster}"),
+        ..AuditRecord::default()
     })
 }
 
@@ -167,7 +212,7 @@ fn named(pool: &Pool) -> String {
     format!("{}@{}/{market}", pool.instance_type, pool.zone_id)
 }
 
-/// Describes a change of an environment's limits, for the audit log.
+/// Describes a change of an environment's limits and places, for the audit log.
 fn limits(change: &SetQuota) -> String {
     let SetQuota {
         name,
@@ -175,6 +220,8 @@ fn limits(change: &SetQuota) -> String {
         max_waiting,
         max_jobs,
         max_assigned,
+        add_places,
+        remove_places,
     } = change;
     let changes = [
         ("weight", weight.map(u64::from)),
@@ -184,6 +231,12 @@ fn limits(change: &SetQuota) -> String {
     ];
     let changes = changes
         .iter()
-        .filter_map(|(what, value)| Some(format!("{what} {}", (*value)?)));
+        .filter_map(|(what, value)| Some(format!("{what} {}", (*value)?)))
+        .chain(add_places.iter().map(|place| format!("photos in {}", place.uri)))
+        .chain(
+            remove_places
+                .iter()
+                .map(|place| format!("no photos in {}", place.uri)),
+        );
     format!("environment {name}: {}", changes.collect::<Vec<_>>().join(", "))
 }
