@@ -185,6 +185,10 @@ fn describe() {
     );
     describe_gauge!("rebound_raft_term", "raft's term");
     describe_gauge!("rebound_raft_index", "Last, committed and applied entry");
+    describe_gauge!(
+        "rebound_clock_offset_seconds",
+        "The leader's wall clock minus the cluster's clock; 0 on other servers"
+    );
     describe_gauge!("rebound_leader", "1 while this server leads and is ready");
     describe_gauge!("rebound_certificate_expires_seconds", "Its certificate ends");
     describe_gauge!("rebound_tasks", "Photos waiting and given");
@@ -429,6 +433,7 @@ pub(crate) fn status(standing: &NodeStatus, queues: &Queues) {
     ] {
         gauge!("rebound_raft_index", "of" => of).set(index as f64);
     }
+    gauge!("rebound_clock_offset_seconds").set(status.clock_off as f64 / 1e6);
     gauge!("rebound_leader").set(if status.ready { 1.0 } else { 0.0 });
     gauge!("rebound_tasks", "state" => "waiting").set(standing.tasks_waiting as f64);
     gauge!("rebound_tasks", "state" => "given").set(standing.tasks_assigned as f64);

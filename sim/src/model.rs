@@ -114,6 +114,12 @@ impl Model {
     /// Applies the next log entry.
     pub fn apply(&mut self, index: Index, entry: &Entry) {
         let id = self.clock.next(index, entry);
+        // Keys do not age in an outage.
+        if self.clock.outage > 0 {
+            self.keys
+                .values_mut()
+                .for_each(|(_, at)| at.0 += self.clock.outage);
+        }
         self.access.apply(id, self.clock.now, entry);
         match &entry.command {
             Command::Begin { settings, .. } => self.settings = (**settings).clone(),

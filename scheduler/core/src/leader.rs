@@ -202,6 +202,10 @@ pub struct Leader {
     pub coming: Vec<Demand>,
     /// When each other server last spoke to this leader, in µs since the leader's server started.
     pub peers: BTreeMap<ReplicaId, u64>,
+    /// True until this leader has proposed its first entry, if that records an outage.
+    pub ends_outage: bool,
+    /// The last change of addresses that this leader has proposed by itself.
+    pub moving: Option<crate::state::Founder>,
     /// Servers for which this leader has proposed a `MemberMet`.
     pub meeting: BTreeSet<ReplicaId>,
     /// For each server, the last build that this leader has proposed in a `MemberBuild`.
@@ -271,6 +275,8 @@ impl Leader {
             plan_wanted: true,
             coming: Vec::new(),
             peers: BTreeMap::new(),
+            ends_outage: false,
+            moving: None,
             meeting: BTreeSet::new(),
             noted: BTreeMap::new(),
             removed_at: None,

@@ -24,6 +24,7 @@ use crate::state::cluster::settings::Settings;
 use crate::types::*;
 use crate::version::{Build, OtherVersion};
 
+mod addresses;
 mod checks;
 mod clock;
 mod cloud;
@@ -95,6 +96,8 @@ pub struct Config {
     /// The founding servers of the cluster, the same list on each of them. Empty for a server that was added later.
     /// Once the cluster has begun, its state lists the members.
     pub founders: Vec<Founder>,
+    /// The addresses that the members have now, if they have all moved at once. A leader stores them. Usually empty.
+    pub new_addresses: Vec<Founder>,
     /// Identifies the data directory: drawn at random when the directory was made, not 0.
     pub incarnation: u64,
     /// The cluster that this replica belongs to.
@@ -131,6 +134,7 @@ impl Config {
         Config {
             id,
             founders,
+            new_addresses: Vec::new(),
             incarnation: id.0,
             cluster,
             election: Election::Random,

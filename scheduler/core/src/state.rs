@@ -45,6 +45,7 @@ pub use cluster::access::{self, Access, Holder, Purpose, Secret, Subject};
 pub use cluster::audit::{self, AuditRecord, AuditTrail};
 pub use cluster::environments::{Counts, Environment, Quota};
 pub use cluster::members::{Founder, Member, PeerRefusal, Role, Voters, admits};
+pub use cluster::outages::Outages;
 pub use cluster::places::PLACE_FIELD;
 pub use cluster::settings::{Setting, Settings};
 pub use fleet::buying::{Settled, Started};
@@ -93,6 +94,7 @@ mod number {
     pub const UPLOADS: u8 = 27;
     pub const IDS: u8 = 28;
     pub const VISITS: u8 = 29;
+    pub const OUTAGES: u8 = 32;
     pub const PLACES: u8 = 35;
 }
 
@@ -161,6 +163,8 @@ pub struct State {
     remains: Table<(EnvId, JobId), ()>,
     /// The servers of the cluster.
     pub members: Members,
+    /// The times in which the cluster did not run, and nothing aged.
+    pub outages: Outages,
     /// The build that each server last reported.
     builds: Table<ReplicaId, Build>,
     /// The last launches: committed intents to start machines.
@@ -203,6 +207,8 @@ pub(crate) struct Context<'a> {
     /// The entry's id, which users see instead of its log index; see [`State::id_of`].
     id: EntryId,
     at: Time,
+    /// The entry's time by the clock that stands still in outages; see [`Outages::uptime`].
+    uptime: Time,
     by: &'a crate::types::Caller,
     trace: TraceId,
     events: Vec<Event>,
@@ -245,6 +251,7 @@ impl State {
             workers: Workers::new(number::WORKERS),
             remains: Table::new(number::REMAINS),
             members: Members::new(number::MEMBERS),
+            outages: Outages::new(number::OUTAGES),
             builds: Table::new(number::BUILDS),
             launches: Launches::new(number::LAUNCHES),
             machines: Machines::new(number::MACHINES),
@@ -313,6 +320,7 @@ impl State {
             index,
             id: self.id_of(index, at),
             at,
+            uptime: self.outages.uptime(at),
             by,
             trace,
             events: Vec::new(),
@@ -482,18 +490,6 @@ impl State {
             count,
             index: context.index,
         })
-    }
-
-    fn accept_clock(&mut self, context: &mut Context, wall: Time) -> Result<Reply, CommandError> {
-        let meta = self.meta_mut();
-        let by = wall.0.saturating_sub(meta.now.0);
-        meta.now = meta.now.max(wall);
-        // `by` is 0 for entries that a leader writes only to record the time: their own time stamp has set the clock
-        // already.
-        if by > 0 {
-            context.emit(EnvId::default(), None, Fact::ClockAccepted { by });
-        }
-        Ok(Reply::Clock { now: self.now() })
     }
 
     /// The caller's environment, created if it is new.

@@ -56,6 +56,9 @@ pub const JOB_MINUTES: u16 = 7;
 /// machine ([`MachineObservation`](crate::state::MachineObservation)). Also, if the cluster fails to start a stopped
 /// machine for an environment, that environment stops paying for the machine.
 pub const STARTS: u16 = 7;
+/// From this version on, the state records when the cluster did not run, and nothing ages in that time
+/// ([`Outages`](crate::state::Outages)).
+pub const OUTAGES: u16 = 8;
 /// From this version on, each visit to a store has a record ([`crate::state::visits`]).
 pub const VISITS: u16 = 8;
 /// From this version on, environments can have places of photos ([`crate::place`]).

@@ -1,9 +1,13 @@
 //! The cluster's clock, which stamps log entries, goes on while nothing is written, when the leader changes, and while
-//! the whole cluster is switched off for up to three days.
+//! the whole cluster is switched off for up to three days. Results outlast such a stop.
 
-use rebound_core::types::SECOND;
+use rebound_core::replica::Request;
+use rebound_core::reply::Reply;
+use rebound_core::state::Setting;
+use rebound_core::types::{JobId, SECOND};
+use rebound_core::version::OUTAGES;
 
-use crate::limits::{ask, job, stage};
+use crate::limits::{ask, job, stage, taken};
 use crate::stage::Stage;
 
 #[test]
@@ -103,4 +107,75 @@ fn a_wall_clock_that_jumps_while_the_cluster_runs_is_not_followed() {
     stage.crash(old);
     assert!(stage.elect());
     assert!(behind(&stage) > 7_000);
+}
+
+#[test]
+fn the_clock_is_right_at_once_after_a_short_stop() {
+    for seconds in [40, 527] {
+        assert_eq!(behind(&switched_off(seconds, &[])), 0, "after {seconds} s");
+    }
+}
+
+/// A cluster that keeps ended jobs for a minute, and a job that has just ended.
+fn with_an_ended_job() -> (Stage, JobId) {
+    let mut stage = Stage::new(3, |config| {
+        config.build.versions.newest = OUTAGES;
+        let minute = [Setting::Retention, Setting::KeyFor].map(|setting| (setting, 60 * SECOND));
+        config.settings = config.settings.with(&minute).expect("they are in range");
+    });
+    assert!(stage.elect());
+    stage.advance(SECOND);
+    let Reply::Opened { job, .. } = taken(ask(&mut stage, job(|_| {}))) else {
+        panic!("a job is opened")
+    };
+    taken(ask(&mut stage, Request::Cancel { job }));
+    (stage, job)
+}
+
+#[track_caller]
+fn is_kept_for_its_minute(stage: &mut Stage, job: JobId) {
+    let is_kept = |stage: &Stage| {
+        let leader = stage.leader().expect("somebody leads");
+        stage
+            .replica(leader)
+            .expect("it runs")
+            .state()
+            .jobs
+            .get(job)
+            .is_some()
+    };
+    stage.advance(40 * SECOND);
+    assert_eq!(behind(stage), 0);
+    assert!(is_kept(stage));
+    stage.advance(30 * SECOND);
+    assert!(!is_kept(stage));
+}
+
+#[test]
+fn the_step_forward_after_a_stop_deletes_no_job() {
+    for seconds in [120, 2 * 86_400] {
+        let (mut stage, job) = with_an_ended_job();
+        switch_off(&mut stage, seconds, &[]);
+        is_kept_for_its_minute(&mut stage, job);
+    }
+}
+
+#[test]
+fn accepting_the_clock_after_ten_days_deletes_no_job() {
+    let (mut stage, job) = with_an_ended_job();
+    switch_off(&mut stage, 10 * 86_400, &[]);
+    taken(ask(&mut stage, Request::AcceptClock));
+    is_kept_for_its_minute(&mut stage, job);
+}
+
+#[test]
+fn days_without_a_majority_delete_no_job() {
+    let (mut stage, job) = with_an_ended_job();
+    stage.cut.extend(1..=3);
+    stage.advance(5 * SECOND);
+    assert_eq!(stage.leader(), None);
+    stage.pause(10 * 86_400 * SECOND);
+    stage.cut.clear();
+    assert!(stage.elect());
+    is_kept_for_its_minute(&mut stage, job);
 }

@@ -91,9 +91,15 @@ pub const CLOCK_OFF_MAX: u64 = 600 * SECOND;
 /// A restarted server knows the time only from the log. So if that server soon becomes leader, the cluster's clock
 /// falls behind by little more than this.
 pub const CLOCK_WRITE_EVERY: u64 = 300 * SECOND;
-/// After a stop of all servers, the cluster's clock may jump forward to the wall clock, but by at most this, in µs. So
-/// a wrong wall clock deletes results at most three days early.
+/// After a stop of all servers, the cluster's clock may jump forward to the wall clock, but by at most this, in µs. The
+/// clock never goes back, so a longer step needs an operator's word.
 pub const CLOCK_LEAP_MAX: u64 = 3 * 24 * 3_600 * SECOND;
+/// The shortest such jump, in µs. A smaller lag is corrected slowly, within five minutes.
+pub const CLOCK_LEAP_MIN: u64 = 15 * SECOND;
+/// The shortest step of the cluster's clock that is recorded as an outage, in µs.
+pub const OUTAGE_MIN: u64 = SECOND;
+/// Maximum number of recorded outages. Beyond it, the two oldest become one.
+pub const OUTAGES_MAX: usize = 256;
 
 /// The local limits of a replica. Servers use the defaults; simulations also draw extreme values.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -21,6 +21,8 @@ pub struct VisitRow {
     pub address: String,
     /// The visit's record.
     pub record: Visit,
+    /// When the visit closes by itself, if it is open.
+    pub closes_at: Option<Time>,
     /// How far the visit is.
     pub state: VisitState,
     /// How many of its jobs have not ended.
@@ -35,6 +37,7 @@ impl VisitRow {
         VisitRow {
             id: id.to_owned(),
             address: state.visit_address(env, id, &record),
+            closes_at: record.deadline().map(|uptime| state.outages.time_at(uptime)),
             state: state.visit_state(env, id, &record),
             live_jobs: live.count() as u64,
             report: state.visit_report(env, id).map_or(0, |(number, _)| number),

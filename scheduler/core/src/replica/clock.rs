@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 
 use super::Replica;
 use crate::command::Command;
-use crate::limits::{CLOCK_LEAP_MAX, CLOCK_OFF_MAX, CLOCK_WRITE_EVERY};
+use crate::limits::{CLOCK_LEAP_MAX, CLOCK_LEAP_MIN, CLOCK_OFF_MAX, CLOCK_WRITE_EVERY};
 use crate::types::{Mono, ReplicaId, Time};
+use crate::version::OUTAGES;
 
 /// What this server needs to estimate the cluster's clock: the time stamp of the last entry applied here, when that
 /// entry was applied, whether there has been a leader, and the offsets of the other servers' wall clocks.
@@ -64,7 +65,7 @@ impl Replica {
     ///
     /// After all servers were down, this sum lacks the downtime, whose length no server knows. So until there is a
     /// leader again, the result is the wall clock if two conditions hold. A majority of the voters must agree on the
-    /// wall clock, and its lead over the sum must be between [`CLOCK_OFF_MAX`] and [`CLOCK_LEAP_MAX`]. A leader
+    /// wall clock, and its lead over the sum must be between [`CLOCK_LEAP_MIN`] and [`CLOCK_LEAP_MAX`]. A leader
     /// corrects smaller differences slowly.
     pub(super) fn clock(&self) -> Time {
         let ClockEstimator { last, at, led, .. } = self.clock_estimator;
@@ -75,11 +76,27 @@ impl Replica {
         let passed = self.now.mono.0.saturating_sub(at.0).saturating_mul(rate);
         let clock = Time(last.0.saturating_add(passed));
         let behind = self.now.wall.0.saturating_sub(clock.0);
-        let may_leap = !led && rate == 1 && (CLOCK_OFF_MAX..=CLOCK_LEAP_MAX).contains(&behind);
-        if may_leap && self.voters_share_wall() {
+        let may_leap = !led && rate == 1 && (CLOCK_LEAP_MIN..=CLOCK_LEAP_MAX).contains(&behind);
+        if may_leap && self.voters_share_wall(CLOCK_OFF_MAX.min(behind / 2)) {
             self.now.wall
         } else {
             clock
+        }
+    }
+
+    /// Makes a new leader's first entry record the outage before it, if there was one. `clock` is the time with which
+    /// the leader begins. A running cluster writes at least every [`CLOCK_WRITE_EVERY`] µs, so a much longer gap was
+    /// an outage even if this server ran meanwhile.
+    pub(super) fn record_outage(&mut self, clock: Time) {
+        let led = self.clock_estimator.led;
+        let shortest = if led { CLOCK_OFF_MAX } else { CLOCK_LEAP_MIN };
+        let gap = clock.0.saturating_sub(self.state.now().0);
+        if self.state.version() >= OUTAGES
+            && gap >= shortest.saturating_mul(self.config.clock_rate)
+            && let Some(leader) = &mut self.leader
+        {
+            (leader.ends_outage, leader.clock_written) = (true, clock);
+            self.duty(Command::AcceptClock { wall: clock });
         }
     }
 
@@ -95,11 +112,11 @@ impl Replica {
         })
     }
 
-    /// True if the wall clocks of a majority of the voters differ from this server's by at most [`CLOCK_OFF_MAX`].
-    fn voters_share_wall(&self) -> bool {
+    /// True if the wall clocks of a majority of the voters differ from this server's by at most `within` µs.
+    fn voters_share_wall(&self, within: u64) -> bool {
         self.state.members.voters().has_majority(|id| {
             let ahead = self.clock_estimator.walls.get(&id);
-            id == self.config.id || ahead.is_some_and(|ahead| ahead.unsigned_abs() <= CLOCK_OFF_MAX)
+            id == self.config.id || ahead.is_some_and(|ahead| ahead.unsigned_abs() <= within)
         })
     }
 }

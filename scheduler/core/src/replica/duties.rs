@@ -93,6 +93,7 @@ impl Replica {
             commands.insert(0, self.begin_command());
         }
         self.fleet_duties();
+        commands.extend(self.address_to_store());
         commands.extend(self.time_to_write());
         commands.extend(self.member_duties());
         commands.extend(self.builds_to_record());

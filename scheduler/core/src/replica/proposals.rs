@@ -139,7 +139,13 @@ impl Replica {
             }
             let Some(leader) = &mut self.leader else { continue };
             let version = self.state.version();
-            let at = leader.clock.stamp_entry(self.now, version);
+            let mut at = leader.clock.stamp_entry(self.now, version);
+            // The entry that ends an outage has the time at which it began, so that `apply` sees its length.
+            if matches!(proposal.command, Command::AcceptClock { .. })
+                && std::mem::take(&mut leader.ends_outage)
+            {
+                at = self.state.now();
+            }
             let Proposal {
                 origin,
                 by,

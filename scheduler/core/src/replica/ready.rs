@@ -330,6 +330,7 @@ impl Replica {
         persist.kept.extend(kept);
         persist.kept_gone.extend(kept_gone);
         self.clock_estimator.applied(self.state.now(), self.now.mono);
+        self.forget_stored_addresses();
         self.barrier(term);
         if let Some(leader) = &mut self.leader {
             let spec_of = |job| self.state.jobs.get(job).map(|(_, job)| job.spec);
@@ -379,6 +380,7 @@ impl Replica {
             leader.calls.found = self.state.now();
             leader.clock = crate::leader::Clock::new(clock, now, self.config.clock_rate);
             leader.market = self.told.clone();
+            self.record_outage(clock);
             self.clock_estimator.led();
             self.state.restore_backoffs();
         }

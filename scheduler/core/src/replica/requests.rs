@@ -174,7 +174,10 @@ impl Replica {
                 self.in_real_time(*command.0)?
             }
             Request::Ping => Command::Ping,
-            Request::AcceptClock => Command::AcceptClock { wall: self.now.wall },
+            Request::AcceptClock => {
+                self.state.may_accept_clock(self.now.wall)?;
+                Command::AcceptClock { wall: self.now.wall }
+            }
             Request::AddMember { new, replaces } => return Ok(self.request_add(&new, replaces)?),
             Request::MoveMember(server) => return Ok(self.request_move(server)?),
             Request::RemoveMember(server) => return self.request_remove(server),

@@ -58,6 +58,7 @@ impl State {
     /// No job or worker has a time after the cluster's clock.
     fn check_meta(&self) {
         self.meta.check();
+        self.check_outages();
         let meta = self.meta();
         assert!(meta.version <= NEXT, "version {}", meta.version);
         assert!(meta.members_changed <= meta.applied);

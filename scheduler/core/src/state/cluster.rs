@@ -7,6 +7,7 @@ pub(crate) mod builds;
 pub(crate) mod environments;
 pub(crate) mod ids;
 pub(crate) mod members;
+pub(crate) mod outages;
 pub(crate) mod places;
 pub(crate) mod restore;
 pub(crate) mod settings;

@@ -21,7 +21,7 @@ impl State {
         self.tables().into_iter().for_each(Settles::pass_over);
     }
 
-    fn tables(&mut self) -> [&mut dyn Settles; 30] {
+    fn tables(&mut self) -> [&mut dyn Settles; 31] {
         [
             &mut self.meta,
             &mut self.environments.table,
@@ -36,6 +36,7 @@ impl State {
             &mut self.remains,
             &mut self.members.table,
             &mut self.builds,
+            &mut self.outages.table,
             &mut self.launches.table,
             &mut self.machines.table,
             &mut self.pools.table,
@@ -73,6 +74,7 @@ impl State {
             self.remains.digest(),
             self.members.table.digest(),
             self.builds.digest(),
+            self.outages.table.digest(),
             self.launches.table.digest(),
             self.machines.table.digest(),
             self.pools.table.digest(),
@@ -161,6 +163,7 @@ impl State {
             number::WORKERS => self.workers.table.load(key, value),
             number::REMAINS => self.remains.load(key, value),
             number::MEMBERS => self.members.table.load(key, value),
+            number::OUTAGES => self.outages.table.load(key, value),
             number::BUILDS => self.builds.load(key, value),
             number::LAUNCHES => self.launches.table.load(key, value),
             number::MACHINES => self.machines.table.load(key, value),
@@ -215,6 +218,7 @@ impl State {
         self.documents.uploads.dump(&mut each);
         self.ids_from.dump(&mut each);
         self.visits.table.dump(&mut each);
+        self.outages.table.dump(&mut each);
         self.places.dump(&mut each);
     }
 }

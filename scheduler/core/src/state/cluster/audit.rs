@@ -16,7 +16,7 @@ use crate::limits::{AUDIT_DAYS, AUDIT_WORDS_BYTES_MAX};
 use crate::records::key::audit_key;
 use crate::records::table::{Digest, Table, encode, record_hash};
 use crate::reply::{CommandError, Reply};
-use crate::state::{Context, State};
+use crate::state::{Context, Outages, State};
 use crate::types::{Caller, Index, SECOND, Time};
 use crate::version::AUDIT;
 
@@ -160,7 +160,7 @@ impl AuditTrail {
 
     /// Adds a record, and deletes the days that are too old. `keep` is the new number of days for which records are
     /// kept, if the entry changes it.
-    fn add(&mut self, context: &mut Context, mut record: AuditRecord, keep: Option<u32>) {
+    fn add(&mut self, context: &mut Context, outages: &Outages, mut record: AuditRecord, keep: Option<u32>) {
         let span = self.span();
         let today = context.at.0 / DAY;
         for text in [
@@ -188,7 +188,7 @@ impl AuditTrail {
         kept.add(record_hash(&key, &value));
         (day.next, day.last, day.kept) = (record.number + 1, record.hash, kept.0);
         day.keep = keep.unwrap_or(span.keep);
-        let oldest = today.saturating_sub(u64::from(day.keep));
+        let oldest = outages.before(context.at, u64::from(day.keep) * DAY).0 / DAY;
         context.kept.push((key, value));
         self.forget(context, oldest);
     }
@@ -230,15 +230,16 @@ impl State {
         if let (Command::Restore { cluster, .. }, Ok(_)) = (&entry.command, reply)
             && let Some(record) = words::restore(self, &cluster.0)
         {
-            return self.audit.add(context, record, None);
+            return self.audit.add(context, &self.outages, record, None);
         }
         if entry.version < AUDIT {
             return;
         }
         if let Command::AuditCalls(refused) = &entry.command {
-            refused
-                .iter()
-                .for_each(|one| self.audit.add(context, words::audited_call(one), None));
+            refused.iter().for_each(|one| {
+                self.audit
+                    .add(context, &self.outages, words::audited_call(one), None)
+            });
             return;
         }
         let Caller {
@@ -278,7 +279,7 @@ impl State {
             (Command::AuditFor { days }, Ok(_)) => Some(*days),
             _ => None,
         };
-        self.audit.add(context, record, keep);
+        self.audit.add(context, &self.outages, record, keep);
     }
 
     pub(crate) fn audit_for(&mut self, days: u32) -> Result<Reply, CommandError> {

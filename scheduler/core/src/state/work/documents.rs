@@ -43,9 +43,9 @@ pub struct Document {
     pub basis: EntryId,
     /// A note from the revision's writer, which is shown when documents are listed.
     pub note: String,
-    /// When the revision expires; `None` if it never does. An expired revision is deleted. If a visit still needs it,
-    /// its expiry is postponed instead. A document with more than [`DOCUMENT_REVISIONS_MAX`] revisions loses its oldest
-    /// ones, even if they have not expired.
+    /// The [uptime](crate::state::Outages::uptime) at which the revision expires; `None` if it never does.
+    /// An expired revision is deleted. If a visit still needs it, its expiry is postponed instead. A document with more
+    /// than [`DOCUMENT_REVISIONS_MAX`] revisions loses its oldest ones, even if they have not expired.
     pub expires: Option<Time>,
     /// Whether the revision was sent to its receiver outside the cluster; `None`: it is not for sending.
     pub sent: Option<Sent>,
@@ -63,7 +63,7 @@ pub struct Upload {
     /// How many parts have arrived.
     parts: u32,
     bytes: u64,
-    /// When the first part arrived.
+    /// The uptime at which the first part arrived.
     at: Time,
     kept: u128,
 }
@@ -212,7 +212,7 @@ impl Documents {
         }
     }
 
-    /// True if a revision has expired, or an upload was not completed in time.
+    /// True if a revision has expired, or an upload was not completed in time. `now` is an uptime.
     pub(crate) fn has_expired(&self, now: Time) -> bool {
         self.expired(now).is_some() || self.given_up(now).is_some()
     }
@@ -240,18 +240,18 @@ impl Documents {
     ) -> Vec<Revision> {
         let mut deleted = Vec::new();
         while *rows > 0 {
-            if let Some(key) = self.expired(context.at).cloned() {
+            if let Some(key) = self.expired(context.uptime).cloned() {
                 let (env, name, number) = &key;
                 let is_newest = self
                     .newest(*env, name)
                     .is_some_and(|(newest, _)| newest == *number);
                 if is_newest && is_needed(*env, name) {
-                    self.extend(&key, context.at);
+                    self.extend(&key, context.uptime);
                 } else {
                     self.remove(context, &key);
                     deleted.push(key);
                 }
-            } else if let Some(key) = self.given_up(context.at).cloned() {
+            } else if let Some(key) = self.given_up(context.uptime).cloned() {
                 self.drop_upload(context, &key);
             } else {
                 break;
@@ -333,7 +333,7 @@ impl State {
         let mut upload = match part.number {
             0 => Upload {
                 id: context.id,
-                at: context.at,
+                at: context.uptime,
                 ..Upload::default()
             },
             _ => self.continued(&key, part)?,
@@ -383,7 +383,7 @@ impl State {
             by: context.by.actor.clone(),
             basis: finish.basis,
             note: finish.note.clone(),
-            expires: (finish.lasts > 0).then(|| Time(context.at.0.saturating_add(finish.lasts))),
+            expires: (finish.lasts > 0).then(|| Time(context.uptime.0.saturating_add(finish.lasts))),
             sent: finish.send.then_some(Sent::NotYet),
             last,
             kept: upload.kept,

@@ -1,6 +1,7 @@
 //! The command that deletes expired idempotency keys, and expired jobs with all their records. The leader names what
 //! has expired, and `apply` checks it again. The entry also deletes secrets, documents and records of workers'
 //! certificates that have expired. The number of rows that one entry deletes is bounded, however large a job was.
+//! Jobs, keys and documents do not age in [outages](crate::state::Outages).
 
 use crate::command::Command;
 use crate::event::Fact;
@@ -21,14 +22,15 @@ impl State {
             keys.extend(due.take_while(|job| self.key_has_expired(env, *job, now)));
         }
         let keep = self.meta().settings.retention;
-        let ended_before = Time(now.0.saturating_sub(keep));
+        let ended_before = self.outages.before(now, keep);
         let jobs = self.jobs.ended_by(ended_before);
         let jobs = jobs.filter(|job| !self.is_needed_by_visit(*job));
         let jobs: Vec<JobId> = jobs.take(EXPIRE_JOBS_MAX).collect();
         let nothing = keys.is_empty() && jobs.is_empty() && self.remains.is_empty();
+        let uptime = self.outages.uptime(now);
         let others = self.access.has_expired(now)
-            || self.documents.has_expired(now)
-            || self.visits.timed_out(now).is_some();
+            || self.documents.has_expired(uptime)
+            || self.visits.timed_out(uptime).is_some();
         (!nothing || others).then_some(Command::Expire { keys, jobs })
     }
 
@@ -43,7 +45,7 @@ impl State {
             .jobs
             .get_in(env, job)
             .expect("a job is kept as long as its key");
-        Time(job.opened.0.saturating_add(self.meta().settings.key_for))
+        self.outages.after(job.opened, self.meta().settings.key_for)
     }
 
     pub(crate) fn expire(
@@ -89,8 +91,8 @@ impl State {
 
     fn has_expired(&self, job: JobId, now: Time) -> Option<EnvId> {
         let (env, job) = self.jobs.get(job)?;
-        let until = job.ended?.0.saturating_add(self.meta().settings.retention);
-        (until <= now.0).then_some(env)
+        let until = self.outages.after(job.ended?, self.meta().settings.retention);
+        (until <= now).then_some(env)
     }
 
     /// Deletes a job. Its own record and the records of its tasks' outcomes are deleted at once. Of its records of

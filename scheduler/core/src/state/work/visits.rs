@@ -91,6 +91,7 @@ pub enum Closing {
     /// A job made the visit, and its last job was left open until the cluster closed it, or waited for photos in vain.
     JobTimedOut,
     /// The visit is open until somebody closes it, or until `deadline`. Each job moves that to `idle` µs later.
+    /// Like all timers of visits, it is an [uptime](crate::state::Outages::uptime).
     Open { deadline: Time, idle: u64 },
     /// Somebody has closed the visit.
     Closed,
@@ -147,7 +148,7 @@ impl Visit {
         }
     }
 
-    /// When the visit closes as partial; `None` unless somebody has opened it, and must close it.
+    /// The uptime at which the visit closes as partial; `None` unless somebody has opened it, and must close it.
     pub fn deadline(&self) -> Option<Time> {
         match self.closing {
             Closing::Open { deadline, .. } => Some(deadline),

@@ -125,7 +125,7 @@ impl State {
             store: open.store.clone(),
             rep: rep.clone(),
             date: open.date.unwrap_or(new.date),
-            closing: open_for(open.idle, context.at),
+            closing: open_for(open.idle, context.uptime),
             ..new
         };
         let id = if open.id.is_empty() {
@@ -171,7 +171,7 @@ impl State {
     fn end_visit(&mut self, context: &Context, key: &VisitKey, closing: Closing) {
         // A visit without photos is kept as long as a job would be.
         let is_empty = !self.visits.jobs.contains_key(key);
-        let kept_until = after(context.at, self.meta().settings.retention);
+        let kept_until = after(context.uptime, self.meta().settings.retention);
         self.update_visit(key, |visit| {
             (visit.closing, visit.changed) = (closing, context.id);
             if is_empty {
@@ -240,7 +240,7 @@ impl State {
                 visit.store = store;
             }
             if let Closing::Open { idle, .. } = visit.closing {
-                visit.closing = open_for(idle, context.at);
+                visit.closing = open_for(idle, context.uptime);
             }
         });
     }
@@ -326,7 +326,7 @@ impl State {
         } else if let Some(id) = answered_visit(name).filter(|_| self.version() >= VISITS) {
             // Each revision has all answers so far.
             self.documents.remove_before(context, env, name, revision);
-            let settles = Some(after(context.at, ANSWERS_QUIET));
+            let settles = Some(after(context.uptime, ANSWERS_QUIET));
             self.update_visit(&(env, id.to_owned()), |visit| visit.settles = settles);
         }
     }
@@ -353,11 +353,11 @@ impl State {
             }
         }
         while *rows > 0
-            && let Some(key) = self.visits.timed_out(context.at).cloned()
+            && let Some(key) = self.visits.timed_out(context.uptime).cloned()
         {
             *rows -= 1;
             let deadline = self.visits.table.get(&key).and_then(Visit::deadline);
-            if deadline.is_some_and(|deadline| deadline <= context.at) {
+            if deadline.is_some_and(|deadline| deadline <= context.uptime) {
                 self.end_visit(context, &key, Closing::TimedOut);
             } else {
                 let answered = self.visit_answered(key.0, &key.1);

@@ -192,6 +192,21 @@ fn two_stores_with_the_same_name_have_two_visits() {
 }
 
 #[test]
+fn an_open_visit_outlasts_an_outage() {
+    let mut log = Log::at_version(VISITS);
+    let id = log.open("monday", "monday", "1").unwrap();
+    let closes_at = |log: &Log| ListVisits::default().page(&log.state, log.env()).visits[0].closes_at;
+    let (before, outage) = (closes_at(&log).unwrap(), 4 * RETENTION);
+    let wall = Time(log.at.0 + SECOND + outage);
+    log.apply(Command::AcceptClock { wall }).unwrap();
+    log.wait(outage + SECOND);
+    assert_eq!(log.state(&id), VisitState::Open);
+    assert_eq!(closes_at(&log), Some(Time(before.0 + outage)));
+    log.wait(VISIT_IDLE);
+    assert_eq!(closes_at(&log), None);
+}
+
+#[test]
 fn ids_of_long_names_fit_into_a_label() {
     let mut log = Log::at_version(VISITS);
     let name = "ä".repeat(32);
