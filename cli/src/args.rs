@@ -32,6 +32,11 @@ impl CommandLine for Cli {
         crate::help::grouped(program)
     }
 
+    /// A server has its own file, and its service may not be allowed to read a user's.
+    fn reads_settings(command: &Command) -> bool {
+        !matches!(command, Command::Server(_))
+    }
+
     /// Whether the command accepts HTML as its output format. True for `rebound report` and for all of `rebound sim`.
     /// The program `rebound-sim` does its own check, and refuses HTML for subcommands that cannot write it.
     fn has_pages(command: &Command) -> bool {

@@ -275,6 +275,38 @@ fn a_server_configuration_is_checked() {
     assert!(ran.code == 2 && ran.stderr.contains("cannot be read"), "{ran:?}");
 }
 
+/// A server's file without members, whose data directory does not exist.
+const JOINING: &str = "cluster = \"shelves\"\nserver = 4\ndata_dir = \"none\"\n[listen]\nclient = \"127.0.0.1:7404\"\n\
+                       peer = \"127.0.0.1:7414\"\nhttp = \"127.0.0.1:7424\"\n";
+
+#[test]
+fn the_file_of_a_joining_server_is_called_so() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("server.toml");
+    fs::write(&path, JOINING).expect("a file");
+    let ran = run_at("127.0.0.1:1", &["config", "check", &path.display().to_string()]);
+    assert!(
+        ran.stdout.contains("server 4, which joins cluster shelves"),
+        "{ran:?}"
+    );
+}
+
+#[test]
+fn a_server_reads_no_settings_of_clients() {
+    let dir = tempfile::tempdir().expect("a directory");
+    fs::write(dir.path().join("server.toml"), JOINING).expect("a file");
+    fs::write(dir.path().join(".rebound.toml"), "no TOML").expect("a file");
+    let mut server = rebound();
+    server.current_dir(dir.path()).env("REBOUND_TIMEOUT", "soon");
+    server.env("REBOUND_CREDENTIALS", "/nowhere");
+    // `--init` fails for a reason of the server's own, before it listens anywhere.
+    let ran = server
+        .args(["server", "--config", "server.toml", "--init"])
+        .output();
+    let stderr = String::from_utf8(ran.expect("it runs").stderr).expect("text");
+    assert!(stderr.contains("members: name the servers"), "{stderr}");
+}
+
 #[test]
 fn a_reader_that_has_enough_is_no_failure() {
     let fake = Fake::start();

@@ -418,6 +418,9 @@ pub struct SnapshotHead {
     /// Raft's snapshot message; its data field describes the snapshot.
     #[prost(bytes = "bytes", tag = "1")]
     pub message: ::prost::bytes::Bytes,
+    /// Only in a backup's file: no leader has confirmed that the backup was current when it was saved.
+    #[prost(bool, tag = "2")]
+    pub unconfirmed: bool,
 }
 /// Key-value pairs of a snapshot, as they are on disk.
 #[derive(Clone, PartialEq, ::prost::Message)]

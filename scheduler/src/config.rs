@@ -218,9 +218,9 @@ pub struct Config {
     /// Replaces the system's wall clock when a simulated market runs; must be the same on all servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockConfig>,
-    /// The first servers of a new cluster, including this one. Each of them must have the same list. Only `--init` and
-    /// the restore of a backup need the list: a running cluster stores its members itself. A server that is added later
-    /// must list itself here if others reach it at another address than the one it listens on.
+    /// The first servers of a new cluster, including this one. Each of them must have the same list. Only `--init`,
+    /// `--new-addresses` and the restore of a backup need the list: a running cluster stores its members itself. A
+    /// server that is added later must list itself here if others reach it through a proxy or another port.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberConfig>,
 }

@@ -8,30 +8,23 @@ use std::time::Duration;
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
 use rebound_core::replica::{Config as ReplicaConfig, Input, RecoverError, Replica};
+use rebound_core::state::{Founder, State};
 use rebound_core::types::{ClusterId, Index};
 use rebound_core::version::Build;
-use rebound_ec2::driver::{Setup, VERSION};
-use rebound_ec2::identity::Certificates;
-use rebound_ec2::region::Region;
-use rebound_pricer::error::FileError;
 use rebound_pricer::experience::Experience;
-use rebound_pricer::file;
 use rebound_service::Service;
 use rebound_service::backend::{Backend, Users};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::config::{Config, Driver, parse_bucket};
+use crate::config::{Config, parse_bucket};
 use crate::doors::authn::Authenticator;
 use crate::doors::conn_limits::raise_open_files;
 use crate::doors::grpc::peers::PeerService;
 use crate::doors::grpc::relay::Relays;
 use crate::doors::grpc::{AgentStreams, Guard};
 use crate::doors::{self, http};
-use crate::drivers::cloud::ec2::Ec2;
-use crate::drivers::cloud::local::Local;
-use crate::drivers::cloud::{Cloud, NoCloud};
-use crate::drivers::credentials::{self, ServerCredentials};
+use crate::drivers::credentials::ServerCredentials;
 use crate::drivers::files::{Files, sweep};
 use crate::drivers::peers::Peers;
 use crate::drivers::peers::roster::Roster;
@@ -42,15 +35,17 @@ use crate::drivers::store::photos::Reader;
 use crate::drivers::store::thread::{Durable, start};
 use crate::drivers::store::{Store, StoreError};
 use crate::node::{Clock, Control, Drivers, Handle, Node, queues};
-use crate::tasks::market::{self, MarketWatcher};
 use crate::tasks::{cloudwatch, notices};
 use crate::telemetry;
 
+mod buying;
 mod error;
 mod host;
+mod init;
 mod join;
 mod listen;
 
+use buying::{certificates, cloud, watch_market};
 pub use error::StartError;
 use host::ThisServer;
 use join::join;
@@ -83,12 +78,7 @@ impl Server {
     /// Creates the data directory for a founding server of a new cluster. With TLS, the first founder also gets its
     /// credentials; the other founders must already have theirs.
     pub fn init(config: &Config) -> Result<(), StartError> {
-        if config.members.is_empty() {
-            return Err(StartError::NoMembers);
-        }
-        let identity = Identity::found(config.cluster_id().0, config.server, config.founders());
-        Store::init(&config.data_dir, &identity, &config.store)?;
-        Ok(credentials::create_for_founder(config, &identity.cluster)?)
+        init::create(config)
     }
 
     /// Creates the data directory of a server that `rebound operator add` added to a running cluster, and registers it
@@ -104,12 +94,16 @@ impl Server {
 
     /// Like [`Server::start`], as a server of the given build.
     pub async fn start_as(config: Config, build: Build) -> Result<RunningServer, StartError> {
+        Server::start_with(config, build, &Start::Again).await
+    }
+
+    async fn start_with(config: Config, build: Build, how: &Start) -> Result<RunningServer, StartError> {
         let config = Arc::new(config);
         let credentials = ServerCredentials::open(&config)?;
         let sockets = bind(&config).await?;
         let clock = Clock::start(config.clock);
-        let (store, replica) = recover(&config, &build, &clock)?;
-        let roster = roster(&config, store.identity(), &replica);
+        let (store, replica, moved) = recover(&config, &build, &clock, how)?;
+        let roster = roster(&config, store.identity(), &replica).moved_to(moved, replica.state());
         let roster = Arc::new(roster.of_build(build).calling(credentials.security()));
         let cloud = cloud(&config, roster.cluster())?;
         let market = watch_market(&config, &cloud, clock)?;
@@ -331,6 +325,8 @@ pub enum Start {
     /// Start as a new member of a running cluster: create the data directory first. The text is the client address of
     /// one of that cluster's servers.
     Join(String),
+    /// Start on the existing data directory, and take the addresses of all members from the configuration.
+    NewAddresses,
 }
 
 /// How a server ended.
@@ -362,22 +358,20 @@ pub fn main_as(config: Config, start: &Start, build: Build) -> End {
     unsafe { libc::umask(0o077) };
     raise_open_files();
     telemetry::install();
-    if *start == Start::Init
-        && let Err(error) = Server::init(&config)
-    {
-        return fail(&error);
-    }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&StartError::Thread(error)),
     };
     let end = runtime.block_on(async {
-        if let Start::Join(address) = start
-            && let Err(error) = join(&config, &build, address).await
-        {
+        let created = match start {
+            Start::Init => init::init(&config).await,
+            Start::Join(address) => join(&config, &build, address).await,
+            Start::Again | Start::NewAddresses => Ok(()),
+        };
+        if let Err(error) = created {
             return fail(&error);
         }
-        match Server::start_as(config, build).await {
+        match Server::start_with(config, build, start).await {
             Ok(server) => run(server).await,
             Err(error) => fail(&error),
         }
@@ -441,6 +435,7 @@ fn fail(error: &StartError) -> End {
         StartError::Recover(RecoverError::OtherVersion(_)) | StartError::Store(StoreError::Newer(_)) => {
             End::OtherVersion
         }
+        StartError::ClusterExists { .. } => End::Dismissed,
         _ => End::Failed,
     }
 }
@@ -454,68 +449,13 @@ fn abort_on_panic() {
     }));
 }
 
-/// Connects to the cloud that the configuration names.
-fn cloud(config: &Config, cluster: &str) -> Result<Arc<dyn Cloud>, StartError> {
-    Ok(match (config.cloud.driver, config.cloud.socket()) {
-        (Driver::Local, Some(address)) => Arc::new(Local::new(address)),
-        (Driver::Ec2, local) => {
-            let setup = Setup {
-                cluster: config.cloud.machines_of.as_deref().unwrap_or(cluster).to_owned(),
-                regions: config.cloud.region.clone(),
-                address: local,
-                version: VERSION.to_owned(),
-                log_filter: config.logging.filter.clone(),
-                log_json: config.logging.json,
-            };
-            Arc::new(Ec2::start(setup).map_err(StartError::Cloud)?)
-        }
-        _ => Arc::new(NoCloud),
-    })
-}
-
-/// Loads Amazon's certificates for instance identity documents, which prove which machine an agent runs on. Returns
-/// `None` if `cloud.identity` is not configured.
-fn certificates(config: &Config) -> Result<Option<Certificates>, StartError> {
-    let Some(path) = &config.cloud.identity else {
-        return Ok(None);
-    };
-    let text = file::bytes(path).map_err(StartError::Identity)?;
-    let known = Certificates::parse(&text).map_err(|why| {
-        let fix = "copy Amazon's certificates for instance identity documents into it";
-        StartError::Identity(FileError::whole(&file::name(path), why, fix))
-    })?;
-    for why in &known.odd {
-        tracing::warn!(path = %path.display(), why, "ignored a part of the file of Amazon's certificates");
-    }
-    Ok(Some(known))
-}
-
-/// Creates the market watcher, if there is a cloud to buy in.
-fn watch_market(
+/// Reads the data directory. Also returns the members' new addresses, if this start brings some.
+fn recover(
     config: &Config,
-    cloud: &Arc<dyn Cloud>,
-    clock: Clock,
-) -> Result<Option<MarketWatcher>, StartError> {
-    if config.cloud.driver == Driver::None {
-        return Ok(None);
-    }
-    let mut files = market::load(&config.market)?;
-    for finding in market::check(&config.cloud.region, None, &files.on_demand) {
-        if let Err(why) = finding.says {
-            tracing::error!(region = finding.region, why, "there are no on-demand prices");
-        }
-    }
-    let regions = config
-        .cloud
-        .region
-        .iter()
-        .filter(|_| config.cloud.driver == Driver::Ec2);
-    files.zones.all = regions.flat_map(Region::zones).collect();
-    let every = Duration::from_millis(config.cloud.prices_every_ms);
-    Ok(Some(MarketWatcher::new(cloud.clone(), clock, files, every)?))
-}
-
-fn recover(config: &Config, build: &Build, clock: &Clock) -> Result<(Store, Replica), StartError> {
+    build: &Build,
+    clock: &Clock,
+    how: &Start,
+) -> Result<(Store, Replica, Vec<Founder>), StartError> {
     let mut store = Store::open(
         &config.data_dir,
         &config.cluster,
@@ -531,7 +471,9 @@ fn recover(config: &Config, build: &Build, clock: &Clock) -> Result<(Store, Repl
         incarnation,
         ..
     } = store.identity().clone();
+    let moved = new_addresses(config, &found.state, how)?;
     let own = ReplicaConfig {
+        new_addresses: moved.clone(),
         log_keep: config.log.keep,
         clock_rate: clock.rate(),
         own_machines: config.cloud.identity.is_some(),
@@ -539,12 +481,29 @@ fn recover(config: &Config, build: &Build, clock: &Clock) -> Result<(Store, Repl
         build: build.clone(),
         ..ReplicaConfig::new(config.id(), founders, ClusterId(cluster))
     };
-    if let Some(difference) = config.differs_from(&found.state) {
-        tracing::warn!(%difference, "the configured list of members differs from the cluster's, which is used");
-    }
     let replica = Replica::recover(own, found, clock.now())?;
     tracing::info!(applied, entries, "data directory read");
-    Ok((store, replica))
+    Ok((store, replica, moved))
+}
+
+/// The configured members if they are meant as new addresses, or else none.
+fn new_addresses(config: &Config, state: &State, how: &Start) -> Result<Vec<Founder>, StartError> {
+    if *how != Start::NewAddresses {
+        if let Some(difference) = config.differs_from(state) {
+            tracing::warn!(
+                %difference,
+                "the configured list of members differs from the cluster's, which is used; if all servers have moved, \
+                 start them with --new-addresses"
+            );
+        }
+        return Ok(Vec::new());
+    }
+    let listed = config.founders();
+    let mut ids = state.members.iter().map(|(id, _)| id).chain([config.id()]);
+    match ids.find(|id| listed.iter().all(|one| one.id != *id)) {
+        Some(id) => Err(StartError::NotListed(id.0)),
+        None => Ok(listed),
+    }
 }
 
 fn roster(config: &Config, identity: &Identity, replica: &Replica) -> Roster {

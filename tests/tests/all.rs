@@ -24,6 +24,7 @@ mod pictures;
 mod planning;
 mod planted;
 mod proto;
+mod recovery;
 mod rejoin;
 mod relay;
 mod rendered;

@@ -35,6 +35,11 @@ pub trait CommandLine: Parser {
         program
     }
 
+    /// False for a subcommand that must not depend on a user's settings files, variables or login.
+    fn reads_settings(_: &Self::Command) -> bool {
+        true
+    }
+
     /// Whether this subcommand can write its output as an HTML page.
     fn has_pages(_: &Self::Command) -> bool {
         false
@@ -57,7 +62,12 @@ pub fn main<C: CommandLine>(run: impl FnOnce(&mut Context, C::Command) -> Result
             return bad_command_line(NAME, &usage_error::explained(error, &C::command(), &words));
         }
     };
-    let settings = match settings::resolve(&global, &|name| std::env::var(name).ok()) {
+    let settings = if C::reads_settings(&command) {
+        settings::resolve(&global, &|name| std::env::var(name).ok())
+    } else {
+        settings::of_options(&global)
+    };
+    let settings = match settings {
         Ok(settings) => settings,
         Err(failure) => return end(Err(failure), requested_format()),
     };

@@ -138,8 +138,20 @@ struct SettingsFile {
 
 /// Decides the value of every setting. `env` looks up an environment variable.
 pub fn resolve(flags: &Global, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, Failure> {
-    let files = read_files(env)?;
-    let layers = Layers { env, files: &files };
+    resolve_with(flags, env, &read_files(env)?)
+}
+
+/// The settings that the options and the defaults give, without variables, files or a login.
+pub fn of_options(flags: &Global) -> Result<Settings, Failure> {
+    resolve_with(flags, &|_| None, &[])
+}
+
+fn resolve_with(
+    flags: &Global,
+    env: &dyn Fn(&str) -> Option<String>,
+    files: &[(PathBuf, SettingsFile)],
+) -> Result<Settings, Failure> {
+    let layers = Layers { env, files };
     let text = |text: &str| Ok(text.to_string());
     let servers = layers.resolve(
         ("--server", flags.server.clone()),
@@ -364,7 +376,10 @@ fn read_files(env: &dyn Fn(&str) -> Option<String>) -> Result<Vec<(PathBuf, Sett
     ];
     let mut files = Vec::new();
     for path in paths.into_iter().flatten() {
-        if let Some(file) = read_file(&path)? {
+        // Skip a file in a folder that this user may not enter, as after `runuser` in root's home.
+        if path.symlink_metadata().is_ok()
+            && let Some(file) = read_file(&path)?
+        {
             files.push((path, file));
         }
     }

@@ -117,34 +117,44 @@ fn check(ctx: &mut Context, file: &Path) -> Result<Exit, Failure> {
             ..failure
         }
     })?;
-    // Do not compare the lists of members if the data directory does not exist yet or cannot be read.
-    let state = OfflineStore::open(&config.data_dir).and_then(|store| store.state());
-    let warning = state.ok().and_then(|state| config.differs_from(&state));
+    // The data directory may not exist yet, or be unreadable for this user.
+    let store = OfflineStore::open(&config.data_dir).ok();
+    let identity = store.as_ref().and_then(|store| store.meta().ok());
+    let state = store.and_then(|store| store.state().ok());
+    let warning = state.as_ref().and_then(|state| config.differs_from(state));
+    let stored = state.map_or(0, |state| state.members.iter().count());
     let view = CheckedView {
         file: file.display().to_string(),
         good: true,
-        // A one-server cluster gets its id only when the server creates its data directory, so show the cluster's name.
-        cluster: match config.members.len() {
-            0 | 1 => config.cluster.clone(),
-            _ => config.cluster_id().0,
+        cluster: match (identity, config.members.len()) {
+            (Some(identity), _) => identity.cluster,
+            // A sole founder and a joining server get the id with their data directory, so show the cluster's name.
+            (None, 0 | 1) => config.cluster.clone(),
+            (None, _) => config.cluster_id().0,
         },
         server: config.server,
-        members: config.members.len(),
+        members: if config.members.is_empty() {
+            stored
+        } else {
+            config.members.len()
+        },
         cloudwatch_usd_a_month: config.cloudwatch.as_ref().map(|_| cloudwatch::monthly_cost()),
         warning,
     };
     ctx.out.one(&view, |out, view| {
-        let who = format!(
-            "server {} of {} in cluster {}",
-            view.server, view.members, view.cluster
-        );
+        let (server, cluster) = (view.server, clean(&view.cluster));
+        let who = match view.members {
+            0 => format!("server {server}, which joins cluster {cluster} with --join"),
+            1 => format!("server {server} in cluster {cluster}, which has one server"),
+            count => format!("server {server} in cluster {cluster}, which has {count} servers"),
+        };
         out.line(&format!("{}: good, for {who}.", clean(&view.file)))?;
         if let Some(usd) = view.cloudwatch_usd_a_month {
             out.line(&format!("CloudWatch charges about {usd:.2} USD a month for the metrics."))?;
         }
         match &view.warning {
             Some(warning) => out.line(&format!(
-                "Warning: members: {}. The file's list is used only by --init; after that, the cluster's own list is in force.",
+                "Warning: members: {}. The file's list is used only by --init, --new-addresses and a restore; otherwise the cluster's own list is in force.",
                 clean(warning)
             )),
             None => Ok(()),

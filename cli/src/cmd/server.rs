@@ -28,6 +28,10 @@ pub struct ServerArgs {
     /// tls folder of its first server. With it the server gets its certificate
     #[arg(long, value_name = "FILE")]
     pub invitation: Option<PathBuf>,
+    /// All servers have moved: take their addresses from the members in the configuration file, and store them in the
+    /// cluster. Do this once, on all servers at the same time
+    #[arg(long, conflicts_with_all = ["init", "join"])]
+    pub new_addresses: bool,
 }
 
 /// Runs the server until it ends. Its log goes to stderr.
@@ -36,6 +40,7 @@ pub fn run(args: &ServerArgs) -> Result<Exit, Failure> {
     let start = match (&args.join, args.init) {
         (Some(address), _) => Start::Join(address.clone()),
         (None, true) => Start::Init,
+        (None, false) if args.new_addresses => Start::NewAddresses,
         (None, false) => Start::Again,
     };
     if args.create_authority {

@@ -47,6 +47,8 @@ pub trait Host: Send + Sync {
     fn id(&self) -> ReplicaId;
     /// The cluster's id.
     fn cluster(&self) -> &str;
+    /// The cluster that certificates name. After a restore that kept the authority, it is the old cluster.
+    fn certificate_cluster(&self) -> String;
     /// The name of the build that this server runs.
     fn build_name(&self) -> &str;
     /// All members of the cluster.

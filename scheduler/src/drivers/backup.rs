@@ -33,6 +33,8 @@ use sealed::{Decrypted, SEALED, Sink};
 pub const MAGIC: [u8; 8] = *b"RBNDBKUP";
 /// Format number of backup files. This build reads no other.
 pub const FILE_FORMAT: u32 = 6;
+/// The file name that stands for stdin or stdout.
+pub const STANDARD_STREAM: &str = "-";
 /// Maximum number of jobs that [`Contents::differences`] lists by id.
 pub const JOBS_NAMED_MAX: usize = 16;
 
@@ -88,8 +90,17 @@ impl BackupWriter {
             .create_new(true)
             .mode(0o600)
             .open(path);
+        BackupWriter::to(file.map_err(failed)?, path, keys)
+    }
+
+    /// Like [`BackupWriter::create`], into an open file or pipe. Only messages use `path`.
+    pub fn to(file: File, path: &Path, keys: &[String]) -> Result<BackupWriter, BackupError> {
+        let failed = |why| BackupError::Io {
+            file: path.to_owned(),
+            why,
+        };
         let mut writer = BackupWriter {
-            file: file.and_then(|file| Sink::new(file, keys)).map_err(failed)?,
+            file: Sink::new(file, keys).map_err(failed)?,
             path: path.to_owned(),
             about: None,
             verifier: ChunkVerifier::default(),
@@ -153,6 +164,7 @@ pub struct BackupReader {
     file: BufReader<Box<dyn Read>>,
     path: PathBuf,
     about: SnapshotMeta,
+    unconfirmed: bool,
     verifier: ChunkVerifier,
     at: u64,
 }
@@ -164,11 +176,20 @@ impl BackupReader {
             file: path.to_owned(),
             why,
         };
-        let mut file: Box<dyn Read> = Box::new(File::open(path).map_err(failed)?);
+        let is_stdin = path == Path::new(STANDARD_STREAM);
+        let mut file: Box<dyn Read> = if is_stdin {
+            Box::new(io::stdin())
+        } else {
+            Box::new(File::open(path).map_err(failed)?)
+        };
         let mut begin = Vec::new();
         let head = file.by_ref().take(SEALED.len() as u64).read_to_end(&mut begin);
         head.map_err(failed)?;
-        if begin == SEALED {
+        if begin == SEALED && is_stdin {
+            return Err(failed(io::Error::other(
+                "is encrypted; name a file, or pipe it through `age --decrypt --identity KEY`",
+            )));
+        } else if begin == SEALED {
             let key = key.ok_or_else(|| BackupError::Sealed(path.to_owned()))?;
             file = Box::new(Decrypted::new(path, key).map_err(failed)?);
         } else {
@@ -178,6 +199,7 @@ impl BackupReader {
             file: BufReader::new(file),
             path: path.to_owned(),
             about: SnapshotMeta::of(&State::new()),
+            unconfirmed: false,
             verifier: ChunkVerifier::default(),
             at: 0,
         };
@@ -199,6 +221,7 @@ impl BackupReader {
         let Some(Body::Head(head)) = reader.frame()? else {
             return Err(reader.damaged(begin, "it does not begin with its head"));
         };
+        reader.unconfirmed = head.unconfirmed;
         reader.about = read_meta(&head.message).map_err(|why| reader.damaged(begin, &why))?;
         let allowed = Versions::OURS.allow(reader.about.version);
         let file = path.to_owned();
@@ -209,6 +232,11 @@ impl BackupReader {
     /// What the head of the file says about the backup.
     pub fn about(&self) -> &SnapshotMeta {
         &self.about
+    }
+
+    /// True if no leader confirmed that the backup was current when it was saved.
+    pub fn is_unconfirmed(&self) -> bool {
+        self.unconfirmed
     }
 
     /// Number of bytes that were read so far, after decryption.
@@ -292,6 +320,8 @@ impl BackupReader {
 pub struct Contents {
     /// What the head of the file says about the backup.
     pub about: SnapshotMeta,
+    /// See [`BackupReader::is_unconfirmed`].
+    pub unconfirmed: bool,
     /// The cluster's state, built from the backup's live records (those that a server also holds in memory).
     pub state: State,
     /// Number of live records in the backup, which a server also holds in memory.
@@ -331,6 +361,7 @@ impl Contents {
         })?;
         Ok(Contents {
             about: reader.about.clone(),
+            unconfirmed: reader.unconfirmed,
             state,
             records,
             kept,

@@ -15,6 +15,10 @@ use crate::config::{Config, TlsMode};
 use crate::drivers::store::StoreError;
 use crate::drivers::store::offline::OfflineStore;
 
+mod kept;
+
+pub use kept::KeptAuthority;
+
 /// Name of the folder with the first admin's credentials. It is a subfolder of this server's credentials folder.
 pub const ADMIN: &str = "admin";
 /// The certificates of servers and of the first admin are renewed once they expire in less than this time.
@@ -128,15 +132,23 @@ impl ServerCredentials {
 /// folder has them already. Also creates the cluster's authority, and invitations for the other founders. Fails on any
 /// other founder that has no credentials: that server needs an invitation.
 pub fn create_for_founder(config: &Config, cluster: &str) -> Result<(), SetupError> {
+    if founder_creates_authority(config)? {
+        let founders: Vec<ReplicaId> = config.founders().into_iter().map(|founder| founder.id).collect();
+        create(config, cluster, &founders)?;
+    }
+    Ok(())
+}
+
+/// True if this founder of a new cluster must create the authority. Fails if it needs an invitation instead.
+pub fn founder_creates_authority(config: &Config) -> Result<bool, SetupError> {
     let folder = config.tls.folder(&config.data_dir);
     if config.tls.mode == TlsMode::Off || Credentials::are_in(&folder) {
-        return Ok(());
+        return Ok(false);
     }
-    let founders: Vec<ReplicaId> = config.founders().into_iter().map(|founder| founder.id).collect();
-    match founders.first() {
-        Some(first) if *first != config.id() => Err(SetupError::NoCredentials { folder }),
-        _ => create(config, cluster, &founders).map(|_| ()),
+    if config.members.iter().any(|member| member.id < config.server) {
+        return Err(SetupError::NoCredentials { folder });
     }
+    Ok(true)
 }
 
 /// Creates the authority of a cluster that has run without TLS so far, this server's credentials, and invitations for
@@ -162,13 +174,7 @@ fn create(config: &Config, cluster: &str, servers: &[ReplicaId]) -> Result<Vec<P
         cluster: cluster.to_owned(),
         who,
     };
-    let (admin, environment) = FIRST_ADMIN;
-    let admin = Who::Client {
-        environment: environment.to_owned(),
-        role: Role::Admin,
-        name: admin.to_owned(),
-    };
-    issue(&authority, &name(admin), &folder.join(ADMIN))?;
+    issue(&authority, &name(first_admin()), &folder.join(ADMIN))?;
     let mut invitations = Vec::new();
     for other in servers.iter().filter(|id| **id != config.id()) {
         let invitation = Invitation {
@@ -184,6 +190,15 @@ fn create(config: &Config, cluster: &str, servers: &[ReplicaId]) -> Result<Vec<P
     // Write this server's own certificate last: its presence marks the credentials folder as complete.
     issue(&authority, &name(Who::Server(config.server)), &folder)?;
     Ok(invitations)
+}
+
+fn first_admin() -> Who {
+    let (name, environment) = FIRST_ADMIN;
+    Who::Client {
+        environment: environment.to_owned(),
+        role: Role::Admin,
+        name: name.to_owned(),
+    }
 }
 
 /// Records on disk that a server has connected with its certificate, so that its invitation cannot be used again.

@@ -291,7 +291,10 @@ async fn snapshot(
     let frame = |body| v1::SnapshotFrame { body: Some(body) };
     let head = [
         frame(Body::Hello(hello)),
-        frame(Body::Head(v1::SnapshotHead { message })),
+        frame(Body::Head(v1::SnapshotHead {
+            message,
+            unconfirmed: false,
+        })),
     ];
     let progress = Progress::default();
     let taken = progress.clone();

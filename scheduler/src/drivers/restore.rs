@@ -49,6 +49,8 @@ pub enum RestoreError {
 pub struct Restored {
     /// What the head of the backup file says about the backup.
     pub about: SnapshotMeta,
+    /// See [`BackupReader::is_unconfirmed`].
+    pub unconfirmed: bool,
     /// Id of the new cluster.
     pub cluster: String,
     /// Number of tasks that workers held when the backup was made. The restore cancelled these assignments.
@@ -171,6 +173,7 @@ fn build(
     store.flush()?;
     Ok(Restored {
         about,
+        unconfirmed: reader.is_unconfirmed(),
         cluster: cluster.0,
         tasks,
         digest: state.digest(),
@@ -237,6 +240,11 @@ impl RestoreTarget {
         };
         if Store::identity_in(&place.dir)?.is_some() {
             return Err(StoreError::NotEmpty(place.dir.clone()).into());
+        }
+        // The new directory replaces this one, so not even credentials may be in it.
+        if fs::read_dir(&place.dir).is_ok_and(|mut entries| entries.next().is_some()) {
+            let why = "has a folder tls; move it away, and name it with --keep-authority to go on using it";
+            return Err(RestoreError::Place(place.dir.clone(), why));
         }
         remove(&place.staging)?;
         Ok(place)

@@ -28,6 +28,17 @@ pub enum StartError {
         "members: name the servers that the new cluster begins with, this one included; a server that joins a running cluster starts with --join"
     )]
     NoMembers,
+    /// A new cluster was asked for, but one of its members belongs to a running one.
+    #[error(
+        "--init: server {other} at {address} belongs to a running cluster, so nothing was created. A server that has lost \
+         its disk comes back under a new id: `rebound operator add NEW --replace {own}`, then start it with --join"
+    )]
+    ClusterExists { own: u64, other: u64, address: String },
+    /// New addresses were asked for, but the configuration has none for this member.
+    #[error(
+        "--new-addresses: server {0} is a member of the cluster, but [[members]] does not list it; list all members"
+    )]
+    NotListed(u64),
     /// This server could not join the cluster.
     #[error("--join {address}: {why}")]
     Join { address: String, why: String },

@@ -34,6 +34,11 @@ impl Host for ThisServer {
         self.roster.cluster()
     }
 
+    fn certificate_cluster(&self) -> String {
+        let own = self.credentials.live().and_then(|live| live.own());
+        own.map_or_else(|| self.cluster().to_owned(), |own| own.name.cluster)
+    }
+
     fn build_name(&self) -> &str {
         self.roster.build_name()
     }

@@ -1,6 +1,7 @@
 //! Joining a running cluster: a new server learns the cluster's id, creates its data directory, and asks whether it was
 //! added.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use rebound_core::state::Founder;
@@ -34,10 +35,11 @@ pub async fn join(config: &Config, build: &Build, address: &str) -> Result<(), S
         why,
     };
     let security = ServerCredentials::read(config)?.security();
-    let cluster = tokio::time::timeout(JOIN_TIMEOUT, cluster_of(address, &security))
-        .await
-        .map_err(|_| refused("it did not answer".to_owned()))?
-        .map_err(refused)?;
+    let v1::StatusReply { cluster, members, .. } =
+        tokio::time::timeout(JOIN_TIMEOUT, status_of(address, &security))
+            .await
+            .map_err(|_| refused("it did not answer".to_owned()))?
+            .map_err(refused)?;
     let named = cluster.rsplit_once('-').map(|(name, _)| name);
     if named != Some(&config.cluster) {
         let why = format!(
@@ -55,17 +57,31 @@ pub async fn join(config: &Config, build: &Build, address: &str) -> Result<(), S
             identity
         }
     };
-    let own = Founder {
+    let mut own = Founder {
         incarnation: identity.incarnation,
         ..config.own()
     };
+    // A server that listens on all interfaces is reached at the address with which it was added.
+    if let Some(added) = members.into_iter().find(|member| member.server == config.server)
+        && listens_at(&own.peer, &added.peer_address)
+    {
+        own.peer = added.peer_address;
+    }
     tokio::time::timeout(JOIN_TIMEOUT, ask(address, &security, &own, build.clone()))
         .await
         .map_err(|_| refused("the cluster did not answer".to_owned()))?
         .map_err(refused)
 }
 
-async fn client(address: &str, security: &Security) -> Result<OperatorClient<Channel>, String> {
+/// True if `listen` stands for all interfaces, such as `0.0.0.0:7411`, and has the port of `address`.
+fn listens_at(listen: &str, address: &str) -> bool {
+    let everywhere = |listen: SocketAddr| {
+        listen.ip().is_unspecified() && address.ends_with(&format!(":{}", listen.port()))
+    };
+    listen.parse().is_ok_and(everywhere)
+}
+
+pub(super) async fn client(address: &str, security: &Security) -> Result<OperatorClient<Channel>, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| error.to_string())?;
     let endpoint = endpoint.connect_timeout(TRY_TIMEOUT).timeout(TRY_TIMEOUT);
     let channel = rebound_tls::connect(&endpoint, security, None)
@@ -74,13 +90,13 @@ async fn client(address: &str, security: &Security) -> Result<OperatorClient<Cha
     Ok(OperatorClient::new(channel))
 }
 
-async fn cluster_of(address: &str, security: &Security) -> Result<String, String> {
+async fn status_of(address: &str, security: &Security) -> Result<v1::StatusReply, String> {
     let status = client(address, security)
         .await?
         .status(v1::StatusRequest {})
         .await;
     let status = status.map_err(|status| status.message().to_owned())?;
-    Ok(status.into_inner().cluster)
+    Ok(status.into_inner())
 }
 
 /// Asks the cluster whether an operator has added this server. Repeats the question until the cluster confirms that or
@@ -115,5 +131,18 @@ async fn ask(address: &str, security: &Security, own: &Founder, build: Build) ->
             _ => address.clone_into(&mut target),
         }
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_on_all_interfaces_is_reached_at_any_address_with_its_port() {
+        assert!(listens_at("0.0.0.0:7411", "10.0.4.5:7411"));
+        assert!(listens_at("[::]:7411", "server-4.example:7411"));
+        assert!(!listens_at("0.0.0.0:7411", "10.0.4.5:17411"));
+        assert!(!listens_at("10.0.4.6:7411", "10.0.4.5:7411"));
     }
 }

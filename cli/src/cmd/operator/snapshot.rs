@@ -1,21 +1,27 @@
 //! `rebound operator snapshot`: saves and checks backups of a cluster, and creates the data directories of a new
 //! cluster from one.
 
-use std::fs;
+mod save;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use rand::Rng as _;
-use rebound_client::limits::FRAME_WAIT;
+use rebound_client::Credentials;
 use rebound_console::exit::{Exit, Failure};
-use rebound_console::output::counted;
-use rebound_scheduler::config::{Config, Driver};
-use rebound_scheduler::drivers::backup::{BackupError, BackupWriter, Contents};
+use rebound_console::output::{counted, time, to_the_second};
+use rebound_scheduler::config::{Config, Driver, TlsMode};
+use rebound_scheduler::drivers::backup::{BackupError, Contents};
+use rebound_scheduler::drivers::credentials::KeptAuthority;
 use rebound_scheduler::drivers::restore::{RestoreError, restore};
 use rebound_scheduler::drivers::store::StoreError;
 use serde::Serialize;
 
 use super::Context;
+use save::{SaveArgs, save};
+
+/// Why a saved backup may not be current, as far as its file tells.
+const UNCONFIRMED: &str = "no leader confirmed it when it was saved";
 
 /// The subcommands of `rebound operator snapshot`.
 #[derive(Debug, Subcommand)]
@@ -33,7 +39,7 @@ pub enum SnapshotCommand {
 /// A backup to read.
 #[derive(Debug, Args)]
 pub struct Backup {
-    /// The backup file
+    /// The backup file, or - for stdin
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The file with your private key, if the backup is encrypted
@@ -42,24 +48,13 @@ pub struct Backup {
 }
 
 impl Backup {
-    fn read(&self) -> Result<Contents, Failure> {
-        Contents::read(&self.file, self.key.as_deref()).map_err(|error| bad_file(&error))
+    fn read(&self, ctx: &mut Context) -> Result<Contents, Failure> {
+        let contents = Contents::read(&self.file, self.key.as_deref()).map_err(|error| bad_file(&error))?;
+        if contents.unconfirmed {
+            warn_unconfirmed(ctx, UNCONFIRMED);
+        }
+        Ok(contents)
     }
-}
-
-/// Options of `rebound operator snapshot save`.
-#[derive(Debug, Args)]
-pub struct SaveArgs {
-    /// The file to create. It must not exist yet; only its owner may read it
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
-    /// The server to copy from; by default the first that answers. With any server, the backup has everything that
-    /// the cluster acknowledged up to the log index that this command prints
-    #[arg(long, value_name = "ADDRESS")]
-    from: Option<String>,
-    /// Encrypt the backup for this public key, such as age1…; repeatable. Needs the program `age`
-    #[arg(long = "for", value_name = "KEY")]
-    keys: Vec<String>,
 }
 
 /// Options of `rebound operator snapshot restore`.
@@ -74,6 +69,10 @@ pub struct RestoreArgs {
     /// command draws a token and prints it. Pass that token for each other server of the new cluster
     #[arg(long, value_name = "TOKEN")]
     token: Option<String>,
+    /// Keep the old cluster's certificate authority, so that nobody has to join again: a copy of the tls folder of any
+    /// of its servers
+    #[arg(long, value_name = "DIR")]
+    keep_authority: Option<PathBuf>,
 }
 
 /// Runs a `rebound operator snapshot` command.
@@ -94,90 +93,14 @@ fn offline(
     tokio::task::block_in_place(|| work(ctx))
 }
 
-#[derive(Serialize)]
-struct Saved {
-    file: PathBuf,
-    cluster: String,
-    index: u64,
-    term: u64,
-    digest: String,
-    bytes: u64,
-}
-
-async fn save(ctx: &mut Context, args: &SaveArgs) -> Result<Exit, Failure> {
-    let file = &args.file;
-    if file.exists() {
-        let message = format!("{}: is there already; name a new file", file.display());
-        return Err(Failure::usage(message).at("FILE"));
-    }
-    let part = beside(file);
-    let saved = save_into(ctx, args, &part).await;
-    let placed = saved.and_then(|(about, bytes)| {
-        persist(&part, file).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
-        Ok(Saved {
-            file: file.clone(),
-            cluster: about.cluster.0,
-            index: about.index,
-            term: about.term,
-            digest: format!("{:032x}", about.digest),
-            bytes,
-        })
-    });
-    if placed.is_err() {
-        // Delete the partial backup, which is useless. Ignore errors: the file may not even exist.
-        let _ = fs::remove_file(&part);
-    }
-    let saved = placed?;
-    ctx.out.one(&saved, |out, saved| {
-        out.line(&format!(
-            "Saved cluster {} at index {} to {}: {}.",
-            rebound_console::output::clean(&saved.cluster),
-            saved.index,
-            saved.file.display(),
-            counted(saved.bytes, "byte")
-        ))
-    })?;
-    Ok(Exit::Ok)
-}
-
-async fn save_into(
-    ctx: &Context,
-    args: &SaveArgs,
-    part: &Path,
-) -> Result<(rebound_core::replica::snapshot::SnapshotMeta, u64), Failure> {
-    let client = ctx.client();
-    let mut frames = match &args.from {
-        Some(address) => client.backup_of(address).await?,
-        None => client.backup().await?,
-    };
-    let mut writer = BackupWriter::create(part, &args.keys).map_err(|error| bad_file(&error))?;
-    while !writer.is_whole() {
-        let frame = tokio::time::timeout(FRAME_WAIT, frames.message()).await;
-        let frame = frame.map_err(|_| {
-            Failure::timeout(
-                "the server stopped sending its backup; try again, or name another server with --from",
-            )
-        })?;
-        let frame = frame.map_err(|status| {
-            Failure::failed(format!("the backup broke off; try again: {}", status.message()))
-        })?;
-        let Some(frame) = frame else { break };
-        writer.put(&frame).map_err(|error| bad_file(&error))?;
-    }
-    writer.finish().map_err(|error| bad_file(&error))
-}
-
-fn beside(file: &Path) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(format!(".part-{}", std::process::id()));
-    PathBuf::from(name)
-}
-
-/// Renames the finished backup from `part` to `file`, and makes that survive a loss of power.
-fn persist(part: &Path, file: &Path) -> std::io::Result<()> {
-    fs::rename(part, file)?;
-    let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());
-    fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+/// Warns on stderr, even with `--quiet`, that a backup may not be current.
+fn warn_unconfirmed(ctx: &mut Context, why: &str) {
+    // Ignore errors: the flush at the end of the command reports them.
+    let _ = ctx.out.flush();
+    eprintln!(
+        "Warning: this backup may not be current, and may lack the newest jobs and results: {}.",
+        rebound_console::output::clean(why)
+    );
 }
 
 fn bad_file(error: &BackupError) -> Failure {
@@ -201,6 +124,10 @@ struct Inspected {
     index: u64,
     term: u64,
     digest: String,
+    /// The cluster's clock at the backup's last entry.
+    as_of: String,
+    /// True if no leader confirmed that the backup was current.
+    unconfirmed: bool,
     members: Vec<u64>,
     bytes: u64,
     live_records: u64,
@@ -232,6 +159,8 @@ impl Inspected {
             index: about.index,
             term: about.term,
             digest: format!("{:032x}", about.digest),
+            as_of: time(state.now().0),
+            unconfirmed: contents.unconfirmed,
             members: about.members.iter().map(|id| id.0).collect(),
             bytes: contents.bytes,
             live_records: contents.records,
@@ -247,7 +176,7 @@ impl Inspected {
 }
 
 fn inspect(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
-    let contents = backup.read()?;
+    let contents = backup.read(ctx)?;
     let view = Inspected::of(&backup.file, &contents);
     ctx.out.one(&view, |out, view| {
         let members: Vec<String> = view.members.iter().map(u64::to_string).collect();
@@ -257,6 +186,7 @@ fn inspect(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
             view.version
         ))?;
         out.line(&format!("Index     {} of term {}", view.index, view.term))?;
+        out.line(&format!("As of     {}", to_the_second(&view.as_of)))?;
         out.line(&format!("Digest    {}", view.digest))?;
         out.line(&format!("Members   {}", members.join(", ")))?;
         out.line(&format!(
@@ -279,7 +209,7 @@ fn inspect(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
 }
 
 fn verify(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
-    let (file, contents) = (&backup.file, backup.read()?);
+    let (file, contents) = (&backup.file, backup.read(ctx)?);
     let differences = contents.differences();
     if !differences.is_empty() {
         let what = differences.join("; ");
@@ -288,7 +218,7 @@ fn verify(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
     let about = &contents.about;
     let answer = serde_json::json!({
         "file": file, "whole": true, "cluster": about.cluster.0, "index": about.index,
-        "digest": format!("{:032x}", about.digest),
+        "digest": format!("{:032x}", about.digest), "unconfirmed": contents.unconfirmed,
     });
     ctx.out.one(&answer, |out, _| {
         out.line(&format!(
@@ -304,6 +234,12 @@ fn verify(ctx: &mut Context, backup: &Backup) -> Result<Exit, Failure> {
 
 fn restore_one(ctx: &mut Context, args: &RestoreArgs) -> Result<Exit, Failure> {
     let config = Config::load(&args.config).map_err(|error| Failure::usage(error.to_string()))?;
+    let kept = args
+        .keep_authority
+        .as_ref()
+        .map(|folder| KeptAuthority::read(folder, &config));
+    let kept = kept.transpose();
+    let kept = kept.map_err(|error| Failure::usage(error.to_string()).at("--keep-authority"))?;
     let drawn = || format!("{:016x}", rand::rng().random::<u64>());
     let token = args.token.clone().unwrap_or_else(drawn);
     let restored =
@@ -317,6 +253,16 @@ fn restore_one(ctx: &mut Context, args: &RestoreArgs) -> Result<Exit, Failure> {
                 RestoreError::Backup(_) | RestoreError::Store(_) => Failure::failed(message),
             }
         })?;
+    if let Some(kept) = &kept {
+        kept.install(&config).map_err(|error| {
+            Failure::failed(format!(
+                "{error}; remove the new data directory, and restore again"
+            ))
+        })?;
+    }
+    if restored.unconfirmed {
+        warn_unconfirmed(ctx, UNCONFIRMED);
+    }
     let about = &restored.about;
     let answer = serde_json::json!({
         "cluster": restored.cluster, "from": about.cluster.0, "index": about.index, "token": token,
@@ -340,9 +286,22 @@ fn restore_one(ctx: &mut Context, args: &RestoreArgs) -> Result<Exit, Failure> {
         ));
     }
     if args.token.is_none() && config.members.len() > 1 {
+        let same = kept.as_ref().map_or("", |_| " and --keep-authority");
         ctx.out.note(&format!(
-            "Next: restore the same backup on each other server of the new cluster, with --token {token}. Then start all servers without --init."
+            "Next: restore the same backup on each other server of the new cluster, with --token {token}{same}."
         ));
     }
+    ctx.out.note(how_to_start(&config));
     Ok(Exit::Ok)
+}
+
+/// Says how restored servers are started.
+fn how_to_start(config: &Config) -> &'static str {
+    let has_credentials = Credentials::are_in(&config.tls.folder(&config.data_dir));
+    if config.tls.mode == TlsMode::Off || has_credentials {
+        return "When all servers are restored, start them without --init.";
+    }
+    "When all servers are restored, start the first one with --create-authority and the others with --invitation FILE, \
+     all without --init. People and workers then need new invitations. To spare them that, restore with \
+     --keep-authority instead."
 }

@@ -138,7 +138,7 @@ fn sign(
     lasts: Duration,
 ) -> Result<v1::EnrolReply, ApiError> {
     let authority = service.authority()?;
-    let cluster = service.host.cluster().to_owned();
+    let cluster = service.host.certificate_cluster();
     let name = Name { cluster, who };
     let own = authority
         .sign(request, &name, serial, SystemTime::now(), lasts)

@@ -41,7 +41,10 @@ async fn forward(
     frames: mpsc::Sender<Result<v1::SnapshotFrame, ApiError>>,
     _permit: OwnedSemaphorePermit,
 ) {
-    let mut next = Some(Body::Head(v1::SnapshotHead { message: head }));
+    let mut next = Some(Body::Head(v1::SnapshotHead {
+        message: head,
+        unconfirmed: false,
+    }));
     while let Some(body) = next {
         let frame = v1::SnapshotFrame { body: Some(body) };
         if frames.send_timeout(Ok(frame), STALL).await.is_err() {

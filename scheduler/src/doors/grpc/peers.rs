@@ -278,7 +278,7 @@ impl PeerService {
             _ => None,
         };
         let (Caller { id: from, .. }, _stay) = self.check(hello, &remote)?;
-        let Some(Body::Head(v1::SnapshotHead { message })) = next(&mut frames).await? else {
+        let Some(Body::Head(v1::SnapshotHead { message, .. })) = next(&mut frames).await? else {
             return Err(Status::invalid_argument("head: must be the second frame"));
         };
         let about = read_meta(&message).map_err(|why| Status::invalid_argument(format!("head: {why}")))?;

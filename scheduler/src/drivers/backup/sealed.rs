@@ -48,7 +48,7 @@ impl Sink {
         match self {
             Sink::Plain(mut file) => {
                 file.flush()?;
-                file.get_ref().sync_all()
+                sync(file.get_ref())
             }
             Sink::Sealed {
                 file,
@@ -61,10 +61,18 @@ impl Sink {
                 drop(into);
                 ended(&mut age)?;
                 flushed?;
-                file.sync_all()
+                sync(&file)
             }
         }
     }
+}
+
+/// Syncs a file. A pipe has nothing to sync.
+fn sync(file: &File) -> io::Result<()> {
+    if file.metadata()?.is_file() {
+        file.sync_all()?;
+    }
+    Ok(())
 }
 
 impl Write for Sink {

@@ -46,6 +46,8 @@ pub struct Roster {
 struct Inner {
     members: BTreeMap<ReplicaId, Member>,
     last: ReplicaId,
+    /// Addresses that count instead of the state's, until the state has them.
+    moved: Vec<Founder>,
     /// Servers that the state does not list yet, as their hello messages describe them.
     contacts: BTreeMap<ReplicaId, Founder>,
     /// Incarnation (the random number of the data directory) of each server that has connected. A server that
@@ -76,6 +78,7 @@ impl Roster {
                 .map(|founder| founder.id)
                 .max()
                 .unwrap_or_default(),
+            moved: Vec::new(),
             contacts: BTreeMap::new(),
             met: BTreeMap::new(),
             version: FIRST,
@@ -97,6 +100,16 @@ impl Roster {
         };
         roster.update(state);
         roster
+    }
+
+    /// Sets the addresses of servers that have all moved at once. They count until `state` has them.
+    pub fn moved_to(mut self, moved: Vec<Founder>, state: &State) -> Roster {
+        if let Some(own) = moved.iter().find(|one| one.id == self.own.id) {
+            (self.own.peer, self.own.client) = (own.peer.clone(), own.client.clone());
+        }
+        self.inner().moved = moved;
+        self.update(state);
+        self
     }
 
     /// Sets the address where this server really listens for other servers.
@@ -142,6 +155,17 @@ impl Roster {
             .iter()
             .map(|(id, member)| (id, member.clone()))
             .collect();
+        if !inner.moved.is_empty() && state.has_addresses(&inner.moved) {
+            inner.moved.clear();
+            tracing::info!(
+                "the cluster has stored the new addresses; from now on, start without --new-addresses"
+            );
+        }
+        for moved in inner.moved.clone() {
+            if let Some(member) = inner.members.get_mut(&moved.id) {
+                (member.peer, member.client) = (moved.peer, moved.client);
+            }
+        }
         inner.last = state.meta().last_member;
         inner.version = state.version();
         let last = inner.last;
