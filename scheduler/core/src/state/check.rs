@@ -46,6 +46,7 @@ impl State {
         }),
         (number::IDS, "ids", State::check_ids),
         (number::VISITS, "visits", State::check_visits),
+        (number::OUTAGES, "outages", State::check_outages),
         (number::PLACES, "places", State::check_owners_of_places),
     ];
 
@@ -58,7 +59,6 @@ impl State {
     /// No job or worker has a time after the cluster's clock.
     fn check_meta(&self) {
         self.meta.check();
-        self.check_outages();
         let meta = self.meta();
         assert!(meta.version <= NEXT, "version {}", meta.version);
         assert!(meta.members_changed <= meta.applied);
