@@ -14,7 +14,7 @@ pub type Check = (u8, &'static str, fn(&State));
 
 impl State {
     /// All checks, by table number. Every type of record has one.
-    pub const CHECKS: [Check; 30] = [
+    pub const CHECKS: [Check; 31] = [
         (number::META, "meta", State::check_meta),
         (number::ENVIRONMENTS, "environments", State::check_environments),
         (number::SPECS, "specs", State::check_specs),
