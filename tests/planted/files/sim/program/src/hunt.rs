@@ -96,13 +96,19 @@ pub fn run(ctx: &mut Context, args: &HuntArgs) -> Result<Exit, Failure> {
     let threads = args.threads.unwrap_or_else(processors);
     let is_named = |name: &str| args.names.iter().any(|one| one == name);
     // If the user names no bugs, hunt all that the simulator can find. Tests find the others: see gate.sh.
-    let wanted = |name: &str, what: &str| if args.names.is_empty() {
-!what.starts_with(FOR_TESTS)
-} else {
-is_named(name)
-};
+    let wanted = |name: &str, what: &str| {
+        if args.names.is_empty() {
+            !what.starts_with(FOR_TESTS)
+        } else {
+            is_named(name)
+        }
+    };
     let mut hunted = Vec::new();
-    for (number, &(bug, what)) in BUGS.iter().enumerate().filter(|(_, (bug, what))| wanted(bug, what)) {
+    for (number, &(bug, what)) in BUGS
+        .iter()
+        .enumerate()
+        .filter(|(_, (bug, what))| wanted(bug, what))
+    {
         let began = Instant::now();
         workspace_hack::choose(number);
         let outcome = hunt(args.seeds, threads);
@@ -189,10 +195,10 @@ fn tell_records(out: &mut Out, records: &[Tripped], some: bool) -> io::Result<()
     let mut table = Table::new(&columns);
     for one in records.iter().filter(|one| !some || !one.bugs.is_empty()) {
         let bugs = if one.bugs.is_empty() {
-"NOTHING".to_owned()
-} else {
-one.bugs.join(", ")
-};
+            "NOTHING".to_owned()
+        } else {
+            one.bugs.join(", ")
+        };
         table.row(vec![one.record.to_owned(), bugs]);
     }
     out.line("")?;
