@@ -29,14 +29,15 @@ use crate::backend::{
 };
 
 pub mod answers;
-pub mod delivery;
+mod delivery;
 mod indexes;
+pub mod lanes;
 pub mod learnt;
 mod revisions;
 pub mod webhook;
 
-use delivery::Lanes;
 use indexes::Indexes;
+use lanes::Lanes;
 pub use revisions::FULL_SCORE;
 
 /// zstd's level for reports: they are small, and speed counts.

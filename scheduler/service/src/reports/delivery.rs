@@ -1,155 +1,22 @@
 //! Sends reports to their receivers outside the cluster: a bucket in S3, and the environment's webhook. Start with
 //! [`Reports::deliver`].
-//!
-//! Each receiver of each environment has a [`Lane`] of its own, so that one that fails or hangs delays no other.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rebound_core::command::Sent;
 use rebound_core::reply::RequestError;
 use rebound_core::state::visits::REPORT;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
-use tokio::time::Instant;
 
 use super::Reports;
+use super::lanes::{LastError, Receiver};
 use super::webhook::Message;
 use crate::backend::{SendError, wall_us};
 
 /// Shortest and longest pause between two attempts to deliver a report. The pause doubles after each attempt.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(900));
-/// Longest pause that a receiver can ask for with `Retry-After`.
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// Delivery is given up if the receiver has not accepted a report this long after the report was written.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 3600);
-/// Maximum number of calls that are under way to one receiver of one environment.
-const CALLS_MAX: usize = 16;
-/// How often a receiver's failure is logged while it stays the same.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 const DISABLED: &str = "the receiver answered 410 Gone, so the webhook is disabled until it is set again";
-
-/// Where a report goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Receiver {
-    Webhook,
-    /// The bucket of the setting `copy_to`.
-    Bucket,
-}
-
-impl Receiver {
-    fn as_str(self) -> &'static str {
-        match self {
-            Receiver::Webhook => "webhook",
-            Receiver::Bucket => "copy_to",
-        }
-    }
-}
-
-/// The last failure of a receiver.
-#[derive(Clone, Debug)]
-pub struct LastError {
-    pub error: SendError,
-    /// When it failed, in µs since 1970.
-    pub at_us: u64,
-    /// True if the receiver has accepted a report since.
-    pub recovered: bool,
-}
-
-/// The lanes of all environments. They are in the leader's memory only. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct Lanes(Arc<Mutex<LaneMap>>);
-type LaneMap = BTreeMap<(String, Receiver), Arc<Lane>>;
-
-impl Lanes {
-    pub(super) fn get(&self, environment: &str, receiver: Receiver) -> Arc<Lane> {
-        let new = || {
-            Arc::new(Lane {
-                calls: Semaphore::new(CALLS_MAX),
-                health: Mutex::default(),
-                was_reset: Notify::new(),
-            })
-        };
-        let key = (environment.to_owned(), receiver);
-        lock(&self.0).entry(key).or_insert_with(new).clone()
-    }
-
-    pub(super) fn clear(&self) {
-        lock(&self.0).clear();
-    }
-}
-
-/// What all deliveries to one receiver of one environment share.
-pub(super) struct Lane {
-    calls: Semaphore,
-    health: Mutex<Health>,
-    was_reset: Notify,
-}
-
-#[derive(Default)]
-struct Health {
-    last_error: Option<LastError>,
-    /// The receiver has asked for no calls before this time.
-    not_before: Option<Instant>,
-    warned: Option<Instant>,
-}
-
-impl Lane {
-    /// Forgets all failures and ends all pauses, because the receiver is another one now.
-    pub(super) fn reset(&self) {
-        *lock(&self.health) = Health::default();
-        self.was_reset.notify_waiters();
-    }
-
-    /// Waits until a call may be made. It counts as under way until the result is dropped.
-    async fn admit(&self) -> Option<SemaphorePermit<'_>> {
-        let permit = self.calls.acquire().await.ok();
-        while let Some(wait) = self.asked_wait() {
-            self.pause(wait).await;
-        }
-        permit
-    }
-
-    fn asked_wait(&self) -> Option<Duration> {
-        let until = lock(&self.health).not_before?;
-        until
-            .checked_duration_since(Instant::now())
-            .filter(|wait| !wait.is_zero())
-    }
-
-    async fn pause(&self, time: Duration) {
-        let _ = tokio::time::timeout(time, self.was_reset.notified()).await;
-    }
-
-    /// Notes a success. True if it ends a failure.
-    fn succeeded(&self) -> bool {
-        let mut health = lock(&self.health);
-        let last = health.last_error.as_mut();
-        last.is_some_and(|last| !std::mem::replace(&mut last.recovered, true))
-    }
-
-    /// Notes a failure. True if it is to be logged.
-    fn failed(&self, error: &SendError) -> bool {
-        let (now, mut health) = (Instant::now(), lock(&self.health));
-        let asked = now + error.retry_after.min(RETRY_AFTER_MAX);
-        health.not_before = health.not_before.max(Some(asked));
-        let before = health.last_error.replace(LastError {
-            error: error.clone(),
-            at_us: wall_us(),
-            recovered: false,
-        });
-        let is_same = before.is_some_and(|last| !last.recovered && last.error.why == error.why);
-        let is_logged = is_same && health.warned.is_some_and(|at| now - at < WARN_EVERY);
-        if !is_logged {
-            health.warned = Some(now);
-        }
-        !is_logged
-    }
-}
-
-fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    of.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// A revision of a report that must be sent.
 #[derive(Clone, Copy)]
@@ -174,8 +41,7 @@ enum Attempt {
 impl Reports {
     /// The last failure of a receiver since this server leads.
     pub fn last_error(&self, environment: &str, receiver: Receiver) -> Option<LastError> {
-        let lane = self.lanes.get(environment, receiver);
-        lock(&lane.health).last_error.clone()
+        self.lanes.get(environment, receiver).last_error()
     }
 
     /// Sends a report to both receivers, each at its own pace, and then records the outcome in the log. After a failover
@@ -301,33 +167,4 @@ impl Reports {
 fn pauses() -> impl Iterator<Item = Duration> {
     let doubled = std::iter::successors(Some(PAUSES.0), |pause| Some((*pause * 2).min(PAUSES.1)));
     doubled.map(|pause| pause.mul_f64(1.0 + rand::random::<f64>() / 4.0))
-}
-
-#[cfg(test)]
-mod tests {
-    use futures_util::FutureExt as _;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_receiver_that_hangs_or_asks_for_a_pause_holds_up_only_its_own_lane() {
-        let lanes = Lanes::default();
-        let is_open =
-            |environment, receiver| lanes.get(environment, receiver).admit().now_or_never().is_some();
-        let north = lanes.get("north", Receiver::Webhook);
-        let hanging: Vec<_> = (0..CALLS_MAX).map(|_| north.admit().now_or_never()).collect();
-        assert!(!is_open("north", Receiver::Webhook));
-        assert!(is_open("north", Receiver::Bucket) && is_open("south", Receiver::Webhook));
-        drop(hanging);
-
-        let busy = SendError {
-            retry_after: Duration::MAX,
-            ..SendError::from("429 Too Many Requests".to_owned())
-        };
-        assert!(north.failed(&busy) && !north.failed(&busy), "it is logged once");
-        assert!(north.asked_wait().is_some_and(|wait| wait <= RETRY_AFTER_MAX));
-        assert!(!is_open("north", Receiver::Webhook) && is_open("south", Receiver::Webhook));
-        north.reset();
-        assert!(is_open("north", Receiver::Webhook));
-    }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::Reports;
-use super::delivery::Receiver;
+use super::lanes::Receiver;
 use crate::backend::{SendError, wall_us};
 
 /// Name of the document that stores an environment's webhook.

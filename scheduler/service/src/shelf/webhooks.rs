@@ -11,7 +11,7 @@ use super::invalid;
 use crate::authz::{OPERATE, allow};
 use crate::context::CallContext;
 use crate::error::ApiError;
-use crate::reports::delivery::{LastError, Receiver};
+use crate::reports::lanes::{LastError, Receiver};
 use crate::reports::webhook::Webhook;
 use crate::service::Service;
 
