@@ -122,16 +122,15 @@ mod tests {
             endpoint: Some(format!("https://{}", service.local_addr().unwrap())),
             keys: Some(("id".to_owned(), "secret".to_owned())),
         };
-        let call = async |except: &str| {
+        let client = async |except: &str| {
             let proxy = Proxy {
                 url: format!("http://{}", proxy.local_addr().unwrap()),
                 except: except.to_owned(),
             };
-            let client = aws_sdk_s3::Client::new(&access.load_behind(Some(proxy), "eu-west-1").await);
-            tokio::spawn(client.list_buckets().send())
+            aws_sdk_s3::Client::new(&access.load_behind(Some(proxy), "eu-west-1").await)
         };
         for (except, is_proxied) in [("a.example", true), ("a.example,127.0.0.1", false)] {
-            let _calling = call(except).await;
+            tokio::spawn(client(except).await.list_buckets().send());
             tokio::select! {
                 first = heard(&proxy) => assert!(is_proxied && first == *b"CONNECT"),
                 _ = heard(&service) => assert!(!is_proxied),

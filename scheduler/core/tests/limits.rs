@@ -404,7 +404,7 @@ fn of_a_result() {
         report(id, 1, fence, None, RESULT_BYTES_MAX + 1),
     ];
     let said = WorkerMessage::Results {
-        results: results,
+        results,
         running: 0,
         spooled: 2,
     };

@@ -31,7 +31,7 @@ pub trait Entry: Clone + Debug + Ord {
     /// Equal for entries about the same thing, whatever the case of their letters.
     fn key(&self) -> Self::Key;
     /// What the entry is about, for messages.
-    fn name(&self) -> &str;
+    fn label(&self) -> &str;
     /// Fills what this entry leaves empty from another one about the same thing.
     fn complete(&mut self, _other: &Self) {}
 }
@@ -81,7 +81,7 @@ fn contradiction<T: Entry>(first: &Listed<T>, second: &Listed<T>, tables: &[Sour
     let table = &tables[second.table];
     let problem = format!(
         "`{}` is also in {}:{}, and only one of the rows can be right",
-        first.item.name(),
+        first.item.label(),
         tables[first.table].name,
         first.line
     );
@@ -153,7 +153,7 @@ impl Entry for Product {
     fn key(&self) -> String {
         self.sku.to_lowercase()
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.sku
     }
     fn complete(&mut self, other: &Product) {
@@ -173,7 +173,7 @@ impl Entry for Store {
     fn key(&self) -> String {
         self.store.to_lowercase()
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.store
     }
     fn complete(&mut self, other: &Store) {
@@ -201,7 +201,7 @@ impl Entry for MustStock {
     fn key(&self) -> RuleKey {
         rule_key(&self.scope, &self.sku, self.period)
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.sku
     }
 }
@@ -211,7 +211,7 @@ impl Entry for PriceRule {
     fn key(&self) -> RuleKey {
         rule_key(&self.scope, &self.sku, self.period)
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.sku
     }
 }
@@ -221,7 +221,7 @@ impl Entry for DisplayRule {
     fn key(&self) -> RuleKey {
         rule_key(&self.scope, &self.brand, self.period)
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         let names = [&self.brand, self.scope.name()];
         names
             .into_iter()
@@ -235,7 +235,7 @@ impl Entry for Target {
     fn key(&self) -> (String, String) {
         (self.category.to_lowercase(), self.brand.to_lowercase())
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.brand
     }
 }
@@ -247,7 +247,7 @@ impl Entry for (String, Place) {
         let (name, place) = self;
         (name.to_lowercase(), [place.bay, place.shelf, place.position])
     }
-    fn name(&self) -> &str {
+    fn label(&self) -> &str {
         &self.1.sku
     }
 }

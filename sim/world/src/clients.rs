@@ -188,7 +188,6 @@ impl Client {
                 Photos::default()
             },
             close: self.at_once,
-            ..Open::default()
         }
     }
 

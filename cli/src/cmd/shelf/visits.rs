@@ -222,7 +222,7 @@ async fn list(ctx: &mut Context, args: ListArgs) -> Result<(), Failure> {
             break;
         }
     }
-    ctx.out.many(&views, |out, views| table(out, views))?;
+    ctx.out.many(&views, table)?;
     if !after.is_empty() {
         ctx.out
             .note(&clean(&format!("There may be more: add --after {after}")));
@@ -250,7 +250,7 @@ fn table(out: &mut Out, views: &[VisitView]) -> std::io::Result<()> {
             view.score.map(|score| Language::English.texts().percent(score)),
             view.report.map(|revision| revision.to_string()),
         ];
-        table.row(&cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
+        table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
     out.table(&mut table)
 }

@@ -146,7 +146,7 @@ impl Cell {
             ("date" | "boolean", _) => self.value.split('T').next().unwrap_or_default().to_owned(),
             ("percentage", Ok(number)) => format::number(number, "0%"),
             ("currency", Ok(number)) => format!("{} {}", format::plain(number), self.currency),
-            ("float", Ok(number)) if !has_letters && !(is_code && number.fract() == 0.0) => {
+            ("float", Ok(number)) if !(has_letters || is_code && number.fract() == 0.0) => {
                 format::number(number, "")
             }
             _ => shown.to_owned(),

@@ -49,11 +49,8 @@ fn has_hidden_rows(archive: &mut Archive<'_>) -> Result<bool> {
         loop {
             match xml.read_event_into(&mut buffer)? {
                 Event::Start(tag) if tag.local_name().as_ref() == "row" => {
-                    if tag
-                        .try_get_attribute("hidden")?
-                        .and_then(|hidden| hidden.as_bool())
-                        == Some(true)
-                    {
+                    let hidden = tag.try_get_attribute("hidden")?;
+                    if hidden.and_then(|hidden| hidden.as_bool()) == Some(true) {
                         return Ok(true);
                     }
                 }

@@ -57,6 +57,8 @@ pub const ASKED: &str = "asked/";
 
 /// Identifies a visit: its environment and its id.
 pub type VisitKey = (EnvId, String);
+/// An entry of the index by name; see [`naming::name_key`].
+type NameKey = (EnvId, Box<str>);
 
 /// The record of a visit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -194,8 +196,8 @@ pub struct Visits {
     pub(crate) table: Table<VisitKey, Visit>,
     /// The jobs of each visit that has any.
     jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
-    /// The visits whose id is not their name; see [`naming::name_key`].
-    by_name: BTreeSet<(EnvId, Box<str>)>,
+    /// The visits whose id is not their name.
+    by_name: BTreeSet<NameKey>,
     /// Visits by their [`Visit::timer`].
     timers: BTreeSet<(Time, VisitKey)>,
     /// The visits that need a report.
@@ -257,7 +259,7 @@ impl Visits {
     }
 
     /// The indexes `by_name` and `timers`, as they follow from the records.
-    fn indexes(&self) -> (BTreeSet<(EnvId, Box<str>)>, BTreeSet<(Time, VisitKey)>) {
+    fn indexes(&self) -> (BTreeSet<NameKey>, BTreeSet<(Time, VisitKey)>) {
         let all = || self.table.iter();
         let names = all().filter_map(|(key, visit)| naming::name_key(key, visit));
         let timers = all().filter_map(|(key, visit)| Some((visit.timer()?, key.clone())));
