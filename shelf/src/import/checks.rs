@@ -201,8 +201,8 @@ pub fn warning<'a>(problem: &str, found: impl Iterator<Item = &'a str>) -> Optio
 /// The products of rules that say something else than the rule before them. A new list of products can lead to that, if
 /// it shows that two numbers mean one product.
 fn contradicting<R: Entry>(rules: &[R]) -> impl Iterator<Item = &str> {
-    let pairs = rules.windows(2).filter(|pair| pair[0].name() == pair[1].name());
+    let pairs = rules.windows(2).filter(|pair| pair[0].label() == pair[1].label());
     pairs
         .filter(|pair| pair[0].key() == pair[1].key())
-        .map(|pair| pair[0].name())
+        .map(|pair| pair[0].label())
 }
