@@ -26,3 +26,4 @@ mod spares;
 mod stage;
 mod tenants;
 mod thrift;
+mod visits;

@@ -9,8 +9,10 @@ use crate::leader::admission::{Admission, AdmissionInputs};
 use crate::leader::outlook::Basis;
 use crate::replica::io::Output;
 use crate::reply::{CommandError, Reply, RequestError};
+use crate::state::visits::TODAY_LABEL;
 use crate::types::{Caller, EnvId, JobId, RequestId, SpecId, TraceId};
 use crate::validate;
+use crate::version::VISITS;
 
 impl Replica {
     /// Proposes a new job, or refuses it.
@@ -20,9 +22,13 @@ impl Replica {
         by: Caller,
         is_tenant: bool,
         trace: TraceId,
-        open: Box<Open>,
+        mut open: Box<Open>,
         out: &mut Output,
     ) {
+        // An older cluster compares all labels with those of the first submit, and this one changes with the hour.
+        if self.state.version() < VISITS {
+            open.labels.retain(|(key, _)| key != TODAY_LABEL);
+        }
         let env = self.state.environments.find(&by.environment);
         // Only check whether the idempotency key is known. `apply` compares the content of this submit with that of the
         // first submit with this key.
