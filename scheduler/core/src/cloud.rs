@@ -41,6 +41,7 @@ pub enum CloudCall {
         region: String,
         /// After a failed list: the live machines by zone id. While one zone is disrupted, EC2 answers only questions
         /// about given machines of the other zones.
+        #[serde(default)]
         known: BTreeMap<String, Vec<InstanceId>>,
     },
 }
