@@ -223,7 +223,7 @@ pub(super) fn caller(authn: &Authenticator, request: &Request<Body>) -> Result<R
         let why = "this is the port for other servers; use the address for clients";
         return Err(ApiError::new(ErrorCode::Unimplemented, why));
     };
-    match authn.principal(peer, &HeaderMap::new())? {
+    match authn.unless_removed(authn.principal(peer, &HeaderMap::new())?)? {
         Principal::Local | Principal::Holder(Who::Server(_)) => Ok(client),
         _ => Err(ApiError::denied("only servers of the cluster pass calls on")),
     }
@@ -268,6 +268,10 @@ fn parse(text: &str) -> Option<Remote> {
 
 #[cfg(test)]
 mod tests {
+    use rebound_core::command::{Command, Entry};
+    use rebound_core::state::{Founder, State};
+    use rebound_core::types::{Caller, ClusterId, Time, TraceId};
+    use rebound_core::version::ACCESS;
     use rebound_service::audit_queue::AuditQueue;
     use rebound_service::backend::Users;
     use rebound_tls::{Name, Role};
@@ -284,11 +288,14 @@ mod tests {
     }
 
     fn reader() -> Proof {
-        let who = Who::Client {
+        certificate(Who::Client {
             environment: "north".into(),
             role: Role::Reader,
             name: "Zoë M".into(),
-        };
+        })
+    }
+
+    fn certificate(who: Who) -> Proof {
         let cluster = "c-1".into();
         Proof::Certificate(Box::new(Certificate {
             name: Name { cluster, who },
@@ -309,9 +316,30 @@ mod tests {
         }
     }
 
+    /// The users of a cluster that has server 2, and no longer takes server 1.
+    fn without_server_1() -> Users {
+        let command = Command::Begin {
+            cluster: ClusterId("c-1".into()),
+            cluster_version: ACCESS,
+            settings: Box::default(),
+            founders: vec![Founder::named(ReplicaId(2))],
+        };
+        let entry = Entry {
+            version: command.since(),
+            at: Time(1),
+            by: Caller::default(),
+            trace: TraceId::default(),
+            command,
+        };
+        let (mut state, users) = (State::new(), Users::default());
+        state.apply(1, 1, Some(&entry)).reply.expect("it is applied");
+        users.update(&state);
+        users
+    }
+
     #[test]
-    fn only_a_server_may_speak_for_a_client() {
-        let authn = |mode| Authenticator::new(mode, Users::default(), AuditQueue::default());
+    fn only_a_member_may_speak_for_a_client() {
+        let authn = |mode| Authenticator::new(mode, without_server_1(), AuditQueue::default());
         let from = |peer: Proof| {
             let mut request = Request::new(Body::empty());
             request.extensions_mut().insert(remote(peer));
@@ -319,9 +347,11 @@ mod tests {
             request.headers_mut().insert(CALLER_KEY, client);
             request
         };
-        for peer in [Proof::Plain, Proof::Anonymous, reader()] {
+        let [removed, member] = [1, 2].map(|id| certificate(Who::Server(id)));
+        for peer in [Proof::Plain, Proof::Anonymous, reader(), removed] {
             assert!(caller(&authn(TlsMode::Required), &from(peer)).is_err());
         }
+        assert!(caller(&authn(TlsMode::Required), &from(member)).is_ok());
         let client = caller(&authn(TlsMode::Off), &from(Proof::Plain)).unwrap();
         assert_eq!(*client.proof, reader());
     }

@@ -391,9 +391,8 @@ fn stranger(why: PeerRefusal) -> Status {
 impl Peers for PeerService {
     async fn write(&self, request: Request<v1::WriteRequest>) -> Result<Response<v1::WriteReply>, Status> {
         let remote = remote(&request);
-        let call = self.is_server(&remote)?;
         let request = request.into_inner();
-        self.check_certificate(request.hello.as_ref(), &remote)?;
+        let call = self.is_member(request.hello.as_ref(), &remote)?;
         let reply = peers::Peers(self.service()).write(&call, request).await;
         reply.map(Response::new).map_err(to_status)
     }

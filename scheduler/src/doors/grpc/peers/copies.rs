@@ -22,7 +22,11 @@ type Answers<A> = Result<Response<A>, Status>;
 
 impl PeerService {
     /// Checks that the caller is a server of this cluster, and means this server.
-    fn is_member(&self, hello: Option<&v1::PeerHello>, remote: &Remote) -> Result<CallContext, Status> {
+    pub(super) fn is_member(
+        &self,
+        hello: Option<&v1::PeerHello>,
+        remote: &Remote,
+    ) -> Result<CallContext, Status> {
         let call = self.is_server(remote)?;
         self.check_certificate(hello, remote)?;
         let is_meant = |hello: &&v1::PeerHello| {
