@@ -97,12 +97,17 @@ impl Reports {
                 }
                 Ok(Attempt::Failed { error, is_last }) => {
                     let is_news = lane.failed(&error);
+                    // A webhook's answer may quote its URL, which often is a password.
+                    let why = match to {
+                        Receiver::Webhook => error.why,
+                        Receiver::Bucket => error.to_string(),
+                    };
                     if is_last {
-                        tracing::warn!(environment, visit, revision, receiver, why = %error, "gave up sending a report");
+                        tracing::warn!(environment, visit, revision, receiver, %why, "gave up sending a report");
                         break;
                     }
                     if is_news {
-                        tracing::warn!(environment, visit, revision, receiver, why = %error, "a report was not accepted; it is sent again");
+                        tracing::warn!(environment, visit, revision, receiver, %why, "a report was not accepted; it is sent again");
                     }
                 }
                 Err(why) => {
