@@ -142,6 +142,7 @@ fn usage(problem: &str) -> ExitCode {
 }
 
 fn start_log(filter: &str, format: LogFormat) -> Result<(), String> {
+    let filter = rebound_alarms::log_filter(filter, "rebound_agent", &[]);
     let filter = EnvFilter::try_new(filter).map_err(|error| format!("--log: {error}"))?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

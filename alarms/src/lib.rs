@@ -133,9 +133,38 @@ impl Reminder {
     }
 }
 
+/// Extends a log filter: a level for `program` also holds for this package and for `parts`, unless the filter names
+/// them. Without this, `rebound_agent=debug` would hide the agent's warnings.
+pub fn log_filter(filter: &str, program: &str, parts: &[&str]) -> String {
+    let level = filter
+        .split(',')
+        .find_map(|directive| directive.trim().strip_prefix(program)?.strip_prefix('='));
+    let mut wider = filter.to_owned();
+    for part in parts.iter().chain(&[module_path!()]) {
+        if let Some(level) = level.filter(|_| !filter.contains(part)) {
+            wider += &format!(",{part}={level}");
+        }
+    }
+    wider
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_programs_log_level_holds_for_its_parts() {
+        let wider = |filter| log_filter(filter, "server", &["service"]);
+        assert_eq!(
+            wider("server=debug"),
+            "server=debug,service=debug,rebound_alarms=debug"
+        );
+        assert_eq!(
+            wider("server=info,service=off"),
+            "server=info,service=off,rebound_alarms=info"
+        );
+        assert_eq!(wider("warn,server::node=debug"), "warn,server::node=debug");
+    }
 
     #[test]
     fn a_warning_comes_after_its_grace_and_is_repeated_until_it_is_cleared() {

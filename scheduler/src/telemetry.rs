@@ -79,7 +79,8 @@ pub fn render() -> Option<String> {
 
 /// Starts to write log lines to standard error, once for the process.
 pub fn logging(config: &LoggingConfig) {
-    let filter = tracing_subscriber::EnvFilter::try_new(&config.filter)
+    let filter = rebound_alarms::log_filter(&config.filter, "rebound_scheduler", &["rebound_service"]);
+    let filter = tracing_subscriber::EnvFilter::try_new(filter)
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
