@@ -51,7 +51,7 @@ pub enum Command {
     Submit(cmd::submit::SubmitArgs),
     /// The report of a store visit: what is missing on the shelves, what is wrong, and what to do now
     Report(cmd::shelf::ReportArgs),
-    /// Store visits: list, and answers of the rep
+    /// Store visits: open, add, close, list, answer
     #[command(subcommand)]
     Visit(cmd::shelf::VisitCommand),
     /// Jobs: list, show, explain, watch, wait, cancel, retry, results, report
@@ -60,7 +60,7 @@ pub enum Command {
     /// Tasks: the photos of a job, one by one
     #[command(subcommand)]
     Task(cmd::task::TaskCommand),
-    /// What should be on the shelves (products, stores, prices, planograms): import, list, show, diff
+    /// What should be on the shelves (products, stores, prices, planograms): import, export, check, show, rollback
     #[command(subcommand)]
     Catalogue(cmd::catalogue::CatalogueCommand),
     /// Where reports are sent: show, set, remove, test
