@@ -158,7 +158,11 @@ pub fn create_authority(config: &Config) -> Result<Vec<PathBuf>, SetupError> {
         return Ok(Vec::new());
     }
     let store = OfflineStore::open(&config.data_dir)?;
-    let members: Vec<ReplicaId> = store.state()?.members.iter().map(|(id, _)| id).collect();
+    let mut members: Vec<ReplicaId> = store.state()?.members.iter().map(|(id, _)| id).collect();
+    // A server that was stopped in its cluster's first moments has stored no members yet.
+    if members.is_empty() {
+        members.extend(config.founders().into_iter().map(|founder| founder.id));
+    }
     create(config, &store.meta()?.cluster, &members)
 }
 
