@@ -185,12 +185,11 @@ impl Route {
         Ok((target, channel))
     }
 
-    /// A load balancer through which calls can reach the member at `address`, if that is not a configured address.
+    /// A load balancer through which calls can reach the member at `address`.
     fn balancer_before(&self, address: &str) -> Option<String> {
         let known = &self.lock().known;
-        let is_in = |list: &[String]| list.iter().any(|one| one == address);
-        let is_behind = is_in(&known.members) && !is_in(&self.servers);
-        known.balancers.first().filter(|_| is_behind).cloned()
+        let is_member = known.members.iter().any(|one| one == address);
+        known.balancers.first().filter(|_| is_member).cloned()
     }
 
     /// A connection to the server at `address`; opens one if needed. If this fails, no request was sent.
@@ -200,6 +199,7 @@ impl Route {
         }
         let longest = self
             .balancer_before(address)
+            .filter(|_| !self.servers.iter().any(|one| one == address))
             .map_or(CONNECT_TIMEOUT, |_| DIRECT_TIMEOUT);
         let channel = connect(address, limit.min(longest), &self.security).await?;
         self.lock().channels.insert(address.to_string(), channel.clone());

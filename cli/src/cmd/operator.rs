@@ -170,6 +170,7 @@ async fn fetch_statuses(client: &Client) -> Vec<ServerView> {
     let mut answers = BTreeMap::new();
     let mut wanted: Vec<String> = client.servers().to_vec();
     let mut known_servers = Vec::new();
+    let mut is_first_round = true;
     while !wanted.is_empty() {
         wanted.sort();
         wanted.dedup();
@@ -177,6 +178,9 @@ async fn fetch_statuses(client: &Client) -> Vec<ServerView> {
         for (address, view) in wanted.drain(..).zip(asked) {
             known_servers.extend(view.status.as_ref().map(|status| status.server));
             answers.insert(address, view);
+        }
+        if std::mem::take(&mut is_first_round) {
+            forget_members_behind_balancer(&mut answers);
         }
         let members = answers
             .values()
@@ -193,6 +197,19 @@ async fn fetch_statuses(client: &Client) -> Vec<ServerView> {
     let mut views: Vec<ServerView> = answers.into_values().collect();
     views.sort_by_key(|view| view.status.as_ref().map_or(u64::MAX, |status| status.server));
     views
+}
+
+/// If a load balancer has answered, forgets the members that were not reached. The client now knows the balancer, so
+/// it can ask them again through that.
+fn forget_members_behind_balancer(answers: &mut BTreeMap<String, ServerView>) {
+    let behind = answers.iter().find_map(|(address, view)| {
+        let members = view.status.as_ref()?.members.iter();
+        let members: Vec<String> = members.map(|member| member.client_address.clone()).collect();
+        (!members.contains(address)).then_some(members)
+    });
+    if let Some(behind) = behind {
+        answers.retain(|address, view| view.reached || !behind.contains(address));
+    }
 }
 
 async fn fetch_status(client: &Client, address: &str) -> ServerView {
