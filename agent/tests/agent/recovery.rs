@@ -33,8 +33,9 @@ impl Logged {
 
     /// Waits for the next line that has these words.
     async fn says(&mut self, words: &str) -> String {
+        let deadline = tokio::time::Instant::now() + LONG;
         loop {
-            let line = tokio::time::timeout(LONG, self.lines.recv()).await;
+            let line = tokio::time::timeout_at(deadline, self.lines.recv()).await;
             let line = line
                 .ok()
                 .flatten()
