@@ -473,6 +473,10 @@ impl State {
         meta.settings = settings.clone();
         self.found(context, founders);
         self.begin_ids(context.id);
+        // A job can come before this entry if the first leader was lost at once.
+        if version >= crate::version::VISITS {
+            self.record_visits();
+        }
         context.emit(
             EnvId::default(),
             None,

@@ -519,3 +519,20 @@ fn after_the_upgrade_new_reports_come_before_the_summaries_of_old_ones() {
     log.submit("visit=a").unwrap();
     assert_eq!(log.due(), ["a", "z"]);
 }
+
+#[test]
+fn a_job_from_before_the_clusters_first_entry_gets_its_visit() {
+    let mut log = Log {
+        state: State::new(),
+        at: Time(SECOND),
+    };
+    log.open_job("visit=monday store=1", "").unwrap();
+    let begin = Command::Begin {
+        cluster: crate::types::ClusterId("c-1".into()),
+        cluster_version: VISITS,
+        settings: Box::default(),
+        founders: vec![crate::state::Founder::named(crate::types::ReplicaId(1))],
+    };
+    log.apply(begin).unwrap();
+    assert_eq!(log.state.visit(log.env(), "monday").unwrap().store, "1");
+}
