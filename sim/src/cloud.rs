@@ -322,7 +322,7 @@ impl SimCloud {
         launch: LaunchId,
         wanted: &LaunchSpec,
     ) -> (Vec<Started>, Vec<(String, String, ClosureReason)>) {
-        let manner = self.outages.launch_response(now);
+        let manner = self.outages.launch_response(now, wanted.count);
         let count = match manner {
             LaunchResponse::Empty => 0,
             LaunchResponse::Half => wanted.count.div_ceil(2),

@@ -40,7 +40,7 @@ struct Outage {
     rng: Rng,
 }
 
-/// How a launch is answered. All but `Plain` happen only during a spell of [`CloudFault::Dry`].
+/// How a launch is answered. All but `Plain` come from a spell of [`CloudFault::Dry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LaunchResponse {
     /// The launch gets the available machines, and the reasons for missing ones.
@@ -58,6 +58,9 @@ pub enum LaunchResponse {
 pub struct Outages {
     of: BTreeMap<CloudFault, Outage>,
     root: Rng,
+    /// True from the start of a dry spell until a launch of several machines has got half of them. Most launches are of
+    /// one machine, so chance alone seldom fills one in part.
+    halves_next: bool,
 }
 
 impl Outages {
@@ -67,6 +70,7 @@ impl Outages {
         Outages {
             of: BTreeMap::new(),
             root: root.clone(),
+            halves_next: false,
         }
     }
 
@@ -79,11 +83,13 @@ impl Outages {
             rng: root.branch(kind.name()),
         });
         (spell.until, spell.ppm) = (until, ppm);
+        self.halves_next |= kind == CloudFault::Dry;
     }
 
     /// Ends all spells of trouble.
     pub fn end(&mut self) {
         self.of.values_mut().for_each(|spell| spell.until = 0);
+        self.halves_next = false;
     }
 
     fn now(&mut self, kind: CloudFault, now: u64) -> Option<&mut Outage> {
@@ -107,8 +113,11 @@ impl Outages {
             .map_or(now, |spell| spell.rng.within(now, spell.until))
     }
 
-    /// Decides how the next launch is answered.
-    pub fn launch_response(&mut self, now: u64) -> LaunchResponse {
+    /// Decides how a launch of `count` machines is answered.
+    pub fn launch_response(&mut self, now: u64, count: u32) -> LaunchResponse {
+        if count > 1 && std::mem::take(&mut self.halves_next) {
+            return LaunchResponse::Half;
+        }
         let drawn = self.now(CloudFault::Dry, now).map(|spell| spell.rng.within(0, 7));
         match drawn {
             Some(0 | 1) => LaunchResponse::Empty,
