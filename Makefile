@@ -102,8 +102,8 @@ test-tools: setup
 	@bash deploy/setup.sh programs
 
 .PHONY: test
-test: test-tools ## All tests but those that take minutes each, documentation's examples too; after the first demo about 10 minutes to compile, once, and 8 to run
-	@echo "test: unit, script, simulation and process tests. It compiles for about 10 minutes the first time; the tests take about 8. tests/README.md says what runs where."
+test: test-tools ## All tests but those that take minutes each, documentation's examples too; after the first demo about 10 minutes to compile, once, and 14 to run
+	@echo "test: unit, script, simulation and process tests. It compiles for about 10 minutes the first time; the tests take about 14. tests/README.md says what runs where."
 	@# Programs and tests in one go: while one core compiles the EC2 SDK for minutes, the other has the tests.
 	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins --tests
 	@$(ENV) bash tests/run.sh $(CARGO_FLAGS) --workspace
