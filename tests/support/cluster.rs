@@ -278,6 +278,23 @@ impl Cluster {
         self.wait_for(poll, "a leader that is ready")
     }
 
+    /// Restarts one server after the other with TLS, which stays optional for processes on this machine.
+    #[track_caller]
+    pub fn move_to_tls(&mut self) {
+        for at in 0..SERVERS {
+            let text = fs::read_to_string(self.config(at)).expect("it was written");
+            let text = text.replace("[store]", "[tls]\nmode = \"optional\"\n[store]");
+            fs::write(self.config(at), text).expect("it can be written");
+            assert_eq!(self.stop_server(at), Some(0));
+            let invitation = self.data_dir(0).join(format!("tls/invitation-{}", at + 1));
+            match at {
+                0 => self.start_server(at, &["--create-authority"]),
+                _ => self.start_server(at, &["--invitation", &invitation.display().to_string()]),
+            }
+            self.converge();
+        }
+    }
+
     /// Waits until all servers of the cluster have applied the same entry, and checks that their digests are equal.
     #[track_caller]
     pub fn converge(&self) {

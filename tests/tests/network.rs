@@ -23,18 +23,7 @@ fn rebound(cluster: &Cluster, args: &[&str]) -> Value {
 /// A cluster whose servers have changed to TLS, which is optional for processes on this machine.
 fn secure_cluster(options: &Options) -> Cluster {
     let mut cluster = Cluster::start_with(options);
-    for at in 0..SERVERS {
-        let text = fs::read_to_string(cluster.config(at)).expect("it was written");
-        let text = text.replace("[store]", "[tls]\nmode = \"optional\"\n[store]");
-        fs::write(cluster.config(at), text).expect("it can be written");
-        assert_eq!(cluster.stop_server(at), Some(0));
-        let invitation = cluster.data_dir(0).join(format!("tls/invitation-{}", at + 1));
-        match at {
-            0 => cluster.start_server(at, &["--create-authority"]),
-            _ => cluster.start_server(at, &["--invitation", &invitation.display().to_string()]),
-        }
-        cluster.converge();
-    }
+    cluster.move_to_tls();
     cluster
 }
 

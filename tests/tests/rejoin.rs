@@ -7,18 +7,7 @@ use rebound_tests::Cluster;
 /// Starts a cluster that speaks TLS too. Returns it with an invitation for workers.
 fn cluster_with_tls() -> (Cluster, String) {
     let mut cluster = Cluster::start();
-    for at in 0..3 {
-        let settings = fs::read_to_string(cluster.config(at)).unwrap();
-        let settings = settings.replace("[store]", "[tls]\nmode = \"optional\"\n[store]");
-        fs::write(cluster.config(at), settings).unwrap();
-        assert_eq!(cluster.stop_server(at), Some(0));
-        let invitation = cluster.data_dir(0).join(format!("tls/invitation-{}", at + 1));
-        match at {
-            0 => cluster.start_server(at, &["--create-authority"]),
-            _ => cluster.start_server(at, &["--invitation", invitation.to_str().unwrap()]),
-        }
-        cluster.converge();
-    }
+    cluster.move_to_tls();
     let admin = cluster.data_dir(0).join("tls/admin");
     let create = ["worker", "token", "create", "--uses", "9", "--credentials"];
     let token = cluster.json(0, &[&create[..], &[admin.to_str().unwrap()]].concat());
