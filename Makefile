@@ -27,12 +27,12 @@ OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
 DEMO_FLAGS ?= --recogniser shelf --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
 PYTEST_FLAGS ?=
-# docs/DATA.md says where the files in ../shared/data come from.
+# docs/internals/data.md says where the files in ../shared/data come from.
 PHOTOS ?= ../shared/data/photos/grocery-store
 # Photos of real shelves and the pictures of their products, for benchmarks.
 SHELF_PHOTOS ?= ../shared/data/shelves/crisps/photos
 SHELF_PICTURES ?= ../shared/data/shelves/crisps/packshots
-# Training: the folder with the photos that train/README.md names, the steps of each model, and a Python with PyTorch
+# Training: the folder with the photos that agent/train/README.md names, the steps of each model, and a Python with PyTorch
 # if you have one.
 DATA ?= ../shared/data
 FINDER_STEPS ?= 2000
@@ -157,7 +157,7 @@ proto: setup ## Writes proto/src/v1.rs anew from the .proto files
 	@$(ENV) WRITE_PROTO=1 cargo test $(CARGO_FLAGS) -p rebound-tests --test all proto::
 
 .PHONY: features
-features: rust ## Writes workspace-hack/Cargo.toml anew: after dependencies or their features have changed; 3 minutes once
+features: rust ## Writes lib/workspace-hack/Cargo.toml anew: after dependencies or their features have changed; 3 minutes once
 	@cargo hakari --version >/dev/null 2>&1 || { $(ENV) cargo install cargo-hakari --locked --target-dir "$${CARGO_TARGET_DIR:-target}/hakari"; }
 	@cargo hakari generate
 
@@ -173,7 +173,7 @@ lint: setup ## Format, clippy (warnings are errors), shell syntax, ruff, mypy, e
 	@$(ENV) cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
 	@bash deploy/setup.sh python --web >/dev/null
 	@bash deploy/setup.sh python --moto >/dev/null
-	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd train; for folder in . ../tests/old-data ../tests/web ../tests/aws ../deploy/aws ../clients/python; do \
+	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd agent/train; for folder in . ../../tests/old-data ../../tests/web ../../tests/aws ../../deploy/aws ../../clients/python; do \
 		"$$python" -m ruff format --config pyproject.toml --check --quiet $$folder; \
 		"$$python" -m ruff check --config pyproject.toml --quiet $$folder; "$$python" -m mypy $$folder; \
 	done
@@ -202,13 +202,13 @@ weeks: build ## A wave on each weekday of four simulated weeks, with and without
 	@$(ENV) cargo test $(CARGO_FLAGS) --workspace --lib each_morning -- --include-ignored --nocapture
 
 .PHONY: tables
-tables: build ## Policies on seven scenarios, and ours without its parts: docs/TABLES.md; half an hour
-	@echo "tables: plays policies on seven scenarios, and writes docs/TABLES.md. Half an hour."
+tables: build ## Policies on seven scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour
+	@echo "tables: plays policies on seven scenarios, and writes docs/reference/TABLES.md. Half an hour."
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
 .PHONY: deadlines
-deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/TABLES.md; about half an hour
-	@echo "deadlines: plays all policies with five deadlines, and writes docs/TABLES.md. About half an hour."
+deadlines: build ## All policies with five deadlines on three scenarios, with caps and without: docs/reference/TABLES.md; about half an hour
+	@echo "deadlines: plays all policies with five deadlines, and writes docs/reference/TABLES.md. About half an hour."
 	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
 
 .PHONY: queue
@@ -226,7 +226,7 @@ mutants: rust ## SAMPLE=300 small changes of the core (PARTS=4 PART=1: a quarter
 CAMPAIGNS := kill-leader kill-any power-cut partitions pauses disk-full clock overload soak
 
 .PHONY: campaigns
-campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/CAMPAIGNS.md; about 4 hours
+campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/reference/CAMPAIGNS.md; about 4 hours
 	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test and make test-long have short forms."
 	@for campaign in $(CAMPAIGNS); do $(MAKE) $$campaign || exit 1; done
 
@@ -282,7 +282,7 @@ upgrade: setup ## From this build to the one ahead under load, back, up again an
 	@$(ENV) bash tests/upgrade.sh --seed $(SEED) $(CAMPAIGN_FLAGS)
 
 .PHONY: bench
-bench: build ## Throughput, latency, a long queue and failover of real processes, see docs/BENCHMARKS.md; 5 to 10 minutes
+bench: build ## Throughput, latency, a long queue and failover of real processes, see docs/reference/BENCHMARKS.md; 5 to 10 minutes
 	@echo "bench: rebound bench throughput, latency, queue and failover, one after another. 5 to 10 minutes."
 	@$(ENV) for bench in throughput "throughput --tasks 200000 --tls --result-bytes 8192 --like-shelf" \
 		"throughput --command" latency queue failover; do \
@@ -327,8 +327,8 @@ train: setup ## Trains the two models of shelf with SEED=1, and puts them in pla
 	fi; \
 	export DATA="$(DATA)" RENDERED="$$out/rendered" MALLOC_MMAP_THRESHOLD_=4000000000 MALLOC_TRIM_THRESHOLD_=4000000000; \
 	printf '%s\n' "finder --steps $(FINDER_STEPS)" "describer --steps $(DESCRIBER_STEPS)" \
-		| xargs -P 2 -L 1 "$$python" train/train.py --seed $(SEED) --out "$$out"; \
-	"$$python" train/install.py "$$out"
+		| xargs -P 2 -L 1 "$$python" agent/train/train.py --seed $(SEED) --out "$$out"; \
+	"$$python" agent/train/install.py "$$out"
 
 .PHONY: machine
 machine: build ## How fast this machine reads shelves, and what a thousand photos then cost; writes both to the docs; 3 minutes, alone

@@ -200,7 +200,7 @@ setup_python() {
   local wanted="$HERE/tests/reference/requirements.txt" stamp="$VENV/.requirements"
   [ "${1:-}" != --ocr ] || { wanted="$HERE/tests/reference/requirements-ocr.txt"; stamp="$VENV/.requirements-ocr"; }
   [ "${1:-}" != --moto ] || { wanted="$HERE/tests/reference/requirements-moto.txt"; stamp="$VENV/.requirements-moto"; }
-  [ "${1:-}" != --lint ] || { wanted="$HERE/train/requirements-lint.txt"; stamp="$VENV/.requirements-lint"; }
+  [ "${1:-}" != --lint ] || { wanted="$HERE/agent/train/requirements-lint.txt"; stamp="$VENV/.requirements-lint"; }
   [ "${1:-}" != --web ] || { wanted="$HERE/tests/web/requirements.txt"; stamp="$VENV/.requirements-web"; }
   # Several tests may call this at once. Let only one install at a time.
   mkdir -p "$CACHE"
@@ -222,11 +222,11 @@ setup_train() {
     dpkg -s "fonts-$package" >/dev/null 2>&1 || missing+=("fonts-$package")
   done
   install_packages "${missing[@]}" >&2
-  if ! cmp -s "$HERE/train/requirements.txt" "$venv/.requirements"; then
+  if ! cmp -s "$HERE/agent/train/requirements.txt" "$venv/.requirements"; then
     say "installing PyTorch into $venv (some minutes, once)"
     python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet --disable-pip-version-check -r "$HERE/train/requirements.txt" >&2
-    cp -- "$HERE/train/requirements.txt" "$venv/.requirements"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check -r "$HERE/agent/train/requirements.txt" >&2
+    cp -- "$HERE/agent/train/requirements.txt" "$venv/.requirements"
   fi
   echo "$venv/bin/python"
 }

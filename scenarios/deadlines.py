@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Plays `default` and all policies of other systems with several deadlines, with the caps of `default` and without caps.
-Writes what each costs and how soon photos are done to docs/TABLES.md.
+Writes what each costs and how soon photos are done to docs/reference/TABLES.md.
 
 Usage: deadlines.py REBOUND [SCENARIO.toml…]; where some are named, their tables are printed, and nothing is written.
 The exit code is 1 if a policy beats `default`.

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Measures how fast this machine reads shelves, plays shelf-burst.toml at that speed, and writes the results where
-they stand: shelf.csv, the table in docs/BENCHMARKS.md and the price of a thousand photos in README.md.
+they stand: shelf.csv, the table in docs/reference/BENCHMARKS.md and the price of a thousand photos in README.md.
 
 Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. Run it
 on a machine that does nothing else.
@@ -52,12 +52,12 @@ def main():
         f"| {row['first_result_seconds']:.1f} |\n"
         for row in machine["rows"]
     )
-    replaced(ROOT / "docs" / "BENCHMARKS.md", re.escape(HEADER) + r"(\|.*\n)*" + DISTURBED, HEADER + rows)
+    replaced(ROOT / "docs" / "reference" / "BENCHMARKS.md", re.escape(HEADER) + r"(\|.*\n)*" + DISTURBED, HEADER + rows)
 
     played = asked(rebound, "sim", "run", HERE / "shelf-burst.toml", "--as-is", "--policy", "default")
     run = played["runs"][0]
     thousand = run["cost_usd"] * 1_000 / run["outcome"]["photos"]
-    figure = f"{PRICE} [{thousand:.3f} USD](docs/PLANNING.md#what-a-thousand-photos-cost) |"
+    figure = f"{PRICE} [{thousand:.3f} USD](docs/costs/PLANNING.md#what-a-thousand-photos-cost) |"
     replaced(ROOT / "README.md", "^" + re.escape(PRICE) + ".*$", figure)
     print(f"A thousand photos of shelves cost {thousand:.3f} USD.\n{rows}", end="")
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Plays the policies of scenarios, and ours with parts of it taken away or changed, and writes what came of it to
-docs/TABLES.md, below its introduction.
+docs/reference/TABLES.md, below its introduction.
 
 Usage: tables.py REBOUND [SCENARIO.toml…]; where some are named, their tables are printed, and nothing is written.
 """
@@ -58,7 +58,7 @@ COLUMNS = [
     ("launches", "launches", ".0f"),
     ("taken back", "interruptions", ".0f"),
 ]
-PAGE = HERE.parent / "docs" / "TABLES.md"
+PAGE = HERE.parent / "docs" / "reference" / "TABLES.md"
 SUMMARY = """
 ## Our policy and the next best
 

@@ -17,12 +17,12 @@ locals {
         })
       }
       backups-behind = {
-        says       = "Backups are more than ten minutes behind. See docs/BACKUPS.md."
+        says       = "Backups are more than ten minutes behind. See docs/operate/BACKUPS.md."
         expression = "lag", limit = 600, minutes = 10
         metrics    = tomap({ lag = merge(local.leader, { name = "BackupLag", stat = "Maximum" }) })
       }
       backups-fail = {
-        says       = "A backup or its weekly test has failed. See docs/BACKUPS.md."
+        says       = "A backup or its weekly test has failed. See docs/operate/BACKUPS.md."
         expression = "failures", limit = 0, minutes = 5
         metrics    = tomap({ failures = merge(local.leader, { name = "BackupFailures", stat = "Maximum" }) })
       }

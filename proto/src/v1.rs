@@ -5664,7 +5664,7 @@ pub struct DailyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DailyReply {
-    /// The report as JSON; docs/DAILY.md describes it.
+    /// The report as JSON; docs/costs/DAILY.md describes it.
     #[prost(bytes = "bytes", tag = "1")]
     pub report: ::prost::bytes::Bytes,
 }
@@ -8367,7 +8367,7 @@ pub struct AuditReply {
     #[prost(uint32, tag = "6")]
     pub days: u32,
 }
-/// One record of the audit log: a change of the cluster's state, or an API call. docs/SECURITY.md says how `hash` is
+/// One record of the audit log: a change of the cluster's state, or an API call. docs/operate/SECURITY.md says how `hash` is
 /// computed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRecord {
@@ -14205,7 +14205,7 @@ pub struct InsightViewRequest {
     /// distribution, availability, share, prices, execution, gaps or repeated.
     #[prost(string, tag = "2")]
     pub view: ::prost::alloc::string::String,
-    /// A JSON object with the parameters that docs/INSIGHT.md lists; empty: none.
+    /// A JSON object with the parameters that docs/shelves/INSIGHT.md lists; empty: none.
     #[prost(string, tag = "3")]
     pub query: ::prost::alloc::string::String,
 }

@@ -13,7 +13,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 # The file in the copy that lists all bugs.
-BUGS = "workspace-hack/src/bugs.rs"
+BUGS = "lib/workspace-hack/src/bugs.rs"
 
 
 class Place:

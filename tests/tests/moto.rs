@@ -1,5 +1,5 @@
 //! Tests against moto, which simulates AWS. Photos arrive in a bucket, and machines are bought for them and released
-//! again. `rebound-pricer record` must reject moto's prices as implausible. docs/EC2.md lists what only a real account
+//! again. `rebound-pricer record` must reject moto's prices as implausible. docs/operate/EC2.md lists what only a real account
 //! can show.
 
 use std::collections::BTreeSet;

@@ -66,7 +66,7 @@ fn the_same_scenario_and_seed_give_the_same_bytes_on_any_number_of_threads() {
 
 #[test]
 fn the_scenario_in_the_documentation_can_be_played() {
-    let text = fs::read_to_string(tree::root().join("docs/PLANNING.md")).expect("it is there");
+    let text = fs::read_to_string(tree::root().join("docs/costs/PLANNING.md")).expect("it is there");
     let example = text
         .split("```toml\n")
         .nth(1)
@@ -227,7 +227,10 @@ fn mistakes_name_their_file_and_line() {
         "morning.toml:2: deadline:",
     );
     wrong("market = \"nowhere.csv\"\n", "morning.toml:1: market:");
-    wrong("market = \"../shared/data/prices.csv\"\n", "docs/DATA.md");
+    wrong(
+        "market = \"../shared/data/prices.csv\"\n",
+        "docs/internals/data.md",
+    );
     wrong(
         "market = \"generated:modern\"\narrivals = \"../shared/data/load.csv\"\n",
         "morning.toml:2: arrivals: ../shared/data/load.csv is missing",

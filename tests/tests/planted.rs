@@ -38,7 +38,7 @@ fn project(source: &str) -> tempfile::TempDir {
         fs::write(path, text).expect("a file of ours");
     };
     write("sum.rs", source);
-    write("workspace-hack/src/lib.rs", "");
+    write("lib/workspace-hack/src/lib.rs", "");
     write("tests/planted/files/hunt.rs", "fn hunt() {}\n");
     write(
         "tests/planted/bugs/sums.md",

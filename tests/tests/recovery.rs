@@ -1,4 +1,4 @@
-//! Disasters, handled with the commands of `docs/RECOVERY.md`, and the first start of servers.
+//! Disasters, handled with the commands of `docs/operate/RECOVERY.md`, and the first start of servers.
 
 use std::fs;
 use std::process::Command;
@@ -112,7 +112,7 @@ fn the_page_restores_a_cluster_with_tls_from_its_survivor_and_nobody_joins_again
         ("DATA_DIR", &*data),
         ("REBOUND_TIMEOUT", "5s"),
     ];
-    let steps = blocks("RECOVERY.md", "A majority of the disks is lost");
+    let steps = blocks("operate/RECOVERY.md", "A majority of the disks is lost");
     let [save, move_aside, restore, pictures, start, check] = &steps[..] else {
         panic!("the page has other steps: {steps:?}")
     };
@@ -170,7 +170,7 @@ fn all_servers_get_new_addresses_at_once() {
     }
     start_servers(
         &mut cluster,
-        &blocks("RECOVERY.md", "All servers have new addresses")[0],
+        &blocks("operate/RECOVERY.md", "All servers have new addresses")[0],
     );
     let stored = |at| {
         cluster
@@ -208,7 +208,11 @@ fn a_backup_is_current_or_says_that_it_may_not_be() {
         true
     );
     assert_eq!(snapshot(&["inspect", "current"])["jobs"], 1);
-    shell(&cluster, &blocks("BACKUPS.md", "A backup in one file")[0], &[]);
+    shell(
+        &cluster,
+        &blocks("operate/BACKUPS.md", "A backup in one file")[0],
+        &[],
+    );
     let piped = "rebound operator snapshot save - | rebound operator snapshot inspect -";
     assert!(shell(&cluster, piped, &[]).stdout.contains("Jobs      1,"));
     assert!(!cluster.dir().join("-").exists());

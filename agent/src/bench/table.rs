@@ -1,5 +1,5 @@
 //! The benchmark's two outputs: a CSV table of measured speeds, and a text table for people. The pricer, the servers
-//! and the simulator read the CSV table (docs/PRICES.md).
+//! and the simulator read the CSV table (docs/costs/PRICES.md).
 
 use std::fmt::Write as _;
 use std::fs;

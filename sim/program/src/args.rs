@@ -261,7 +261,7 @@ fn lacking_recording(play: &PlayArgs, folder: &Path) -> Option<Failure> {
         path.ancestors().any(|above| above.ends_with("shared/data")) && !folder.join(path).exists()
     })?;
     let why = format!(
-        "{} is missing. This recording does not come with Rebound: docs/DATA.md says where it is from",
+        "{} is missing. This recording does not come with Rebound: docs/internals/data.md says where it is from",
         path.display()
     );
     Some(Failure::usage(why).at(option))

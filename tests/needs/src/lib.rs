@@ -32,9 +32,9 @@ macro_rules! needs {
 needs! {
     AGE: "age", "install the package age";
     CAMPAIGN_TOOLS: "campaign-tools", "run as root, after `make tools`";
-    CASES: "cases", "see docs/DATA.md";
+    CASES: "cases", "see docs/internals/data.md";
     CHROMIUM: "chromium", "install the package chromium";
-    DATA: "data", "see docs/DATA.md";
+    DATA: "data", "see docs/internals/data.md";
     FAKETIME: "faketime", "install the package faketime";
     GIT: "git", "run in a git clone";
     MODELS: "models", "run `make models`";

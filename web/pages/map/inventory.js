@@ -11,7 +11,7 @@ import { go } from "./view.js";
 /** @import { Ask, Column } from "../common/table.js" */
 
 /**
- * `api/src/inventory.rs` explains each field.
+ * `scheduler/api/src/inventory.rs` explains each field.
  * @typedef {Record<"kind" | "id", string> & Record<"region" | "name" | "state" | "owner" | "build", string | null>
  *   & Record<"stray" | "estimated", boolean> & Record<"recognisers" | "drift", string[]>
  *   & {settings: Record<string, string>, usd_per_month: number | null}} Item

@@ -1,4 +1,4 @@
-// The map: are we in time, what does it cost, and why did it do that? docs/MAP.md describes it.
+// The map: are we in time, what does it cost, and why did it do that? docs/operate/MAP.md describes it.
 
 import { duration, epoch, moment } from "../common/format.js";
 import { start } from "../common/frame.js";

@@ -1,4 +1,4 @@
-// The JSON of the map's routes. `api/src/map.rs` explains each field.
+// The JSON of the map's routes. `scheduler/api/src/map.rs` explains each field.
 
 /**
  * @typedef {object} Frame

@@ -1,4 +1,4 @@
-// What the page calls the views, their figures and their dimensions. docs/INSIGHT.md defines them.
+// What the page calls the views, their figures and their dimensions. docs/shelves/INSIGHT.md defines them.
 
 /** @type {Record<string, string>} */
 export const DIMENSIONS = {

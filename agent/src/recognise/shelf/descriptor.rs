@@ -1,4 +1,4 @@
-//! What a pack looks like, in numbers, and how alike two packs are. `train/describer.py` trains for this comparison.
+//! What a pack looks like, in numbers, and how alike two packs are. `agent/train/describer.py` trains for this comparison.
 
 /// A picture is described by this many patches across and down.
 const GRID: usize = 8;

@@ -7,7 +7,7 @@
 //! 4. [`words`] reads the tags, and the packs that their picture did not settle.
 //!
 //! The result names no product. The report decides, because it knows more: prices, the planogram and other photos.
-//! `train/` makes the models, and `agent/recognisers/shelf/MODEL_CARD.md` says how good they are.
+//! `agent/train/` makes the models, and `agent/recognisers/shelf/MODEL_CARD.md` says how good they are.
 
 mod area;
 mod catalogue;

@@ -139,7 +139,7 @@ async fn follow(ctx: &mut Context, mut reply: RollsReply, own: u64) -> Result<Ro
         if last_news.elapsed() > PATIENCE {
             let why = if is_rolling {
                 "the cluster does not answer. If you use a tunnel, open it again and run `rebound operator roll --status`. \
-                 docs/RELEASES.md says how to bring back the only server"
+                 docs/operate/RELEASES.md says how to bring back the only server"
             } else {
                 "the servers are done, and no canary has joined yet; `rebound scale status` shows what holds it up"
             };

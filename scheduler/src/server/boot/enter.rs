@@ -53,7 +53,7 @@ pub(super) async fn run(
     let lost = |why: &dyn std::fmt::Display| {
         format!(
             "this disk has no data of cluster {}, and {why}. If a majority of the disks is lost, restore a backup: \
-             see \"Servers that set themselves up\" in docs/SERVERS.md",
+             see \"Servers that set themselves up\" in docs/operate/SERVERS.md",
             cluster.id
         )
     };

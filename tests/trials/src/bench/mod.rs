@@ -1,4 +1,4 @@
-//! `rebound bench`: measures servers and agents that run as real processes on loopback. `docs/BENCHMARKS.md` says what
+//! `rebound bench`: measures servers and agents that run as real processes on loopback. `docs/reference/BENCHMARKS.md` says what
 //! each figure means.
 
 pub mod agents;
