@@ -1,5 +1,6 @@
 //! The settings of one server, read from a TOML file: see [`Config`]. Limits that change how log entries are applied
 //! are not here: they must be the same on all servers, so they are part of the replicated state.
+//! `make reference` writes the comments of all fields into `docs/reference/SETTINGS.md`.
 
 use std::path::{Path, PathBuf};
 
@@ -182,7 +183,7 @@ impl Default for LoggingConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// The cluster's name, the same on all its servers. Part of the [cluster id](Config::cluster_id).
+    /// The cluster's name, the same on all its servers. Part of the cluster's id.
     pub cluster: String,
     /// This server's id in the cluster; must not be 0.
     pub server: u64,
@@ -192,7 +193,7 @@ pub struct Config {
     /// This build has none, so the name must be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub plant: String,
-    /// Addresses where this server listens.
+    /// Addresses where this server listens, each as `host:port`.
     pub listen: ListenConfig,
     /// Whether connections are encrypted, and whether callers must prove who they are.
     #[serde(default, skip_serializing_if = "TlsConfig::is_default")]
@@ -218,7 +219,8 @@ pub struct Config {
     /// Market data from files: prices, measured speeds, allowed machines.
     #[serde(default)]
     pub market: MarketConfig,
-    /// If set, the leader can replace the servers' machines, and keeps generations of workers.
+    /// If set, the leader can replace the servers' machines, and keeps generations of workers; must be the same on all
+    /// servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<RollConfig>,
     /// Queues that announce new photos; must be the same on all servers.
@@ -230,16 +232,17 @@ pub struct Config {
     /// If set, all servers are ended outside these hours, and the cluster prepares for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sleep: Option<SleepConfig>,
-    /// If set, the leader makes daily reports.
+    /// If set, the leader makes daily reports. A recipient is the ARN of an SNS topic, `webhook`, or
+    /// `webhook:ENVIRONMENT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub daily: Option<DailyConfig>,
-    /// Where shelf reports may be sent.
+    /// Where shelf reports may be sent; must be the same on all servers.
     #[serde(default, skip_serializing_if = "ReportsConfig::is_default")]
     pub reports: ReportsConfig,
-    /// Where pictures and galleries are kept.
+    /// Where pictures and galleries are kept; must be the same on all servers.
     #[serde(default, skip_serializing_if = "FilesConfig::is_default")]
     pub files: FilesConfig,
-    /// Where the leader saves backups by itself.
+    /// Where the leader saves backups by itself; must be the same on all servers.
     #[serde(default, skip_serializing_if = "BackupsConfig::is_default")]
     pub backups: BackupsConfig,
     /// How the listener `listen.web` works.
@@ -249,8 +252,8 @@ pub struct Config {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockConfig>,
     /// The first servers of a new cluster, including this one. Each of them must have the same list. Only `--init`,
-    /// `--new-addresses` and the restore of a backup need the list: a running cluster stores its members itself. A
-    /// server that is added later must list itself here if others reach it through a proxy or another port.
+    /// `--boot`, `--new-addresses` and the restore of a backup need the list: a running cluster stores its members
+    /// itself. A server that is added later must list itself here if others reach it through a proxy or another port.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberConfig>,
 }

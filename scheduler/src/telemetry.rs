@@ -1,11 +1,11 @@
 //! Metrics for `/metrics`, and the setup of log lines. `doors::http` itself says when certificates expire.
-//! `docs/MONITORING.md` lists all metrics.
+//! [`list`] describes all metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::codec::fleet::cap_name;
@@ -32,6 +32,7 @@ macro_rules! kept {
 mod facts;
 mod files;
 mod latency;
+pub mod list;
 mod reading;
 mod rolls;
 mod sentences;
@@ -64,7 +65,8 @@ pub fn install() {
             .spawn(move || upkeep(&kept))
             .ok()?;
         metrics::set_global_recorder(recorder).ok()?;
-        describe();
+        list::describe();
+        facts::begin_at_zero();
         Some(handle)
     });
 }
@@ -99,181 +101,6 @@ pub fn logging(config: &LoggingConfig) {
     } else {
         builder.with_ansi(false).try_init()
     };
-}
-
-fn describe() {
-    files::describe();
-    rolls::describe();
-    latency::describe();
-    facts::begin_at_zero();
-    describe_gauge!("rebound_web_connections", "Open connections of the web listener");
-    describe_counter!(
-        "rebound_web_connections_refused_total",
-        "Connections that the web listener had no room for"
-    );
-    describe_counter!(
-        "rebound_web_requests_total",
-        "HTTP requests answered, by route and status"
-    );
-    describe_counter!(
-        "rebound_tasks_late_total",
-        "Photos that had not ended when the leader marked their deadline as passed"
-    );
-    describe_counter!(
-        "rebound_tasks_dropped_total",
-        "Late photos that were dropped while they waited"
-    );
-    describe_counter!(
-        "rebound_tasks_regiven_total",
-        "Photos moved to a worker that finishes them sooner"
-    );
-    describe_counter!("rebound_reports_written_total", "Revisions of reports stored");
-    describe_counter!("rebound_reports_sent_total", "Reports delivered or given up");
-    describe_counter!(
-        "rebound_entries_written_total",
-        "Log entries written to this server's disk"
-    );
-    describe_counter!("rebound_inputs_total", "Inputs that the replica has handled");
-    describe_gauge!(
-        "rebound_authority_expires_seconds",
-        "When the first authority that this server trusts expires, since 1970"
-    );
-    describe_counter!("rebound_tasks_queued_total", "Photos queued");
-    describe_counter!("rebound_jobs_opened_total", "Jobs opened");
-    describe_counter!("rebound_jobs_ended_total", "Jobs ended, by how");
-    describe_counter!("rebound_jobs_deleted_total", "Jobs deleted after their retention");
-    describe_counter!("rebound_keys_forgotten_total", "Idempotency keys forgotten");
-    describe_counter!("rebound_tasks_given_total", "Photos given to workers");
-    describe_counter!(
-        "rebound_tasks_requeued_total",
-        "Attempts that gave no result, by cause"
-    );
-    describe_counter!("rebound_results_recorded_total", "Results recorded, by outcome");
-    describe_counter!(
-        "rebound_results_refused_total",
-        "Reported results that did not count, by verdict"
-    );
-    describe_counter!("rebound_workers_joined_total", "Sessions of workers begun");
-    describe_counter!("rebound_workers_ended_total", "Sessions of workers ended, by how");
-    describe_counter!("rebound_certificates_total", "Certificates ordered");
-    describe_counter!("rebound_launches_total", "Launches committed");
-    describe_counter!(
-        "rebound_machines_wanted_total",
-        "Machines that launches asked for"
-    );
-    describe_counter!("rebound_machines_started_total", "Machines that launches gave");
-    describe_counter!("rebound_machines_ended_total", "Machines ended, by how");
-    describe_counter!(
-        "rebound_spares_total",
-        "Machines kept for a burst that were started or stopped"
-    );
-    describe_counter!(
-        "rebound_machines_paid_microusd_total",
-        "What machines that have ended cost, in millionths of USD"
-    );
-    describe_counter!(
-        "rebound_pieces_dropped_total",
-        "Pieces of plans that no longer fitted"
-    );
-    describe_counter!(
-        "rebound_peer_messages_dropped_total",
-        "Messages to a peer dropped because its queue was full"
-    );
-    describe_counter!(
-        "rebound_cloud_calls_total",
-        "Calls of the cloud, by what and by what came of them"
-    );
-    describe_histogram!("rebound_cloud_call_seconds", "How long a call of the cloud took");
-    describe_gauge!(
-        "rebound_prices_believed",
-        "1 while spot prices are heard and believed; else the last good ones stand in, then on-demand's"
-    );
-    describe_counter!(
-        "rebound_cloudwatch_calls_total",
-        "Ten seconds of figures each, that CloudWatch took or that were dropped"
-    );
-    describe_counter!(
-        "rebound_queue_messages_total",
-        "Messages of queues that photos are announced in, by what became of them"
-    );
-    describe_counter!("rebound_calls_refused_total", "Calls refused, by kind");
-    describe_counter!(
-        "rebound_peer_twins_total",
-        "Hellos of other servers that another process speaks for already"
-    );
-    describe_counter!(
-        "rebound_digests_compared_total",
-        "Digests of other servers' states compared with this one's, by result: a different one is a fault"
-    );
-    describe_gauge!("rebound_oldest_job_seconds", "Age of the oldest job that waits");
-    describe_gauge!(
-        "rebound_machines",
-        "Machines, and those that launches may still give"
-    );
-    describe_gauge!(
-        "rebound_machines_usd_an_hour",
-        "The most that machines and open launches can cost an hour"
-    );
-    describe_gauge!("rebound_spent_usd", "Spent in this hour, and in this day (UTC)");
-    describe_gauge!(
-        "rebound_vcpu_usd_an_hour",
-        "What a vCPU of machines that run costs, by market; 0: none runs"
-    );
-    describe_gauge!(
-        "rebound_capped_photos",
-        "Photos that will be late because of a cap, by the cap that is reached first; of the leader"
-    );
-    describe_gauge!(
-        "rebound_capped_usd_an_hour",
-        "What the machines would cost that caps keep the policy from buying for these photos"
-    );
-    describe_gauge!("rebound_raft_term", "The raft term");
-    describe_gauge!("rebound_raft_index", "Last, committed and applied entry");
-    describe_gauge!(
-        "rebound_clock_offset_seconds",
-        "The leader's wall clock minus the cluster's clock; 0 on other servers"
-    );
-    describe_gauge!("rebound_leader", "1 while this server leads and is ready");
-    describe_gauge!(
-        "rebound_certificate_expires_seconds",
-        "When this server's certificate expires, since 1970"
-    );
-    describe_gauge!("rebound_tasks", "Photos waiting and given");
-    describe_gauge!(
-        "rebound_tasks_waiting_max",
-        "Most photos that may wait in the cluster"
-    );
-    describe_gauge!("rebound_open_bytes", "Bytes kept for jobs that have not ended");
-    describe_gauge!(
-        "rebound_open_bytes_max",
-        "Most bytes that may be kept for jobs that have not ended"
-    );
-    describe_gauge!(
-        "rebound_shedding",
-        "1 while this server refuses requests under overload"
-    );
-    describe_counter!("rebound_shed_total", "Requests refused under overload, by why");
-    describe_gauge!("rebound_workers", "Live sessions of workers");
-    describe_gauge!("rebound_streams", "Streams of agents open here");
-    describe_gauge!(
-        "rebound_agent_connections",
-        "Connections of agents open here, with a stream or on standby"
-    );
-    describe_gauge!("rebound_queue_depth", "What waits in a queue");
-    describe_gauge!("rebound_queue_bytes", "Bytes that wait in a queue");
-    describe_histogram!("rebound_queue_wait_seconds", "How long things waited in a queue");
-    describe_histogram!("rebound_store_write_seconds", "Time of one order to the store");
-    describe_histogram!("rebound_handle_seconds", "Time of one call of the replica");
-    describe_gauge!(
-        "rebound_handle_seconds_max",
-        "Longest call of the replica since the server began"
-    );
-    describe_gauge!(
-        "rebound_handle_cpu_seconds_max",
-        "Most processor time of one call of the replica since the server began"
-    );
-    describe_gauge!("rebound_store_memory_bytes", "RocksDB's memory, by use");
-    describe_histogram!("rebound_ask_seconds", "Time from a question to its answer");
 }
 
 /// Records how long the store took to carry out an order (a batch of writes from the replica), and how many log entries

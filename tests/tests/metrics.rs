@@ -1,11 +1,13 @@
-//! Keeps the manual's list of metrics true, and the files of `deploy/monitoring` with it.
+//! Keeps the server's list of metrics true, and the files of `deploy/monitoring` with it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use rebound_scheduler::telemetry::list::GROUPS;
 use rebound_tests::tree::{self, Source};
 
+const LIST: &str = "scheduler/src/telemetry/list.rs";
 const MANUAL: &str = "docs/MONITORING.md";
-const KINDS: [&str; 3] = ["counter", "gauge", "histogram"];
+const KINDS: [&str; 3] = ["Counter", "Gauge", "Histogram"];
 
 /// The words at the start of `text` that can be a metric's name.
 fn name_at(text: &str) -> &str {
@@ -18,9 +20,29 @@ fn text_of<'a>(files: &'a [Source], path: &str) -> &'a str {
     file.and_then(|file| file.text.as_deref()).expect(path)
 }
 
-/// The metrics that programs record, with their types, and the names of those that have a help text.
-fn in_code(files: &[Source]) -> (BTreeMap<&str, &str>, BTreeSet<&str>) {
-    let (mut recorded, mut described) = (BTreeMap::new(), BTreeSet::new());
+/// The labels of a call such as `gauge!(…)`. `call` begins with its arguments, and `before` is the code above it.
+fn labels<'a>(before: &'a str, call: &'a str) -> Vec<&'a str> {
+    let mut depth = 1;
+    let is_end = |c| {
+        depth += i32::from(c == '(') - i32::from(c == ')');
+        depth == 0
+    };
+    let arguments = &call[..call.find(is_end).expect("the call ends")];
+    if let Some((_, variable)) = arguments.split_once(", &") {
+        let (_, pairs) = before
+            .rsplit_once(&format!("let {variable} = ["))
+            .expect("an array of labels");
+        let (pairs, _) = pairs.split_once("];").expect("the array ends");
+        return pairs.split("(\"").skip(1).map(name_at).collect();
+    }
+    let ends = arguments.match_indices("\" =>");
+    ends.filter_map(|(at, _)| arguments[..at].rsplit('"').next())
+        .collect()
+}
+
+/// The metrics that programs record: name, type and labels.
+fn recorded(files: &[Source]) -> BTreeSet<(&str, String, Vec<&str>)> {
+    let mut recorded = BTreeSet::new();
     let is_program = |file: &&Source| file.path.ends_with(".rs") && file.path.contains("/src/");
     for text in files
         .iter()
@@ -28,55 +50,40 @@ fn in_code(files: &[Source]) -> (BTreeMap<&str, &str>, BTreeSet<&str>) {
         .filter_map(|file| file.text.as_deref())
     {
         for kind in KINDS {
-            for (at, call) in text.match_indices(&format!("{kind}!(")) {
-                let argument = text[at + call.len()..].trim_start().strip_prefix('"');
-                let Some(name) = argument.map(name_at).filter(|name| name.starts_with("rebound_")) else {
-                    continue;
-                };
-                if text[..at].ends_with("describe_") {
-                    described.insert(name);
-                } else {
-                    recorded.insert(name, kind);
+            for (at, start) in text.match_indices(&format!("{}!(", kind.to_lowercase())) {
+                let call = text[at + start.len()..].trim_start();
+                if call.starts_with("\"rebound_") {
+                    recorded.insert((name_at(&call[1..]), kind.to_owned(), labels(&text[..at], call)));
                 }
             }
         }
     }
-    (recorded, described)
+    recorded
 }
 
 #[test]
-fn each_metric_has_a_help_text_and_a_row_in_the_manual() {
+fn each_metric_is_listed_with_its_type_and_labels() {
     let Some(files) = tree::files() else { return };
-    let (recorded, described) = in_code(&files);
-    assert!(recorded.len() > 60, "{recorded:?}");
-    let manual = text_of(&files, MANUAL);
+    let mut unlisted = recorded(&files);
+    assert!(unlisted.len() > 60, "{unlisted:?}");
     let mut todo = Vec::new();
-    for (name, kind) in &recorded {
-        if !described.contains(name) {
+    for metric in GROUPS.iter().flat_map(|group| group.metrics) {
+        let (name, kind) = (metric.name, format!("{:?}", metric.kind));
+        if name.ends_with("_total") != (kind == "Counter") {
             todo.push(format!(
-                "add `describe_{kind}!(\"{name}\", \"HELP\");` to `describe` in scheduler/src/telemetry.rs"
+                "rename {name}: the names of counters, and no others, end in _total"
             ));
         }
-        let row = format!("| `{name}` | {kind} |");
-        if !manual.contains(&row) {
-            todo.push(format!("add this row to {MANUAL}: {row} LABELS | MEANING |"));
-        }
-        if name.ends_with("_total") != (*kind == "counter") {
+        if !unlisted.remove(&(name, kind, metric.labels.to_vec())) {
             todo.push(format!(
-                "rename the {kind} {name}: the names of counters, and no others, end in _total"
+                "{LIST} has {name} twice, or nothing records it with that type and those labels"
             ));
         }
     }
-    let rows = manual
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `"))
-        .map(name_at);
-    for name in rows.filter(|name| name.starts_with("rebound_")).chain(described) {
-        if !recorded.contains_key(name) {
-            todo.push(format!(
-                "nothing records {name}: remove its help text, and its row in {MANUAL}"
-            ));
-        }
+    for (name, kind, labels) in unlisted {
+        todo.push(format!(
+            "add the {kind} {name} with the labels {labels:?} to {LIST}, and run `make reference`"
+        ));
     }
     assert!(todo.is_empty(), "{}", todo.join("\n"));
 }
@@ -84,12 +91,12 @@ fn each_metric_has_a_help_text_and_a_row_in_the_manual() {
 #[test]
 fn alerts_and_the_dashboard_use_only_metrics_that_exist() {
     let Some(files) = tree::files() else { return };
-    let (recorded, _) = in_code(&files);
+    let recorded: BTreeSet<&str> = recorded(&files).into_iter().map(|(name, ..)| name).collect();
     for path in ["deploy/monitoring/alerts.yml", "deploy/monitoring/dashboard.json"] {
         let text = text_of(&files, path);
         for name in text.match_indices("rebound_").map(|(at, _)| name_at(&text[at..])) {
             assert!(
-                recorded.contains_key(name.trim_end_matches("_bucket")),
+                recorded.contains(name.trim_end_matches("_bucket")),
                 "{path}: {name}"
             );
         }

@@ -39,8 +39,8 @@ pub struct Region {
     /// The machine image for each architecture (`x86_64`, `arm64`). Without an image, no machines of that architecture
     /// are bought.
     pub images: BTreeMap<Arch, String>,
-    /// Launches use `version` and `images` while the `template` number in the buying policy is this number or 0. With
-    /// `None` they always use them. After the policy's number changes, one new machine must join before the cluster
+    /// Launches use `version` and `images` while the `template` number in the buying policy is this number or 0. Without
+    /// it they always use them. After the policy's number changes, one new machine must join before the cluster
     /// buys many.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u32>,

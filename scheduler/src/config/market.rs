@@ -73,7 +73,7 @@ impl Default for CloudConfig {
 #[serde(deny_unknown_fields, default)]
 pub struct MarketConfig {
     /// Lists of on-demand prices, of EC2's interruption rates and of its placement scores, in any format that
-    /// `rebound-pricer` reads. The cluster never buys in a pool that has no on-demand price here.
+    /// `rebound-pricer` reads. The cluster never buys in a pool that has no on-demand price, here or fetched.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<PathBuf>,
     /// With EC2: fetch the regions' on-demand prices from AWS each day. Prices in `files` win.

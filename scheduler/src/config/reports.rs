@@ -19,7 +19,7 @@ pub struct ReportsConfig {
     /// Copy each report to this place in S3, `s3://bucket/prefix/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy_to: Option<String>,
-    /// For how many days head office's facts are kept.
+    /// For how many days head office's facts are kept, at most 3 660; default: 1096
     #[serde(skip_serializing_if = "Option::is_none")]
     pub facts_days: Option<u32>,
 }

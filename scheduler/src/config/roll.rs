@@ -46,6 +46,7 @@ pub struct SizeSchedule {
     pub time_zone: String,
     /// After how long the roll back to the usual type begins.
     pub lasts: Period,
+    /// The instance type, of the same architecture as the usual one.
     #[serde(rename = "type")]
     pub instance_type: String,
 }
@@ -71,17 +72,18 @@ pub struct RollConfig {
     /// The region of the servers; by default the first `[[cloud.region]]`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// How long a roll waits for a step before it goes back.
+    /// How long a roll waits for a step before it goes back; at least four times `steady`.
     pub timeout: Period,
-    /// How long a server must keep up before it counts as healthy.
+    /// How long a server must keep up before it counts as healthy; also the pause between two groups of replaced
+    /// workers.
     pub steady: Period,
     /// Whether the newest stock image becomes a generation of workers.
     pub stock_images: bool,
-    /// The shortest time between two such generations.
+    /// The shortest time between two generations from stock images.
     pub images_every: Period,
     /// Whether a schedule may roll a cluster of one or two servers, which stops meanwhile.
     pub downtime: bool,
-    /// Of several that are in force, the first one counts.
+    /// The servers' instance type at certain times. Of several that are in force, the first one counts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<SizeSchedule>,
 }

@@ -61,7 +61,7 @@ pub struct DailyConfig {
     /// Who gets the report of the whole cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub admin: Option<String>,
-    /// Who gets the report of an environment.
+    /// Who gets the report of an environment, by the environment's name.
     pub environments: BTreeMap<String, String>,
 }
 

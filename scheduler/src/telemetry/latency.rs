@@ -1,6 +1,6 @@
 //! Whether photos and reports are in time. Only the leader measures, so a sum over all servers counts each one once.
 
-use metrics::{counter, describe_counter, describe_histogram, histogram};
+use metrics::{counter, histogram};
 use rebound_core::event::{Event, Fact};
 use rebound_core::state::State;
 use rebound_core::state::visits::REPORT;
@@ -11,21 +11,6 @@ pub(super) const PREFIX: &str = "rebound_time_to_";
 pub(super) const SECONDS: [f64; 14] = [
     0.25, 1.0, 2.5, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 180.0, 300.0, 600.0, 1_800.0, 3_600.0,
 ];
-
-pub(super) fn describe() {
-    describe_counter!(
-        "rebound_photos_ended_total",
-        "Photos that ended in time, late or failed while this server led"
-    );
-    describe_histogram!(
-        "rebound_time_to_result_seconds",
-        "Time from a photo's arrival to its result, while this server led"
-    );
-    describe_histogram!(
-        "rebound_time_to_report_seconds",
-        "Time from the arrival of a visit's last photo to its first report, while this server led"
-    );
-}
 
 /// Shows an environment's series as 0, so that Prometheus sees their first increase.
 pub(super) fn begin_at_zero(environment: &str) {

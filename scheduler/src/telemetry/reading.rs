@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use metrics::{describe_gauge, gauge};
+use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use rebound_core::query::{Share, Usage, Vitals};
 use rebound_core::types::{MicroUsd, ReplicaId};
@@ -30,7 +30,7 @@ impl Reading {
         }
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
-            describe();
+            super::list::describe();
             self.cluster();
             self.environments();
         });
@@ -111,61 +111,6 @@ fn add_usage(environment: &str, region: &str, usage: &Usage) {
     gauge!("rebound_photos_late", &labels).increment(usage.late as f64);
     gauge!("rebound_environment_machines", &labels).increment(usage.machines as f64);
     gauge!("rebound_environment_usd_an_hour", &labels).increment(MicroUsd(usage.per_hour).dollars());
-}
-
-fn describe() {
-    describe_gauge!("rebound_frozen", "1 while a person has frozen launches");
-    describe_gauge!("rebound_braked", "1 while a brake stops launches");
-    describe_gauge!(
-        "rebound_short",
-        "1 while photos will be late and no machine may be bought"
-    );
-    describe_gauge!(
-        "rebound_workers_unhealthy",
-        "On the leader: workers that fail photos or have a full spool"
-    );
-    describe_gauge!(
-        "rebound_backup_age_seconds",
-        "Time since the last backup; infinite if none is known"
-    );
-    describe_gauge!(
-        "rebound_server_silent",
-        "1 while this server does not reach that one"
-    );
-    describe_gauge!(
-        "rebound_token_expires_seconds",
-        "When the first valid token expires, since 1970"
-    );
-    describe_gauge!("rebound_region_workers", "Live workers");
-    describe_gauge!("rebound_environment_jobs", "Jobs that have not ended");
-    describe_gauge!("rebound_environment_spent_today_usd", "Spent in this day (UTC)");
-    describe_gauge!(
-        "rebound_oldest_photo_seconds",
-        "Age of the oldest photo in the queue"
-    );
-    describe_gauge!("rebound_reports_undelivered", "Reports that wait to be sent");
-    describe_gauge!(
-        "rebound_oldest_undelivered_seconds",
-        "Age of the oldest report that waits to be sent"
-    );
-    describe_gauge!("rebound_photos_waiting", "Photos that no worker holds");
-    describe_gauge!(
-        "rebound_photos_held",
-        "Photos that wait because their environment sleeps"
-    );
-    describe_gauge!("rebound_photos_running", "Photos that workers hold");
-    describe_gauge!(
-        "rebound_photos_late",
-        "Photos that have not ended although their deadline has passed"
-    );
-    describe_gauge!(
-        "rebound_environment_machines",
-        "Machines that were bought for the environment"
-    );
-    describe_gauge!(
-        "rebound_environment_usd_an_hour",
-        "What the environment's machines cost an hour"
-    );
 }
 
 #[cfg(test)]

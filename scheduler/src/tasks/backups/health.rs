@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use metrics::{describe_gauge, gauge};
+use metrics::gauge;
 use rebound_alarms::Alarms;
 use rebound_service::backend::BackupHealth;
 use tokio::time::Instant;
@@ -135,14 +135,6 @@ impl Health {
 
     /// Repeats the warnings, and keeps the metrics current. Never returns.
     pub(super) async fn publish(&self) {
-        describe_gauge!(
-            "rebound_backup_lag_seconds",
-            "On the leader: the age of the newest state that a place has in full"
-        );
-        describe_gauge!(
-            "rebound_backup_failures",
-            "On the leader: a failed test restore, and steps of backups that have failed for five minutes"
-        );
         let gauges = async {
             loop {
                 let now = Instant::now();
