@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{BurstOutcome, DevArgs, PHOTOS_PER_JOB, kills, probe};
+use super::{BurstOutcome, DevArgs, FOR_REPORTS, PHOTO_TIMEOUT_US, PHOTOS_PER_JOB, kills, probe};
 use crate::local::{LocalCluster, call_failed};
 
 /// How many jobs are submitted at the same time.
@@ -180,6 +180,11 @@ async fn all_jobs(
         let spec = JobSpec {
             name: format!("visit {}", number + 1),
             recogniser: recogniser.clone(),
+            photo_timeout_us: if FOR_REPORTS.contains(&recogniser.as_str()) {
+                PHOTO_TIMEOUT_US
+            } else {
+                0
+            },
             ..JobSpec::default()
         };
         let order = Submission {

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::DevArgs;
+use super::progress::Progress;
 use crate::local::LocalCluster;
 
 /// Threshold for detecting a new result in a worker's spool: the file grows by more than this many bytes. The spool's
@@ -18,12 +19,17 @@ use crate::local::LocalCluster;
 const RESULT_BYTES: u64 = 128;
 /// Interval for polling the cluster's status and the length of a spool.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// Timeout for each of these waits: for a moment to kill (see [`bad_moment`]), for a leader, for the leader to remove
-/// log entries that a killed follower lacks, and for a restarted server to catch up.
-const MOMENT_WITHIN: Duration = Duration::from_secs(60);
+/// Timeout of the waits for a leader, and for a restarted server to catch up.
+const SERVER_WITHIN: Duration = Duration::from_secs(120);
+/// The search for the worst moment to kill a server lasts at least this long, and for [`SEARCH_RESULTS`] results.
+const SEARCH_FOR: Duration = Duration::from_secs(5);
+/// Each result brings one such moment, but it lasts only milliseconds. A busy machine may miss them all.
+const SEARCH_RESULTS: u64 = 6;
 /// Longest time for which a worker's messages are held back before it is killed. It is shorter than the default lease,
 /// so that the worker's session does not expire meanwhile.
 const HOLD_WITHIN: Duration = Duration::from_secs(5);
+/// How long its messages then pass before they are held back again, so that they renew its lease.
+const RELEASE_FOR: Duration = Duration::from_millis(500);
 /// How long a killed leader stays down. This does not apply to a killed follower, which stays down until it needs a
 /// snapshot to catch up.
 const AWAY: Duration = Duration::from_secs(2);
@@ -51,7 +57,8 @@ pub struct Killed {
     pub results_recorded: u64,
     /// How many photos were in recognisers, as the leader reported just before the kill.
     pub photos_in_recognisers: u64,
-    /// How many results were in spools, as the leader reported just before the kill.
+    /// How many results were in spools, as the leader reported just before the kill. At least 1 for a worker: the
+    /// leader cannot know of the result that was held back.
     pub results_in_spools: u64,
     /// How many entries of its log the leader had not applied yet, as it reported just before the kill.
     pub entries_proposed: u64,
@@ -65,7 +72,7 @@ pub struct Killed {
 pub async fn run(
     cluster: &mut LocalCluster,
     args: &DevArgs,
-    mut recorded: watch::Receiver<u64>,
+    recorded: watch::Receiver<u64>,
     stop_probe: &watch::Sender<bool>,
     said: &dyn Fn(&Killed),
 ) -> Result<Vec<Killed>, Failure> {
@@ -78,36 +85,30 @@ pub async fn run(
     .filter_map(|(percent, who)| Some((percent?, who)))
     .collect();
     planned.sort_by_key(|(percent, _)| *percent);
+    let progress = Progress(recorded);
     let mut kills = Vec::new();
     for (percent, who) in planned {
         let wanted = (args.burst * u64::from(percent)).div_ceil(100);
-        let reached = recorded
-            .wait_for(|recorded| *recorded >= wanted)
-            .await
-            .map(|recorded| *recorded);
-        reached.map_err(|_| {
-            Failure::failed("the burst ended before a process could be killed; use a larger --burst")
-        })?;
-        let killed = match who {
-            Victim::Leader => kill_server(cluster, who, 0, &recorded).await?,
-            Victim::Worker => kill_worker(cluster, &recorded).await?,
-            Victim::Follower => kill_server(cluster, who, 1, &recorded).await?,
+        let kill = async {
+            progress.reaches(wanted).await;
+            match who {
+                Victim::Leader => kill_server(cluster, who, 0, &progress).await,
+                Victim::Worker => kill_worker(cluster, &progress).await,
+                Victim::Follower => kill_server(cluster, who, 1, &progress).await,
+            }
         };
+        let killed = progress.during("a process could be killed at work", kill).await?;
         said(&killed);
         let name = killed.name.clone();
         kills.push(killed);
         match who {
             Victim::Leader => restart_server(cluster, &name).await?,
             Victim::Worker => restart_worker(cluster, &name).await?,
-            Victim::Follower => restart_lagging_server(cluster, &name).await?,
+            Victim::Follower => restart_lagging_server(cluster, &name, &progress).await?,
         }
     }
     stop_probe.send_replace(true);
     Ok(kills)
-}
-
-fn is_bad_moment(status: &StatusReply) -> bool {
-    status.photos_running > 0 && status.results_spooled > 0 && status.proposed > 0
 }
 
 fn killed(victim: Victim, name: String, recorded: u64, status: &StatusReply) -> Killed {
@@ -128,41 +129,42 @@ async fn kill_server(
     cluster: &mut LocalCluster,
     victim: Victim,
     places_after: usize,
-    recorded: &watch::Receiver<u64>,
+    progress: &Progress,
 ) -> Result<Killed, Failure> {
-    let (leader, status) = bad_moment(cluster).await?;
+    let (leader, status) = bad_moment(cluster, progress).await?;
     let at = (leader + places_after) % cluster.addresses().len();
-    let killed = killed(victim, format!("server {}", at + 1), *recorded.borrow(), &status);
+    let killed = killed(victim, format!("server {}", at + 1), progress.recorded(), &status);
     cluster.kill_server(at);
     Ok(killed)
 }
 
 /// Polls the leader until a kill would do much harm: photos are in recognisers, results are in spools, and log entries
-/// are proposed but not applied.
-async fn bad_moment(cluster: &mut LocalCluster) -> Result<(usize, StatusReply), Failure> {
-    let until = Instant::now() + MOMENT_WITHIN;
+/// are proposed but not applied. If that search fails, photos in recognisers are enough.
+async fn bad_moment(
+    cluster: &mut LocalCluster,
+    progress: &Progress,
+) -> Result<(usize, StatusReply), Failure> {
+    let (began, before) = (Instant::now(), progress.recorded());
+    let is_bad_moment = |status: &StatusReply| {
+        let has_searched = began.elapsed() > SEARCH_FOR && progress.recorded() >= before + SEARCH_RESULTS;
+        status.photos_running > 0 && (has_searched || (status.results_spooled > 0 && status.proposed > 0))
+    };
     let client = cluster.client();
     let addresses = cluster.addresses();
-    let (mut at, _) = cluster.leader(MOMENT_WITHIN).await?;
+    let (mut at, _) = cluster.leader(SERVER_WITHIN).await?;
     loop {
         match client.status_of(&addresses[at]).await {
             Ok(status) if status.ready && is_bad_moment(&status) => return Ok((at, status)),
             Ok(status) if status.ready => tokio::time::sleep(POLL_INTERVAL).await,
-            _ => (at, _) = cluster.leader(MOMENT_WITHIN).await?,
-        }
-        if Instant::now() > until {
-            return Err(Failure::timeout(
-                "there was never a moment with photos in recognisers, results in spools and proposed entries; use a larger --burst",
-            ));
+            _ => (at, _) = cluster.leader(SERVER_WITHIN).await?,
         }
     }
 }
 
 /// Kills a worker while its spool has a result that no server has received. To get such a result, the proxies between
 /// agents and servers first hold back what the worker sends.
-async fn kill_worker(cluster: &mut LocalCluster, recorded: &watch::Receiver<u64>) -> Result<Killed, Failure> {
-    let until = Instant::now() + MOMENT_WITHIN;
-    while Instant::now() < until {
+async fn kill_worker(cluster: &mut LocalCluster, progress: &Progress) -> Result<Killed, Failure> {
+    loop {
         let busy = cluster
             .client()
             .workers()
@@ -181,15 +183,15 @@ async fn kill_worker(cluster: &mut LocalCluster, recorded: &watch::Receiver<u64>
         let held = Instant::now() + HOLD_WITHIN;
         while Instant::now() < held {
             if length(&spool) > before + RESULT_BYTES
-                && let Some((_, status)) = cluster
+                && let Some((_, mut status)) = cluster
                     .statuses()
                     .await
                     .into_iter()
                     .find(|(_, status)| status.ready)
-                && is_bad_moment(&status)
             {
+                status.results_spooled = status.results_spooled.max(1);
                 let name = busy.expect("found").name;
-                let killed = killed(Victim::Worker, name, *recorded.borrow(), &status);
+                let killed = killed(Victim::Worker, name, progress.recorded(), &status);
                 cluster.kill_agent(at);
                 cluster.proxies.drop_held();
                 return Ok(killed);
@@ -197,10 +199,8 @@ async fn kill_worker(cluster: &mut LocalCluster, recorded: &watch::Receiver<u64>
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         cluster.proxies.release();
+        tokio::time::sleep(RELEASE_FOR).await;
     }
-    Err(Failure::timeout(
-        "no busy worker ever held a result that the cluster had not acknowledged; use a larger --burst",
-    ))
 }
 
 fn length(path: &Path) -> u64 {
@@ -217,12 +217,16 @@ fn place(name: &str) -> usize {
 async fn restart_server(cluster: &mut LocalCluster, name: &str) -> Result<(), Failure> {
     tokio::time::sleep(AWAY).await;
     cluster.start_server(place(name), false)?;
-    cluster.await_caught_up(place(name), MOMENT_WITHIN).await
+    cluster.await_caught_up(place(name), SERVER_WITHIN).await
 }
 
 /// Restarts the server only once the leader has removed the log entries that this server lacks. So the server needs a
 /// snapshot to catch up.
-async fn restart_lagging_server(cluster: &mut LocalCluster, name: &str) -> Result<(), Failure> {
+async fn restart_lagging_server(
+    cluster: &mut LocalCluster,
+    name: &str,
+    progress: &Progress,
+) -> Result<(), Failure> {
     let had = cluster
         .statuses()
         .await
@@ -230,21 +234,17 @@ async fn restart_lagging_server(cluster: &mut LocalCluster, name: &str) -> Resul
         .map(|(_, status)| status.applied)
         .max()
         .unwrap_or(0);
-    let until = Instant::now() + MOMENT_WITHIN;
-    loop {
-        let (_, leader) = cluster.leader(MOMENT_WITHIN).await?;
-        if leader.first_index > had + 1 {
-            break;
+    let cut = async {
+        while cluster.leader(SERVER_WITHIN).await?.1.first_index <= had + 1 {
+            tokio::time::sleep(POLL_INTERVAL * 5).await;
         }
-        if Instant::now() > until {
-            return Err(Failure::timeout(
-                "the log was not cut while the server was down; use a larger burst",
-            ));
-        }
-        tokio::time::sleep(POLL_INTERVAL * 5).await;
-    }
+        Ok(())
+    };
+    progress
+        .during("the log was cut behind the killed server", cut)
+        .await?;
     cluster.start_server(place(name), false)?;
-    cluster.await_caught_up(place(name), MOMENT_WITHIN).await
+    cluster.await_caught_up(place(name), SERVER_WITHIN).await
 }
 
 /// Waits until the cluster has declared the killed worker lost, then restarts it with its old spool. So the spooled

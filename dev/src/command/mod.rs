@@ -10,6 +10,7 @@ mod labels;
 pub mod market;
 mod policy;
 pub mod probe;
+mod progress;
 mod visit;
 mod web;
 
@@ -42,6 +43,8 @@ const RENDERED_MAX: u64 = 24;
 const RENDERED_SIZE: (u32, u32) = (1024, 768);
 /// The recognisers that ship and whose results are the input for shelf reports.
 const FOR_REPORTS: [&str; 2] = ["shelf", "shelf-text"];
+/// Time limit of a photo with those recognisers, in µs. Their own limit of a minute is too short on a busy machine.
+const PHOTO_TIMEOUT_US: u64 = 300_000_000;
 /// Timeout of two waits: for the cluster to become idle, and for it to elect its first leader.
 const QUIET_WITHIN: Duration = Duration::from_secs(120);
 

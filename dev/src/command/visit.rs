@@ -68,6 +68,7 @@ pub async fn show(
             name: VISIT.0.to_owned(),
             recogniser: recogniser.to_owned(),
             labels: vec![label("store", VISIT.1), label("visit", VISIT.0)],
+            photo_timeout_us: super::PHOTO_TIMEOUT_US,
             ..JobSpec::default()
         },
         photos: photos.iter().map(|path| file_uri(path)).collect(),
