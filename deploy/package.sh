@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Makes an archive with ONNX Runtime, the recognisers, systemd units, completion scripts, manual pages, and all programs
 # except rebound-trials. If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
-# folder /opt/rebound.
+# folder /opt/rebound. The programs' symbols go into an archive of their own. Each output gets a file with its checksum.
 #
 #   deploy/package.sh [--for-tests] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
 #
 # It builds nothing. It fails if a program would not run on Amazon Linux 2023. With --for-tests it takes seconds: it
-# skips that check and the package, and compresses little.
+# skips that check, the symbols and the package, and compresses little.
 #
 # To get identical packages from identical files, it sorts names, sets all time stamps to the time of the commit, and
 # makes root the owner of everything.
@@ -45,6 +45,13 @@ if $for_tests; then
   strip --strip-unneeded "$own"/rebound*
 else
   bash "$HERE/deploy/check-symbols.sh" "$own"/{rebound*,age*,*.so}
+  # Each new worker downloads the archive, so symbols ship apart. Debuggers and backtraces find them by the link.
+  symbols="$stage/symbols/opt/rebound/.debug"
+  mkdir -p "$symbols"
+  for program in "$own"/rebound*; do
+    objcopy --only-keep-debug "$program" "$symbols/${program##*/}.debug"
+    objcopy --strip-all --add-gnu-debuglink="$symbols/${program##*/}.debug" "$program"
+  done
 fi
 install -m 0755 "$HERE/deploy/aws/ship_logs.py" "$own/ship-logs"
 install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
@@ -60,8 +67,7 @@ install -m 0644 "$CACHE/onnxruntime/ThirdPartyNotices.txt" "$own/licenses/NOTICE
 install -m 0644 "${AGE_LICENSE:-/usr/share/doc/age/copyright}" "$own/licenses/LICENSE-age"
 install -D -m 0644 -t "$own/monitoring" "$HERE"/deploy/monitoring/*
 # Alerts link to the manual.
-install -D -m 0644 -t "$own/docs" "$HERE"/docs/*.md "$HERE"/docs/*.json
-install -D -m 0644 -t "$own/docs/images" "$HERE"/docs/images/*
+python3 "$HERE/deploy/manual.py" "$own/docs"
 for licence in "$HERE"/web/pages/vendor/*.LICENSE; do
   install -m 0644 "$licence" "$own/licenses/LICENSE-$(basename "$licence" .LICENSE)"
 done
@@ -74,11 +80,23 @@ mkdir -p "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,f
 "$own/rebound" completion zsh >"$root/usr/share/zsh/vendor-completions/_rebound"
 "$own/rebound" completion fish >"$root/usr/share/fish/vendor_completions.d/rebound.fish"
 
-# The archive for systems without dpkg. Unpack it in /.
-tar --create --directory "$root" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner opt usr |
-  gzip "-$level" -n >"$OUT/rebound-$VERSION-$arch.tar.gz"
-echo "$OUT/rebound-$VERSION-$arch.tar.gz"
+# finish NAME: writes the checksum of an output, and prints the output's path.
+finish() {
+  (cd "$OUT" && sha256sum "$1" >"$1.sha256")
+  echo "$OUT/$1"
+}
+
+# archive NAME FOLDER PATHS…: makes an archive to unpack in /.
+archive() {
+  tar --create --directory "$2" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner "${@:3}" |
+    gzip "-$level" -n >"$OUT/$1"
+  finish "$1"
+}
+
+archive "rebound-$VERSION-$arch.tar.gz" "$root" opt usr
 if $for_tests; then exit 0; fi
+# The name must not match rebound-*.tar.gz, with which scripts find the programs.
+archive "symbols-rebound-$VERSION-$arch.tar.gz" "$stage/symbols" opt
 
 if ! command -v dpkg-deb >/dev/null; then
   echo "no .deb: dpkg-deb is not here" >&2
@@ -105,4 +123,4 @@ Description: photo recognition in bursts, on the cheapest machines that are in t
 CONTROL
 find "$root" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
 dpkg-deb --root-owner-group -Zxz --build "$root" "$OUT/rebound_${VERSION}_$arch.deb" >/dev/null
-echo "$OUT/rebound_${VERSION}_$arch.deb"
+finish "rebound_${VERSION}_$arch.deb"

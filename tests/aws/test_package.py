@@ -1,6 +1,8 @@
-"""deploy/check-symbols.sh, which keeps programs out of the archive that would not run on Amazon Linux 2023."""
+"""What a package may hold: programs that run on Amazon Linux 2023, and a manual that needs no sources."""
 
+import re
 import subprocess
+import sys
 
 import pytest
 from harness import ROOT
@@ -30,3 +32,14 @@ def test_only_what_that_system_has_passes(tmp_path, library, version, fault):
         ["bash", ROOT / "deploy/check-symbols.sh", tmp_path / "user.so"], capture_output=True, text=True
     )
     assert (done.returncode, fault in done.stderr) == (1 if fault else 0, True), done.stderr
+
+
+def test_the_installed_manual_has_no_dead_link(tmp_path):
+    subprocess.run([sys.executable, ROOT / "deploy/manual.py", tmp_path], check=True)
+    targets = {
+        (page.parent / named).resolve()
+        for page in tmp_path.rglob("*.md")
+        for named in re.findall(r'(?:\]\(|<img src=")([^)#":\s]+)[)#"]', page.read_text())
+    }
+    assert {tmp_path / "MONITORING.md", tmp_path / "source/deploy/aws/README.md"} <= targets
+    assert [path for path in targets if not (path.exists() and path.is_relative_to(tmp_path))] == []
