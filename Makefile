@@ -39,11 +39,9 @@ FINDER_STEPS ?= 2000
 DESCRIBER_STEPS ?= 1100
 TRAIN_PYTHON ?=
 
-# Cargo builds with the release profile, and with exactly the versions in Cargo.lock.
-CARGO_FLAGS := --release --locked
-# With OPTIMISE=1, `make build` makes faster programs and takes longer. Packages and benchmarks always do.
-OPTIMISED = $(if $(OPTIMISE),--config deploy/optimise.toml)
-package bench: OPTIMISE := 1
+# Cargo's flags for the programs as they ship, and for the quick build of the demo and the tests.
+SHIP := --release --locked
+CARGO_FLAGS := $(SHIP) --config .config/quick.toml
 # The packages with the programs that the demo runs.
 DEMO := -p rebound -p rebound-agent
 
@@ -51,6 +49,7 @@ DEMO := -p rebound -p rebound-agent
 # are any: a target directory outside the clone, and prebuilt libraries.
 ENV := if [ -f ../shared/tools/env.sh ]; then REBOUND_QUIET=1 source ../shared/tools/env.sh; fi;
 REBOUND := "$${CARGO_TARGET_DIR:-target}/release/rebound"
+NEXTEST := cargo nextest run $(CARGO_FLAGS) --workspace --tests
 PYTEST := "$$(bash deploy/setup.sh python --web | tail -n 1)" -m pytest
 
 .PHONY: help
@@ -89,19 +88,24 @@ models: ## The recognisers' models alone; under a minute once
 	@bash deploy/setup.sh models
 
 .PHONY: build
-build: setup ## All programs: the demo's, and those for planning, benchmarks and EC2, whose SDK needs 9 GB of memory; 20 minutes once
-	@echo "build: compiles all programs. About 20 minutes the first time, then seconds."
-	@$(ENV) cargo build $(CARGO_FLAGS) $(OPTIMISED) --workspace --bins
+build: setup ## All programs, as they ship; the EC2 SDK needs 9 GB of memory
+	@echo "build: compiles all programs with full optimisation."
+	@$(ENV) cargo build $(SHIP) --workspace --bins
+
+.PHONY: quick
+quick: setup ## All programs as the tests use them: compiled sooner, and slower
+	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins
 
 .PHONY: demo
-demo: setup ## Photos through three servers and two workers, the leader and a worker killed midway; about 11 minutes once, then two
-	@echo "demo: compiles rebound and rebound-agent (about 10 minutes the first time, 11 more where RocksDB must be compiled too),"
+demo: setup ## Photos through three servers and two workers, the leader and a worker killed midway; the README has the times
+	@echo "demo: compiles rebound and rebound-agent (about a quarter of an hour the first time, 11 minutes more where RocksDB must be compiled too),"
 	@echo "      then rebound dev $(DEMO_FLAGS): a burst of shelf photos; the leader and a worker are killed on the way."
 	@$(ENV) cargo build $(CARGO_FLAGS) $(DEMO) --bins
 	@$(ENV) $(REBOUND) dev $(DEMO_FLAGS)
 
 .PHONY: test-tools
 test-tools: setup
+	@bash deploy/setup.sh nextest
 	@bash deploy/setup.sh python
 	@bash deploy/setup.sh python --moto || echo "Tests of what moto answers for will be skipped."
 	@bash deploy/setup.sh programs
@@ -111,72 +115,97 @@ test-tools: setup
 	@bash deploy/setup.sh s3 || echo "The test with SeaweedFS will be skipped."
 	@bash deploy/setup.sh terraform || echo "Tests of deploy/aws with OpenTofu will be skipped."
 
-.PHONY: test
-test: test-tools ## All tests but those that take minutes each, documentation's examples too; after the first demo about 10 minutes to compile, once, and 26 to run
-	@echo "test: unit, script, simulation, process and browser tests. It compiles for about 10 minutes the first time; the tests take about 26. tests/README.md says what runs where."
-	@# Programs and tests in one go: while one core compiles the EC2 SDK for minutes, the other has the tests.
+# Programs and tests in one go: while one core compiles the EC2 SDK for minutes, the other has the tests.
+.PHONY: test-build
+test-build: test-tools
 	@$(ENV) cargo build $(CARGO_FLAGS) --workspace --bins --tests
-	@$(ENV) bash tests/run.sh $(CARGO_FLAGS) --workspace
-	@$(ENV) $(PYTEST) tests/web $(PYTEST_FLAGS)
-	@$(ENV) $(PYTEST) tests/aws -m "not world" $(PYTEST_FLAGS)
+
+.PHONY: test
+test: test-build ## Unit, script, simulation, process and browser tests; the README has the times
+	@$(ENV) bash tests/run.sh "$(CARGO_FLAGS)" $(PYTEST_FLAGS)
+
+.PHONY: test-extra
+test-extra: test-build ## What CI adds to make test: 60 seeds, short benchmarks and campaigns, random requests to the API, checks of Terraform files
+	@$(ENV) $(NEXTEST) -E "group(extra)"
+	@$(ENV) $(PYTEST) tests/web -m extra
+	@$(ENV) $(PYTEST) tests/aws -m extra
+
+.PHONY: test-rust
+test-rust: test-build ## The tests in Rust alone; ONLY=name chooses some
+	@$(ENV) $(NEXTEST) $(ONLY)
 
 .PHONY: test-aws
-test-aws: test-tools build ## deploy/aws on an imitated AWS, from the first apply to the destroy, with machines in namespaces; as root
+test-aws: test-tools quick ## deploy/aws on an imitated AWS, from the first apply to the destroy, with machines in namespaces; as root
 	@$(ENV) $(PYTEST) tests/aws $(PYTEST_FLAGS)
 
 .PHONY: test-boot
-test-boot: test-tools build ## The user data and the units under real systemd and cloud-init, in qemu; as root
+test-boot: test-tools quick ## The user data and the units under real systemd and cloud-init, in qemu; as root
 	@bash tests/aws/qemu/prepare.sh
 	@$(ENV) $(PYTEST) tests/aws/boot_in_qemu.py $(PYTEST_FLAGS)
 
 .PHONY: test-web
-test-web: test-tools build ## The tests of the HTTP API and of the pages alone; PYTEST_FLAGS="-k jobs" chooses some
+test-web: test-tools quick ## The tests of the HTTP API and of the pages alone; PYTEST_FLAGS="-k jobs" chooses some
 	@$(ENV) $(PYTEST) tests/web $(PYTEST_FLAGS)
 
 .PHONY: openapi
-openapi: build ## Writes docs/openapi.json anew from the routes, and from it the types of the client for Python
+openapi: quick ## Writes docs/openapi.json anew from the routes, and from it the types of the client for Python
 	@$(ENV) $(PYTEST) -q tests/web/test_door.py -k committed_openapi --write-openapi
 	@$(ENV) $(PYTEST) -q tests/web/test_client.py -k types --write-openapi
 
 .PHONY: test-long
-test-long: test-tools build ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 8 minutes
+test-long: test-tools quick ## Tests that take a minute or more each: markets on real processes, servers that stand still, overload; 8 minutes
 	@echo "test-long: markets on real processes, servers that stand still, clocks that jump, overload. About 8 minutes."
 	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all long:: -- --ignored --test-threads 1 --nocapture
 	@$(ENV) REBOUND_API_EXAMPLES=20 $(PYTEST) tests/web/test_schema.py
 
 .PHONY: package
 package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/package; built anew from scratch, so that it can be repeated
-	@echo "package: compiles all programs apart from other builds, about 20 minutes, and packs them."
+	@echo "package: compiles all programs apart from other builds, and packs them."
 	@command -v age >/dev/null || { echo "package: the archive contains age; install it first (apt install age)" >&2; exit 1; }
 	@$(ENV) target="$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/package"; \
-		CARGO_INCREMENTAL=0 cargo build $(CARGO_FLAGS) $(OPTIMISED) --workspace --bins --target-dir "$$target" && \
+		CARGO_INCREMENTAL=0 cargo build $(SHIP) --workspace --bins --target-dir "$$target" && \
 		bash deploy/package.sh "$$target/release" "$${OUT:-$$target}"
 
 .PHONY: proto
-proto: setup ## Writes proto/src/v1.rs anew from the .proto files
+proto: setup ## Writes the code and the descriptors in proto/src anew from the .proto files
 	@$(ENV) WRITE_PROTO=1 cargo test $(CARGO_FLAGS) -p rebound-tests --test all proto::
+
+.PHONY: reference
+reference: quick ## Writes the pages on commands, settings and metrics in docs/reference anew from the code
+	@$(ENV) WRITE_REFERENCE=1 cargo test $(CARGO_FLAGS) -p rebound-tests --test all reference::
 
 .PHONY: features
 features: rust ## Writes lib/workspace-hack/Cargo.toml anew: after dependencies or their features have changed; 3 minutes once
 	@cargo hakari --version >/dev/null 2>&1 || { $(ENV) cargo install cargo-hakari --locked --target-dir "$${CARGO_TARGET_DIR:-target}/hakari"; }
 	@cargo hakari generate
 
-.PHONY: lint
-lint: setup ## Format, clippy (warnings are errors), shell syntax, ruff, mypy, eslint and tsc; about 3 minutes once, then seconds
-	@echo "lint: cargo fmt, clippy, bash -n, ruff, mypy, eslint and tsc. About 3 minutes after a first build, then seconds."
+.PHONY: check
+check: setup ## Before each commit: format, rules for files, and lint and unit tests of what changed, or of all SINCE=main
+	@bash deploy/setup.sh nextest
+	@$(ENV) bash tests/check.sh $(CARGO_FLAGS)
+
+.PHONY: lint lint-format lint-python lint-pages
+lint: setup lint-format lint-python lint-pages ## Format, shell syntax, ruff, mypy, eslint, tsc and clippy (warnings are errors); some minutes once
+	@$(ENV) cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+
+lint-format: rust
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 \
 		|| rustup component add rustfmt clippy
 	@for script in .ci/run $$(find . -name '*.sh' -not -path './target/*' -not -path './node_modules/*' -not -path './.*'); do \
 		bash -n "$$script" || exit 1; \
 	done
 	@cargo fmt --all --check
-	@$(ENV) cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+
+lint-python:
 	@bash deploy/setup.sh python --web >/dev/null
 	@bash deploy/setup.sh python --moto >/dev/null
-	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd agent/train; for folder in . ../../tests/old-data ../../tests/web ../../tests/aws ../../deploy/aws ../../clients/python; do \
+	@set -e; python=$$(bash deploy/setup.sh python --lint | tail -n 1); cd agent/train; \
+	for folder in . ../../{tests/old-data,tests/web,tests/aws,deploy/aws,deploy/manual.py,clients/python}; do \
 		"$$python" -m ruff format --config pyproject.toml --check --quiet $$folder; \
 		"$$python" -m ruff check --config pyproject.toml --quiet $$folder; "$$python" -m mypy $$folder; \
 	done
+
+lint-pages:
 	@bash deploy/setup.sh node
 	@npm run --silent lint
 
@@ -187,7 +216,7 @@ deny: rust ## Dependencies: licences, sources, doubles, each exception with its 
 	@cargo deny --locked check bans licenses sources
 
 .PHONY: fuzz
-fuzz: build ## The whole system in simulation, SEEDS=100 seeds of faults; a few seconds a seed
+fuzz: quick ## The whole system in simulation, SEEDS=100 seeds of faults; a few seconds a seed
 	@echo "fuzz: $(SEEDS) seeds of the simulated cluster. A few seconds each."
 	@$(ENV) $(REBOUND) sim fuzz --seeds $(SEEDS)
 
@@ -197,7 +226,7 @@ planted: setup ## Builds with bugs on purpose, each of which the simulator or te
 	@$(ENV) bash tests/planted/hunt.sh
 
 .PHONY: weeks
-weeks: build ## A wave on each weekday of four simulated weeks, with and without foresight; half a minute
+weeks: quick ## A wave on each weekday of four simulated weeks, with and without foresight; half a minute
 	@echo "weeks: four simulated weeks of morning waves, cold and with foresight. Half a minute."
 	@$(ENV) cargo test $(CARGO_FLAGS) --workspace --lib each_morning -- --include-ignored --nocapture
 
@@ -212,7 +241,7 @@ deadlines: build ## All policies with five deadlines on three scenarios, with ca
 	@$(ENV) python3 scenarios/deadlines.py $(REBOUND)
 
 .PHONY: queue
-queue: build ## A hundred thousand messages of a queue, some twice and out of order, the leader killed midway; the same through moto; a quarter of an hour
+queue: quick ## A hundred thousand messages of a queue, some twice and out of order, the leader killed midway; the same through moto; a quarter of an hour
 	@echo "queue: a hundred thousand messages of photos; a minute, and a quarter of an hour through moto."
 	@bash deploy/setup.sh python --moto || echo "What moto answers for will be skipped."
 	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-tests --test all hundred_thousand -- --ignored --nocapture --test-threads 1
@@ -227,7 +256,7 @@ CAMPAIGNS := kill-leader kill-any power-cut partitions pauses disk-full clock ov
 
 .PHONY: campaigns
 campaigns: ## Every campaign of faults but upgrade in full size, one after another, see docs/reference/CAMPAIGNS.md; about 4 hours
-	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test and make test-long have short forms."
+	@echo "campaigns: $(CAMPAIGNS). About 4 hours; make test-extra and make test-long have short forms."
 	@for campaign in $(CAMPAIGNS); do $(MAKE) $$campaign || exit 1; done
 
 .PHONY: kill-leader
@@ -299,7 +328,7 @@ bench-agent: build ## One agent beside plain Python on the photos of PHOTOS=DIR,
 bench-shelf: setup ## shelf-text beside rapidocr-onnxruntime on 24 rendered shelves, and what each stage takes; about 5 minutes
 	@echo "bench-shelf: processor time of shelf-text and rapidocr-onnxruntime on the same rendered shelves. About 5 minutes."
 	@$(ENV) set -e; python=$$(bash deploy/setup.sh python --ocr | tail -n 1); \
-	cargo build $(CARGO_FLAGS) $(DEMO) --bins --example shelf_text; \
+	cargo build $(SHIP) $(DEMO) --bins --example shelf_text; \
 	built="$${CARGO_TARGET_DIR:-target}/release"; shelves=$$(mktemp -d); trap 'rm -rf -- "$$shelves"' EXIT; \
 	$(REBOUND) photos render --out "$$shelves" --count 24 --seed $(SEED) --quiet; \
 	"$$built/examples/shelf_text" agent/recognisers/shelf-text "$$shelves"; \
@@ -311,7 +340,7 @@ bench-shelf: setup ## shelf-text beside rapidocr-onnxruntime on 24 rendered shel
 .PHONY: bench-gallery
 bench-gallery: setup ## The time of each stage of shelf, and its memory, with 200, 2 000 and 20 000 pictures; about 3 minutes
 	@echo "bench-gallery: shelf on the photos of SHELF_PHOTOS, with three sizes of gallery. About 3 minutes."
-	@$(ENV) set -e; cargo build $(CARGO_FLAGS) $(DEMO) --bins --example shelf; \
+	@$(ENV) set -e; cargo build $(SHIP) $(DEMO) --bins --example shelf; \
 	for count in 200 2000 20000; do \
 		"$${CARGO_TARGET_DIR:-target}/release/examples/shelf" agent/recognisers/shelf $(SHELF_PHOTOS) $(SHELF_PICTURES) $$count >/dev/null; \
 	done

@@ -4,6 +4,7 @@
 #   deploy/setup.sh system           packages to build and run; without root, prints the command that installs them
 #   deploy/setup.sh campaigns        tools of the campaigns that break networks, disks and clocks; as root only
 #   deploy/setup.sh programs         Chromium, age, faketime and ip, for the tests that need them; as root only
+#   deploy/setup.sh nextest          cargo-nextest, which runs the tests of Rust
 #   deploy/setup.sh monitoring       Prometheus, promtool, grpcurl and a parser of Nagios' output, for their tests
 #   deploy/setup.sh s3               SeaweedFS, a real S3 server, for the tests of uploads; needs micromamba
 #   deploy/setup.sh terraform        OpenTofu, its provider for AWS, tflint and checkov, for tests/aws; needs micromamba
@@ -159,6 +160,13 @@ setup_terraform() {
   echo "$wanted $checkov" >"$tools/.installed"
 }
 
+setup_nextest() {
+  if cargo nextest --version >/dev/null 2>&1; then return 0; fi
+  say "compiling cargo-nextest (some minutes, once); https://nexte.st has it ready-made"
+  # It only starts other programs, so it needs no optimisation.
+  env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=false cargo install --locked --debug cargo-nextest@0.9.143
+}
+
 setup_system() {
   local missing
   mapfile -t missing < <(missing_packages)
@@ -312,6 +320,7 @@ case "${1:-}" in
   system) setup_system ;;
   campaigns) setup_campaigns ;;
   programs) setup_programs ;;
+  nextest) setup_nextest ;;
   monitoring) setup_monitoring ;;
   s3) setup_s3 ;;
   terraform) setup_terraform ;;

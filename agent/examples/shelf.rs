@@ -9,12 +9,12 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use image::RgbImage;
-use rebound_agent::recognise::frame::MAX_RESULT_BYTES;
-use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
-use rebound_agent::recognise::manifest::{Manifest, Settings};
 use rebound_agent::recognise::photo::{self, PhotoLimits};
 use rebound_agent::recognise::shelf::Shelf;
 use rebound_agent::recognise::{Recogniser, session};
+use rebound_agent_protocol::frame::MAX_RESULT_BYTES;
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::manifest::{Manifest, Settings};
 use serde_json::json;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;

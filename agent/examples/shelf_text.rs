@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;
 
-use rebound_agent::recognise::manifest::{Manifest, Settings};
 use rebound_agent::recognise::photo::{self, PhotoLimits};
 use rebound_agent::recognise::quality::Quality;
 use rebound_agent::recognise::session;
 use rebound_agent::recognise::shelf_text::{ShelfText, Stage};
+use rebound_agent_protocol::manifest::{Manifest, Settings};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -36,7 +36,6 @@ use crate::spool::Spool;
 use attempt_end::AttemptReporter;
 use health::Health;
 use host::{identity, machine_up_us, watch_machine};
-pub use int8::Int8;
 pub use start::StartError;
 use start::{
     buckets, kill_leftover_processes, lock, open_fetcher, open_galleries, open_results, start_recognisers,

@@ -7,7 +7,6 @@
 pub mod photos;
 mod pictures;
 pub mod table;
-pub mod usage;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -17,16 +16,16 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use rebound_agent_protocol::frame::Action;
+use rebound_agent_protocol::manifest::Manifest;
+use rebound_agent_protocol::usage::{Machine, Total, processor};
 use serde::Serialize;
 
 use crate::machine::limits::MAX_SLOTS;
 use crate::recognise::child::MAX_THREADS;
-use crate::recognise::frame::Action;
-use crate::recognise::manifest::Manifest;
 use crate::recognise::session;
 use crate::runner::{Runner, RunnerConfig};
 use photos::Photos;
-use usage::{Machine, Total};
 
 /// Longest measurement, in seconds.
 const MAX_SECONDS: u64 = 86_400;
@@ -200,7 +199,7 @@ async fn measure(args: &BenchArgs) -> Result<BenchResult, String> {
     Ok(BenchResult {
         digest: manifest.digest_hex(),
         instance_type: args.instance_type.clone(),
-        processor: usage::processor(),
+        processor: processor(),
         vcpus,
         photos: photos.len(),
         rows,

@@ -2,7 +2,7 @@
 //! override the file. [`Options`] is what the user writes, [`Config`] the checked result.
 
 mod memory;
-mod values;
+pub(crate) mod values;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,12 +15,12 @@ use serde::Deserialize;
 use thiserror::Error;
 
 use crate::address::{Address, AddressError, AllowedAddresses};
-use crate::agent::Int8;
 use crate::data_dir::{SERVERS_FILE, TLS_FOLDER};
 use crate::link::MAX_SERVERS;
 use crate::machine::limits::{DEFAULT_RESULT_BYTES, MAX_SLOTS};
 use crate::noop::NOOP_BYTES;
 use crate::recognise::child::MAX_THREADS;
+pub use values::Int8;
 use values::{
     checked_folders, checked_name, in_range, parse_allow_url, parse_endpoint, parse_imds, parse_pool,
     parse_results,

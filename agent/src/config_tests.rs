@@ -1,5 +1,5 @@
+use super::values::MAX_ALLOWED;
 use super::*;
-use crate::fetch::web::MAX_ALLOWED;
 
 fn options() -> Options {
     let server = vec!["127.0.0.1:7101".to_string(), "localhost:7102".to_string()];

@@ -2,6 +2,7 @@
 //! agent's own folder, [`retry`] waits for sources that have a passing fault, and `upload` gets uploaded photos from the
 //! cluster. [`Fetcher`] chooses between them.
 
+pub mod fault;
 pub mod file;
 mod folders;
 pub mod retry;
@@ -19,8 +20,8 @@ use rebound_proto::v1::Cause;
 
 use crate::config::Config;
 use crate::data_dir;
-use crate::galleries::Remote;
 use crate::machine::Failure;
+use crate::remote::Remote;
 use file::{Files, Local};
 use folders::Folders;
 use retry::Sources;

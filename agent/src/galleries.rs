@@ -7,13 +7,14 @@
 
 pub mod build;
 mod cache;
-mod remote;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use rebound_agent_protocol::frame::Action;
+use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1;
 use rebound_proto::v1::gallery_reply::Next;
 use rebound_proto::v1::gallery_request::News;
@@ -24,12 +25,10 @@ use tracing::warn;
 
 use crate::fetch::Fetcher;
 use crate::machine::{Failure, TaskKey};
-use crate::recognise::frame::Action;
-use crate::recognise::manifest::Manifest;
+use crate::remote::Remote;
 use crate::runner::Runner;
 use build::{Builder, PendingUpload};
 use cache::{Cache, CachedGallery};
-pub use remote::Remote;
 
 /// How often a worker renews its lease while it cuts or builds. The lease lasts 10 s.
 const RENEW_EVERY: Duration = Duration::from_secs(2);

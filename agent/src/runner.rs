@@ -18,6 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use rebound_agent_protocol::frame::{Action, Outcome, Request};
+use rebound_agent_protocol::manifest::{Kind, Manifest};
 use rebound_proto::v1;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -26,8 +28,6 @@ use tracing::{error, info, warn};
 use crate::fetch::Photo;
 use crate::machine::Failure;
 use crate::machine::limits::MAX_RESULT_BYTES;
-use crate::recognise::frame::{Action, Outcome, Request};
-use crate::recognise::manifest::{Kind, Manifest};
 use child::{Child, ChildError};
 use gpus::Gpus;
 
@@ -475,9 +475,9 @@ async fn died_during_attempt(child: Child, error: ChildError, label: &str) -> Fa
     failure
 }
 
-impl From<crate::recognise::frame::Failure> for Failure {
-    fn from(failure: crate::recognise::frame::Failure) -> Failure {
-        use crate::recognise::frame::FailureCause;
+impl From<rebound_agent_protocol::frame::Failure> for Failure {
+    fn from(failure: rebound_agent_protocol::frame::Failure) -> Failure {
+        use rebound_agent_protocol::frame::FailureCause;
         let cause = match failure.cause {
             FailureCause::Input => v1::Cause::Input,
             FailureCause::Fetch => v1::Cause::Fetch,

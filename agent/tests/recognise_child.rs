@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::support::recogniser::{
     Child, can_read_words, command_recogniser, encoded_photo, recogniser, runtime_is_here,
 };
-use rebound_agent::recognise::frame::{FailureCause, Outcome};
+use rebound_agent_protocol::frame::{FailureCause, Outcome};
 
 #[test]
 fn bad_photos_are_told_apart_and_the_process_lives_on() {

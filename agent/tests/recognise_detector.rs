@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use image::{Rgb, RgbImage};
-use rebound_agent::recognise::frame::Outcome;
+use rebound_agent_protocol::frame::Outcome;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::recogniser::{Child, recogniser, runtime_is_here};
-use rebound_agent::recognise::frame::Outcome;
+use rebound_agent_protocol::frame::Outcome;
 use rebound_needs::Need;
 
 /// How many of the [`PHOTOS`] must get the same top label from the classifier and its Python reference.

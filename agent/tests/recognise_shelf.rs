@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use image::{Rgb, RgbImage, imageops};
-use rebound_agent::recognise::frame::{Action, Outcome};
-use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::frame::{Action, Outcome};
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
 use serde_json::Value;
 
 use crate::support::recogniser::{Child, can_read_words, recogniser};

@@ -12,8 +12,9 @@ use bytes::Bytes;
 use limits::DOCUMENT_PART_BYTES_MAX;
 pub use upload::{UPLOAD_FORMAT_FIELD, UploadUri};
 
-/// The path and the text of each `.proto` file. Servers describe their calls from them (gRPC reflection).
-pub static SOURCES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/sources.rs"));
+/// The `.proto` files as an encoded `FileDescriptorSet`, with comments. Servers describe their calls from it (gRPC
+/// reflection).
+pub static DESCRIPTORS: &[u8] = include_bytes!("v1.binpb");
 
 /// The version of the clients' protocol that this build speaks, in servers and in the client library.
 pub const CLIENT_PROTOCOL: u32 = 1;

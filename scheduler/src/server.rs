@@ -13,6 +13,7 @@ use rebound_core::version::Build;
 use rebound_pricer::experience::Experience;
 use rebound_service::Service;
 use rebound_service::backend::{Backend, PlayedClock, Users};
+use rebound_web::PageFiles;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -93,17 +94,22 @@ impl Server {
         join(config, &Build::ours(), address).await
     }
 
-    /// Starts a server on its existing data directory. Must be called within a tokio runtime.
+    /// Starts a server on its existing data directory, without pages. Must be called within a tokio runtime.
     pub async fn start(config: Config) -> Result<RunningServer, StartError> {
         Server::start_as(config, Build::ours()).await
     }
 
     /// Like [`Server::start`], as a server of the given build.
     pub async fn start_as(config: Config, build: Build) -> Result<RunningServer, StartError> {
-        Server::start_with(config, build, &Start::Again).await
+        Server::start_with(config, build, &Start::Again, &[]).await
     }
 
-    async fn start_with(config: Config, build: Build, how: &Start) -> Result<RunningServer, StartError> {
+    async fn start_with(
+        config: Config,
+        build: Build,
+        how: &Start,
+        pages: PageFiles,
+    ) -> Result<RunningServer, StartError> {
         let config = Arc::new(config);
         let credentials = ServerCredentials::open(&config)?;
         let sockets = bind(&config).await?;
@@ -230,6 +236,7 @@ impl Server {
                 socket,
                 listener,
                 config,
+                pages,
                 agents,
                 is_draining,
                 stopped.clone(),
@@ -392,12 +399,12 @@ pub enum End {
 
 /// Runs a server until SIGTERM or SIGINT, or until it must stop for another reason; see [`End`]. Any panic aborts the
 /// process: after a panic, the state in memory cannot be trusted.
-pub fn main(config: Config, start: &Start) -> End {
-    main_as(config, start, Build::ours())
+pub fn main(config: Config, start: &Start, pages: PageFiles) -> End {
+    main_as(config, start, pages, Build::ours())
 }
 
 /// Like [`main`], but pretends to be the given build: tests of upgrades have only one real build.
-pub fn main_as(mut config: Config, start: &Start, build: Build) -> End {
+pub fn main_as(mut config: Config, start: &Start, pages: PageFiles, build: Build) -> End {
     telemetry::logging(&config.logging);
     abort_on_panic();
     // Only the user that runs this server may access its data, credentials and recordings.
@@ -419,7 +426,7 @@ pub fn main_as(mut config: Config, start: &Start, build: Build) -> End {
         if let Err(error) = created {
             return fail(&error);
         }
-        match Server::start_with(config, build, start).await {
+        match Server::start_with(config, build, start, pages).await {
             Ok(server) => run(server).await,
             Err(error) => fail(&error),
         }

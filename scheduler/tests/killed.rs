@@ -33,7 +33,7 @@ fn serves() {
         Ok(_) => Start::Init,
         Err(_) => Start::Again,
     };
-    assert_eq!(server::main(config, &start), End::Stopped);
+    assert_eq!(server::main(config, &start, &[]), End::Stopped);
 }
 
 /// A server process that is killed when this is dropped.

@@ -58,11 +58,13 @@ def assert_told(told, *messages):
     assert [message for message in messages if not any(message in one for one in told)] == [], told
 
 
+@pytest.mark.extra
 def test_the_files_are_formatted_and_pass_tflint():
     passes(tool(PROGRAM), "fmt", "-check", "-recursive", "-diff")
     passes(tool("tflint"), "--recursive", "--call-module-type=none")
 
 
+@pytest.mark.extra
 def test_checkov_passes_and_each_exception_has_its_reason():
     flags = ["--directory=.", "--framework=terraform", "--skip-download", "--output=json"]
     report = json.loads(subprocess.run([tool("checkov"), *flags], cwd=FILES, env=OFFLINE, capture_output=True).stdout)

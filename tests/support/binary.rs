@@ -20,7 +20,7 @@ pub fn binary(name: &str) -> PathBuf {
     let path = folder.join(name);
     assert!(
         path.is_file(),
-        "{} is not built: run `cargo build --release --locked --workspace --bins` first (`make test` does)",
+        "{} is not built: run `make quick` first (`make test` does)",
         path.display()
     );
     path
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[should_panic(expected = "run `cargo build --release --locked --workspace --bins` first")]
+    #[should_panic(expected = "run `make quick` first")]
     fn a_missing_binary_says_how_to_build_it() {
         binary("rebound-of-nowhere");
     }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::binary::binary;
 use crate::port::free_ports;
-use crate::process::{Finished, Process, alone, run};
+use crate::process::{Finished, Process, run};
 use crate::proxy::Proxy;
 use crate::wait::{Deadline, poll_until};
 
@@ -43,7 +43,6 @@ pub struct Cluster {
     /// The index of the server that `rebound` asks first.
     first: usize,
     dir: TempDir,
-    _alone: File,
 }
 
 #[derive(Debug)]
@@ -77,7 +76,6 @@ impl Cluster {
 
     /// Like [`Cluster::start`], with options.
     pub fn start_with(options: &Options) -> Cluster {
-        let alone = alone();
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
         let ports: [u16; SERVERS * 3] = free_ports();
         let gate = |at| Proxy::in_front_of(&client_address(&ports, at));
@@ -109,7 +107,6 @@ impl Cluster {
             proxies,
             first: 0,
             dir,
-            _alone: alone,
         };
         for at in 0..SERVERS {
             cluster.start_server(at, &["--init"]);
@@ -230,14 +227,18 @@ impl Cluster {
         ));
     }
 
-    /// The largest amount of memory that the server at this index has used since it started, in bytes.
+    /// The largest amount of memory that the server at this index has used since it started, in bytes. Its
+    /// program's code does not count, since that depends on the build.
     #[track_caller]
     pub fn server_peak_bytes(&self, at: usize) -> u64 {
         let process = self.servers[at].process.as_ref().expect("the server runs");
         let status = fs::read_to_string(format!("/proc/{}/status", process.id())).expect("Linux has it");
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-        let kib = peak.and_then(|peak| peak.trim().trim_end_matches(" kB").parse::<u64>().ok());
-        kib.expect("a number of kB") * 1024
+        let kib = |name: &str| -> u64 {
+            let value = status.lines().find_map(|line| line.strip_prefix(name));
+            let number = value.and_then(|value| value.trim().trim_end_matches(" kB").parse().ok());
+            number.expect("a number of kB")
+        };
+        (kib("VmHWM:") - kib("RssFile:")) * 1024
     }
 
     /// Starts the server at this index again, after it has ended, with the data directory that is there.

@@ -1,10 +1,8 @@
 //! What the tests in `tests/tests` share: the built programs, child processes that end when a test drops them, waiting
-//! with a deadline, free ports, and the rules for the project's own files. Most tests start with [`cluster::Cluster`].
+//! with a deadline, and free ports. Most tests start with [`cluster::Cluster`].
 
 pub mod binary;
 pub mod cluster;
-pub mod layers;
-pub mod links;
 pub mod load;
 pub mod moto;
 pub mod old_data;
@@ -14,12 +12,11 @@ pub mod process;
 pub mod proxy;
 pub mod queue;
 pub mod recogniser;
-pub mod rules;
-pub mod tree;
 pub mod wait;
 
 pub use binary::binary;
 pub use cluster::Cluster;
 pub use port::{free_port, free_ports};
-pub use process::{Finished, Process, alone, run};
+pub use process::{Finished, Process, run};
+pub use rebound_tidy::tree;
 pub use wait::{Deadline, wait_for, wait_until};

@@ -1,6 +1,6 @@
 //! Child processes that end when a test drops them, even if it panics.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -11,9 +11,6 @@ use crate::wait::{Deadline, poll_until};
 
 /// How long a dropped process has after SIGTERM to stop its own children, in seconds.
 const DROP_GRACE_S: u64 = 5;
-
-/// The name of the file that [`alone`] locks, in the folder of the test programs.
-const ALONE: &str = "rebound-tests.lock";
 
 /// A running child process. Dropping it ends the process, even in a panic: with SIGTERM, and after [`DROP_GRACE_S`]
 /// with SIGKILL. Only this one process is signalled, by its id.
@@ -154,29 +151,6 @@ fn contents(file: &mut File) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Takes a file lock that only one test at a time can hold, across all processes that use this target directory. Tests
-/// that start whole clusters take it: on a small machine, two clusters would starve each other.
-///
-/// Tests in nextest's groups of clusters share the lock, because `.config/nextest.toml` says which of them may meet.
-pub fn alone() -> File {
-    let path = std::env::current_exe()
-        .expect("a running test has a path")
-        .with_file_name(ALONE);
-    let file = fs::OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(&path)
-        .expect("the target directory can be written");
-    let scheduled = std::env::var("NEXTEST_TEST_GROUP").is_ok_and(|group| group.ends_with("-clusters"));
-    let locked = if scheduled {
-        file.lock_shared()
-    } else {
-        file.lock()
-    };
-    locked.expect("a file of ours can be locked");
-    file
-}
-
 /// Whether this process may make network namespaces, which give each process of a test a host of its own. If not,
 /// records a skip.
 pub fn can_make_hosts() -> bool {
@@ -231,17 +205,5 @@ mod tests {
             Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()),
         );
         process.wait(Deadline::within(std::time::Duration::from_millis(20)));
-    }
-
-    #[test]
-    fn only_one_is_alone() {
-        let path = std::env::current_exe()
-            .expect("a running test has a path")
-            .with_file_name(ALONE);
-        let held = alone();
-        let other = File::open(&path).expect("the lock's file is there");
-        assert!(other.try_lock().is_err(), "held by the first");
-        drop(held);
-        poll_until(|| other.try_lock().ok(), Deadline::seconds(60)).expect("free again");
     }
 }

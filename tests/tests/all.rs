@@ -1,5 +1,4 @@
-//! Tests with real processes on this machine, and checks that all files follow the project's conventions. The tests of
-//! this folder are one binary, so that everything is linked only once.
+//! Tests with real processes on this machine. They are one binary, so that everything is linked only once.
 
 mod backup;
 mod bad_input;
@@ -25,6 +24,7 @@ mod planning;
 mod planted;
 mod proto;
 mod recovery;
+mod reference;
 mod rejoin;
 mod relay;
 mod rendered;
@@ -32,6 +32,5 @@ mod secure;
 mod snapshots;
 mod stale;
 mod storage;
-mod tidy;
 mod upgrade;
 mod web_photos;

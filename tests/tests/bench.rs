@@ -2,12 +2,11 @@
 //! is not checked.
 
 use rebound_tests::cluster::{TIMEOUT_S, command};
-use rebound_tests::{Deadline, alone, run};
+use rebound_tests::{Deadline, run};
 use serde_json::Value;
 
 /// Runs `rebound bench` with these arguments. Returns its figures.
 fn bench(args: &[&str]) -> Value {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let mut bench = command("rebound", dir.path());
     bench.arg("bench").args(args).args(["-o", "json"]);

@@ -3,12 +3,11 @@
 
 use rebound_needs::Need;
 use rebound_tests::cluster::{TIMEOUT_S, command};
-use rebound_tests::{Deadline, alone, run};
+use rebound_tests::{Deadline, run};
 use serde_json::Value;
 
 /// Runs a fault campaign with these arguments. Returns its report; none if it was skipped.
 pub fn campaign(args: &[&str]) -> Option<Value> {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let mut campaign = command("rebound", dir.path());
     campaign.arg("campaign").args(args).args(["-o", "json"]);

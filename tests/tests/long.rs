@@ -3,7 +3,7 @@
 
 use rebound_needs::Need;
 use rebound_tests::cluster::{TIMEOUT_S, command};
-use rebound_tests::{Deadline, alone, run};
+use rebound_tests::{Deadline, run};
 use serde_json::Value;
 
 use crate::campaigns::{campaign, is_audited, number};
@@ -14,7 +14,6 @@ const HOURS: &str = "0.5";
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn a_cluster_buys_on_a_market_that_is_played_and_accounts_for_every_machine() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("spot.csv");
     std::fs::write(&file, market()).expect("written");
@@ -86,7 +85,6 @@ fn a_cluster_buys_on_a_market_that_is_played_and_accounts_for_every_machine() {
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn a_cloud_that_answers_as_ec2_does_gives_no_launch_twice_though_leaders_die_on_its_calls() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a folder");
     let mut dev = command("rebound", dir.path());
     dev.args([
@@ -160,7 +158,6 @@ fn the_clusters_clock_does_not_follow_a_clock_that_jumps() {
 #[test]
 #[ignore = "takes a minute or more: make test-long"]
 fn ten_times_the_peak_is_refused_and_the_rest_is_done() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let mut campaign = command("rebound", dir.path());
     campaign.args([

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use rebound_tests::cluster::{command, spawn_logged};
-use rebound_tests::{Cluster, Deadline, alone, run, wait_for};
+use rebound_tests::{Cluster, Deadline, run, wait_for};
 use serde_json::Value;
 
 /// When the replayed market's first price begins, in seconds since 1970: a day in 2016.
@@ -202,7 +202,6 @@ fn a_bad_policy_is_refused_with_its_line_and_changes_nothing() {
 
 #[test]
 fn a_policy_that_observes_buys_nothing_and_says_what_it_would_have_bought() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a folder");
     let (file, policy) = (dir.path().join("spot.csv"), dir.path().join("observe.toml"));
     std::fs::write(&file, market()).expect("written");
@@ -241,7 +240,6 @@ fn a_policy_that_observes_buys_nothing_and_says_what_it_would_have_bought() {
 
 #[test]
 fn a_played_market_that_is_kept_stays_up_until_it_is_interrupted() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a folder");
     let (file, log) = (dir.path().join("spot.csv"), dir.path().join("dev.log"));
     std::fs::write(&file, market()).expect("written");

@@ -7,7 +7,7 @@ use std::process::Command;
 use rebound_needs::Need;
 use rebound_tests::cluster::command;
 use rebound_tests::process::Finished;
-use rebound_tests::{Deadline, alone, run, tree};
+use rebound_tests::{Deadline, run, tree};
 use serde_json::Value;
 
 /// A scenario for the simulator. It lasts a quarter of an hour, and is simulated in a moment.
@@ -163,7 +163,6 @@ fn browser() -> Option<&'static str> {
 
 #[test]
 fn a_run_is_replayed_without_a_difference_and_its_bill_is_right() {
-    let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let data = folder.path().join("data").display().to_string();
     let figures = folder.path().join("figures.json");

@@ -92,7 +92,7 @@ fn bugs_are_planted_in_a_copy() {
     );
     assert_eq!(read("copy/hunt.rs"), "fn hunt() {}\n");
     assert_eq!(
-        read("copy/workspace-hack/src/bugs.rs"),
+        read("copy/lib/workspace-hack/src/bugs.rs"),
         "pub const BUGS: &[(&str, &str)] = &[\n    (\"carry-lost\", \"The carry is lost.\"),\n    \
          (\"twice\", \"Adds \\\"b\\\" twice.\"),\n];\n"
     );

@@ -1,8 +1,9 @@
-//! Checks that `proto/src/v1.rs` matches the `.proto` files, and that the service has a rule for each of their calls. The
-//! generated code is kept in git, so that a build need not compile the generator.
+//! Checks that the code and the descriptors in `proto/src` match the `.proto` files, and that the service has a rule for
+//! each of their calls. Both are kept in git, so that a build need not compile the generator.
 
 use std::fs;
 
+use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use rebound_tests::tree;
 
@@ -16,7 +17,14 @@ const FILES: [&str; 10] = [
 fn descriptors() -> FileDescriptorSet {
     let folder = tree::root().join("proto");
     let files = FILES.map(|file| format!("rebound/v1/{file}.proto"));
-    protox::compile(files, [&folder]).expect("the files are sound")
+    let compiled = protox::compile(files, [&folder]).expect("the files are sound");
+    let found = fs::read_dir(folder.join("rebound/v1")).expect("it is there");
+    assert_eq!(
+        found.count(),
+        compiled.file.len(),
+        "FILES and their imports must cover each .proto file"
+    );
+    compiled
 }
 
 /// Each call needs a rule that says who may make it, because a server refuses calls without one. Conversely, each rule
@@ -56,15 +64,18 @@ fn the_generated_code_is_of_these_files() {
         .out_dir(out.path())
         .compile_fds(descriptors())
         .expect("code can be made");
-    let made = fs::read_to_string(out.path().join("rebound.v1.rs")).expect("it was written");
-    let kept = folder.join("src/v1.rs");
-    if std::env::var_os(WRITE).is_some() {
-        fs::write(&kept, &made).expect("it can be written");
-        return;
+    let code = fs::read(out.path().join("rebound.v1.rs")).expect("it was written");
+    for (name, made) in [
+        ("src/v1.rs", code),
+        ("src/v1.binpb", descriptors().encode_to_vec()),
+    ] {
+        let kept = folder.join(name);
+        if fs::read(&kept).unwrap_or_default() != made {
+            assert!(
+                std::env::var_os(WRITE).is_some(),
+                "proto/{name} is not of these .proto files: run `make proto`"
+            );
+            fs::write(&kept, &made).expect("it can be written");
+        }
     }
-    let now = fs::read_to_string(&kept).unwrap_or_default();
-    assert!(
-        made == now,
-        "proto/src/v1.rs is not of these .proto files: run `make proto`"
-    );
 }

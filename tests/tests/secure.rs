@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rebound_tests::cluster::{TIMEOUT_S, command};
 use rebound_tests::process::can_make_hosts;
-use rebound_tests::process::{Finished, alone, run};
+use rebound_tests::process::{Finished, run};
 use rebound_tests::{Cluster, Deadline, tree};
 use serde_json::Value;
 
@@ -446,7 +446,6 @@ fn a_burst_on_separate_hosts_survives_its_leader() {
     if !can_make_hosts() {
         return;
     }
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a folder");
     let recognisers = tree::root().join("agent/recognisers").display().to_string();
     let mut dev = command("rebound", dir.path());

@@ -14,7 +14,7 @@ const TASKS: usize = 25_000;
 const URI_BYTES: usize = 1_000;
 /// Maximum memory that a server may use while it receives the snapshot, in bytes: that of an idle server, plus a few
 /// chunks of the snapshot. The snapshot itself is larger.
-const MEMORY: u64 = 110 * 1024 * 1024;
+const MEMORY: u64 = 90 * 1024 * 1024;
 
 /// Writes a file that lists photos with long URIs, which compress badly. Returns the file's path.
 fn list(cluster: &Cluster, job: usize) -> String {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rebound_core::version::{Build, FIRST, NEXT, Versions};
 use rebound_scheduler::{Config, End, Start, server};
 use rebound_tests::cluster::{TIMEOUT_S, command};
-use rebound_tests::{Deadline, alone, binary, run};
+use rebound_tests::{Deadline, binary, run};
 use serde_json::Value;
 
 /// The environment variable that names the server's configuration file.
@@ -26,7 +26,7 @@ fn serves_as_the_next_version() {
         newest: NEXT,
     };
     let build = Build::new(concat!(env!("CARGO_PKG_VERSION"), "+next"), knows);
-    assert_eq!(server::main_as(config, &Start::Again, build), End::Stopped);
+    assert_eq!(server::main_as(config, &Start::Again, &[], build), End::Stopped);
 }
 
 /// Makes a script that can be called like `rebound server --config FILE`, with the agent's program next to it. Returns
@@ -49,7 +49,6 @@ fn next_build(dir: &Path) -> PathBuf {
 
 #[test]
 fn servers_go_to_the_next_version_and_back_until_it_is_finalized() {
-    let _alone = alone();
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     let next = next_build(dir.path());
     let mut campaign = command("rebound", dir.path());

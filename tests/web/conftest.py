@@ -28,7 +28,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @contextlib.contextmanager
 def clusters(options: pytest.Config, folders: pytest.TempPathFactory) -> Iterator[Callable[..., Cluster]]:
     """Gives a function with the arguments of `Cluster.start`, and stops its clusters at the end."""
-    assert (PROGRAMS / "rebound").exists(), f"{PROGRAMS} has no programs: run `make build`, or set REBOUND_BIN"
+    assert (PROGRAMS / "rebound").exists(), f"{PROGRAMS} has no programs: run `make quick`, or set REBOUND_BIN"
     with contextlib.ExitStack() as stack:
 
         def start(servers: int = 3, config: str = "", workers: int = 1, recogniser: str = "digest") -> Cluster:

@@ -383,14 +383,15 @@ def test_leaders_that_die_lose_no_facts_and_count_none_twice(
     visits: list[str] = []
     import_catalogue(cluster, dice)
     for _ in range(2):
+        leader = cluster.leader()
         for at in range(10):
+            # Look before the last visit: afterwards, the leader may have written all files already.
+            files = set(leader.data.glob("files/default/*"))
             visits.append(f"v{len(visits)}")
             submit(cluster, dice, visits[-1], dice.choice(STORES), FIRST + datetime.timedelta(days=at), ["tea"])
         report(cluster, visits[-1])
         # Ten days have new rows. The leader dies when the file of the first is on its disk.
         cluster.run("insight", "rebuild")
-        leader = cluster.leader()
-        files = set(leader.data.glob("files/default/*"))
         until("a new file", lambda: set(leader.data.glob("files/default/*")) - files, pause=0.001)  # noqa: B023
         leader.kill()
         cluster.leader()

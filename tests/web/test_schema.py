@@ -9,12 +9,14 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
 from harness import Cluster
 from test_roles import World
 
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
 
 
+@pytest.mark.extra
 def test_no_request_gets_a_500_or_an_undocumented_answer(new_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     world = World(new_cluster(servers=2))
     follower = world.cluster.followers()[0]

@@ -32,6 +32,7 @@ pub use channel::{Channel, ClientAddress};
 pub use config::Config;
 pub use extract::{Paging, Wait, check_photo_url};
 pub use listener::Listener;
+pub use pages::PageFiles;
 pub use problem::Problem;
 
 /// Routes together with their description in OpenAPI.
@@ -42,6 +43,8 @@ pub type Routes = utoipa_axum::router::OpenApiRouter<Web>;
 pub struct Web {
     /// The section `[web]` of the server's configuration.
     pub config: Arc<Config>,
+    /// The files of the pages.
+    pub pages: PageFiles,
     /// The server's gRPC services for clients, each behind its guard and forwarder.
     pub services: tonic::service::Routes,
     /// The leader, as far as this server knows.

@@ -1,4 +1,4 @@
-//! Serves the files of `pages/`, which `build.rs` has compressed and built into the program.
+//! Serves the files of `pages/`, which `cli/build/pages.rs` has compressed and built into the program.
 
 use std::io::Read as _;
 
@@ -13,7 +13,7 @@ use crate::caller::items;
 use crate::{Path, Problem, Web};
 
 /// Each file's path below `pages/`, and its content in gzip.
-const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+pub type PageFiles = &'static [(&'static str, &'static [u8])];
 
 /// The address of each page, and its file.
 const PAGES: [(&str, &str); 6] = [
@@ -26,20 +26,21 @@ const PAGES: [(&str, &str); 6] = [
 ];
 
 /// The pages, and all files under `/assets/`. They hold no data, so they need no credentials.
-pub(crate) fn routes() -> Router<Web> {
-    let asset = |Path(name): Path<String>, headers: HeaderMap| async move { file(&name, &headers) };
+pub(crate) fn routes(files: PageFiles) -> Router<Web> {
+    let asset =
+        move |Path(name): Path<String>, headers: HeaderMap| async move { file(files, &name, &headers) };
     let mut router = Router::new().route("/assets/{*name}", get(asset));
     for (path, name) in PAGES {
         router = router.route(
             path,
-            get(move |headers: HeaderMap| async move { file(name, &headers) }),
+            get(move |headers: HeaderMap| async move { file(files, name, &headers) }),
         );
     }
     router
 }
 
-fn file(name: &str, request: &HeaderMap) -> Result<Response, Problem> {
-    let found = FILES.iter().find(|(path, _)| *path == name);
+fn file(files: PageFiles, name: &str, request: &HeaderMap) -> Result<Response, Problem> {
+    let found = files.iter().find(|(path, _)| *path == name);
     let &(_, packed) = found.ok_or_else(|| Problem::not_found("there is no such file"))?;
     // The tag is weak, because it stands for both encodings.
     let tag = format!("W/\"{}\"", hex::encode(&Sha256::digest(packed)[..12]));

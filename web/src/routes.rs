@@ -49,7 +49,7 @@ pub(crate) fn router(web: Web) -> Router {
     let unknown = || async { Problem::not_found("there is no such route; /v1/openapi.json lists them") };
     router
         .route("/v1/openapi.json", get(|| async { description }))
-        .merge(pages::routes())
+        .merge(pages::routes(web.pages))
         .fallback(unknown)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(axum::middleware::from_fn_with_state(

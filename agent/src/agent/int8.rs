@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use clap::ValueEnum;
-use serde::Deserialize;
+use rebound_agent_protocol::manifest::Manifest;
 use serde_json::Value;
 use tracing::{info, warn};
 
 use crate::bench::photos::Photos;
-use crate::recognise::manifest::Manifest;
+use crate::config::Int8;
 use crate::runner::{Runner, RunnerConfig};
 
 /// Ending of a twin's name.
@@ -28,23 +27,6 @@ const EQUAL_PERCENT: usize = 98;
 /// Linux's names for the 8-bit integer instructions that ONNX Runtime uses: VNNI and AMX on x86, dot products and
 /// matrix products on Arm.
 const INSTRUCTIONS: [&str; 5] = ["avx512_vnni", "avx_vnni", "amx_int8", "asimddp", "i8mm"];
-
-/// When the agent uses quantised models.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Int8 {
-    /// If the machine has no GPU, its processor has instructions for 8-bit integers, and a check at the start finds
-    /// that the quantised models are faster and give the same results.
-    #[default]
-    Auto,
-    /// Without a check.
-    Always,
-    /// Never.
-    Never,
-    /// If the quantised models give the same results, on any processor and at any speed. Tests use this value.
-    #[value(hide = true)]
-    Equal,
-}
 
 /// Replaces each recogniser by its quantised variant (its twin), if `is_chosen` approves. Considers only the
 /// recognisers in `wanted`, or all if that list is empty. The twin takes the original's name but keeps its own digest,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rebound_agent_protocol::manifest::{self, Kind, Manifest};
 use rebound_alarms::Alarms;
 use rebound_aws::Access;
 use rebound_aws::s3::Buckets;
@@ -25,7 +26,6 @@ use crate::galleries::build::CUTS_AT_ONCE;
 use crate::imds::ImdsError;
 use crate::link::Link;
 use crate::machine::NOOP;
-use crate::recognise::manifest::{self, Kind, Manifest};
 use crate::recognise::tree::kill_marked;
 use crate::results::ResultCopier;
 use crate::runner::{Runner, RunnerConfig};

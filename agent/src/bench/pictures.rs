@@ -5,9 +5,10 @@ use std::time::Instant;
 
 use sha2::{Digest as _, Sha256};
 
+use rebound_agent_protocol::gallery::{Entry, Gallery, GalleryFile, MAX_ENTRIES, PictureKind};
+
 use super::photos::in_folder;
 use crate::galleries::build::describe;
-use crate::recognise::gallery::{Entry, Gallery, GalleryFile, MAX_ENTRIES, PictureKind};
 use crate::runner::Runner;
 
 /// Describes the pictures in `folder`, and writes their gallery to `to`. Names those that cannot be used on stderr.

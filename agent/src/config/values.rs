@@ -2,13 +2,55 @@
 
 use std::path::PathBuf;
 
+use clap::ValueEnum;
 use rebound_aws::s3;
 use rebound_proto::v1;
 use reqwest::Url;
+use serde::Deserialize;
 
 use super::{ConfigError, MAX_NAME_BYTES, wrong};
-use crate::fetch::web::{MAX_ALLOWED, parse_allowed};
 use crate::imds;
+
+/// Maximum number of URLs that `--allow-url` may name.
+pub const MAX_ALLOWED: usize = 64;
+
+/// When the agent uses quantised models.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Int8 {
+    /// If the machine has no GPU, its processor has instructions for 8-bit integers, and a check at the start finds
+    /// that the quantised models are faster and give the same results.
+    #[default]
+    Auto,
+    /// Without a check.
+    Always,
+    /// Never.
+    Never,
+    /// If the quantised models give the same results, on any processor and at any speed. Tests use this value.
+    #[value(hide = true)]
+    Equal,
+}
+
+/// Parses one URL of `--allow-url`. The error says what is wrong with it.
+pub fn parse_allowed(text: &str) -> Result<Url, String> {
+    let say = |why: &str| {
+        format!("{text:?} {why}; give the beginning of URLs, for example https://photos.example/visits/")
+    };
+    let url = Url::parse(text).map_err(|error| say(&format!("is not a URL ({error})")))?;
+    if !matches!(url.scheme(), "http" | "https" | "s3") || url.host().is_none() {
+        return Err(say("does not begin with http://, https:// or s3:// and a name"));
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(say("has a user name in it"));
+    }
+    if url.query().is_some() || url.fragment().is_some() {
+        return Err(say("has a query or a fragment"));
+    }
+    if !url.path().ends_with('/') {
+        return Err(say("does not end with /"));
+    }
+    Ok(url)
+}
 
 pub(super) fn in_range<T: PartialOrd + std::fmt::Display>(
     flag: &'static str,

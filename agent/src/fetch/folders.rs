@@ -6,11 +6,11 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rebound_agent_protocol::manifest;
 use rebound_proto::v1::Cause;
 
 use crate::config::Config;
 use crate::machine::Failure;
-use crate::recognise::manifest;
 
 /// The system's folders, and the one in which the package has settings.
 const SYSTEM: [&str; 4] = ["/proc", "/sys", "/dev", "/etc/rebound"];

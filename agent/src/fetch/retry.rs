@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::FETCH_TIMEOUT;
+use super::fault::{Fault, Outlook};
 use super::web::{Download, Downloader, SpaceRequest, redacted};
 use crate::machine::Failure;
 
@@ -26,33 +27,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(15);
 const TRIES_AT_ONCE: usize = 4;
 /// A fault that passes within this time gives no warning.
 const WARN_AFTER: Duration = Duration::from_secs(2);
-
-/// Why one try to download a photo failed.
-#[derive(Debug)]
-pub struct Fault {
-    /// What the cluster is told if the agent gives up.
-    pub failure: Failure,
-    /// Whether another try may succeed.
-    pub outlook: Outlook,
-}
-
-/// What to expect of another try.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outlook {
-    /// The same failure.
-    Lasting,
-    /// The source may answer better after this time, which is zero if it named none.
-    Passing(Duration),
-    /// The source may recover, but it lets each request wait until then.
-    Hanging,
-}
-
-impl From<Failure> for Fault {
-    fn from(failure: Failure) -> Fault {
-        let outlook = Outlook::Lasting;
-        Fault { failure, outlook }
-    }
-}
 
 /// Downloads photos, and knows the sources for which some are waiting.
 pub(super) struct Sources {

@@ -5,8 +5,8 @@ use rebound_proto::v1::Cause;
 use tonic::{Code, Status};
 
 use super::web::{Download, Space, SpaceRequest, redacted};
-use crate::galleries::Remote;
 use crate::machine::Failure;
+use crate::remote::Remote;
 
 /// Downloads one photo into the disk space that was asked for.
 pub(super) async fn download(

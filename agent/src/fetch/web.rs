@@ -25,7 +25,7 @@ use thiserror::Error;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
-use super::retry::{Fault, Outlook};
+use super::fault::{Fault, Outlook};
 use crate::machine::Failure;
 
 /// Time limit for connecting to a server that has photos.
@@ -33,9 +33,6 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Longest wait for the next data of a photo's download; after it the download fails.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Maximum number of URLs that `--allow-url` may name.
-pub const MAX_ALLOWED: usize = 64;
 
 /// Longest URL shown in an error message, in bytes; longer ones are truncated.
 const SHOWN_BYTES: usize = 200;
@@ -72,27 +69,6 @@ pub fn is_web(uri: &str) -> bool {
             .is_some_and(|s| s.eq_ignore_ascii_case(scheme))
     };
     begins("http://") || begins("https://") || begins("s3://")
-}
-
-/// Parses one URL of `--allow-url`. The error says what is wrong with it.
-pub fn parse_allowed(text: &str) -> Result<Url, String> {
-    let say = |why: &str| {
-        format!("{text:?} {why}; give the beginning of URLs, for example https://photos.example/visits/")
-    };
-    let url = Url::parse(text).map_err(|error| say(&format!("is not a URL ({error})")))?;
-    if !matches!(url.scheme(), "http" | "https" | "s3") || url.host().is_none() {
-        return Err(say("does not begin with http://, https:// or s3:// and a name"));
-    }
-    if !url.username().is_empty() || url.password().is_some() {
-        return Err(say("has a user name in it"));
-    }
-    if url.query().is_some() || url.fragment().is_some() {
-        return Err(say("has a query or a fragment"));
-    }
-    if !url.path().ends_with('/') {
-        return Err(say("does not end with /"));
-    }
-    Ok(url)
 }
 
 /// The URL as messages show it: without its signature, and truncated.

@@ -7,6 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::config::values::parse_allowed;
 use crate::fetch::retry::Sources;
 
 /// A test server. `answer` turns the path of a request into the raw HTTP/1.1 answer, after which the connection is

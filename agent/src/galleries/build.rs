@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::stream::iter;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+use rebound_agent_protocol::frame::Action;
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1::{self, Cause};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
@@ -17,11 +20,8 @@ use tracing::{info, warn};
 
 use super::Shared;
 use super::cache::CachedGallery;
-use super::remote::{Remote, disk};
 use crate::machine::Failure;
-use crate::recognise::frame::Action;
-use crate::recognise::gallery::{Entry, Gallery, PictureKind};
-use crate::recognise::manifest::Manifest;
+use crate::remote::{Remote, disk};
 use crate::runner::Runner;
 
 /// How many pictures are downloaded ahead of those that are being described.

@@ -4,12 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use rebound_agent_protocol::gallery::GalleryFile;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::OnceCell;
 use tonic::Status;
 
-use super::remote::{Remote, disk};
-use crate::recognise::gallery::GalleryFile;
+use crate::remote::{Remote, disk};
 
 /// Disk space for galleries that no photo needs now, in bytes. Those that were used last stay.
 const CACHE_BYTES_MAX: u64 = 512 * 1024 * 1024;

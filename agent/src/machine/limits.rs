@@ -1,5 +1,7 @@
 //! All limits of the agent's state machine.
 
+pub use rebound_agent_protocol::frame::{DEFAULT_RESULT_BYTES, MAX_RESULT_BYTES};
+
 pub use rebound_proto::agent::NOTICE_MARGIN_US;
 
 /// Version of the agents' protocol. The agent sends it in its first message, Hello.
@@ -31,13 +33,6 @@ pub const MAX_DESIRED_TASKS: usize = 8192;
 /// Maximum number of specs that the agent caches for one stream. If a desired set would exceed this limit, the agent
 /// opens a new stream, and thereby drops the unused specs.
 pub const MAX_SPECS: usize = 4096;
-
-/// Largest recogniser output that the agent ever reports, in bytes, even if the cluster would accept more.
-pub const MAX_RESULT_BYTES: usize = 64 * 1024;
-
-/// Default limit on the size of a recogniser's output, in bytes. It applies if the leader's first message (Welcome)
-/// sets no limit.
-pub const DEFAULT_RESULT_BYTES: usize = 16 * 1024;
 
 /// Upper bound of the bytes that a result takes in the spool in addition to its output.
 pub const RESULT_OVERHEAD_BYTES: usize = 256;

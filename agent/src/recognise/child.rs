@@ -15,16 +15,18 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use image::RgbImage;
+use rebound_agent_protocol::frame::{
+    self, Action, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
+};
+use rebound_agent_protocol::gallery::{Gallery, GalleryFile, MAX_DESCRIPTOR_BYTES};
+use rebound_agent_protocol::manifest::{
+    CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings,
+};
 use rebound_jpeg::Upright;
 
 use super::Recogniser;
 use super::classifier::Classifier;
 use super::detector::Detector;
-use super::frame::{
-    self, Action, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
-};
-use super::gallery::{Gallery, GalleryFile, MAX_DESCRIPTOR_BYTES};
-use super::manifest::{CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings};
 use super::photo::{self, PhotoLimits};
 use super::session;
 use super::shelf::Shelf;

@@ -4,14 +4,13 @@ use image::RgbImage;
 use ort::environment::Environment;
 use ort::session::Session;
 use ort::value::TensorRef;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{Channels, ClassifierSettings, Layout, Manifest};
 use serde_json::{Value, json};
 
 use super::Recogniser;
-use super::frame::Failure;
-use super::manifest::{ClassifierSettings, Manifest};
 use super::resize::{Part, resize_part};
 use super::session;
-use super::settings::{Channels, Layout};
 
 /// A loaded classifier.
 pub struct Classifier {
@@ -163,7 +162,7 @@ pub(super) fn rounded(p: f32) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recognise::settings::Resize;
+    use rebound_agent_protocol::manifest::Resize;
 
     fn settings() -> ClassifierSettings {
         ClassifierSettings {

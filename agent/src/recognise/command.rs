@@ -16,11 +16,11 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
+use rebound_agent_protocol::frame::{Failure, FailureCause, MAX_RESULT_BYTES};
+use rebound_agent_protocol::manifest::CommandSettings;
 use serde_json::Value;
 
-use super::frame::{Failure, FailureCause, MAX_RESULT_BYTES};
 use super::launch::{Launch, Program};
-use super::manifest::CommandSettings;
 
 /// How many bytes from the end of a failed program's stderr appear in the error message.
 pub const STDERR_TAIL_BYTES: usize = 1024;

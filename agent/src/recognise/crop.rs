@@ -4,8 +4,7 @@ use std::path::Path;
 
 use image::codecs::jpeg::JpegEncoder;
 use image::{DynamicImage, RgbImage, imageops};
-
-use super::frame::Failure;
+use rebound_agent_protocol::frame::Failure;
 
 /// A crop with a longer side than this is scaled down to it, in pixels.
 const MAX_SIDE: u32 = 512;

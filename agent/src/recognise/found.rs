@@ -2,10 +2,20 @@
 
 use serde::Serialize;
 
-use super::shelf_text::Word;
-
 /// Room for the parts of a result other than its words and objects, in bytes.
 const RESULT_FRAME_BYTES: usize = 192;
+
+/// One line of text on a photo.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Word {
+    /// The recognised text.
+    pub text: String,
+    /// The reader's confidence, 0 to 1.
+    pub confidence: f64,
+    /// Corners of the line in pixels of the photo, clockwise, starting with the top left one.
+    #[serde(rename = "box")]
+    pub corners: [[i32; 2]; 4],
+}
 
 /// One thing that a detector has found.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

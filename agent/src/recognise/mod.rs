@@ -1,45 +1,39 @@
 //! Recognisers turn a photo into a JSON result.
 //!
 //! Each, except the built-in `noop`, runs in its own process, `rebound-agent recognise --recogniser DIR --threads N`,
-//! and exchanges [`frame`]s on stdin and stdout. If a photo or a model hangs, aborts or uses up all memory, only that
+//! and exchanges frames on stdin and stdout. If a photo or a model hangs, aborts or uses up all memory, only that
 //! process dies, not the agent. [`child_main`] is the process's entry point.
 //!
-//! - [`manifest`]: a recogniser's folder and its manifest
 //! - [`photo`]: opens and decodes untrusted photos
 //! - [`quality`]: measures how good a photo is
 //! - [`resize`]: prepares pictures in the same way as in the models' training
 //! - [`classifier`], [`shelf`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
-//! - [`gallery`]: the descriptors of the pictures with which a recogniser compares packs
 //! - [`found`]: makes what was found fit into a result
 //! - [`runtime`], [`session`]: ONNX Runtime
 //! - [`tree`]: ends what a recogniser's program has started
 
-mod check;
 pub mod child;
 pub mod classifier;
 pub mod command;
 mod crop;
 pub mod detector;
 pub mod found;
-pub mod frame;
-pub mod gallery;
 mod launch;
-pub mod manifest;
 pub mod photo;
 pub mod quality;
+mod regions;
 pub mod resize;
 pub mod runtime;
 pub mod session;
-pub mod settings;
 pub mod shelf;
 pub mod shelf_text;
 pub mod tree;
 
 pub use child::{ChildArgs, child_main};
 
-use frame::Failure;
-use gallery::{Gallery, PictureKind};
 use image::RgbImage;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::gallery::{Gallery, PictureKind};
 
 /// A recogniser that works on decoded photos.
 pub trait Recogniser {
@@ -47,7 +41,7 @@ pub trait Recogniser {
     /// recogniser leaves out what does not fit, if it can.
     fn recognise(&mut self, photo: &RgbImage, max_bytes: usize) -> Result<serde_json::Value, Failure>;
 
-    /// Returns the descriptor of a product's picture, of at most [`gallery::MAX_DESCRIPTOR_BYTES`].
+    /// Returns the descriptor of a product's picture, of at most `MAX_DESCRIPTOR_BYTES`.
     fn describe(&mut self, _picture: &RgbImage, _kind: PictureKind) -> Result<Vec<u8>, Failure> {
         Err(Failure::recogniser("this recogniser uses no pictures"))
     }

@@ -12,10 +12,9 @@ use std::path::Path;
 
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader, Limits, RgbImage, RgbaImage};
+use rebound_agent_protocol::frame::Failure;
 use rebound_jpeg::{Jpeg, Upright};
 use serde_json::Value;
-
-use super::frame::Failure;
 
 /// Largest width or height of a photo, in pixels.
 pub const MAX_SIDE: u32 = 32_768;
@@ -137,7 +136,7 @@ pub fn enlarge_places(result: &mut Value, photo: &Upright) {
 
 fn decode_other(bytes: &[u8], format: ImageFormat, limits: PhotoLimits) -> Result<RgbImage, Failure> {
     let mut limits = limits;
-    if limits.max_pixels == super::manifest::MAX_PIXELS {
+    if limits.max_pixels == rebound_agent_protocol::manifest::MAX_PIXELS {
         limits.max_pixels = UNREDUCED_PIXELS_MAX;
     }
     let mut reader = ImageReader::with_format(Cursor::new(bytes), format);

@@ -3,9 +3,9 @@ use std::path::PathBuf;
 
 use image::codecs::jpeg::JpegEncoder;
 use image::{ExtendedColorType, ImageEncoder};
+use rebound_agent_protocol::frame::FailureCause;
 
 use super::*;
-use crate::recognise::frame::FailureCause;
 
 const LIMITS: PhotoLimits = PhotoLimits {
     max_bytes: 100_000,
@@ -316,7 +316,7 @@ fn a_jpeg_that_lacks_only_its_end_marker_is_taken() {
 
 #[test]
 fn the_limits_lie_above_what_phones_write() {
-    use crate::recognise::manifest::{Limits, Manifest};
+    use rebound_agent_protocol::manifest::{Limits, Manifest};
     let shipped = |name| {
         Manifest::load(
             &Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -11,11 +11,11 @@
 //! reach. So a shelf in focus counts as sharp, even if the floor in front of it is blurred.
 
 use image::{Rgb, RgbImage};
+use rebound_agent_protocol::manifest::Resize;
 use serde::Serialize;
 
 use super::classifier::rounded;
 use super::resize::{Part, resize_part};
-use super::settings::Resize;
 
 /// Quality is measured on a downscaled copy of the photo. This is the copy's maximum width and height, in pixels.
 const COPY_SIDE: u32 = 1024;

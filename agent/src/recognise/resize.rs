@@ -6,8 +6,7 @@
 //! differently. Only the requested part is computed.
 
 use image::RgbImage;
-
-use super::settings::Resize;
+use rebound_agent_protocol::manifest::Resize;
 
 /// Number of fractional bits in a fixed-point weight. A weighted sum has 32 bits, which leaves 10 for the colour value:
 /// 8 for the range 0 to 255, and 2 spare bits because bicubic sums can fall outside that range.

@@ -4,6 +4,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rebound_agent_protocol::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
+use rebound_agent_protocol::manifest::{Kind, Manifest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
@@ -11,8 +13,6 @@ use tracing::warn;
 
 use super::gpus::Gpu;
 use super::{LOAD_TIMEOUT, MIN_CHILD_MEMORY_MIB, RunnerConfig, TREE_GRACE};
-use crate::recognise::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
-use crate::recognise::manifest::{Kind, Manifest};
 use crate::recognise::tree::{self, kill_marked};
 
 /// Environment variables with the agent's AWS credentials. Only recognisers of kind `command` inherit them.

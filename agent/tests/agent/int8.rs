@@ -1,6 +1,6 @@
 //! Tests how the agent chooses between a recogniser and its variant with quantised (int8) models.
 
-use rebound_agent::recognise::manifest::Manifest;
+use rebound_agent_protocol::manifest::Manifest;
 
 use super::*;
 

@@ -7,8 +7,8 @@ use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use rebound_agent::recognise::frame::{self, FromChild, Outcome, Request};
 use rebound_agent::recognise::runtime;
+use rebound_agent_protocol::frame::{self, FromChild, Outcome, Request};
 use rebound_needs::Need;
 
 /// Longest wait for one answer of the recogniser process.

@@ -8,6 +8,9 @@ use rebound_scheduler::config::Config;
 use rebound_scheduler::server::StartError;
 use rebound_scheduler::{End, Start};
 
+/// The files of `web/pages`, as `build/pages.rs` has packed them.
+const PAGES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
 /// Options of `rebound server`.
 #[derive(Debug, Args)]
 pub struct ServerArgs {
@@ -62,7 +65,7 @@ pub fn run(args: &ServerArgs) -> Result<Exit, Failure> {
         let enrolled = rebound_scheduler::drivers::credentials::enrolled(&config, invitation);
         enrolled.map_err(|why| Failure::failed(format!("--invitation: {why}")))?;
     }
-    Ok(match rebound_scheduler::server::main(config, &start) {
+    Ok(match rebound_scheduler::server::main(config, &start, PAGES) {
         End::Stopped => Exit::Ok,
         End::Failed => Exit::Failed,
         End::Dismissed => Exit::Dismissed,

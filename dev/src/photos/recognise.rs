@@ -5,9 +5,9 @@ use std::io::BufReader;
 use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-use rebound_agent::bench::usage::Usage;
-use rebound_agent::recognise::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
-use rebound_agent::recognise::manifest::Manifest;
+use rebound_agent_protocol::frame::{self, Action, FromChild, MAX_RESULT_BYTES, Outcome, Request};
+use rebound_agent_protocol::manifest::Manifest;
+use rebound_agent_protocol::usage::Usage;
 use rebound_console::exit::Failure;
 use rebound_console::sibling;
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rebound_agent::recognise::frame::{Action, Outcome};
-use rebound_agent::recognise::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::frame::{Action, Outcome};
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
 use rebound_client::file_digest;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};

@@ -1,7 +1,7 @@
 //! Runs the scripts in `tests/scripts`. A script is plain text: commands, and below each `---` their expected output.
 //! [`script::Command`] documents the language.
 //!
-//! After an intended change, run `UPDATE_GOLDENFILES=1 cargo test -p rebound-core --release --test all scripts`, and
+//! After an intended change, run `UPDATE_GOLDENFILES=1 make test-rust ONLY=scripts`, and
 //! review the differences line by line before you commit them.
 
 use std::path::PathBuf;

@@ -208,6 +208,24 @@ mod tests {
         }
     }
 
+    /// `make check` runs this after a change of the core. The next test has other seeds.
+    #[test]
+    fn six_seeds_hold_the_invariants() {
+        let seeds = Run {
+            first: 61,
+            count: 6,
+            twice: 0,
+            threads: 2,
+            choice: FaultFilter::default(),
+        };
+        if let Some(outcome) = run(&seeds, || true, |_| {}, |_| {}).failed.first() {
+            panic!(
+                "{:#?}\nrepeat it with: rebound sim fuzz --seed {}",
+                outcome.violations, outcome.seed
+            );
+        }
+    }
+
     /// Runs only a few seeds, so that it can be part of the normal tests. `make fuzz` runs more.
     #[test]
     fn seeds_hold_the_invariants_and_repeat() {

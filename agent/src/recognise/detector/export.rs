@@ -1,14 +1,11 @@
-//! The formats in which detectors are exported to ONNX: how each wants its picture, and what its outputs mean. Start
-//! with [`Export`].
+//! How each [`Export`] format of detectors wants its picture, and what its outputs mean.
 
 use image::RgbImage;
 use ort::session::SessionOutputs;
-use serde::Deserialize;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{Export, ObjectsSettings, Resize};
 
-use crate::recognise::frame::Failure;
-use crate::recognise::manifest::ObjectsSettings;
 use crate::recognise::resize::resize;
-use crate::recognise::settings::Resize;
 
 /// Brightness of the padding beside a picture that does not fill the model's input, as in the training of YOLO.
 const PADDING: u8 = 114;
@@ -18,37 +15,6 @@ const IMAGENET: [(f32, f32); 3] = [(0.485, 0.229), (0.456, 0.224), (0.406, 0.225
 
 /// YOLOX predicts boxes on three grids. These are their strides: the distance between neighbouring cells, in pixels.
 const YOLOX_STRIDES: [u32; 3] = [8, 16, 32];
-
-/// An export format. The shapes below leave out the first dimension (the batch); `classes` is the number of classes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Export {
-    /// Output of shape `[boxes, 5 + classes]`. Each box has its centre, its size, the confidence that it holds an
-    /// object, and a confidence for each class.
-    Yolov5,
-    /// Output of shape `[4 + classes, boxes]`. Each box has its centre, its size and a confidence for each class.
-    /// YOLO11 uses this format too.
-    Yolov8,
-    /// Output of shape `[boxes, 6]`. Each box has two corners, a confidence and a class. YOLOv8 and YOLO11 use this
-    /// format too if they were exported with `nms=True`.
-    Yolov10,
-    /// Like [`Export::Yolov5`], but each box belongs to a cell in one of three grids over the picture. The box's centre
-    /// and size are relative to that cell.
-    Yolox,
-    /// Three outputs give each box's class, corners and confidence: `labels[boxes]`, `boxes[boxes, 4]`,
-    /// `scores[boxes]`.
-    RtDetr,
-    /// RT-DETR as Ultralytics exports it. Output of shape `[boxes, 6]`. Each box has its centre and size, as fractions
-    /// of the input's size, a confidence and a class.
-    UltralyticsRtDetr,
-    /// Two outputs. `dets[boxes, 4]` has each box's centre and size, as fractions of the input's size. `labels[boxes,
-    /// classes + 1]` has the class scores before the sigmoid function; its last column is unused. If another
-    /// column is the unused one, the manifest names a class for each column, and `""` for that one.
-    RfDetr,
-    /// Two outputs. `pred_boxes[boxes, 4]` has each box's centre and size, as fractions of the input's size.
-    /// `logits[boxes, classes + 1]` has the class scores before softmax; its last column means "no object".
-    Detr,
-}
 
 /// A box in pixels of the model's input.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -61,165 +27,161 @@ pub struct Candidate {
     pub area: [f32; 4],
 }
 
-impl Export {
-    /// Scales the picture to the model's input size and converts it to one plane per colour channel. Also returns how
-    /// many columns and rows the picture fills, from the top left corner.
-    pub fn model_input(self, picture: &RgbImage, (width, height): (u32, u32)) -> (Vec<f32>, (u32, u32)) {
-        let filled = match self {
-            Self::RtDetr | Self::UltralyticsRtDetr | Self::RfDetr | Self::Detr => (width, height),
-            Self::Yolov5 | Self::Yolov8 | Self::Yolov10 | Self::Yolox => {
-                let (old_width, old_height) = (f64::from(picture.width()), f64::from(picture.height()));
-                let scale = (f64::from(width) / old_width).min(f64::from(height) / old_height);
-                let side = |old: f64, max: u32| ((old * scale).round() as u32).clamp(1, max);
-                (side(old_width, width), side(old_height, height))
-            }
-        };
-        let scaled = resize(picture, filled.0, filled.1, Resize::Bilinear);
-        let mut input = Vec::with_capacity(3 * width as usize * height as usize);
-        for (channel, (mean, deviation)) in IMAGENET.into_iter().enumerate() {
-            for y in 0..height {
-                for x in 0..width {
-                    let is_filled = x < filled.0 && y < filled.1;
-                    let value = |channel: usize| {
-                        if is_filled {
-                            scaled.get_pixel(x, y).0[channel]
-                        } else {
-                            PADDING
-                        }
-                    };
-                    input.push(match self {
-                        // YOLOX was trained with the channel order blue, green, red, and with values from 0 to 255.
-                        Self::Yolox => f32::from(value(2 - channel)),
-                        Self::RfDetr | Self::Detr => (f32::from(value(channel)) / 255.0 - mean) / deviation,
-                        _ => f32::from(value(channel)) / 255.0,
-                    });
-                }
+/// Scales the picture to the model's input size and converts it to one plane per colour channel. Also returns how
+/// many columns and rows the picture fills, from the top left corner.
+pub fn model_input(
+    export: Export,
+    picture: &RgbImage,
+    (width, height): (u32, u32),
+) -> (Vec<f32>, (u32, u32)) {
+    let filled = match export {
+        Export::RtDetr | Export::UltralyticsRtDetr | Export::RfDetr | Export::Detr => (width, height),
+        Export::Yolov5 | Export::Yolov8 | Export::Yolov10 | Export::Yolox => {
+            let (old_width, old_height) = (f64::from(picture.width()), f64::from(picture.height()));
+            let scale = (f64::from(width) / old_width).min(f64::from(height) / old_height);
+            let side = |old: f64, max: u32| ((old * scale).round() as u32).clamp(1, max);
+            (side(old_width, width), side(old_height, height))
+        }
+    };
+    let scaled = resize(picture, filled.0, filled.1, Resize::Bilinear);
+    let mut input = Vec::with_capacity(3 * width as usize * height as usize);
+    for (channel, (mean, deviation)) in IMAGENET.into_iter().enumerate() {
+        for y in 0..height {
+            for x in 0..width {
+                let is_filled = x < filled.0 && y < filled.1;
+                let value = |channel: usize| {
+                    if is_filled {
+                        scaled.get_pixel(x, y).0[channel]
+                    } else {
+                        PADDING
+                    }
+                };
+                input.push(match export {
+                    // YOLOX was trained with the channel order blue, green, red, and with values from 0 to 255.
+                    Export::Yolox => f32::from(value(2 - channel)),
+                    Export::RfDetr | Export::Detr => (f32::from(value(channel)) / 255.0 - mean) / deviation,
+                    _ => f32::from(value(channel)) / 255.0,
+                });
             }
         }
-        (input, filled)
     }
+    (input, filled)
+}
 
-    /// The boxes in the model's outputs with at least the confidence that the settings ask for.
-    pub fn decode(
-        self,
-        outputs: &SessionOutputs,
-        settings: &ObjectsSettings,
-    ) -> Result<Vec<Candidate>, Failure> {
-        let classes = settings.classes.len();
-        let (width, height) = (settings.width as f32, settings.height as f32);
-        let fractions = |at: &[f32]| around(at[0] * width, at[1] * height, at[2] * width, at[3] * height);
-        let mut found: Vec<Candidate> = match self {
-            Self::Yolov5 => {
-                let rows = Table::first(outputs, 5 + classes)?;
-                rows.iter()
-                    .map(|row| candidate(best(&row[5..]), row[4], around(row[0], row[1], row[2], row[3])))
-                    .collect()
-            }
-            Self::Yolov8 => {
-                let rows = Table::first_turned(outputs, 4 + classes)?;
-                rows.iter()
-                    .map(|row| candidate(best(&row[4..]), 1.0, around(row[0], row[1], row[2], row[3])))
-                    .collect()
-            }
-            Self::Yolov10 => {
-                let rows = Table::first(outputs, 6)?;
-                if rows.has_fractions() {
-                    return Err(Failure::recogniser(
-                        "the model's boxes are fractions, not pixels; for Ultralytics' RT-DETR, write \
-                         export = \"ultralytics-rt-detr\" in the manifest",
-                    ));
-                }
-                let corners = |row: &[f32]| [row[0], row[1], row[2], row[3]];
-                rows.iter()
-                    .map(|row| candidate((row[5] as usize, row[4]), 1.0, corners(row)))
-                    .collect()
-            }
-            Self::UltralyticsRtDetr => {
-                let rows = Table::first(outputs, 6)?;
-                rows.iter()
-                    .map(|row| candidate((row[5] as usize, row[4]), 1.0, fractions(row)))
-                    .collect()
-            }
-            Self::Yolox => {
-                let rows = Table::first(outputs, 5 + classes)?;
-                let cells = yolox_cells(settings.width, settings.height);
-                if cells.len() != rows.iter().len() {
-                    let (gave, wanted) = (rows.iter().len(), cells.len());
-                    return Err(Failure::recogniser(format!(
-                        "the model gave {gave} boxes for {wanted} cells"
-                    )));
-                }
-                let area = |row: &[f32], (x, y, stride): (f32, f32, f32)| {
-                    let size = |log: f32| log.exp() * stride;
-                    around(
-                        (row[0] + x) * stride,
-                        (row[1] + y) * stride,
-                        size(row[2]),
-                        size(row[3]),
-                    )
-                };
-                let pairs = rows.iter().zip(cells);
-                pairs
-                    .map(|(row, cell)| candidate(best(&row[5..]), row[4], area(row, cell)))
-                    .collect()
-            }
-            Self::RtDetr => {
-                let boxes = Table::named(outputs, "boxes", 4)?;
-                let scores = Table::named(outputs, "scores", 1)?;
-                let labels = labels(outputs)?;
-                let pairs = boxes.iter().zip(scores.iter()).zip(labels);
-                pairs
-                    .map(|((at, score), class)| {
-                        candidate((class, score[0]), 1.0, [at[0], at[1], at[2], at[3]])
-                    })
-                    .collect()
-            }
-            Self::RfDetr => {
-                let boxes = Table::named(outputs, "dets", 4)?;
-                let names_unused = settings.classes.iter().any(String::is_empty)
-                    && tensor(outputs, "labels")?.0.last() == Some(&(classes as i64));
-                let scores = Table::named(outputs, "labels", classes + usize::from(!names_unused))?;
-                let surest = |row: &[f32]| {
-                    let used = |(score, class): (&f32, &String)| {
-                        if names_unused && class.is_empty() {
-                            f32::NEG_INFINITY
-                        } else {
-                            *score
-                        }
-                    };
-                    let scores: Vec<f32> = row.iter().zip(&settings.classes).map(used).collect();
-                    let (class, score) = best(&scores);
-                    (class, 1.0 / (1.0 + (-score).exp()))
-                };
-                boxes
-                    .iter()
-                    .zip(scores.iter())
-                    .map(|(at, row)| candidate(surest(row), 1.0, fractions(at)))
-                    .collect()
-            }
-            Self::Detr => {
-                let boxes = Table::named(outputs, "pred_boxes", 4)?;
-                let scores = Table::named(outputs, "logits", classes + 1)?;
-                let surest = |row: &[f32]| {
-                    let (class, score) = best(&row[..classes]);
-                    let highest = best(row).1;
-                    let sum: f32 = row.iter().map(|other| (other - highest).exp()).sum();
-                    (class, (score - highest).exp() / sum)
-                };
-                boxes
-                    .iter()
-                    .zip(scores.iter())
-                    .map(|(at, row)| candidate(surest(row), 1.0, fractions(at)))
-                    .collect()
-            }
-        };
-        found.retain(|candidate| candidate.confidence >= settings.min_confidence);
-        match found.iter().find(|candidate| candidate.class >= classes) {
-            Some(Candidate { class, .. }) => Err(Failure::recogniser(format!(
-                "the model found class {class}, counted from 0, but the manifest names {classes} classes"
-            ))),
-            None => Ok(found),
+/// The boxes in the model's outputs with at least the confidence that the settings ask for.
+pub fn decode(outputs: &SessionOutputs, settings: &ObjectsSettings) -> Result<Vec<Candidate>, Failure> {
+    let classes = settings.classes.len();
+    let (width, height) = (settings.width as f32, settings.height as f32);
+    let fractions = |at: &[f32]| around(at[0] * width, at[1] * height, at[2] * width, at[3] * height);
+    let mut found: Vec<Candidate> = match settings.export {
+        Export::Yolov5 => {
+            let rows = Table::first(outputs, 5 + classes)?;
+            rows.iter()
+                .map(|row| candidate(best(&row[5..]), row[4], around(row[0], row[1], row[2], row[3])))
+                .collect()
         }
+        Export::Yolov8 => {
+            let rows = Table::first_turned(outputs, 4 + classes)?;
+            rows.iter()
+                .map(|row| candidate(best(&row[4..]), 1.0, around(row[0], row[1], row[2], row[3])))
+                .collect()
+        }
+        Export::Yolov10 => {
+            let rows = Table::first(outputs, 6)?;
+            if rows.has_fractions() {
+                return Err(Failure::recogniser(
+                    "the model's boxes are fractions, not pixels; for Ultralytics' RT-DETR, write \
+                         export = \"ultralytics-rt-detr\" in the manifest",
+                ));
+            }
+            let corners = |row: &[f32]| [row[0], row[1], row[2], row[3]];
+            rows.iter()
+                .map(|row| candidate((row[5] as usize, row[4]), 1.0, corners(row)))
+                .collect()
+        }
+        Export::UltralyticsRtDetr => {
+            let rows = Table::first(outputs, 6)?;
+            rows.iter()
+                .map(|row| candidate((row[5] as usize, row[4]), 1.0, fractions(row)))
+                .collect()
+        }
+        Export::Yolox => {
+            let rows = Table::first(outputs, 5 + classes)?;
+            let cells = yolox_cells(settings.width, settings.height);
+            if cells.len() != rows.iter().len() {
+                let (gave, wanted) = (rows.iter().len(), cells.len());
+                return Err(Failure::recogniser(format!(
+                    "the model gave {gave} boxes for {wanted} cells"
+                )));
+            }
+            let area = |row: &[f32], (x, y, stride): (f32, f32, f32)| {
+                let size = |log: f32| log.exp() * stride;
+                around(
+                    (row[0] + x) * stride,
+                    (row[1] + y) * stride,
+                    size(row[2]),
+                    size(row[3]),
+                )
+            };
+            let pairs = rows.iter().zip(cells);
+            pairs
+                .map(|(row, cell)| candidate(best(&row[5..]), row[4], area(row, cell)))
+                .collect()
+        }
+        Export::RtDetr => {
+            let boxes = Table::named(outputs, "boxes", 4)?;
+            let scores = Table::named(outputs, "scores", 1)?;
+            let labels = labels(outputs)?;
+            let pairs = boxes.iter().zip(scores.iter()).zip(labels);
+            pairs
+                .map(|((at, score), class)| candidate((class, score[0]), 1.0, [at[0], at[1], at[2], at[3]]))
+                .collect()
+        }
+        Export::RfDetr => {
+            let boxes = Table::named(outputs, "dets", 4)?;
+            let names_unused = settings.classes.iter().any(String::is_empty)
+                && tensor(outputs, "labels")?.0.last() == Some(&(classes as i64));
+            let scores = Table::named(outputs, "labels", classes + usize::from(!names_unused))?;
+            let surest = |row: &[f32]| {
+                let used = |(score, class): (&f32, &String)| {
+                    if names_unused && class.is_empty() {
+                        f32::NEG_INFINITY
+                    } else {
+                        *score
+                    }
+                };
+                let scores: Vec<f32> = row.iter().zip(&settings.classes).map(used).collect();
+                let (class, score) = best(&scores);
+                (class, 1.0 / (1.0 + (-score).exp()))
+            };
+            boxes
+                .iter()
+                .zip(scores.iter())
+                .map(|(at, row)| candidate(surest(row), 1.0, fractions(at)))
+                .collect()
+        }
+        Export::Detr => {
+            let boxes = Table::named(outputs, "pred_boxes", 4)?;
+            let scores = Table::named(outputs, "logits", classes + 1)?;
+            let surest = |row: &[f32]| {
+                let (class, score) = best(&row[..classes]);
+                let highest = best(row).1;
+                let sum: f32 = row.iter().map(|other| (other - highest).exp()).sum();
+                (class, (score - highest).exp() / sum)
+            };
+            boxes
+                .iter()
+                .zip(scores.iter())
+                .map(|(at, row)| candidate(surest(row), 1.0, fractions(at)))
+                .collect()
+        }
+    };
+    found.retain(|candidate| candidate.confidence >= settings.min_confidence);
+    match found.iter().find(|candidate| candidate.class >= classes) {
+        Some(Candidate { class, .. }) => Err(Failure::recogniser(format!(
+            "the model found class {class}, counted from 0, but the manifest names {classes} classes"
+        ))),
+        None => Ok(found),
     }
 }
 

@@ -13,17 +13,16 @@ use image::RgbImage;
 use ort::environment::Environment;
 use ort::session::Session;
 use ort::value::{Tensor, TensorRef};
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{Export, Manifest, ObjectsSettings};
 use serde_json::{Value, json};
 
 use super::Recogniser;
 use super::classifier::rounded;
 use super::found::{Object, fit};
-use super::frame::Failure;
-use super::manifest::{Manifest, ObjectsSettings};
 use super::quality::Quality;
 use super::session;
 use super::shelf_text::ShelfText;
-use export::Export;
 use suppress::{Detection, suppress};
 use tiles::Tile;
 
@@ -95,9 +94,11 @@ impl Detector {
     fn find(&mut self, photo: &RgbImage, tile: &Tile) -> Result<Vec<Detection>, Failure> {
         let failed = |error: ort::Error| Failure::recogniser(format!("the model failed: {error}"));
         let settings = &self.settings;
-        let (input, filled) = settings
-            .export
-            .model_input(&tile.cut_out(photo), (settings.width, settings.height));
+        let (input, filled) = export::model_input(
+            settings.export,
+            &tile.cut_out(photo),
+            (settings.width, settings.height),
+        );
         let shape = [1, 3, settings.height as usize, settings.width as usize];
         let picture = TensorRef::from_array_view((shape, input.as_slice())).map_err(failed)?;
         let mut inputs = ort::inputs![self.picture_input.as_str() => picture];
@@ -112,7 +113,7 @@ impl Detector {
             inputs.push((MASK_INPUT.into(), mask.into()));
         }
         let outputs = self.session.run(inputs).map_err(failed)?;
-        let found = settings.export.decode(&outputs, settings)?;
+        let found = export::decode(&outputs, settings)?;
         Ok(found
             .into_iter()
             .filter_map(|candidate| tile.place(candidate, filled))

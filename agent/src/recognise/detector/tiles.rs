@@ -4,10 +4,10 @@
 //! needs several tiles.
 
 use image::{RgbImage, imageops};
+use rebound_agent_protocol::manifest::ObjectsSettings;
 
 use super::export::Candidate;
 use super::suppress::Detection;
-use crate::recognise::manifest::ObjectsSettings;
 
 /// Most tiles along one side of a photo.
 pub const MAX_TILES: u32 = 32;
@@ -109,8 +109,8 @@ impl Tile {
 
 #[cfg(test)]
 mod tests {
-    use super::super::export::Export;
     use super::*;
+    use rebound_agent_protocol::manifest::Export;
 
     fn settings(tiles: u32, tile_overlap: f32) -> ObjectsSettings {
         ObjectsSettings {

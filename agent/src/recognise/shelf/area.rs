@@ -1,9 +1,9 @@
 //! Upright boxes on a photo, and their pixels as a model takes them.
 
 use image::RgbImage;
+use rebound_agent_protocol::manifest::Resize;
 
 use crate::recognise::resize::resize;
-use crate::recognise::settings::Resize;
 
 /// Left, top, right and bottom in pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]

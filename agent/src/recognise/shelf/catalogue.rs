@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::gallery::{Gallery, PictureKind};
+use rebound_agent_protocol::manifest::ShelfSettings;
+
 use super::descriptor::Descriptor;
 use crate::recognise::found::Candidate;
-use crate::recognise::frame::Failure;
-use crate::recognise::gallery::{Gallery, PictureKind};
-use crate::recognise::settings::ShelfSettings;
 
 /// Number of pictures that the quick search picks for a close comparison with a pack.
 const SHORTLIST: usize = 96;
@@ -113,7 +114,7 @@ fn misfit(pack: &Descriptor, picture: &Descriptor) -> f32 {
 mod tests {
     use super::super::descriptor::tests::pack;
     use super::*;
-    use crate::recognise::gallery::Entry;
+    use rebound_agent_protocol::gallery::Entry;
 
     const SETTINGS: ShelfSettings = ShelfSettings {
         side: 900,

@@ -1,10 +1,10 @@
 //! Tells raised cents from whole prices. The reader gives both as `199`, and only the picture shows which it is.
 
 use image::{RgbImage, imageops};
+use rebound_agent_protocol::manifest::Resize;
 
 use super::area::Area;
-use crate::recognise::settings::Resize;
-use crate::recognise::shelf_text::Word;
+use crate::recognise::found::Word;
 
 /// The size to which a number is stretched, and the columns that then show its first and its last digits.
 const SIZE: (u32, u32) = (72, 48);

@@ -3,11 +3,11 @@
 use image::RgbImage;
 use ort::session::Session;
 use ort::value::TensorRef;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::Resize;
 
 use super::area::{Area, planes};
 use super::descriptor::Descriptor;
-use crate::recognise::frame::Failure;
-use crate::recognise::settings::Resize;
 
 /// The model sees each pack stretched to a square of this many pixels.
 const SIDE: u32 = 128;

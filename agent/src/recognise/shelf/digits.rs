@@ -3,12 +3,10 @@
 //! The text detector often overlooks a short, blurred price, or marks only its cents. But a price is the tallest dark
 //! print on its tag, and that needs no model.
 
-use std::collections::BTreeMap;
-
 use image::{GrayImage, Luma, RgbImage, imageops};
-use imageproc::region_labelling::{Connectivity, connected_components};
 
 use super::area::Area;
+use crate::recognise::regions::{Span, regions};
 
 /// A pixel is ink if it is darker than this share of the way from the darkest print to the paper.
 const INK: f32 = 0.6;
@@ -59,24 +57,18 @@ fn signs(tag: &GrayImage) -> Vec<Area> {
     let [darkest, paper] = [1, 60].map(|percent| f32::from(levels[levels.len() * percent / 100]));
     let is_ink = |x, y| f32::from(tag[(x, y)][0]) < darkest + INK * (paper - darkest);
     let ink = GrayImage::from_fn(width, height, |x, y| Luma([is_ink(x, y).into()]));
-    let mut spots: BTreeMap<u32, (Area, f32)> = BTreeMap::new();
-    let labels = connected_components(&ink, Connectivity::Eight, Luma([0]));
-    for (x, y, label) in labels.enumerate_pixels().filter(|(_, _, label)| label[0] != 0) {
-        let pixel = Area([x, y, x + 1, y + 1].map(|edge| edge as f32));
-        let (area, pixels) = spots.entry(label[0]).or_insert((pixel, 0.0));
-        (*area, *pixels) = (area.with(pixel), *pixels + 1.0);
-    }
+    let area = |span: &Span| Area([span.left, span.y, span.right, span.y + 1].map(|edge| edge as f32));
+    let spots = regions(ink).into_iter().filter_map(|spans| {
+        let pixels: u32 = spans.iter().map(|span| span.right - span.left).sum();
+        Some((spans.iter().map(area).reduce(Area::with)?, pixels as f32))
+    });
     let inside = Area([1.0, 1.0, width as f32 - 1.0, height as f32 - 1.0]);
     let is_digit = |(area, pixels): &(Area, f32)| {
         let is_sized = area.height() < HEIGHTS.end * height as f32
             && (0.12..3.0).contains(&(area.width() / area.height()));
         area.within(inside) == *area && is_sized && *pixels > 0.18 * area.size()
     };
-    spots
-        .into_values()
-        .filter(is_digit)
-        .map(|(area, _)| area)
-        .collect()
+    spots.filter(is_digit).map(|(area, _)| area).collect()
 }
 
 #[cfg(test)]

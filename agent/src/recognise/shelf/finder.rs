@@ -6,12 +6,12 @@
 use image::RgbImage;
 use ort::session::Session;
 use ort::value::TensorRef;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{MAX_INPUT_SIDE, Resize, ShelfSettings};
 
 use super::area::{Area, planes};
 use crate::recognise::found::Object;
-use crate::recognise::frame::Failure;
 use crate::recognise::resize::resize;
-use crate::recognise::settings::{MAX_INPUT_SIDE, Resize, ShelfSettings};
 
 /// The side of a cell in pixels of the model's input.
 const CELL: usize = 8;

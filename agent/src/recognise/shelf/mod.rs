@@ -21,15 +21,14 @@ mod words;
 
 use image::RgbImage;
 use ort::environment::Environment;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::gallery::{Gallery, PictureKind};
+use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, ShelfSettings};
 use serde_json::{Value, json};
 
 use super::Recogniser;
 use super::found::{Candidate, Object, fit};
-use super::frame::Failure;
-use super::gallery::{Gallery, PictureKind};
-use super::manifest::{DetectorSettings, Manifest, ReaderSettings};
 use super::quality::Quality;
-use super::settings::ShelfSettings;
 use super::shelf_text::ShelfText;
 use area::Area;
 use catalogue::Catalogue;

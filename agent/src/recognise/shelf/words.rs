@@ -4,14 +4,15 @@
 //! full photo, enlarged, and laid side by side on sheets, which the detector reads at once.
 
 use image::{Rgb, RgbImage, imageops};
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::Resize;
 
 use super::area::Area;
 use super::{cents, digits};
 use crate::recognise::classifier::rounded;
-use crate::recognise::frame::Failure;
-use crate::recognise::settings::Resize;
+use crate::recognise::found::Word;
+use crate::recognise::shelf_text::ShelfText;
 use crate::recognise::shelf_text::geometry::Rectangle;
-use crate::recognise::shelf_text::{ShelfText, Word};
 
 /// The width and the greatest height of a sheet, in pixels. The detector takes such a sheet without scaling it.
 const SHEET_SIDE: u32 = 1280;

@@ -5,17 +5,16 @@
 //! enlarged, because the model was trained on shrunken regions.
 
 use image::{GrayImage, RgbImage};
-use imageproc::contours::{BorderType, find_contours};
 use ort::environment::Environment;
 use ort::session::Session;
 use ort::value::TensorRef;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{DetectorSettings, Resize};
 
 use super::geometry::Rectangle;
 use super::{Stage, load_model};
-use crate::recognise::frame::Failure;
-use crate::recognise::manifest::DetectorSettings;
+use crate::recognise::regions::{Span, regions};
 use crate::recognise::resize::resize;
-use crate::recognise::settings::Resize;
 
 /// The sides of the model's input must be multiples of this, in pixels.
 const STEP: u32 = 32;
@@ -143,12 +142,15 @@ fn mask(map: &[f32], width: u32, threshold: f32) -> GrayImage {
 /// The text boxes in a map of probabilities, in pixels of the map, most certain first.
 fn boxes(map: &[f32], width: u32, settings: &DetectorSettings) -> Vec<Rectangle> {
     let mask = mask(map, width, settings.threshold);
-    let regions = find_contours::<i32>(&mask)
-        .into_iter()
-        .filter(|region| region.border_type == BorderType::Outer);
+    // Leave out a region whose top touches the left edge, where text may be cut off.
+    let regions = regions(mask).into_iter().filter(|region| {
+        let top = region.iter().find(|span| span.right - span.left < width);
+        top.is_some_and(|span| span.left > 0)
+    });
+    let ends = |span: &Span| [span.left, span.right - 1].map(|x| (x as i32, span.y as i32));
     let mut found: Vec<(f32, Rectangle)> = Vec::new();
     for region in regions.take(MAX_REGIONS) {
-        let points: Vec<(i32, i32)> = region.points.iter().map(|point| (point.x, point.y)).collect();
+        let points: Vec<(i32, i32)> = region.iter().flat_map(ends).collect();
         let Some(rectangle) = Rectangle::round(&points) else {
             continue;
         };

@@ -22,14 +22,14 @@ pub mod simplify;
 use image::RgbImage;
 use ort::environment::Environment;
 use ort::session::Session;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Recogniser;
 use super::classifier::rounded;
-use super::found::fit;
-use super::frame::Failure;
-use super::manifest::{DetectorSettings, Manifest, ReaderSettings};
+use super::found::{Word, fit};
 use super::quality::Quality;
 use super::session;
 use detect::Detector;
@@ -67,18 +67,6 @@ pub enum Stage {
     Compare,
     /// A line was read.
     Read,
-}
-
-/// One line of text on a photo.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Word {
-    /// The recognised text.
-    pub text: String,
-    /// The reader's confidence, 0 to 1.
-    pub confidence: f64,
-    /// Corners of the line in pixels of the photo, clockwise, starting with the top left one.
-    #[serde(rename = "box")]
-    pub corners: [[i32; 2]; 4],
 }
 
 impl ShelfText {
@@ -220,7 +208,7 @@ fn result(mut words: Vec<Word>, photo: Quality, max_bytes: usize) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recognise::frame::MAX_RESULT_BYTES;
+    use rebound_agent_protocol::frame::MAX_RESULT_BYTES;
 
     const PHOTO: Quality = Quality {
         width: 640,

@@ -7,10 +7,10 @@
 use std::ops::RangeInclusive;
 
 use image::{GrayImage, Luma, RgbImage};
+use rebound_agent_protocol::manifest::Resize;
 
 use crate::recognise::quality::luma;
 use crate::recognise::resize::resize;
-use crate::recognise::settings::Resize;
 
 /// Two images of lines of text can match only if their widths differ by at most this many pixels.
 const WIDTHS_DIFFER_BY: u32 = 8;

@@ -8,13 +8,12 @@ use image::RgbImage;
 use ort::environment::Environment;
 use ort::session::Session;
 use ort::value::TensorRef;
+use rebound_agent_protocol::frame::Failure;
+use rebound_agent_protocol::manifest::{ReaderSettings, Resize};
 
 use super::detect::bgr_planes;
 use super::load_model;
-use crate::recognise::frame::Failure;
-use crate::recognise::manifest::ReaderSettings;
 use crate::recognise::resize::resize;
-use crate::recognise::settings::Resize;
 
 /// Metadata key under which the model stores its characters, one per line.
 const ALPHABET_KEY: &str = "character";

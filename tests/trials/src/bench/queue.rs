@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use rebound_agent::bench::usage::Usage;
+use rebound_agent_protocol::usage::Usage;
 use rebound_client::{Client, ClientError};
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};

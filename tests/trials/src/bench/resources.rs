@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rebound_agent::bench::usage::{Usage, processor};
+use rebound_agent_protocol::usage::{Usage, processor};
 use rebound_console::exit::Failure;
 use rebound_console::output::{Align, Table};
 use rebound_dev::local::{LocalCluster, round};

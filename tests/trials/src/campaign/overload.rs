@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use rebound_agent::bench::usage::Usage;
+use rebound_agent_protocol::usage::Usage;
 use rebound_client::Client;
 use rebound_client::file_uri;
 use rebound_console::context::Context;

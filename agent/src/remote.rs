@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::stream::{once, unfold};
 use futures_util::{FutureExt as _, StreamExt as _};
+use rebound_agent_protocol::manifest::Manifest;
 use rebound_proto::v1;
 use rebound_proto::v1::galleries_client::GalleriesClient;
 use rebound_proto::v1::gallery_reply::Next;
@@ -18,8 +19,6 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use tracing::debug;
-
-use crate::recognise::manifest::Manifest;
 
 /// How often a call is tried. Time in which no leader speaks uses up no tries.
 const TRIES: u32 = 9;
@@ -46,7 +45,7 @@ pub struct Remote {
 }
 
 impl Remote {
-    pub(super) fn new(channel: watch::Receiver<Option<Channel>>, claim: v1::Claim) -> Remote {
+    pub(crate) fn new(channel: watch::Receiver<Option<Channel>>, claim: v1::Claim) -> Remote {
         let request = v1::GalleryRequest {
             claim: Some(claim),
             ..Default::default()
@@ -55,7 +54,7 @@ impl Remote {
     }
 
     /// Names the recogniser whose gallery is asked for.
-    pub(super) fn for_recogniser(mut self, manifest: &Manifest) -> Remote {
+    pub(crate) fn for_recogniser(mut self, manifest: &Manifest) -> Remote {
         self.request.recogniser.clone_from(&manifest.name);
         self.request.recogniser_digest = manifest.digest_hex();
         self
@@ -217,6 +216,6 @@ async fn next_part(mut file: tokio::fs::File) -> Option<(v1::PutFileRequest, tok
 }
 
 /// A failure of this worker's disk.
-pub(super) fn disk(error: std::io::Error) -> Status {
+pub(crate) fn disk(error: std::io::Error) -> Status {
     Status::internal(format!("this worker's disk: {error}"))
 }

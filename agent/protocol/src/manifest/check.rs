@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::manifest::{
+use super::{
     DetectorSettings, Document, FileEntry, Kind, MANIFEST_FORMAT, MAX_FILES, MAX_NAME_BYTES, MAX_PHOTO_BYTES,
     MAX_PHOTO_TIMEOUT_MS, MAX_PIXELS, ManifestError, ReaderSettings, Settings,
 };

@@ -1,10 +1,9 @@
 //! Checks the house rules on every file that git tracks or would add. The limits may only become stricter.
 
 use std::collections::BTreeSet;
-use std::path::{Component, Path};
+use std::process::Command;
 
-use rebound_tests::tree::{self, Source};
-use rebound_tests::{layers, links, rules};
+use crate::{layers, links, markdown, rules, tree};
 
 /// Runs `check` on the text of each file that `wanted` selects, and fails with all violations at once. If git is
 /// missing, checks nothing; `tree::files` then records a skip.
@@ -69,9 +68,14 @@ fn the_servers_imports_go_down_its_layers() {
 }
 
 #[test]
-fn no_modules_of_the_server_or_the_service_import_each_other_in_a_circle() {
+fn no_modules_of_the_server_the_service_or_the_agent_import_each_other_in_a_circle() {
     let Some(files) = tree::files() else { return };
-    for folder in ["scheduler/src/", "scheduler/service/src/"] {
+    for folder in [
+        "scheduler/src/",
+        "scheduler/service/src/",
+        "agent/src/",
+        "agent/protocol/src/",
+    ] {
         let texts = files
             .iter()
             .filter_map(|file| Some((file.path.strip_prefix(folder)?, file.text.as_deref()?)));
@@ -84,6 +88,12 @@ fn no_modules_of_the_server_or_the_service_import_each_other_in_a_circle() {
 #[test]
 fn nothing_is_left_open() {
     each_text(is_rust, rules::left_open);
+}
+
+#[test]
+fn examples_in_documentation_are_where_tests_run_them() {
+    let is_run = |path: &str| path.starts_with("clients/rust/") || path.starts_with("scheduler/core/");
+    each_text(|path| is_rust(path) && !is_run(path), rules::doc_tests);
 }
 
 #[test]
@@ -158,64 +168,55 @@ fn files_in_git_are_small() {
 #[test]
 fn links_in_documents_lead_somewhere() {
     let Some(files) = tree::files() else { return };
-    let known: BTreeSet<&str> = files.iter().map(|file| file.path.as_str()).collect();
-    no_breach(
-        files
-            .iter()
-            .filter(|file| file.path.ends_with(".md"))
-            .flat_map(|file| dead_links(file, &known))
-            .collect(),
-    );
-}
-
-/// The links in a document to files or folders that do not exist. The names must match git's spelling. A file that git
-/// ignores does not count, since other machines do not have it.
-fn dead_links(file: &Source, known: &BTreeSet<&str>) -> Vec<String> {
-    let folder = Path::new(&file.path).parent().unwrap_or(Path::new(""));
-    let links = rules::links(file.text.as_deref().unwrap_or_default());
-    let dead = links.into_iter().filter(|(_, target)| {
-        let Some(path) = plain(&folder.join(target)) else {
-            return true;
-        };
-        let inside = format!("{path}/");
-        !path.is_empty()
-            && !known
-                .iter()
-                .any(|name| *name == path || name.starts_with(&inside))
-    });
-    dead.map(|(line, target)| format!("{}:{line}: `{target}` is not a file of the project", file.path))
-        .collect()
-}
-
-/// The path without `.` and `..`; none if it leads out of the project.
-fn plain(path: &Path) -> Option<String> {
-    let mut parts = Vec::new();
-    for part in path.components() {
-        match part {
-            Component::Normal(name) => parts.push(name.to_str()?),
-            Component::CurDir => {}
-            Component::ParentDir => {
-                parts.pop()?;
-            }
-            Component::RootDir | Component::Prefix(_) => return None,
-        }
-    }
-    Some(parts.join("/"))
+    no_breach(markdown::dead_links(&files));
 }
 
 #[test]
-fn a_dead_link_is_found() {
-    let known = BTreeSet::from(["README.md", "docs/A.md", "docs/img/a.png"]);
-    let text = "[a](A.md) [b](../README.md) [c](img) [d](../..) [e](B.md) [f](/docs/A.md)";
-    let file = Source {
-        path: "docs/C.md".to_owned(),
-        bytes: 0,
-        text: Some(text.to_owned()),
-    };
-    let dead = dead_links(&file, &known);
-    assert_eq!(dead.len(), 3, "{dead:?}");
-    assert!(
-        dead[0].contains("`../..`") && dead[1].contains("`B.md`") && dead[2].contains("`/docs/A.md`"),
-        "{dead:?}"
+fn no_file_has_a_conflict_marker() {
+    each_text(|_| true, rules::conflict_markers);
+}
+
+#[test]
+fn the_top_level_shows_the_product() {
+    let Some(files) = tree::files() else { return };
+    let folders = files.iter().filter_map(|file| Some(file.path.split_once('/')?.0));
+    let visible: BTreeSet<&str> = folders.filter(|name| !name.starts_with('.')).collect();
+    assert_eq!(
+        Vec::from_iter(visible).join(" "),
+        "agent cli clients deploy dev docs lib policies pricer proto scenarios scheduler shelf sim tests web",
+        "put a new package into the folder of the part that it serves"
     );
+}
+
+/// `make check` builds single packages. If that gave a dependency other features, cargo would compile it again.
+#[test]
+fn single_packages_share_the_workspaces_dependencies() {
+    let features = |packages: &[&str]| -> BTreeSet<String> {
+        let mut cargo = Command::new("cargo");
+        cargo.args(["tree", "--locked", "--prefix", "none", "--format", "{p} {f}"]);
+        let done = cargo
+            .args(packages)
+            .current_dir(tree::root())
+            .output()
+            .expect("cargo starts");
+        assert!(done.status.success(), "{done:?}");
+        String::from_utf8_lossy(&done.stdout)
+            .lines()
+            .map(|line| line.replace(" (*)", ""))
+            .collect()
+    };
+    let shared = features(&["--workspace"]);
+    for package in [
+        "rebound-agent",
+        "rebound-core",
+        "rebound-service",
+        "rebound-shelf",
+    ] {
+        let own = features(&["-p", package, "-p", "rebound-client"]);
+        no_breach(
+            own.difference(&shared)
+                .map(|one| format!("{package} needs another build of {one}: run `make features`"))
+                .collect(),
+        );
+    }
 }

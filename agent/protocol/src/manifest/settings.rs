@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use super::check::in_range;
-use super::detector::export::Export;
-use super::manifest::ManifestError;
+use super::{Export, ManifestError};
 
 /// Largest side of a model's input, in pixels.
 pub const MAX_INPUT_SIDE: u32 = 4096;

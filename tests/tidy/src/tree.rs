@@ -14,7 +14,8 @@ pub fn root() -> PathBuf {
     let package = env::var_os("CARGO_MANIFEST_DIR")
         .map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
     package
-        .parent()
+        .ancestors()
+        .find(|folder| folder.join("Cargo.lock").is_file())
         .expect("the tests lie in a folder of the project")
         .to_owned()
 }

@@ -28,6 +28,7 @@ const LINT_OFF: [&str; 2] = [
 /// the prefix `rebound-`. Every package must have a row here.
 const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-needs", ""),
+    ("rebound-tidy", "needs"),
     ("rebound-proto", ""),
     ("rebound-alarms", ""),
     ("rebound-text", ""),
@@ -60,7 +61,11 @@ const MAY_NAME: &[(&str, &str)] = &[
         "alarms api core ec2 insight intake jpeg proto shelf strip text tls",
     ),
     ("rebound-sqs", "alarms aws core intake"),
-    ("rebound-agent", "alarms aws jpeg needs proto text tls"),
+    ("rebound-agent-protocol", "text"),
+    (
+        "rebound-agent",
+        "agent-protocol alarms aws jpeg needs proto text tls",
+    ),
     (
         "rebound-scheduler",
         "alarms api aws client cloudwatch core ec2 intake pricer proto service shelf sqs text tls web",
@@ -70,7 +75,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ("rebound-console", "api client core pricer proto text"),
     (
         "rebound-dev",
-        "agent api client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
+        "agent-protocol api client console core ec2 photos pictures pricer proto scheduler shelf sim text tls",
     ),
     (
         "rebound-sim-program",
@@ -78,7 +83,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-trials",
-        "agent client console core dev proto scheduler shelf sim",
+        "agent-protocol client console core dev proto scheduler shelf sim",
     ),
     (
         "rebound",
@@ -86,7 +91,7 @@ const MAY_NAME: &[(&str, &str)] = &[
     ),
     (
         "rebound-tests",
-        "core needs pricer proto scheduler service sim world",
+        "core needs pricer proto scheduler service sim tidy world",
     ),
 ];
 
@@ -230,29 +235,25 @@ pub fn bans_lifted(path: &str, text: &str) -> Vec<String> {
     })
 }
 
-/// The targets of markdown links to files of the project, with their line numbers, from 1. Ignores links in code blocks
-/// and code spans.
-pub fn links(text: &str) -> Vec<(usize, String)> {
-    let mut found = Vec::new();
-    let mut in_code = false;
-    for (number, line) in text.lines().enumerate() {
-        if line.trim_start().starts_with("```") {
-            in_code = !in_code;
-        }
-        if in_code {
-            continue;
-        }
-        let prose: String = line.split('`').step_by(2).collect::<Vec<_>>().join("`");
-        for (at, opening) in prose.match_indices("](") {
-            let rest = prose.get(at + opening.len()..).unwrap_or_default();
-            let target = rest.split([')', ' ']).next().unwrap_or_default();
-            let path = target.split('#').next().unwrap_or_default();
-            if !path.is_empty() && !path.contains("://") && !path.starts_with("mailto:") {
-                found.push((number + 1, path.to_owned()));
-            }
-        }
-    }
-    found
+/// Finds code blocks in doc comments that rustdoc would test. `make test` starts rustdoc only for some packages.
+pub fn doc_tests(path: &str, text: &str) -> Vec<String> {
+    let fences = text
+        .lines()
+        .map(str::trim)
+        .filter_map(|line| line.strip_prefix("/// ```").or(line.strip_prefix("//! ```")));
+    let tested = fences
+        .step_by(2)
+        .filter(|language| !["json", "sh", "text", "toml"].contains(language));
+    tested
+        .map(|_| format!("{path}: no test runs its example: add its package to tests/run.sh"))
+        .collect()
+}
+
+/// Finds the lines with which git marks a merge conflict.
+pub fn conflict_markers(path: &str, text: &str) -> Vec<String> {
+    lines_where(path, text, "finish the merge", |line| {
+        line == "=======" || matches!(line.split(' ').next(), Some("<<<<<<<" | "|||||||" | ">>>>>>>"))
+    })
 }
 
 /// Checks a package's Cargo.toml against the rules of the workspace.
@@ -297,7 +298,7 @@ pub fn member(path: &str, text: &str) -> Result<Vec<String>, String> {
 fn named_packages(path: &str, package: &str, dependencies: &[(String, &Value)]) -> Vec<String> {
     let Some((_, may)) = MAY_NAME.iter().find(|(name, _)| *name == package) else {
         return vec![format!(
-            "{path}: `{package}` has no place in the house: say in tests/support/rules.rs whom it may name"
+            "{path}: `{package}` has no place in the house: say in tests/tidy/src/rules.rs whom it may name"
         )];
     };
     let mut breaches = Vec::new();

@@ -10,7 +10,7 @@ use std::process::Command;
 
 const OBJECT: &str = "condition_variable.o";
 
-fn main() {
+pub fn main() {
     println!("cargo::rerun-if-env-changed=CXX");
     let is_native_gnu =
         var("TARGET").is_ok_and(|target| target.ends_with("linux-gnu") && var("HOST") == Ok(target));

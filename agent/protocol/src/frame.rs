@@ -14,8 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::gallery::{GalleryFile, PictureKind};
-use crate::machine::limits::DEFAULT_RESULT_BYTES;
+use crate::gallery::{GalleryFile, PictureKind};
 
 /// Largest body of a frame, in bytes: room for a result of [`MAX_RESULT_BYTES`] or a path of 4 KiB, and the other
 /// fields.
@@ -24,8 +23,12 @@ pub const MAX_FRAME_BYTES: usize = 128 * 1024;
 /// Size of the length field before each body, in bytes.
 pub const HEADER_BYTES: usize = 4;
 
-/// Largest result of one photo as compact JSON, in bytes. A [`Request`] may allow less.
-pub const MAX_RESULT_BYTES: usize = crate::machine::limits::MAX_RESULT_BYTES;
+/// Largest result of one photo as compact JSON, in bytes, even if the cluster would accept more. A [`Request`] may
+/// allow less.
+pub const MAX_RESULT_BYTES: usize = 64 * 1024;
+
+/// The limit on a result, in bytes, if the leader's first message (Welcome) sets none.
+pub const DEFAULT_RESULT_BYTES: usize = 16 * 1024;
 
 /// Longest message of a [`Failure`], in bytes; longer ones are truncated.
 pub const MAX_MESSAGE_BYTES: usize = 2 * 1024;

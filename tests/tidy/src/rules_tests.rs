@@ -52,9 +52,15 @@ fn a_lifted_ban_is_found() {
 }
 
 #[test]
-fn links_are_files_outside_code() {
-    let text = "[a](docs/A.md#part) and [b](https://b.example) `[c](no)` [d](#here)\n```\n[e](no)\n```\n[f](f.md \"F\")";
-    assert_eq!(links(text), [(1, "docs/A.md".to_owned()), (5, "f.md".to_owned())]);
+fn each_kind_of_conflict_marker_is_found() {
+    let text = "<<<<<<< HEAD\na\n||||||| base\n=======\nb\n>>>>>>> other\n|---|\n> a quote\n==========";
+    assert_eq!(conflict_markers("a.md", text).len(), 4);
+}
+
+#[test]
+fn only_examples_in_rust_are_doc_tests() {
+    let text = "//! ```text\n//! ```\n  /// ```\n  /// ```\n/// ```no_run\n/// ```";
+    assert_eq!(doc_tests("a.rs", text).len(), 2);
 }
 
 const LINTS: &str = "[lints]\nworkspace = true\n";

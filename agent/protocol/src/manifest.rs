@@ -4,6 +4,10 @@
 //! sha256 of the manifest itself is the version of the recogniser, and a job may ask for a certain version. Even a
 //! changed comment in the manifest makes a new version.
 
+mod check;
+mod export;
+mod settings;
+
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -12,10 +16,9 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 
-use super::check::check;
-pub use super::settings::{
-    ClassifierSettings, CommandSettings, DetectorSettings, ObjectsSettings, ReaderSettings, ShelfSettings,
-};
+use check::check;
+pub use export::Export;
+pub use settings::*;
 
 /// The manifest's file name in a recogniser's folder.
 pub const MANIFEST_FILE: &str = "manifest.toml";
@@ -68,7 +71,7 @@ fn field_prefix(field: &str) -> String {
 }
 
 impl ManifestError {
-    pub(super) fn new(file: &Path, field: &str, problem: impl Into<String>, fix: impl Into<String>) -> Self {
+    fn new(file: &Path, field: &str, problem: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             file: file.into(),
             field: field.into(),
@@ -152,22 +155,22 @@ impl Default for DefaultResources {
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Document {
-    pub(super) format: u32,
-    pub(super) name: String,
-    pub(super) kind: Kind,
+struct Document {
+    format: u32,
+    name: String,
+    kind: Kind,
     #[serde(default)]
-    pub(super) limits: Limits,
+    limits: Limits,
     #[serde(default)]
-    pub(super) resources: DefaultResources,
+    resources: DefaultResources,
     #[serde(default)]
-    pub(super) files: Vec<FileEntry>,
-    pub(super) classifier: Option<ClassifierSettings>,
-    pub(super) shelf: Option<ShelfSettings>,
-    pub(super) objects: Option<ObjectsSettings>,
-    pub(super) detector: Option<DetectorSettings>,
-    pub(super) reader: Option<ReaderSettings>,
-    pub(super) command: Option<CommandSettings>,
+    files: Vec<FileEntry>,
+    classifier: Option<ClassifierSettings>,
+    shelf: Option<ShelfSettings>,
+    objects: Option<ObjectsSettings>,
+    detector: Option<DetectorSettings>,
+    reader: Option<ReaderSettings>,
+    command: Option<CommandSettings>,
 }
 
 /// Settings specific to the kind of recogniser.
@@ -361,5 +364,4 @@ fn read_bounded(path: &Path, field: &str, max: u64) -> Result<Vec<u8>, ManifestE
 }
 
 #[cfg(test)]
-#[path = "manifest_tests.rs"]
 mod tests;
