@@ -49,7 +49,6 @@ DEMO := -p rebound -p rebound-agent
 # are any: a target directory outside the clone, and prebuilt libraries.
 ENV := if [ -f ../shared/tools/env.sh ]; then REBOUND_QUIET=1 source ../shared/tools/env.sh; fi;
 REBOUND := "$${CARGO_TARGET_DIR:-target}/release/rebound"
-NEXTEST := cargo nextest run $(CARGO_FLAGS) --workspace --tests
 PYTEST := "$$(bash deploy/setup.sh python --web | tail -n 1)" -m pytest
 
 .PHONY: help
@@ -122,17 +121,15 @@ test-build: test-tools
 
 .PHONY: test
 test: test-build ## Unit, script, simulation, process and browser tests; the README has the times
-	@$(ENV) bash tests/run.sh "$(CARGO_FLAGS)" $(PYTEST_FLAGS)
+	@$(ENV) bash tests/run.sh usual "$(CARGO_FLAGS)" $(PYTEST_FLAGS)
 
 .PHONY: test-extra
 test-extra: test-build ## What CI adds to make test: 60 seeds, short benchmarks and campaigns, random requests to the API, checks of Terraform files
-	@$(ENV) $(NEXTEST) -E "group(extra)"
-	@$(ENV) $(PYTEST) tests/web -m extra
-	@$(ENV) $(PYTEST) tests/aws -m extra
+	@$(ENV) bash tests/run.sh extra "$(CARGO_FLAGS)"
 
 .PHONY: test-rust
 test-rust: test-build ## The tests in Rust alone; ONLY=name chooses some
-	@$(ENV) $(NEXTEST) $(ONLY)
+	@$(ENV) cargo nextest run $(CARGO_FLAGS) --workspace --tests $(ONLY)
 
 .PHONY: test-aws
 test-aws: test-tools quick ## deploy/aws on an imitated AWS, from the first apply to the destroy, with machines in namespaces; as root

@@ -23,6 +23,7 @@ declare -A packages=([rebound-tidy]=1) lints=([lint-format]=1)
 while read -r file; do
   case "$file" in
     *.md | *.sh) ;;
+    Cargo.* | .config/* | rust-toolchain.toml) echo "check: $file concerns all packages: also run make lint test" ;;
     web/pages/* | web/tsconfig* | eslint.config.js | package*.json) lints[lint-pages]=1 ;;
     *.py | */pyproject.toml) lints[lint-python]=1 ;;
     tests/scripts/*) packages[rebound-core]=1 ;;
@@ -36,7 +37,7 @@ make "${!lints[@]}"
 selected=(-p rebound-client) targets=(--lib --bins) tests="none()"
 for package in "${!packages[@]}"; do
   selected+=(-p "$package")
-  tests+=" | (package(=$package) - kind(test) - group(extra))"
+  tests+=" | (package(=$package) - kind(test) - group(extra-*))"
 done
 cargo clippy "$@" "${selected[@]}" --all-targets -- -D warnings
 if [ -n "${packages[rebound-core]:-}" ]; then

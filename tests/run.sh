@@ -1,50 +1,60 @@
 #!/usr/bin/env bash
 # `make test`: runs the tests in Rust and in Python side by side, since many of them mostly wait. Then runs those that
-# need the machine alone. It lists the slowest tests, and those that were skipped.
+# need the machine alone. It lists the slowest tests, and those that were skipped. With `extra` it runs the tests of
+# `make test-extra` instead.
 #
-#   tests/run.sh "CARGO-FLAGS" [PYTEST-FLAGS…]
+#   tests/run.sh usual|extra "CARGO-FLAGS" [PYTEST-FLAGS…]
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
-read -ra cargo_flags <<<"$1"
-pytest_flags=("${@:2}")
+read -ra cargo_flags <<<"$2"
+pytest_flags=("${@:3}")
 python="$(bash deploy/setup.sh python --web | tail -n 1)" || exit
-work="$(mktemp -d)"
+work="$(mktemp -d)" || exit
+status=0
 export REBOUND_SKIPPED="$work/skipped"
 trap 'rm -rf -- "$work"' EXIT
 
 # part COMMAND…: runs a part of the tests, and notes its failure.
-part() { "$@" || echo "  $*" >>"$work/failed"; }
+part() { "$@" || { status=1; echo "  $*" >>"$work/failed"; }; }
 # --tests leaves out the examples, which have no tests. `make lint` checks that they compile.
 nextest() { cargo nextest run "${cargo_flags[@]}" --workspace --tests --status-level slow "$@"; }
 pytest() { "$python" -m pytest "$@" "${pytest_flags[@]}"; }
 
 times=target/nextest/default/junit.xml
 rm -f "$times"
-# A pipeline runs both sides at once, and unlike `&` it lets Ctrl-C reach both.
-{
-  part pytest tests/web -m "not extra" -n 2 --dist loadfile
-  part pytest tests/aws -m "not extra and not world" -n 2 --dist loadfile
-} >"$work/pytest" 2>&1 | {
-  part nextest -E "not group(alone) and not group(extra)" --test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 2))}"
-  # Only these packages have examples in their documentation; tests/tidy checks that.
-  part cargo test "${cargo_flags[@]}" -p rebound-client -p rebound-core --doc --quiet
-  echo "Waiting for the tests in Python."
-}
-cat "$work/pytest"
+if [ "$1" = extra ]; then
+  part nextest -E "group(extra-*)"
+  part pytest tests/web -m extra
+  part pytest tests/aws -m extra
+else
+  # A pipeline runs both sides at once, and unlike `&` it lets Ctrl-C reach both.
+  {
+    part pytest tests/web -m "not extra" -n 2 --dist loadfile
+    part pytest tests/aws -m "not extra and not world" -n 2 --dist loadfile
+    exit "$status"
+  } >"$work/pytest" 2>&1 | {
+    part nextest -E "not group(alone) and not group(extra-*)" --test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 2))}"
+    # Only these packages have examples in their documentation; tests/tidy checks that.
+    part cargo test "${cargo_flags[@]}" -p rebound-client -p rebound-core --doc --quiet
+    echo "Waiting for the tests in Python."
+    exit "$status"
+  } || status=1
+  cat "$work/pytest"part nextest -E "group(alone)" --profile alone
+fi
+
 if [ -f "$times" ]; then
   printf '\nThe slowest tests, in seconds (%s has all):\n' "$times"
   sed -nE 's/.*<testcase name="([^"]*)" classname="([^"]*)".* time="([0-9]+)[.0-9]*".*/  \3 \2 \1/p' "$times" | sort -rn | sed -n 1,20p
 fi
-part nextest -E "group(alone)" --profile alone
 
 if [ -s "$REBOUND_SKIPPED" ]; then
   printf '\nThese tests count as passed, but skipped some or all of their checks. REBOUND_REQUIRE=all makes them fail.\n'
   LC_ALL=C sort -u "$REBOUND_SKIPPED" | awk -F '\t' '$1 != reason { reason = $1; print "  " reason } { print "      " $2 }'
-elif [ ! -e "$work/failed" ]; then
+elif [ "$status" = 0 ]; then
   printf '\nNo test in Rust was skipped for lack of data, rights or programs.\n'
 fi
-if [ -e "$work/failed" ]; then
+if [ "$status" != 0 ]; then
   printf '\nThese parts FAILED:\n%s\n' "$(cat "$work/failed")"
   exit 1
 fi

@@ -100,7 +100,7 @@ def copy(to, planted, bugs):
     files |= {str(path.relative_to(HERE / "files")): path for path in (HERE / "files").rglob("*") if path.is_file()}
     entries = "".join(f"    ({quoted(bug)}, {quoted(what)}),\n" for bug, what in bugs.items())
     planted[BUGS] = f"pub const BUGS: &[(&str, &str)] = &[\n{entries}];\n"
-    if to.exists() and not (to / BUGS).exists():
+    if to.exists() and not any((to / path).exists() for path in (BUGS, BUGS.removeprefix("lib/"))):
         sys.exit(f"{to} is not a copy of the source: name a new folder")
     for old in [path for path in to.rglob("*") if path.is_file()]:
         if str(old.relative_to(to)) not in files.keys() | planted.keys():

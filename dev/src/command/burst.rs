@@ -113,14 +113,19 @@ pub async fn run(
     let killed_notes = notes.clone();
     drop(notes);
     let said = move |killed: &kills::Killed| drop(killed_notes.send(describe_kill(killed)));
-    let kills = kills::run(cluster, args, recorded, &stop, &said);
+    let kills = kills::run(cluster, args, recorded.clone(), &stop, &said);
     tokio::pin!(kills);
     let mut done = None;
     let kills = loop {
         tokio::select! {
             Some(line) = lines.recv() => ctx.out.note(&line),
-            kills = &mut kills => break kills?,
+            kills = &mut kills => break kills,
         }
+    };
+    // If the burst has ended, its own error comes first: it is why the kills failed.
+    let kills = match kills {
+        Err(failure) if recorded.has_changed().is_ok() => return Err(failure),
+        kills => kills,
     };
     let mut jobs = jobs;
     while done.is_none() {
@@ -133,6 +138,7 @@ pub async fn run(
     let burst = done
         .expect("just set")
         .map_err(|error| Failure::failed(format!("the client ended early: {error}")))??;
+    let kills = kills?;
     stop.send_replace(true);
     let probe = match probe {
         Some(probe) => probe

@@ -176,6 +176,7 @@ async fn kill_worker(cluster: &mut LocalCluster, progress: &Progress) -> Result<
             continue;
         };
         let Some((process, spool)) = cluster.agent(at) else {
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         };
         cluster.proxies.hold(process);
@@ -234,17 +235,25 @@ async fn restart_lagging_server(
         .map(|(_, status)| status.applied)
         .max()
         .unwrap_or(0);
-    let cut = async {
-        while cluster.leader(SERVER_WITHIN).await?.1.first_index <= had + 1 {
-            tokio::time::sleep(POLL_INTERVAL * 5).await;
-        }
-        Ok(())
-    };
-    progress
+    let cut = log_cut_beyond(cluster, had);
+    if let Err(ended) = progress
         .during("the log was cut behind the killed server", cut)
-        .await?;
+        .await
+    {
+        // The burst's last entries may still cause the cut.
+        let late = tokio::time::timeout(SERVER_WITHIN, log_cut_beyond(cluster, had));
+        late.await.map_err(|_| ended)??;
+    }
     cluster.start_server(place(name), false)?;
     cluster.await_caught_up(place(name), SERVER_WITHIN).await
+}
+
+/// Waits until the leader's log lacks the entry after `index`.
+async fn log_cut_beyond(cluster: &mut LocalCluster, index: u64) -> Result<(), Failure> {
+    while cluster.leader(SERVER_WITHIN).await?.1.first_index <= index + 1 {
+        tokio::time::sleep(POLL_INTERVAL * 5).await;
+    }
+    Ok(())
 }
 
 /// Waits until the cluster has declared the killed worker lost, then restarts it with its old spool. So the spooled
