@@ -60,6 +60,10 @@ for recogniser in "$HERE"/agent/recognisers/*/; do
   mkdir -p "$own/recognisers/$name"
   install -m 0644 "$recogniser"/* "$own/recognisers/$name/"
 done
+# Two recognisers read words with the same models. As hard links they are packed once.
+for model in det.onnx rec.onnx; do
+  if cmp -s "$own"/recognisers/shelf{-text,}/"$model"; then ln -f "$own"/recognisers/shelf{-text,}/"$model"; fi
+done
 mkdir -p "$own/licenses"
 install -m 0644 "$HERE"/LICENSE-* "$own/licenses/"
 install -m 0644 "$CACHE/onnxruntime/LICENSE" "$own/licenses/LICENSE-onnxruntime"
