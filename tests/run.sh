@@ -4,13 +4,13 @@
 # `make test-extra` instead.
 #
 #   tests/run.sh usual|extra "CARGO-FLAGS" [PYTEST-FLAGS…]
-set -uo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 read -ra cargo_flags <<<"$2"
 pytest_flags=("${@:3}")
-python="$(bash deploy/setup.sh python --web | tail -n 1)" || exit
-work="$(mktemp -d)" || exit
+python="$(bash deploy/setup.sh python --web | tail -n 1)"
+work="$(mktemp -d)"
 status=0
 export REBOUND_SKIPPED="$work/skipped"
 trap 'rm -rf -- "$work"' EXIT
@@ -40,7 +40,8 @@ else
     echo "Waiting for the tests in Python."
     exit "$status"
   } || status=1
-  cat "$work/pytest"part nextest -E "group(alone)" --profile alone
+  cat "$work/pytest"
+  part nextest -E "group(alone)" --profile alone
 fi
 
 if [ -f "$times" ]; then
