@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# `make test`: runs the tests in Rust and in Python side by side, since many of them mostly wait. Then runs those that
-# need the machine alone. It lists the slowest tests, and those that were skipped. With `extra` it runs the tests of
-# `make test-extra` instead.
+# `make test`: runs the tests in Rust, and then those in Python. It lists the slowest tests, and those that were
+# skipped. With `extra` it runs the tests of `make test-extra` instead.
 #
 #   tests/run.sh usual|extra "CARGO-FLAGS" [PYTEST-FLAGS…]
 set -euo pipefail
@@ -28,20 +27,12 @@ if [ "$1" = extra ]; then
   part pytest tests/web -m extra
   part pytest tests/aws -m extra
 else
-  # A pipeline runs both sides at once, and unlike `&` it lets Ctrl-C reach both.
-  {
-    part pytest tests/web -m "not extra" -n 2 --dist loadfile
-    part pytest tests/aws -m "not extra and not world" -n 2 --dist loadfile
-    exit "$status"
-  } >"$work/pytest" 2>&1 | {
-    part nextest -E "not group(alone) and not group(extra-*)" --test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 2))}"
-    # Only these packages have examples in their documentation; tests/tidy checks that.
-    part cargo test "${cargo_flags[@]}" -p rebound-client -p rebound-core --doc --quiet
-    echo "Waiting for the tests in Python."
-    exit "$status"
-  } || status=1
-  cat "$work/pytest"
-  part nextest -E "group(alone)" --profile alone
+  part nextest -E "not group(extra-*)" --test-threads "${NEXTEST_TEST_THREADS:-$(($(nproc) + 2))}"
+  # Only these packages have examples in their documentation; tests/tidy checks that.
+  part cargo test "${cargo_flags[@]}" -p rebound-client -p rebound-core --doc --quiet
+  # These come afterwards: beside the simulations, a browser on two slow cores stands still for many seconds.
+  part pytest tests/web -m "not extra" -n 2 --dist loadfile
+  part pytest tests/aws -m "not extra and not world" -n 2 --dist loadfile
 fi
 
 if [ -f "$times" ]; then

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from harness import PROGRAMS, ROOT, Cluster, need
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 AXE = ROOT / "node_modules/axe-core/axe.min.js"
 # Options of a browser context with the screen of a small phone, and with that of a laptop.
@@ -18,6 +18,9 @@ PHONE: dict[str, Any] = {
     "has_touch": True,
 }
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
+
+# A wait ends as soon as its condition holds. So a long limit costs nothing, and lets a slow machine pass.
+expect.set_options(timeout=60_000)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

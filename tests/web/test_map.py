@@ -32,7 +32,7 @@ window.fetch = async (...call) => {
 # Adds 10 000 machines in 100 pools to each live frame. A tenth of them changes its state in each second.
 ADD_MACHINES = """
 const parse = JSON.parse;
-let second = 0;
+window.second = 0;
 JSON.parse = (text) => {
   const frame = parse(text);
   if (!frame?.regions) return frame;
@@ -52,11 +52,6 @@ PAINTED = """canvas => {
   const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
   return data.filter((value, at) => at % 4 === 3 && value).length / (data.length / 4);
 }"""
-
-
-@pytest.fixture(autouse=True)
-def _patience() -> None:
-    expect.set_options(timeout=10_000)
 
 
 def open_map(page: Page, cluster: Cluster, role: str = "admin", environment: str = "default", view: str = "") -> None:
@@ -360,11 +355,13 @@ def test_ten_thousand_machines_leave_the_page_usable(cluster: Cluster, new_page:
     # Processor time, unlike the time on the clock, does not depend on what else the machine does.
     browser = page.context.new_cdp_session(page)
     browser.send("Performance.enable", {"timeDomain": "threadTicks"})
-    frames = ["20 noticed", "10 noticed"] * 3
-    for words in frames:
+    first = page.evaluate("second")
+    for words in ["20 noticed", "10 noticed"] * 3:
         machines.locator(f"canvas[aria-label$='{words}']").first.wait_for()
     metrics = browser.send("Performance.getMetrics")["metrics"]
-    seconds = next(one["value"] for one in metrics if one["name"] == "TaskDuration") / (len(frames) - 1)
+    # A slow test misses frames, so let the page count them.
+    frames = page.evaluate("second") - first
+    seconds = next(one["value"] for one in metrics if one["name"] == "TaskDuration") / frames
     print(f"a frame with 10 000 machines takes {seconds * 1000:.0f} ms")
     assert 0 < seconds < 0.2
     button(page, "Freeze").click()

@@ -108,7 +108,7 @@ def step(check_accessibility: Callable[[Page], None]) -> Step:
 
 
 def settle(page: Page) -> None:
-    expect(page.locator(".skeleton, [aria-busy=true]")).to_have_count(0, timeout=30_000)
+    expect(page.locator(".skeleton, [aria-busy=true]")).to_have_count(0)
 
 
 def sign_in(page: Page, cluster: Cluster, environment: str, address: str = "", role: str = "reader") -> None:

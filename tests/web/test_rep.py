@@ -169,7 +169,7 @@ def test_a_question_is_answered_with_a_tap_in_german_and_in_the_dark(
     step(page, "11-dunkel")
     page.get_by_role("button", name="Fertig").click()
     question = page.locator(".questions .task:has(.packs)").first
-    expect(question).to_contain_text("Ist ", timeout=30_000)
+    expect(question).to_contain_text("Ist ")
     question.scroll_into_view_if_needed()
     expect(question.locator("svg image").first).to_be_visible()
     step(page, "12-frage")

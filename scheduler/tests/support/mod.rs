@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
@@ -92,9 +93,20 @@ pub fn scratch() -> tempfile::TempDir {
 }
 
 pub struct Cluster {
-    dir: tempfile::TempDir,
+    dir: Arc<tempfile::TempDir>,
     configs: Vec<Config>,
     servers: Vec<Option<RunningServer>>,
+}
+
+/// Stops the servers that still run. RocksDB aborts a process that exits while one of its threads closes a database.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            let stops = self.servers.drain(..).flatten().map(RunningServer::stop);
+            let stopped = within("all servers to stop", futures_util::future::join_all(stops));
+            tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(stopped));
+        }
+    }
 }
 
 impl Cluster {
@@ -110,7 +122,7 @@ impl Cluster {
     /// Like [`Cluster::start_with`], with servers of the given build.
     pub async fn start_as(build: Build, change: impl Fn(&mut Config)) -> Cluster {
         telemetry::install();
-        let dir = scratch();
+        let dir = Arc::new(scratch());
         let mut configs = configs(dir.path());
         configs.iter_mut().for_each(change);
         let mut servers = Vec::new();
@@ -221,7 +233,7 @@ impl Cluster {
 
     /// Stops all servers. Returns their data directories, and the folder that contains them; dropping this folder
     /// deletes it.
-    pub async fn stop_all(mut self) -> (tempfile::TempDir, Vec<PathBuf>) {
+    pub async fn stop_all(mut self) -> (Arc<tempfile::TempDir>, Vec<PathBuf>) {
         // Stop the leader last. If it stopped earlier, it would hand leadership over, and the new leader would write an
         // entry that the old one never gets.
         let leader = self.leader().await;
@@ -231,7 +243,7 @@ impl Cluster {
             }
         }
         (
-            self.dir,
+            self.dir.clone(),
             self.configs
                 .iter()
                 .map(|config| config.data_dir.clone())
