@@ -10,6 +10,7 @@ use crate::price::Price;
 
 pub mod advice;
 pub mod export;
+mod families;
 
 /// Maximum number of products in a catalogue.
 pub const PRODUCTS_MAX: usize = 200_000;
@@ -70,6 +71,21 @@ pub struct Product {
     /// the pictures.
     #[serde(skip)]
     pub other_skus: Vec<String>,
+    /// The product's family; empty: [`Catalogue::families`] derives it from the name. Stored apart like the pictures.
+    #[serde(skip)]
+    pub family: String,
+}
+
+impl Product {
+    /// The product in words, for a recogniser that compares packs with text: its name, after its brand if the name lacks
+    /// that. Empty if it has neither.
+    pub fn caption(&self) -> String {
+        if self.name.to_lowercase().contains(&self.brand.to_lowercase()) {
+            self.name.clone()
+        } else {
+            format!("{} {}", self.brand, self.name).trim_end().to_owned()
+        }
+    }
 }
 
 /// A store.

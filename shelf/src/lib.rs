@@ -15,6 +15,7 @@ pub mod changes;
 pub mod geometry;
 pub mod import;
 pub mod language;
+pub mod look;
 pub mod merge;
 mod naming;
 pub mod pack;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::geometry::{Area, pixel};
+use crate::look::Look;
 
 /// What a recogniser saw on one photo. Agents record it as JSON of one of these kinds:
 ///
@@ -58,6 +59,14 @@ pub struct Object {
     /// Packs with the same number look the same on this photo; `None`: the pack looks like no other.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub group: Option<u32>,
+    /// What the pack looks like. Of a group, only one pack has it: see [`Recognised::look_of`].
+    #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "look")]
+    pub look: Option<Look>,
+}
+
+/// Skips what is no look. A customer's own recogniser may mean something else by this name.
+fn look<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Look>, D::Error> {
+    Ok(Look::deserialize(serde_json::Value::deserialize(from)?).ok())
 }
 
 /// A product whose picture looks like a pack.
@@ -103,6 +112,16 @@ impl Recognised {
     /// If the result is not a JSON object with fields of these types.
     pub fn parse(result: &[u8]) -> Result<Recognised, serde_json::Error> {
         serde_json::from_slice(result)
+    }
+
+    /// The look of the pack with this box, or else that of its group.
+    pub fn look_of(&self, area: Area) -> Option<&Look> {
+        let pack = self.objects.iter().find(|object| object.area == area)?;
+        let group = self
+            .objects
+            .iter()
+            .filter(|other| pack.group.is_some() && other.group == pack.group);
+        [pack].into_iter().chain(group).find_map(|one| one.look.as_ref())
     }
 
     /// True if the recogniser has compared how packs look, with a gallery or with each other.

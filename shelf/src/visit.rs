@@ -1,5 +1,7 @@
 //! The photos of one visit to a store: what a report is made of.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +36,10 @@ pub struct Visit {
     /// The rep's answers to actions, retakes and questions in earlier revisions of the report, oldest first. If one was
     /// answered several times, the latest answer counts.
     pub answers: Vec<Answer>,
+    /// The SKUs of the products that have a learnt picture.
+    pub taught: BTreeSet<String>,
+    /// The [`Report::range`](crate::report::Report::range) of the store's last visit; empty if there was none.
+    pub last: BTreeMap<String, bool>,
 }
 
 /// One photo of a visit.

@@ -28,6 +28,8 @@ pub enum PictureKind {
     PackShot,
     /// A part of a shelf photo that a rep has confirmed.
     Crop,
+    /// No picture, but the product's name as text in UTF-8.
+    Name,
 }
 
 /// One picture of a product, as a recogniser has described it.
@@ -86,7 +88,7 @@ impl Gallery {
         put(MAGIC)?;
         put(&length(self.entries.len(), MAX_ENTRIES)?)?;
         for entry in &self.entries {
-            put(&[u8::from(entry.kind == PictureKind::Crop)])?;
+            put(&[entry.kind as u8])?;
             for field in [entry.sku.as_bytes(), entry.picture.as_bytes(), &entry.descriptor] {
                 put(&length(field.len(), MAX_DESCRIPTOR_BYTES)?)?;
                 put(field)?;
@@ -104,6 +106,7 @@ fn entry(from: &mut impl Read) -> io::Result<Entry> {
     let kind = match array(from)? {
         [0] => PictureKind::PackShot,
         [1] => PictureKind::Crop,
+        [2] => PictureKind::Name,
         _ => return Err(invalid("it has a picture of an unknown kind")),
     };
     let text = |bytes| String::from_utf8(bytes).map_err(|_| invalid("it has a name that is not UTF-8"));

@@ -258,6 +258,11 @@ impl Manifest {
         self.kind == Kind::Shelf
     }
 
+    /// True if the recogniser also compares packs with the names of products, so that its gallery needs these.
+    pub fn describes_names(&self) -> bool {
+        self.uses_pictures() && self.files.iter().any(|file| file.role == "siglip-text")
+    }
+
     /// [`Manifest::digest`] in lower-case hex.
     pub fn digest_hex(&self) -> String {
         hex::encode(self.digest)

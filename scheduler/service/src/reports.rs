@@ -154,6 +154,8 @@ impl Reports {
             partial: state == VisitState::Partial || record.archived,
             replacements: view.jobs.iter().filter_map(replacement).collect(),
             reported: view.reported.clone(),
+            taught: Default::default(),
+            last: Default::default(),
             answers,
         };
         let ids = photos::PhotoIds::of(&view.jobs);

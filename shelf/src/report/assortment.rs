@@ -114,6 +114,17 @@ impl Report {
         self.sales_region.clone_from(&store.sales_region);
     }
 
+    /// The SKUs of the products that the store had (true), and of those that it lacked (false).
+    pub fn range(&self) -> BTreeMap<String, bool> {
+        let known = self
+            .assortment
+            .iter()
+            .filter(|one| matches!(one.status, Presence::Present | Presence::Missing));
+        known
+            .map(|one| (one.sku.clone(), one.status == Presence::Present))
+            .collect()
+    }
+
     /// The must-stock products that were not simply seen.
     fn stock_findings(&self) -> BTreeMap<&str, Presence> {
         let unchecked = self

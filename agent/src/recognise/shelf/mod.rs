@@ -162,7 +162,7 @@ impl Recogniser for Shelf {
     fn describe(&mut self, picture: &RgbImage, kind: PictureKind) -> Result<Vec<u8>, Failure> {
         let area = match kind {
             PictureKind::PackShot => describer::without_border(picture),
-            PictureKind::Crop => Area::whole(picture),
+            PictureKind::Crop | PictureKind::Name => Area::whole(picture),
         };
         Ok(self.describer.describe(picture, area)?.to_bytes())
     }
