@@ -2,6 +2,8 @@
 //!
 //! Lists refer to products by [`Product::sku`] and to stores by [`Store::store`].
 
+use std::collections::BTreeSet;
+
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +12,7 @@ use crate::price::Price;
 
 pub mod advice;
 pub mod export;
-mod families;
+pub mod families;
 
 /// Maximum number of products in a catalogue.
 pub const PRODUCTS_MAX: usize = 200_000;
@@ -41,6 +43,9 @@ pub struct Catalogue {
     pub planograms: Vec<Planogram>,
     pub targets: Vec<Target>,
     pub displays: Vec<DisplayRule>,
+    /// Pairs of [`Product::pictures`] that look alike, for [`Catalogue::families`].
+    #[serde(skip)]
+    pub alike: BTreeSet<[String; 2]>,
 }
 
 /// A product.
@@ -71,7 +76,7 @@ pub struct Product {
     /// the pictures.
     #[serde(skip)]
     pub other_skus: Vec<String>,
-    /// The product's family; empty: [`Catalogue::families`] derives it from the name. Stored apart like the pictures.
+    /// The family that the customer states; empty: [`Catalogue::families`] proposes one. Stored apart like the pictures.
     #[serde(skip)]
     pub family: String,
 }

@@ -83,6 +83,7 @@ impl Filled for Product {
             // Without the column, each product is the customer's own.
             (Field::Own, !self.own),
             (Field::Aliases, !self.aliases.is_empty()),
+            (Field::Family, !self.family.is_empty()),
         ])
     }
 }

@@ -6,7 +6,8 @@
 //! 1. a tuple of the language and the lists that all versions know;
 //! 2. the list of displays;
 //! 3. the products' pictures: one list of digests for each product, in the order of the products;
-//! 4. the stores' regions and groups, the rules that name one, and the products' other numbers.
+//! 4. the stores' regions and groups, the rules that name one, and the products' other numbers;
+//! 5. the products' stated families, and the pairs of pictures that look alike.
 //!
 //! Frames at the end are left out if they say nothing.
 //!
@@ -61,6 +62,7 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
         planograms,
         targets,
         displays,
+        alike,
     } = catalogue;
     let (must_stock, group_must_stock) = split(must_stock, |rule| &rule.scope);
     let (prices, group_prices) = split(prices, |rule| &rule.scope);
@@ -70,7 +72,10 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
         .map(|store| [&store.sales_region, &store.store_group]);
     let groups: Vec<_> = groups.collect();
     let other_skus: Vec<_> = products.iter().map(|product| &product.other_skus).collect();
-    let has_fourth = groups.iter().flatten().any(|name| !name.is_empty())
+    let families: Vec<_> = products.iter().map(|product| &product.family).collect();
+    let has_fifth = !alike.is_empty() || families.iter().any(|family| !family.is_empty());
+    let has_fourth = has_fifth
+        || groups.iter().flatten().any(|name| !name.is_empty())
         || other_skus.iter().any(|skus| !skus.is_empty())
         || group_must_stock.len() + group_prices.len() + group_displays.len() > 0;
     let has_third = has_fourth || catalogue.picture_count() > 0;
@@ -89,6 +94,9 @@ pub fn pack(catalogue: &Catalogue) -> Vec<u8> {
     if has_fourth {
         let fourth = (groups, group_must_stock, group_prices, group_displays, other_skus);
         packed = add_frame(packed, &fourth);
+    }
+    if has_fifth {
+        packed = add_frame(packed, &(families, alike));
     }
     packed
 }
@@ -133,12 +141,23 @@ pub fn unpack(packed: &[u8]) -> Result<Catalogue, Unpackable> {
         } else {
             take_frame(&mut rest)?
         },
+        ..Catalogue::default()
     };
     if !rest.is_empty() {
         add_pictures(&mut catalogue, take_frame(&mut rest)?)?;
     }
     if !rest.is_empty() {
         add_fourth(&mut catalogue, take_frame(&mut rest)?)?;
+    }
+    if !rest.is_empty() {
+        let families: Vec<String>;
+        (families, catalogue.alike) = take_frame(&mut rest)?;
+        if families.len() != catalogue.products.len() {
+            return Err(Unpackable::Damaged("its families do not fit its products".into()));
+        }
+        for (product, family) in catalogue.products.iter_mut().zip(families) {
+            product.family = family;
+        }
     }
     if !is_valid(&catalogue) {
         return Err(Unpackable::Damaged("its lists are too long or not sorted".into()));
@@ -309,6 +328,7 @@ mod tests {
                 displays: 2,
                 period,
             }],
+            ..Catalogue::default()
         }
     }
 
@@ -318,7 +338,7 @@ mod tests {
         catalogue
     }
 
-    /// A catalogue with a value in every field.
+    /// A catalogue with a value in every field of the first four frames.
     fn with_groups() -> Catalogue {
         let mut catalogue = with_pictures(1);
         catalogue.products[0].other_skus = vec!["13".into()];
@@ -336,6 +356,13 @@ mod tests {
             scope: Scope::Group("Large".into()),
             ..catalogue.displays[0].clone()
         });
+        catalogue
+    }
+
+    fn with_families() -> Catalogue {
+        let mut catalogue = with_groups();
+        catalogue.products[0].family = "Oat".into();
+        catalogue.alike.insert(["a".into(), "b".into()]);
         catalogue
     }
 
@@ -371,6 +398,7 @@ mod tests {
             "789c6364f5cb2f2ac960f5492c4a4f656481d02c060686464c8c8c5c46064666ba06c6ba06860c8c",
             "ac109560b9d54c5cccaea141a80aa09ad9bc0f6fcbc9c9634295646432340600fda4168c"
         );
+        let families = "789c6364f64f2c61644c644c0200099601ef";
         let without_displays = Catalogue {
             displays: Vec::new(),
             ..catalogue()
@@ -384,6 +412,10 @@ mod tests {
                 bytes(&[lists, displays, pictures, groups].concat()),
                 with_groups(),
             ),
+            (
+                bytes(&[lists, displays, pictures, groups, families].concat()),
+                with_families(),
+            ),
         ] {
             assert_eq!(unpack(&stored).unwrap(), catalogue);
             // The current code must produce the same content as the stored bytes. Only the compression may differ.
@@ -393,8 +425,8 @@ mod tests {
 
     #[test]
     fn lists_of_a_later_version_are_skipped() {
-        let packed = add_frame(pack(&with_groups()), &"a list that nobody knows yet");
-        assert_eq!(unpack(&packed).unwrap(), with_groups());
+        let packed = add_frame(pack(&with_families()), &"a list that nobody knows yet");
+        assert_eq!(unpack(&packed).unwrap(), with_families());
     }
 
     #[test]

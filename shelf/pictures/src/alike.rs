@@ -1,9 +1,10 @@
 //! Finds products whose pictures show the same design, such as one pack in two sizes. It needs no model: it compares
-//! colours on a coarse grid. Start with [`Signature`] and [`pairs`].
+//! colours on a coarse grid. Start with [`Signature`], [`pairs`] and [`note_alike`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use image::{RgbImage, imageops};
+use rebound_shelf::catalogue::Catalogue;
 
 /// The side of the grid, in cells.
 const GRID: usize = 12;
@@ -18,6 +19,9 @@ const DIFFERENCE_MAX: u32 = 17;
 const BORDER_TOLERANCE: u8 = 24;
 /// A row or column belongs to the border unless more than one in this many of its pixels differ.
 const SPECKS: u32 = 50;
+/// How many lookalikes of a picture are noted: the nearest among the first [`CANDIDATES_MAX`].
+const NOTED_MAX: usize = 3;
+const CANDIDATES_MAX: usize = 100;
 
 /// How a picture looks without its plain border, whatever its size.
 #[derive(Clone)]
@@ -104,9 +108,40 @@ pub fn pairs(mut pictures: Vec<(&str, &Signature)>) -> Vec<[String; 2]> {
     pairs.into_iter().map(|pair| pair.map(str::to_owned)).collect()
 }
 
+/// Notes which pictures of one brand look alike, so that [`Catalogue::families`] can join their products. `signatures`
+/// are by digest. What was noted about other pictures stays while the catalogue has them.
+pub fn note_alike(catalogue: &mut Catalogue, signatures: &BTreeMap<String, Signature>) {
+    let mut brands: BTreeMap<&str, BTreeMap<&String, &Signature>> = BTreeMap::new();
+    for product in &catalogue.products {
+        let known = product
+            .pictures
+            .iter()
+            .filter_map(|digest| signatures.get_key_value(digest));
+        brands.entry(&product.brand).or_default().extend(known);
+    }
+    let used: BTreeSet<&String> = catalogue.products.iter().flat_map(|one| &one.pictures).collect();
+    catalogue
+        .alike
+        .retain(|pair| pair.iter().all(|digest| used.contains(digest)));
+    for pictures in brands.into_values().map(Vec::from_iter) {
+        for (at, (digest, one)) in pictures.iter().enumerate() {
+            let alike = pictures[at + 1..]
+                .iter()
+                .filter(|(_, other)| one.looks_like(other));
+            let mut alike: Vec<_> = alike.take(CANDIDATES_MAX).collect();
+            alike.sort_by_cached_key(|(_, other)| mean_square(&one.cells, &other.cells));
+            let nearest = alike.into_iter().take(NOTED_MAX);
+            catalogue
+                .alike
+                .extend(nearest.map(|(other, _)| [*digest, *other].map(String::clone)));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use image::Rgb;
+    use rebound_shelf::catalogue::Product;
 
     use super::*;
 
@@ -130,6 +165,25 @@ mod tests {
         let green = pack(60, 2, [30, 220, 30]);
         let found = pairs(vec![("3", &green), ("2", &small), ("1", &large), ("3", &green)]);
         assert_eq!(found, [["1", "2"]]);
+    }
+
+    #[test]
+    fn alike_pictures_make_a_family_until_one_is_gone() {
+        let (mut catalogue, mut signatures) = (Catalogue::default(), BTreeMap::new());
+        for (name, red) in [("Honey", 220), ("HNY", 210), ("HON", 30)] {
+            signatures.insert(name.to_owned(), pack(60, 2, [red, 30, 30]));
+            catalogue.products.push(Product {
+                name: name.into(),
+                pictures: vec![name.into()],
+                ..Product::default()
+            });
+        }
+        note_alike(&mut catalogue, &signatures);
+        note_alike(&mut catalogue, &BTreeMap::new());
+        assert_eq!(catalogue.families(), ["Honey", "Honey", "HON"]);
+        catalogue.products.remove(0);
+        note_alike(&mut catalogue, &signatures);
+        assert!(catalogue.alike.is_empty());
     }
 
     #[test]

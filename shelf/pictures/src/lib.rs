@@ -4,7 +4,7 @@
 //! 2. `budget` leaves out what the limits have no room for.
 //! 3. [`read`] and [`Downloader`] load each picture, and `prepare` makes it small, upright and opaque.
 //! 4. The cluster's file store gets the pictures that it lacks.
-//! 5. `alike` finds products that their pictures cannot tell apart.
+//! 5. `alike` finds products that their pictures cannot tell apart, and notes pictures that may be of one family.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ mod load;
 mod prepare;
 mod store;
 
-use alike::Signature;
+pub use alike::{Signature, note_alike};
 pub use find::{FoundPictures, Source, find, find_uploaded};
 pub use load::{Downloader, read};
 pub use prepare::{crop, decode, jpeg, prepare, shrink, upright};
@@ -244,7 +244,7 @@ fn crashed(why: &tokio::task::JoinError) -> Unusable {
 }
 
 /// Finds products that look alike, among those with a picture that was just `read` and the others of their brands.
-async fn compare(catalogue: &Catalogue, read: Vec<Prepared>, store: &impl FileStore) -> Vec<[String; 2]> {
+async fn compare(catalogue: &mut Catalogue, read: Vec<Prepared>, store: &impl FileStore) -> Vec<[String; 2]> {
     let mut known: BTreeMap<String, Signature> =
         read.into_iter().map(|one| (one.digest, one.signature)).collect();
     let pictures = || {
@@ -269,5 +269,8 @@ async fn compare(catalogue: &Catalogue, read: Vec<Prepared>, store: &impl FileSt
         }
     }
     let all = pictures().filter_map(|(product, digest)| Some((product.sku.as_str(), known.get(digest)?)));
-    alike::pairs(all.collect())
+    let pairs = alike::pairs(all.collect());
+    drop(downloads);
+    note_alike(catalogue, &known);
+    pairs
 }

@@ -24,6 +24,7 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
                 given(one.height_mm),
                 own.to_owned(),
                 list(&one.aliases),
+                one.family.clone(),
             ];
             texts.into_iter().cloned().chain(rest).collect()
         })
@@ -97,6 +98,7 @@ pub fn files(catalogue: &Catalogue) -> Vec<File> {
                 Height,
                 Own,
                 Aliases,
+                Family,
             ],
             products,
         ),

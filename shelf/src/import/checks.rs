@@ -50,6 +50,7 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
         planograms,
         targets,
         displays,
+        alike: _,
     } = catalogue;
     let is_missing = |sku: &&str| catalogue.product(sku).is_none();
     let listed: BTreeSet<Scope> = stores.iter().flat_map(Store::scopes).collect();
@@ -74,6 +75,10 @@ pub fn check(catalogue: &Catalogue) -> Vec<Warning> {
     let places = planograms.iter().flat_map(|planogram| &planogram.places);
 
     let warnings = [
+        warning(
+            "families have many differing names; if they are categories, rename the column `family`",
+            catalogue.broad_families().into_iter(),
+        ),
         warning(
             "must-stock rules name a product that is not in the list of products",
             must_stock.iter().map(|rule| rule.sku.as_str()).filter(is_missing),

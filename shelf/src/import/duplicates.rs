@@ -165,6 +165,7 @@ impl Entry for Product {
         fill(&mut self.width_mm, &other.width_mm);
         fill(&mut self.height_mm, &other.height_mm);
         fill(&mut self.aliases, &other.aliases);
+        fill(&mut self.family, &other.family);
     }
 }
 

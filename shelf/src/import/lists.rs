@@ -308,6 +308,7 @@ fn product(cells: &Cells<'_>) -> Result<Product, FileError> {
         // Without a column that marks own products, assume that the customer lists only their own.
         own: !cells.columns.has(&[Field::Own]) || cells.yes(Field::Own)?,
         aliases: cells.texts(Field::Aliases)?,
+        family: cells.text(Field::Family)?,
         ..Product::default()
     })
 }

@@ -55,6 +55,9 @@ pub const LINK: &str =
 pub const BRAND: &str = "brand brandname marke markenname marque marca";
 pub const CATEGORY: &str = "category categoryname productgroup productcategory kategorie warengruppe \
      produktgruppe categorie rayon famille categoria familia warengrp";
+/// Names for one design in all its sizes. An ERP's `product family`, `famille` or `familia` is a category instead.
+pub const FAMILY: &str = "family familyname designfamily packfamily sizefamily packdesign baseproduct designfamilie \
+     packungsdesign basisprodukt basisartikel famillededesign produitdebase familiadediseno productobase";
 pub const SIZE: &str = "size packsize content netcontent grosse packungsgrosse inhalt fullmenge \
      contenance taille contenido tamano formato";
 pub const STORE_NUMBER: &str = "storenumber storeno storeid storecode shopnumber shopid outletnumber \

@@ -6,10 +6,11 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Out, clean};
 use rebound_shelf::catalogue::advice::{Advice, advise};
+use rebound_shelf::catalogue::families::Proposal;
 use rebound_shelf::import::{Warning, check};
 use serde::Serialize;
 
-/// How many products are printed for each problem. JSON has all.
+/// How many products are printed for each problem, and how many families. JSON has all.
 const LINES_MAX: usize = 30;
 
 #[derive(Serialize)]
@@ -19,6 +20,7 @@ struct CheckView {
     warnings: Vec<Warning>,
     /// The problems of must-stock products.
     products: Vec<Advice>,
+    families: Vec<Proposal>,
 }
 
 pub async fn run(ctx: &mut Context, revision: Option<u64>) -> Result<Exit, Failure> {
@@ -27,9 +29,11 @@ pub async fn run(ctx: &mut Context, revision: Option<u64>) -> Result<Exit, Failu
         revision,
         warnings: check(&catalogue),
         products: advise(&catalogue),
+        families: catalogue.proposed_families(),
     };
     ctx.out.one(&view, |out, view| {
         super::print_warnings(out, &view.warnings)?;
+        print_families(out, &view.families)?;
         if catalogue.must_stock.is_empty() {
             return out.line("The catalogue has no must-stock products.");
         }
@@ -58,11 +62,30 @@ fn print_group(out: &mut Out, group: &[Advice]) -> io::Result<()> {
             clean(&format!("{} {}{like}", one.sku, one.name))
         ))?;
     }
-    if group.len() > LINES_MAX {
-        out.line(&format!(
-            "  and {} more; `-o json` names all",
-            group.len() - LINES_MAX
-        ))?;
+    end_list(out, group.len())
+}
+
+/// Prints the proposed families, if there are any.
+pub fn print_families(out: &mut Out, families: &[Proposal]) -> io::Result<()> {
+    if families.is_empty() {
+        return Ok(());
+    }
+    out.line(&format!(
+        "Proposed families, each one design in several sizes or forms: {}",
+        families.len()
+    ))?;
+    out.line("To correct them, add a column `family`.")?;
+    for Proposal { family, skus } in families.iter().take(LINES_MAX) {
+        let more = if skus.len() > LINES_MAX { ", …" } else { "" };
+        let skus = skus[..skus.len().min(LINES_MAX)].join(", ");
+        out.line(&format!("  {}: {}{more}", clean(family), clean(&skus)))?;
+    }
+    end_list(out, families.len())
+}
+
+fn end_list(out: &mut Out, count: usize) -> io::Result<()> {
+    if count > LINES_MAX {
+        out.line(&format!("  and {} more; `-o json` names all", count - LINES_MAX))?;
     }
     out.line("")
 }

@@ -9,6 +9,7 @@ use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Format, Out, Table, clean, counted};
 use rebound_pictures::Outcome;
+use rebound_shelf::catalogue::families::Proposal;
 use rebound_shelf::changes::{Change, between};
 use rebound_shelf::import::{
     BadRows, DateOrder, Draft, EmptyCells, Encoding, File, Kind, Options, TableReport, Warning,
@@ -122,6 +123,8 @@ struct ImportView {
     warnings: Vec<Warning>,
     /// `None`: the import has neither products nor pictures.
     pictures: Option<Outcome>,
+    /// The proposed families; empty if the import has neither products nor pictures.
+    families: Vec<Proposal>,
 }
 
 pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
@@ -166,6 +169,7 @@ pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         changes,
         warnings,
         pictures: None,
+        families: Vec::new(),
     };
     let is_text = !matches!(ctx.out.format, Format::Json | Format::Jsonl);
     if is_text {
@@ -179,6 +183,7 @@ pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         view.pictures =
             Some(rebound_pictures::add(&mut after, &named, &args.pictures, &client, args.dry_run).await?);
         view.changes = between(&before, &after);
+        view.families = after.proposed_families();
     }
     let is_same = before == after;
     if !args.dry_run && !is_same {
@@ -188,6 +193,7 @@ pub async fn run(ctx: &mut Context, args: ImportArgs) -> Result<Exit, Failure> {
         if let Some(outcome) = &view.pictures {
             pictures::print_outcome(out, outcome, &after)?;
         }
+        super::check::print_families(out, &view.families)?;
         super::print_result(out, view.revision, is_same)
     })?;
     Ok(Exit::Ok)

@@ -48,7 +48,7 @@ fn catalogue(random: &mut SmallRng) -> Catalogue {
                 random,
                 &[vec![], vec!["Old; mild".to_owned(), "Sunny".to_owned()]],
             ),
-            family: String::new(),
+            family: text(random, &["", "Blue line", "=Gold"]),
             other_skus: Vec::from_iter(random.random_bool(0.2).then(|| format!("Z{number}"))),
             ..Product::default()
         });
