@@ -24,7 +24,7 @@ CLASSES = 3
 CROP = 320
 BATCH = 6
 # Training draws a new shelf every STEPS_FOR_SHELF steps, and takes its crops from the newest SHELVES.
-STEPS_FOR_SHELF = 2
+STEPS_FOR_SHELF = 4
 SHELVES = 96
 
 
@@ -63,17 +63,17 @@ class Finder(nn.Module):
             torch.from_numpy(np.stack(each)) for each in zip(*(t for _, t in crops), strict=True)
         )
         logits, distances = (each.permute(0, 2, 3, 1) for each in self.cells(pixels))
-        inside = kinds >= 0
+        inside, middle = weights > 0, kinds >= 0
         guess, truth = (distances * torch.tensor([-1, -1, 1, 1]))[inside], boxes[inside]
         misfit = ops.generalized_box_iou_loss(guess, truth)
-        wanted = torch.zeros_like(logits)
-        wanted[inside] = functional.one_hot(kinds[inside], CLASSES) * (1 - misfit.detach()).clamp(min=0.1)[:, None]
+        wanted, fit = torch.zeros_like(logits), (1 - misfit.detach()[middle[inside]]).clamp(min=0.1)
+        wanted[middle] = functional.one_hot(kinds[middle], CLASSES) * fit[:, None]
         weight = torch.where(wanted > 0, weights[..., None], counted)
         focal = (
             functional.binary_cross_entropy_with_logits(logits, wanted, reduction="none")
             * (logits.sigmoid() - wanted) ** 2
         )
-        return ((focal * weight).sum() + 2 * (misfit * weights[inside]).sum()) / weights[inside].sum().clamp(min=30)
+        return ((focal * weight).sum() + 2 * (misfit * weights[inside]).sum()) / weights[middle].sum().clamp(min=30)
 
 
 Targets = tuple[Boxes, NDArray[np.int64], Boxes, Boxes]
@@ -83,6 +83,7 @@ def targets(boxes: Boxes, classes: list[int], known: list[float]) -> Targets:
     """For each cell: its box around its centre, its class or -1, its weight, and how much each class counts there.
 
     The cells in the middle of a box must find it. Those around them count little, and all others must find nothing.
+    Cells further out learn the box too. If one of them fires, it then votes for the whole pack and not for a part.
     """
     side = CROP // STRIDE
     centres = (np.arange(side, dtype=np.float32) + 0.5) * STRIDE
@@ -97,12 +98,15 @@ def targets(boxes: Boxes, classes: list[int], known: list[float]) -> Targets:
         off_x, off_y = np.abs(x - (left + right) / 2), np.abs(y - (top + bottom) / 2)
         reach_x, reach_y = max(4.01, (right - left) * 0.2), max(4.01, (bottom - top) * 0.2)
         middle = (off_x < reach_x) & (off_y < reach_y)
-        if classes[at] == DOUBT or (right - left) * (bottom - top) < 0.4 * areas[at] or areas[at] < 90:
+        is_tiny = areas[at] < 90 or min(right - left, bottom - top) < 7
+        if classes[at] == DOUBT or (right - left) * (bottom - top) < 0.4 * areas[at] or is_tiny:
             counted[(off_x < reach_x * 1.6) & (off_y < reach_y * 1.6), classes[at] % DOUBT] = 0
             continue
         counted[(off_x < reach_x * 1.4) & (off_y < reach_y * 1.4), classes[at]] *= 0.2
-        around[middle] = cut - np.stack([x, y, x, y], -1)[middle]
-        kinds[middle], weights[middle] = classes[at], 2.5 / np.sqrt(max(1, middle.sum()))
+        inside = middle | ((off_x < (right - left) * 0.38) & (off_y < (bottom - top) * 0.38) & (kinds < 0))
+        around[inside] = cut - np.stack([x, y, x, y], -1)[inside]
+        weights[inside] = np.where(middle[inside], 2.5, 0.4) / np.sqrt(max(1, middle.sum()))
+        kinds[middle] = classes[at]
     return around, kinds, weights, counted
 
 
@@ -121,7 +125,7 @@ def any_crop(dice: random.Random, step: int, seed: int) -> tuple[Pixels, Targets
     elif source < 0.15 and rendered.count():
         shelf = rendered.shelf(dice.randrange(rendered.count()))
     else:
-        newest = step // STEPS_FOR_SHELF + 8
+        newest = step // STEPS_FOR_SHELF + 24
         shelf = drawn(seed * 10_000_000 + dice.randint(max(0, newest - SHELVES + 1), newest))
     height, width = shelf.picture.shape[:2]
     margin = min(CROP / zoom * 0.45, width / 2, height / 2)

@@ -12,19 +12,24 @@ from paint import WHOLE, Place, against, blob, clouds, colour, filled, grey, lit
 
 # For each form: how often it occurs, and the ranges of its height in cm and of its width divided by its height.
 FORMS = {
-    "box": (26, (10, 30), (0.4, 1.05)),
-    "flat": (14, (4, 13), (1.1, 3.6)),
-    "bag": (18, (13, 32), (0.5, 1.1)),
-    "pillow": (5, (6, 15), (1.1, 2.6)),
+    "box": (23, (10, 30), (0.4, 1.05)),
+    "flat": (12, (4, 13), (1.1, 3.6)),
+    "slab": (8, (2.4, 5), (2.8, 6.5)),
+    "tub": (11, (4, 9), (1.4, 3.0)),
+    "bag": (21, (13, 32), (0.5, 1.1)),
+    "pillow": (7, (4, 14), (1.1, 3.6)),
     "bottle": (15, (16, 33), (0.22, 0.45)),
     "can": (8, (8, 24), (0.28, 0.9)),
     "jar": (7, (8, 18), (0.5, 1.0)),
-    "cup": (3, (6, 13), (0.8, 1.7)),
+    "cup": (7, (6, 13), (0.8, 1.7)),
     "carton": (5, (16, 25), (0.3, 0.5)),
     "tube": (2, (13, 20), (0.25, 0.4)),
 }
 ROUND = ("bottle", "can", "jar", "cup", "tube")
 SOFT = ("bag", "pillow")
+ANGULAR = ("box", "flat", "slab", "carton")
+LIDDED = ("can", "jar", "cup", "tub")
+LOW = ("flat", "slab", "pillow", *LIDDED)
 
 
 @dataclass(frozen=True)
@@ -36,8 +41,10 @@ class Pack:
     height_cm: float
     face: Pixels
     mask: Pixels
-    # The print on the sides and the top.
     side: Pixels
+    top: Pixels
+    # The outline of its lid: 2 is a circle, 8 nearly a rectangle.
+    squareness: float
 
 
 def any_form(dice: random.Random) -> str:
@@ -156,6 +163,31 @@ def artwork(family: int, flavour: int, width: int, height: int, change: float) -
     return canvas
 
 
+def mislead(art: Pixels, dice: random.Random) -> None:
+    """Adds print that looks like a pack of its own: a panel, a band, framed pictures, or huge letters."""
+    height, width = art.shape[:2]
+    kind, share, solid = dice.randrange(5), dice.uniform(0.2, 0.5), np.full((1, 1), 255, np.uint8)
+    start = dice.choice([0, 1 - share, dice.uniform(0, 1 - share)])
+    place: Place = (
+        (start, 0, start + share, 1) if width > height * dice.uniform(0.6, 1.3) else (0, start, 1, start + share)
+    )
+    if kind < 2:
+        stamp(art, place, solid, artwork(dice.getrandbits(40), 0, 64, 64, 0))
+    elif kind == 2:
+        view = part(art, place)
+        view[:] = colour(dice)
+        headline(view, (0.1, 0.25, 0.9, 0.75), dice, word(dice), colour(dice), colour(dice))
+    elif kind == 3:
+        inset, count, top = artwork(dice.getrandbits(40), 0, 48, 64, 0), dice.randint(1, 3), dice.uniform(0.1, 0.5)
+        cv2.rectangle(inset, (0, 0), (47, 63), colour(dice), 3)
+        for at in range(count):
+            stamp(art, ((at + 0.18) / count, top, (at + 0.82) / count, top + 0.45), solid, inset)
+    elif width > height:
+        headline(art, (0.06, 0.15, 0.94, 0.4 + share), dice, word(dice), colour(dice), colour(dice))
+    else:
+        headline(art, (start, 0.1, start + share, 0.9), dice, np.rot90(word(dice)).copy(), colour(dice), colour(dice))
+
+
 def outline(form: str, dice: random.Random) -> tuple[list[float], list[float]]:
     """Heights from the top, and the pack's width at each of them, as shares."""
     between = dice.uniform
@@ -167,6 +199,9 @@ def outline(form: str, dice: random.Random) -> tuple[list[float], list[float]]:
         return [0, 0.14, 0.16, 0.26, 0.95, 1], [lid, lid, lid * 0.93, 1, 1, 0.85]
     if form in ("cup", "tube"):
         return [0, 0.1, 0.12, 1], [1, 1, 0.94, between(0.6, 0.85)]
+    if form == "tub":
+        rim, foot = between(0.08, 0.28), between(0.75, 0.95)
+        return [0, rim, rim + 0.02, 0.9, 1], [1, 1, 0.95, foot, foot - 0.06]
     if form in SOFT:
         return [0, 0.08, 0.3, 0.7, 0.92, 1], [
             between(0.8, 1),
@@ -185,35 +220,54 @@ def pack(family: int, flavour: int, form: str, side: int, change: float = 0) -> 
     height_cm, aspect = dice.uniform(*FORMS[form][1]), dice.uniform(*FORMS[form][2])
     width, height = round(side * min(1, aspect)), round(side / max(1, aspect))
     face = art = artwork(family, flavour, width, height, change)
+    if dice.random() < 0.35:
+        mislead(art, dice)
+    top = resized(art, 64, 48)
     body = tuple(int(each) for each in np.median(art[::8, ::8], (0, 1)))
     tone: Colour = (body[0], body[1], body[2])
     if form in ("bottle", "jar"):
         content = dice.choice([tone, tone, colour(dice), shaded(colour(dice), 0.4), grey(dice, 20, 230)])
-        face, label = filled(width, height, content), (0, dice.uniform(0.2, 0.5), 1, dice.uniform(0.78, 0.97))
+        face, label = filled(width, height, content), (0, dice.uniform(0.2, 0.45), 1, dice.uniform(0.6, 0.97))
         stamp(face, label, np.full((1, 1), 255, np.uint8), art)
         part(face, (0, 0, 1, dice.uniform(0.06, 0.17)))[:] = dice.choice([tone, colour(dice)])
-    elif form in ("can", "cup", "carton") and dice.random() < 0.8:
+    elif form in ("tub", "cup", "slab") and dice.random() < 0.7:
+        # Mostly pale plastic, on which little parts one pack from the next.
+        plastic, margin = (
+            dice.choice([tone, grey(dice, 200, 255), grey(dice, 200, 255)]),
+            dice.choice([0, 0, 0.1, 0.25]),
+        )
+        face, rim = filled(width, height, plastic), dice.uniform(0.08, 0.3)
+        band = (margin, rim, 1 - margin, dice.uniform(0.75, 1))
+        stamp(face, band, dice.choice([blob(dice), np.full((1, 1), 255, np.uint8), word(dice)]), art)
+        if form != "slab":
+            part(face, (0, 0, 1, rim))[:] = dice.choice([plastic, tone, colour(dice)])
+            stamp(face, (0, rim, 1, rim + 0.1), np.array([[dice.randint(30, 170)], [0]], np.uint8), (0, 0, 0))
+    elif form in ("can", "cup", "tub", "carton") and dice.random() < 0.8:
         lid = dice.choice([grey(dice, 130, 240), colour(dice), shaded(tone, 1.2)])
         part(face, (0, 0, 1, dice.uniform(0.03, 0.2)))[:] = lid
         if form == "carton":
             cv2.circle(face, (width // 2, height // 10), width // 6, colour(dice), -1, cv2.LINE_AA)
     across = np.linspace(-1, 1, width, dtype=np.float32)[None]
-    if form in ROUND:
+    if form in (*ROUND, "tub"):
         columns = ((np.arcsin(across * 0.9) / np.arcsin(0.9) + 1) * (width - 1) / 2).astype(int)[0]
         face = lit(np.ascontiguousarray(face[:, columns]), 1 - dice.uniform(0.15, 0.5) * np.abs(across) ** 3)
     widths = np.interp(np.linspace(0, 1, height), *outline(form, dice))
     mask = (np.abs(across) <= widths[:, None] + 1e-3).astype(np.uint8) * 255
     flank = filled(32, 64, tone)
     stamp(flank, (0.1, 0.1, 0.9, dice.uniform(0.3, 0.9)), np.full((1, 1), dice.choice([60, 255]), np.uint8), art)
-    return Pack(form, height_cm * aspect, height_cm, face, mask, flank)
+    if dice.random() < (0.8 if form in ("can", "jar") else 0.2):
+        top[:] = face[1, width // 2]
+    squareness = dice.choice([2, 3, 5, 8]) if form == "tub" else 2
+    return Pack(form, height_cm * aspect, height_cm, face, mask, flank, top, squareness)
 
 
 def handled(product: Pack, dice: random.Random, strength: float = 1) -> tuple[Pixels, Pixels]:
     """The face and mask of one pack on a shelf: a bag is crumpled, a bottle is turned, and both shine."""
     face, mask = product.face, product.mask
     height, width = mask.shape
-    if product.form in ROUND:
-        face = np.roll(face, int(dice.gauss(0, 0.09 * strength) * width), 1)
+    if product.form in ROUND or (product.form == "tub" and product.squareness == 2):
+        turn = 0.22 if product.form in ("cup", "tub") else 0.09
+        face = np.roll(face, int(dice.gauss(0, turn * strength) * width), 1)
         streak = np.exp(-(((np.linspace(-1, 1, width) - dice.uniform(-0.6, 0.6)) / 0.08) ** 2)).astype(np.float32)
         shine = streak[None] * (0.5 + clouds(dice, width, height, 2, 6)) * dice.uniform(0, 150) * strength
         return lit(face, np.ones((1, 1), np.float32), shine), mask

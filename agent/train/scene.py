@@ -12,6 +12,7 @@ import numpy as np
 
 import material
 import packs
+import poses
 import tags
 from material import Boxes, Colour, Pixels, resized
 from packs import Pack
@@ -30,6 +31,21 @@ class Scene:
     picture: Pixels
     boxes: Boxes
     classes: list[int]
+
+
+@dataclass
+class Placed:
+    """A pack on a board."""
+
+    product: Pack
+    # Its box if it stood at the shelf's front.
+    box: Box
+    depth: float
+    thickness: float
+    degrees: float
+    is_facing: bool
+    # Packs are drawn in this order.
+    order: tuple[float, float, int]
 
 
 def paste(canvas: Pixels, picture: Pixels, left: float, top: float, mask: Pixels | None = None) -> None:
@@ -76,10 +92,9 @@ class Compartment:
         self.found: list[tuple[Box, int]] = []
         # Where price tags belong, from the left.
         self.runs: list[float] = []
-        # The fronts of cardboard trays, each with the product that stands in it.
-        self.trays: list[tuple[Pack, Box]] = []
-        # The packs to draw: each with its box at the front, its depth, its thickness, and whether it is a facing.
-        self.standing: list[tuple[Pack, Box, float, float, bool]] = []
+        # Signs and the fronts of cardboard trays, each with the product behind it.
+        self.cards: list[tuple[Pack, Box]] = []
+        self.standing: list[Placed] = []
 
     def at(self, x: float, y: float, depth: float) -> tuple[float, float]:
         """Where a point at this depth appears."""
@@ -99,7 +114,7 @@ class Compartment:
                 form, family = dice.choice([form, form, *shop.forms]), dice.getrandbits(40)
             product = packs.pack(family, dice.randrange(99), form, int(min(200, max(64, 22 * shop.cm))))
             height = min(product.height_cm * shop.cm, self.height * random.Random(family).uniform(0.8, 0.99))
-            if form not in ("flat", "pillow", "cup", "can", "jar") and shop.is_dense:
+            if form not in packs.LOW and shop.is_dense:
                 height = max(height, self.height * random.Random(family).uniform(0.6, 0.9))
             width, count = height * product.width_cm / product.height_cm, dice.choice([1, 1, 2, 2, 2, 3, 3, 4, 6])
             self.runs.append(x + dice.choice([0, width * count * 0.3]))
@@ -116,28 +131,45 @@ class Compartment:
         """Places equal packs beside, on and behind each other. Returns where they end."""
         dice, shop = self.dice, self.shop
         is_soft = product.form in packs.SOFT
-        stacks = product.form in ("flat", "pillow", "cup", "can", "jar", "box") and dice.random() < 0.8
-        levels = max(1, min(5, int(self.height * 0.97 / height))) if stacks else 1
+        stacks = product.form in (*packs.LOW, "box") and dice.random() < 0.85
+        levels = max(1, min(dice.randint(3, 8), int(self.height * 0.97 / height))) if stacks else 1
         lift = self.height - height - shop.cm if is_soft and shop.has_hooks and levels == 1 else 0
         thickness = width if product.form in packs.ROUND else dice.uniform(4, 10) * shop.cm
         space = dice.uniform(-0.1, 0.03) if is_soft else dice.choice([0, 0.01, 0.02, 0.05, 0.12])
+        lean, overlap = 0.0, 0
+        if product.form in ("tub", "slab"):
+            thickness = width * dice.uniform(0.55, 1)
+        elif levels == 1 and product.form not in packs.ROUND and dice.random() < 0.25 * shop.mess:
+            # Shingled: each pack hides a part of its left or its right neighbour.
+            space, lean, overlap = -dice.uniform(0.1, 0.45), dice.gauss(0, 7), dice.choice([-1, 1])
         if dice.random() < shop.trayed and lift <= 0:
-            front = (
-                x,
-                self.height - height * dice.uniform(0.15, 0.36),
-                x + count * width * (1.02 + space),
-                self.height,
-            )
-            self.trays.append((product, front))
+            high, end = height * dice.uniform(0.15, 0.55), x + count * width * (1.02 + space)
+            for level in range(dice.choice([1, max(1, levels - 1)]) if height > 6 * shop.cm else 1):
+                self.cards.append(
+                    (product, (x, self.height - level * height - high, end, self.height - level * height))
+                )
+        elif dice.random() < 0.06:
+            left, high = x + dice.uniform(0, width), dice.uniform(4, 9) * shop.cm
+            top = dice.choice([0, self.height - high])
+            self.cards.append((product, (left, top, left + high * dice.uniform(1, 3), top + high)))
+        sway = shop.mess * (5 * min(1, height / width * 1.5) if is_soft else 1.2 if levels > 1 else 0.7)
         for _ in range(count):
-            depth = abs(dice.gauss(0, shop.mess * 2 * shop.cm)) + (thickness if dice.random() < 0.1 * shop.mess else 0)
+            depth = abs(dice.gauss(0, shop.mess * 2 * shop.cm))
+            if overlap:
+                depth = 0
+            elif dice.random() < 0.18 * shop.mess:
+                depth += thickness * dice.choice([1, 1, 2])
             tall = height * (dice.uniform(1 - 0.2 * shop.mess, 1) if is_soft else 1)
-            for behind in range(dice.choice([1, 2, 3, 3])):
-                for level in range(levels - (levels > 1 and dice.random() < 0.25)):
-                    left = x + dice.gauss(0, shop.mess * width * (0.02 + 0.05 * behind))
-                    bottom = self.height - max(0, lift) - level * tall
+            for behind in range(dice.choice([1, 2, 3, 3] if levels < 3 else [1, 2])):
+                deep = depth + behind * thickness * 1.05
+                for level in range(max(1, levels - dice.choice([0, 0, 0, 0, 1, 1, 2]))):
+                    left = x + dice.gauss(0, shop.mess * width * (0.03 + 0.05 * behind))
+                    bottom = self.height - max(0, lift) - level * tall * (0.85 if is_soft else 1)
                     box = (left, bottom - tall, left + width, bottom)
-                    self.standing.append((product, box, depth + behind * thickness * 1.05, thickness, behind == 0))
+                    order = (-deep // shop.cm, overlap * x or -abs(x - self.eye[0]), level)
+                    self.standing.append(
+                        Placed(product, box, deep, thickness, dice.gauss(lean, sway), behind == 0, order)
+                    )
             x += width * (1 + space + dice.uniform(0, 0.05) * shop.mess)
         return x + dice.uniform(0, 1.5) * shop.cm * shop.mess
 
@@ -152,65 +184,62 @@ class Compartment:
         ]:
             drape(self.canvas, dimmed(self.shop.board, light), [self.at(*a, deep), self.at(*b, deep), b, a])
 
-    def body(self, product: Pack, box: Box, depth: float, thickness: float, light: float) -> None:
-        """Draws the top and the side that the eye sees of a pack."""
-        left, top, right, bottom = box
-        if product.form in ("box", "flat", "carton"):
-            edge = left if self.eye[0] < left else right
-            for a, b, factor in [((edge, top), (edge, bottom), 0.6), ((left, top), (right, top), 1.05)]:
-                if (a[0] == b[0] and not left < self.eye[0] < right) or (a[0] != b[0] and self.eye[1] < top):
-                    corners = [
-                        self.at(*a, depth + thickness),
-                        self.at(*a, depth),
-                        self.at(*b, depth),
-                        self.at(*b, depth + thickness),
-                    ]
-                    drape(self.canvas, dimmed(product.side, light * factor), corners)
-        elif product.form in ("can", "jar", "cup") and self.eye[1] < top:
-            (x, near), (_, far) = self.at((left + right) / 2, top, depth), self.at(left, top, depth + thickness * 0.6)
-            lid = product.face[1, product.face.shape[1] // 2].tolist()
-            axes = int((right - left) * 0.45), int(near - far) // 2
-            cv2.ellipse(self.canvas, (int(x), int(near - axes[1] * 0.4)), axes, 0, 0, 360, shaded(lid, light * 1.1), -1)
+    def body(self, pack: Placed, light: float) -> None:
+        """Draws the top and the side that the eye sees of an angular pack."""
+        left, top, right, bottom = pack.box
+        near, far, edge = pack.depth, pack.depth + pack.thickness, left if self.eye[0] < left else right
+        if not left < self.eye[0] < right:
+            corners = [(edge, top, far), (edge, top, near), (edge, bottom, near), (edge, bottom, far)]
+            drape(self.canvas, dimmed(pack.product.side, light * 0.65), [self.at(*each) for each in corners])
+        if self.eye[1] < top:
+            corners = [(left, top, far), (right, top, far), (right, top, near), (left, top, near)]
+            drape(self.canvas, dimmed(pack.product.top, light * 1.05), [self.at(*each) for each in corners])
 
     def draw(self, lip: int) -> None:
         """Draws the packs from back to front, and notes those that can be seen above the rail's `lip`."""
         self.boards()
         dice, shop = self.dice, self.shop
-        self.standing.sort(key=lambda each: (-each[2] // shop.cm, -abs(each[1][0] - self.eye[0]), -each[1][1]))
+        self.standing.sort(key=lambda each: each.order)
         owner = np.zeros((self.height, self.width), np.uint8)
         drawn = []
-        for number, (product, box, depth, thickness, is_facing) in enumerate(self.standing):
+        for number, pack in enumerate(self.standing):
+            product, depth = pack.product, pack.depth
             light = dice.uniform(0.88, 1.05) * shop.dusk ** (depth / shop.cm / 10)
-            self.body(product, box, depth, thickness, light)
-            left, top, right, bottom = self.seen(box, depth)
+            if product.form in packs.ANGULAR and abs(pack.degrees) < 4:
+                self.body(pack, light)
+            left, top, right, bottom = self.seen(pack.box, depth)
             face, mask = packs.handled(product, dice) if depth < 12 * shop.cm else (product.face, product.mask)
             face = resized(face, right - left, bottom - top)
             mask = (resized(mask, right - left, bottom - top) > 127).view(np.uint8)
-            lean = dice.gauss(0, shop.mess * (5 if product.form in packs.SOFT else 0.7))
-            if abs(lean) > 1:
-                turn = cv2.getRotationMatrix2D((face.shape[1] / 2, face.shape[0] / 2), lean, 1 - abs(lean) / 200)
-                face = np.asarray(cv2.warpAffine(face, turn, face.shape[1::-1], borderMode=cv2.BORDER_REPLICATE))
-                mask = np.asarray(cv2.warpAffine(mask, turn, mask.shape[::-1]))
+            area, rise = int(mask.sum()), int(top - self.seen(pack.box, depth + pack.thickness)[1])
+            if product.form in packs.LIDDED and rise > 1:
+                face, mask = poses.with_lid(product, face, mask, rise)
+            middle = (left + right) / 2, bottom - len(mask) / 2
+            if abs(pack.degrees) > 1:
+                face, mask = poses.leaning(face, mask, pack.degrees)
+            left, top = middle[0] - mask.shape[1] / 2, middle[1] - len(mask) / 2
             paste(self.canvas, dimmed(face, light * shop.seam), left + 1, top + 1, mask)
             paste(self.canvas, dimmed(face, light), left, top, mask)
             mark = np.full_like(mask, number % 255 + 1)
             paste(owner, mark, left, top, mask)
-            drawn.append(((left, top, right, bottom), number % 255 + 1, int(mask.sum()), is_facing))
+            drawn.append(((left, top, left + mask.shape[1], top + len(mask)), number % 255 + 1, area, pack.is_facing))
         owner[self.height - lip :] = 0
-        for product, (left, top, right, bottom) in self.trays:
+        for product, (left, top, right, bottom) in self.cards:
             card = resized(product.face[: len(product.face) // 2], right - left, bottom - top)
             if dice.random() < 0.6:
                 card = tags.sign(dice, right - left, bottom - top)
+            elif dice.random() < 0.5:
+                card[:] = dice.choice([(170, 125, 80), grey(dice, 200, 250)])
             paste(self.canvas, card, left, top)
             paste(owner, np.zeros(card.shape[:2], np.uint8), left, top)
         for (left, top, right, bottom), number, area, is_facing in drawn:
             x, y = max(0, int(left)), max(0, int(top))
             shown = (owner[y : max(y, int(bottom) + 1), x : max(x, int(right) + 1)] == number).astype(np.uint8)
             share = int(shown.sum()) / max(1, area)
-            if share > (0.3 if is_facing else 0.6):
+            if share > (0.18 if is_facing else 0.6):
                 dx, dy, width, height = cv2.boundingRect(shown)
                 self.found.append(
-                    ((x + dx, y + dy, x + dx + width, y + dy + height), PACK if is_facing and share > 0.45 else DOUBT)
+                    ((x + dx, y + dy, x + dx + width, y + dy + height), PACK if is_facing and share > 0.3 else DOUBT)
                 )
         down = np.linspace(0, 1, self.height, dtype=np.float32)[:, None]
         self.canvas = lit(self.canvas, 1 - shop.shadow * (1 - down) ** 3)
@@ -302,7 +331,7 @@ class Shop:
         while floor - rail - top > 9 * self.cm:
             ceiling = max(top, int(floor - rail - usual * dice.uniform(0.75, 1.25) * self.cm))
             room = Compartment(self, left, ceiling, width, floor - rail - ceiling)
-            lip = int(self.cm * dice.choice([0, 0, 0.5, 2]))
+            lip = int(self.cm * dice.choice([0, 0, 0, 0.5, 2, 3.5]))
             room.stock()
             room.draw(lip)
             paste(self.picture, room.canvas, left, ceiling)

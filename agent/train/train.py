@@ -15,6 +15,7 @@ from torch import nn
 
 from describer import SIDE, Describer
 from finder import Finder
+from restore import restore
 
 # The learning rates of new and of pretrained layers, at their peak.
 RATES = {"finder": (2e-3, 3e-4), "describer": (1.5e-3, 1.2e-4)}
@@ -44,11 +45,13 @@ def export(model: nn.Module, path: Path) -> None:
     onnx.save(stored, path)
 
 
-def train(name: str, steps: int, seed: int, folder: Path) -> None:
+def train(name: str, steps: int, seed: int, folder: Path, start: Path | None) -> None:
     """Trains up to this many steps. The data of a step depends only on its number and the seed."""
     torch.manual_seed(seed)
     model = Finder() if name == "finder" else Describer()
     model.to(memory_format=torch.channels_last)
+    if start and isinstance(model, Finder):
+        restore(model, start, seed)
     pretrained = [each for each in model.backbone.parameters() if each.requires_grad]
     new = [each for key, each in model.named_parameters() if not key.startswith("backbone.")]
     optimiser = torch.optim.AdamW([{"params": new}, {"params": pretrained}], weight_decay=0, fused=True)
@@ -97,12 +100,15 @@ def main() -> None:
     parser.add_argument("--steps", type=int, required=True)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--out", type=Path, required=True, help="the folder for the saved state and the model")
+    parser.add_argument("--start", type=Path, help="a finder.onnx to go on from, instead of starting anew")
     args = parser.parse_args()
+    if args.start and args.model != "finder":
+        parser.error("--start is only for the finder")
     # One core for each model is faster than two cores for one after the other.
     torch.set_num_threads(1)
     cv2.setNumThreads(1)
     args.out.mkdir(parents=True, exist_ok=True)
-    train(args.model, args.steps, args.seed, args.out)
+    train(args.model, args.steps, args.seed, args.out, args.start)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ SIDE = 128
 
 def with_flank(product: Pack, face: Pixels, mask: Pixels, dice: random.Random, most: float) -> tuple[Pixels, Pixels]:
     """A box as seen from above and aside. Its top and side take at most `most` of its front's size."""
-    if product.form not in ("box", "flat", "carton"):
+    if product.form not in packs.ANGULAR:
         return face, mask
     height, width = mask.shape
     aside, above = (int(dice.uniform(0, most) * side) * (dice.random() < 0.6) for side in (width, height))
