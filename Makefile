@@ -156,12 +156,14 @@ test-long: test-tools quick ## Tests that take a minute or more each: markets on
 	@$(ENV) REBOUND_API_EXAMPLES=20 $(PYTEST) tests/web/test_schema.py
 
 .PHONY: package
-package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/package; built anew from scratch, so that it can be repeated
+package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/package; built anew, so that it can be repeated; WITH=shelf-large adds that recogniser
 	@echo "package: compiles all programs apart from other builds, and packs them."
 	@command -v age >/dev/null || { echo "package: the archive contains age; install it first (apt install age)" >&2; exit 1; }
+	@[[ "$(WITH)" =~ ^(shelf-large)?$$ ]] || { echo "package: WITH can only be shelf-large" >&2; exit 1; }
 	@$(ENV) target="$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/package"; \
 		CARGO_INCREMENTAL=0 cargo build $(SHIP) --workspace --bins --target-dir "$$target" && \
-		bash deploy/package.sh "$$target/release" "$${OUT:-$$target}"
+		$(if $(WITH),"$$target/release/rebound-agent" fetch $(WITH) --recognisers agent/recognisers $(if $(FROM),--from "$(FROM)") &&) \
+		bash deploy/package.sh $(if $(WITH),--with agent/recognisers/$(WITH)) "$$target/release" "$${OUT:-$$target}"
 
 .PHONY: proto
 proto: setup ## Writes the code and the descriptors in proto/src anew from the .proto files
@@ -352,7 +354,7 @@ train: setup ## Trains the two models of shelf with SEED=1, and puts them in pla
 		$(REBOUND) photos render --visit --out "$$out/rendered" --count 26 --seed 900000 --quiet; \
 	fi; \
 	export DATA="$(DATA)" RENDERED="$$out/rendered" MALLOC_MMAP_THRESHOLD_=4000000000 MALLOC_TRIM_THRESHOLD_=4000000000; \
-	printf '%s\n' "finder --steps $(FINDER_STEPS)" "describer --steps $(DESCRIBER_STEPS)" \
+	printf '%s\n' "finder --steps $(FINDER_STEPS)$(if $(FINDER_START), --start $(FINDER_START))" "describer --steps $(DESCRIBER_STEPS)" \
 		| xargs -P 2 -L 1 "$$python" agent/train/train.py --seed $(SEED) --out "$$out"; \
 	"$$python" agent/train/install.py "$$out"
 

@@ -3,21 +3,34 @@
 # except rebound-trials. If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
 # folder /opt/rebound. The programs' symbols go into an archive of their own. Each output gets a file with its checksum.
 #
-#   deploy/package.sh [--for-tests] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
+#   deploy/package.sh [--for-tests] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
 #
 # It builds nothing. It fails if a program would not run on Amazon Linux 2023. With --for-tests it takes seconds: it
-# skips that check, the symbols and the package, and compresses little.
+# skips that check, the symbols and the package, and compresses little. The recogniser shelf-large is packed only if
+# --with names its folder.
 #
 # To get identical packages from identical files, it sorts names, sets all time stamps to the time of the commit, and
 # makes root the owner of everything.
 set -euo pipefail
 
 for_tests=false level=9
-if [ "${1:-}" = --for-tests ]; then
-  for_tests=true level=1
+recognisers=()
+while [ $# -gt 2 ]; do
+  case "$1" in
+    --for-tests) for_tests=true level=1 ;;
+    --with)
+      shift
+      [ -f "$1/manifest.toml" ] || {
+        echo "$1 is no recogniser: it has no manifest.toml. \`rebound-agent fetch shelf-large\` makes that one." >&2
+        exit 1
+      }
+      recognisers+=("$1")
+      ;;
+    *) break ;;
+  esac
   shift
-fi
-[ $# = 2 ] || { echo "usage: $0 [--for-tests] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER" >&2; exit 2; }
+done
+[ $# = 2 ] || { echo "usage: $0 [--for-tests] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER" >&2; exit 2; }
 readonly PROGRAMS="$1" OUT="$2"
 readonly HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 readonly CACHE="${XDG_CACHE_HOME:-$HOME/.cache}/rebound"
@@ -56,13 +69,17 @@ fi
 install -m 0755 "$HERE/deploy/aws/ship_logs.py" "$own/ship-logs"
 install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
 for recogniser in "$HERE"/agent/recognisers/*/; do
+  [ "$(basename "$recogniser")" = shelf-large ] || recognisers=("$recogniser" "${recognisers[@]}")
+done
+for recogniser in "${recognisers[@]}"; do
   name="$(basename "$recogniser")"
   mkdir -p "$own/recognisers/$name"
   install -m 0644 "$recogniser"/* "$own/recognisers/$name/"
 done
-# Two recognisers read words with the same models. As hard links they are packed once.
-for model in det.onnx rec.onnx; do
-  if cmp -s "$own"/recognisers/shelf{-text,}/"$model"; then ln -f "$own"/recognisers/shelf{-text,}/"$model"; fi
+# Other recognisers share models with shelf. As hard links they are packed once.
+for model in "$own"/recognisers/*/*.onnx; do
+  shared="$own/recognisers/shelf/${model##*/}"
+  if [ "$model" != "$shared" ] && cmp -s "$shared" "$model"; then ln -f "$shared" "$model"; fi
 done
 mkdir -p "$own/licenses"
 install -m 0644 "$HERE"/LICENSE-* "$own/licenses/"
@@ -122,7 +139,7 @@ Priority: optional
 Installed-Size: $(du -sk --apparent-size "$root/opt" "$root/usr" | awk '{ sum += $1 } END { print sum }')
 Description: photo recognition in bursts, on the cheapest machines that are in time
  A scheduler replicated with Raft gives photos to workers, and buys spot or
- on-demand machines for them. This package has the server, the worker with two
+ on-demand machines for them. This package has the server, the worker with its
  recognisers, the operators' commands and the cost simulator.
 CONTROL
 find "$root" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +

@@ -1,5 +1,6 @@
 """What a package may hold: programs that run on Amazon Linux 2023, and a manual that needs no sources."""
 
+import os
 import re
 import subprocess
 import sys
@@ -43,3 +44,35 @@ def test_the_installed_manual_has_no_dead_link(tmp_path):
     }
     assert {tmp_path / "MONITORING.md", tmp_path / "source/deploy/aws/README.md"} <= targets
     assert [path for path in targets if not (path.exists() and path.is_relative_to(tmp_path))] == []
+
+
+def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path):
+    """Packs a clone in which programs and models are stand-ins."""
+    for path in [*ROOT.glob("LICENSE-*"), ROOT / "Cargo.toml", ROOT / "deploy", ROOT / "web"]:
+        (tmp_path / path.name).symlink_to(path)
+    for name in ("shelf", "shelf-large"):
+        folder = tmp_path / "agent/recognisers" / name
+        folder.mkdir(parents=True)
+        for file, content in {"manifest.toml": name, "finder.onnx": "shared", "describer.onnx": name}.items():
+            (folder / file).write_text(content)
+    for name in "age age-keygen strip python3 rebound rebound-agent rebound-ec2 rebound-pricer rebound-sim".split():
+        (tmp_path / name).write_text('#!/bin/sh\n[ "$1" != man ] || install -D /dev/null "$2/rebound.1"\n')
+        (tmp_path / name).chmod(0o755)
+
+    def package(*options):
+        command = ["bash", tmp_path / "deploy/package.sh", "--for-tests", *options, tmp_path, tmp_path / "out"]
+        settings = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOURCE_DATE_EPOCH": "1", "AGE_LICENSE": os.devnull}
+        return subprocess.run(command, env=os.environ | settings, capture_output=True, text=True)
+
+    def on_worker(packed):
+        assert packed.returncode == 0, packed.stderr
+        paths = re.findall(r" ((?:opt|usr)/\S+)", (ROOT / "deploy/aws/user-data/worker.sh").read_text())
+        subprocess.run(["tar", "-xzf", packed.stdout.strip(), "-C", tmp_path, *paths], check=True)
+        return sorted((tmp_path / "opt/rebound/recognisers").iterdir())
+
+    assert [folder.name for folder in on_worker(package())] == ["shelf"]
+    small, large = on_worker(package("--with", tmp_path / "agent/recognisers/shelf-large"))
+    assert (large / "finder.onnx").samefile(small / "finder.onnx")
+    assert (large / "describer.onnx").read_text() == "shelf-large"
+    refused = package("--with", tmp_path / "missing")
+    assert refused.returncode == 1 and "rebound-agent fetch shelf-large" in refused.stderr
