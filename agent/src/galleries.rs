@@ -36,7 +36,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(2);
 const LOSSES_MAX: u32 = 3;
 
 /// A run's gallery, or `None` if its environment has no pictures; or why there is no answer.
-type SearchResult = Result<Option<Arc<CachedGallery>>, Failure>;
+type SearchResult = Result<Option<CachedGallery>, Failure>;
 /// Gets [`SearchResult`] when the search has ended. The search stops asking when the last receiver is dropped.
 type Search = watch::Receiver<Option<SearchResult>>;
 
@@ -58,10 +58,10 @@ struct Shared {
     unsent: Mutex<Option<PendingUpload>>,
 }
 
-/// The gallery of one photo, if it has one. The gallery's file stays until this is dropped.
+/// The gallery of one photo, if it has one. The gallery's files stay until this is dropped.
 #[derive(Default)]
 pub struct SelectedGallery {
-    file: Option<Arc<CachedGallery>>,
+    file: Option<CachedGallery>,
     _search: Option<Arc<Search>>,
 }
 
@@ -166,7 +166,7 @@ impl Shared {
         remote: &Remote,
         manifest: &Manifest,
         tell: &watch::Sender<Option<SearchResult>>,
-    ) -> Result<Option<Arc<CachedGallery>>, Status> {
+    ) -> Result<Option<CachedGallery>, Status> {
         let builder = Builder {
             shared: self,
             remote,
@@ -197,7 +197,14 @@ impl Shared {
                 },
                 Ok(Next::Wait(_)) => None,
                 Ok(Next::Cut(order)) => Some(News::Cut(leased(remote, builder.cut(order)).await?)),
-                Ok(Next::Build(order)) => Some(News::Built(leased(remote, builder.build(order)).await?)),
+                Ok(Next::Build(order)) => {
+                    let news = if order.layered {
+                        News::BuiltLayered
+                    } else {
+                        News::Built
+                    };
+                    Some(news(leased(remote, builder.build(order)).await?))
+                }
             };
         }
     }

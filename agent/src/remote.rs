@@ -57,6 +57,7 @@ impl Remote {
     pub(crate) fn for_recogniser(mut self, manifest: &Manifest) -> Remote {
         self.request.recogniser.clone_from(&manifest.name);
         self.request.recogniser_digest = manifest.digest_hex();
+        (self.request.layered, self.request.names) = (true, manifest.describes_names());
         self
     }
 

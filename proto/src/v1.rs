@@ -10102,6 +10102,7 @@ pub struct PicturesReply {
 pub struct LearntPicture {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
+    /// Empty: the pack is not in the catalogue.
     #[prost(string, tag = "2")]
     pub sku: ::prost::alloc::string::String,
     /// The SHA-256 of the picture in the file store, in hex; empty: no worker has cut it out yet.
@@ -10394,6 +10395,62 @@ pub struct NamePackReply {
     /// The `id` of the learnt picture.
     #[prost(string, tag = "1")]
     pub learnt: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackGroupsRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// How many groups to return at most: 1 to 200; 0 means 200.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PackGroupsReply {
+    /// The largest first.
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<PackGroup>,
+    /// How many groups there are, and how many packs they have.
+    #[prost(uint32, tag = "2")]
+    pub total_groups: u32,
+    #[prost(uint32, tag = "3")]
+    pub total_packs: u32,
+    /// How many packs are in no group, because their photos were not uploaded or are deleted.
+    #[prost(uint32, tag = "4")]
+    pub without_photo: u32,
+}
+/// Packs that look alike.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PackGroup {
+    /// Up to 5 varied packs to learn from. All packs of the group look like the first.
+    #[prost(message, repeated, tag = "1")]
+    pub samples: ::prost::alloc::vec::Vec<UnknownPack>,
+    /// How many packs the group has, and in how many visits. A pack on two photos of a visit counts once.
+    #[prost(uint32, tag = "2")]
+    pub packs: u32,
+    #[prost(uint32, tag = "3")]
+    pub visits: u32,
+    /// Up to 4 products that the packs may be, the likeliest first.
+    #[prost(message, repeated, tag = "4")]
+    pub candidates: ::prost::alloc::vec::Vec<CatalogueProduct>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NamePacksRequest {
+    #[prost(uint64, tag = "1")]
+    pub timeout_us: u64,
+    /// 1 to 5 facings, each in the newest stored report of its visit.
+    #[prost(message, repeated, tag = "2")]
+    pub places: ::prost::alloc::vec::Vec<PackPlace>,
+    /// Exactly one of these two must be set.
+    #[prost(string, tag = "3")]
+    pub sku: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub not_in_catalogue: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NamePacksReply {
+    /// The `id` of the learnt picture of each place. `RemovePictures` takes the answer back.
+    #[prost(string, repeated, tag = "1")]
+    pub learnt: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -10925,6 +10982,53 @@ pub mod shelf_client {
             req.extensions_mut().insert(GrpcMethod::new("rebound.v1.Shelf", "NamePack"));
             self.inner.unary(req, path, codec).await
         }
+        /// Groups the unknown and doubtful packs of recent visits by their look. Packs that look like a named one are left out.
+        pub async fn pack_groups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PackGroupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PackGroupsReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/PackGroups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "PackGroups"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Like `NamePack`, for the samples of a group. It can also say that the catalogue lacks their product.
+        pub async fn name_packs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NamePacksRequest>,
+        ) -> std::result::Result<tonic::Response<super::NamePacksReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/rebound.v1.Shelf/NamePacks",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("rebound.v1.Shelf", "NamePacks"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Removes learnt pictures. The answers that they came from stay.
         pub async fn remove_pictures(
             &mut self,
@@ -11137,6 +11241,16 @@ pub mod shelf_server {
             &self,
             request: tonic::Request<super::NamePackRequest>,
         ) -> std::result::Result<tonic::Response<super::NamePackReply>, tonic::Status>;
+        /// Groups the unknown and doubtful packs of recent visits by their look. Packs that look like a named one are left out.
+        async fn pack_groups(
+            &self,
+            request: tonic::Request<super::PackGroupsRequest>,
+        ) -> std::result::Result<tonic::Response<super::PackGroupsReply>, tonic::Status>;
+        /// Like `NamePack`, for the samples of a group. It can also say that the catalogue lacks their product.
+        async fn name_packs(
+            &self,
+            request: tonic::Request<super::NamePacksRequest>,
+        ) -> std::result::Result<tonic::Response<super::NamePacksReply>, tonic::Status>;
         /// Removes learnt pictures. The answers that they came from stay.
         async fn remove_pictures(
             &self,
@@ -12023,6 +12137,92 @@ pub mod shelf_server {
                     };
                     Box::pin(fut)
                 }
+                "/rebound.v1.Shelf/PackGroups" => {
+                    #[allow(non_camel_case_types)]
+                    struct PackGroupsSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::PackGroupsRequest>
+                    for PackGroupsSvc<T> {
+                        type Response = super::PackGroupsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PackGroupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::pack_groups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PackGroupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/rebound.v1.Shelf/NamePacks" => {
+                    #[allow(non_camel_case_types)]
+                    struct NamePacksSvc<T: Shelf>(pub Arc<T>);
+                    impl<T: Shelf> tonic::server::UnaryService<super::NamePacksRequest>
+                    for NamePacksSvc<T> {
+                        type Response = super::NamePacksReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NamePacksRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shelf>::name_packs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NamePacksSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/rebound.v1.Shelf/RemovePictures" => {
                     #[allow(non_camel_case_types)]
                     struct RemovePicturesSvc<T: Shelf>(pub Arc<T>);
@@ -12284,7 +12484,7 @@ pub struct GalleriesReply {
     #[prost(message, repeated, tag = "1")]
     pub galleries: ::prost::alloc::vec::Vec<Gallery>,
 }
-/// A finished gallery: a file with one descriptor for each picture of an environment.
+/// A finished gallery: one descriptor for each picture of an environment.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Gallery {
     #[prost(string, tag = "1")]
@@ -12306,6 +12506,9 @@ pub struct Gallery {
     /// Set in `GalleriesReply` only.
     #[prost(uint64, tag = "7")]
     pub at_us: u64,
+    /// If the file `digest` has only changes: the digests of the layers below it, the lowest first. At most 16.
+    #[prost(string, repeated, tag = "8")]
+    pub bases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Why a gallery lacks a picture.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12353,8 +12556,14 @@ pub struct GalleryRequest {
     /// The digest of the recogniser's manifest, in hex.
     #[prost(string, tag = "3")]
     pub recogniser_digest: ::prost::alloc::string::String,
+    /// True: the worker knows galleries in layers, and crops without a SKU. Other workers get a gallery of their own.
+    #[prost(bool, tag = "10")]
+    pub layered: bool,
+    /// With `layered`: the gallery must also have the names of the products.
+    #[prost(bool, tag = "11")]
+    pub names: bool,
     /// What has happened since the last reply, if anything.
-    #[prost(oneof = "gallery_request::News", tags = "4, 5, 6, 7, 8")]
+    #[prost(oneof = "gallery_request::News", tags = "4, 5, 6, 7, 8, 9")]
     pub news: ::core::option::Option<gallery_request::News>,
 }
 /// Nested message and enum types in `GalleryRequest`.
@@ -12369,12 +12578,15 @@ pub mod gallery_request {
         Cut(super::CropsCut),
         #[prost(message, tag = "6")]
         Built(super::GalleryBuilt),
-        /// The file store does not have the gallery with this digest.
+        /// The file store does not have the gallery with this digest, or a layer below it.
         #[prost(string, tag = "7")]
         Lost(::prost::alloc::string::String),
         /// From a server: the worker wants the uploaded photo with this URI, to cut a crop. The reply is `wait`, or an error.
         #[prost(string, tag = "8")]
         Cutting(::prost::alloc::string::String),
+        /// Like `built`, for an order with `layered`. A server that knows no layers skips this, and orders a gallery anew.
+        #[prost(message, tag = "9")]
+        BuiltLayered(super::GalleryBuilt),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -12445,9 +12657,13 @@ pub struct BuildGallery {
     pub previous: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "3")]
     pub pictures: ::prost::alloc::vec::Vec<GalleryPicture>,
+    /// True: the new gallery may be a layer on `previous`, or on one of its bases.
+    #[prost(bool, tag = "4")]
+    pub layered: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GalleryPicture {
+    /// Empty: a pack that is not in the catalogue.
     #[prost(string, tag = "1")]
     pub sku: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -12455,6 +12671,9 @@ pub struct GalleryPicture {
     /// True: a crop of a shelf photo. False: a pack shot.
     #[prost(bool, tag = "3")]
     pub crop: bool,
+    /// If not empty, this text is described in place of a picture. `digest` is its sha256, and names no file.
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GalleryBuilt {

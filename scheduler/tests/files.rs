@@ -203,6 +203,7 @@ async fn ask(cluster: &Cluster, at: usize, claim: &v1::Claim, news: Option<News>
         recogniser: "shelf".to_owned(),
         recogniser_digest: digest(b"manifest"),
         news,
+        ..Default::default()
     };
     let reply = GalleriesClient::new(to(cluster, at).await).ask(request).await?;
     Ok(reply.into_inner().next.unwrap())
@@ -316,6 +317,60 @@ fn one_worker_builds_a_gallery_which_outlives_the_leader_and_follows_the_picture
         }
         let lost = Some(News::Lost(digest(b"gallery 2")));
         assert_eq!(order(ask(&cluster, leader, &claim, lost).await).previous, "");
+    });
+}
+
+#[test]
+fn only_a_worker_that_knows_them_gets_names_and_layers_and_a_lost_base_is_built_again() {
+    runtime().block_on(async {
+        let cluster = Cluster::start().await;
+        import(&cluster, 0, "Oat biscuits", &[]).await;
+        let claim = hold_a_photo(&cluster, "a").await;
+        let leader = cluster.leader().await;
+        let client = GalleriesClient::new(to(&cluster, leader).await);
+        let ask_layered = async |news| {
+            let request = v1::GalleryRequest {
+                claim: Some(claim.clone()),
+                recogniser: "shelf".to_owned(),
+                recogniser_digest: digest(b"manifest"),
+                news,
+                layered: true,
+                names: true,
+            };
+            Ok(client.clone().ask(request).await?.into_inner().next.unwrap())
+        };
+        let first = order(ask_layered(None).await);
+        assert!(first.layered);
+        assert_eq!(first.pictures[0].name, "Oat biscuits");
+        assert_eq!(first.pictures[0].digest, digest(b"Oat biscuits"));
+
+        let built = v1::GalleryBuilt {
+            basis: first.basis,
+            gallery: Some(v1::Gallery {
+                digest: digest(b"top"),
+                bases: vec![digest(b"base")],
+                ..Default::default()
+            }),
+        };
+        let news = Some(News::BuiltLayered(built.clone()));
+        put(&cluster, "default", b"top").await.unwrap();
+        assert_eq!(
+            ask_layered(news.clone()).await.unwrap_err().code(),
+            Code::NotFound
+        );
+        put(&cluster, "default", b"base").await.unwrap();
+        order(ask_layered(Some(News::Built(built))).await);
+        assert_eq!(ask_layered(news).await.unwrap(), Next::Ready(digest(b"top")));
+        let plain = ask(&cluster, leader, &claim, None).await.unwrap();
+        assert_eq!(plain, Next::Ready(String::new()));
+
+        let copies = [0, 1, 2].map(|at| path(&cluster, at, b"base"));
+        until("all copies", || copies.iter().all(|copy| copy.exists())).await;
+        for copy in copies {
+            std::fs::remove_file(copy).unwrap();
+        }
+        let lost = Some(News::Lost(digest(b"top")));
+        assert_eq!(order(ask_layered(lost).await).previous, "");
     });
 }
 

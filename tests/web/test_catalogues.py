@@ -191,6 +191,33 @@ def test_an_unknown_pack_is_named_and_learnt(shelf_cluster: Cluster, environment
     assert pack in ok(client.get("/v1/unknown-packs"))["packs"]
 
 
+def test_a_taught_pack_is_a_small_layer_on_the_gallery(
+    shelf_cluster: Cluster, environment: str, customer: Path
+) -> None:
+    client = shelf_cluster.client("operator", environment)
+    ok(client.post("/v1/imports?after=0", files=files(products="sku,name\n1001,Zzyx Oat\n")))
+    photo = min((customer / "visit-0001").glob("*.jpg")).read_bytes()
+
+    def visit(name: str) -> set[str | None]:
+        ok(client.put(f"/v1/visits/{name}", json={"store": "S0001"}))
+        ok(client.put(f"/v1/visits/{name}/photos/p1", content=photo, headers={"Content-Type": "image/jpeg"}))
+        ok(client.post(f"/v1/visits/{name}/done"))
+        report = ok(client.get(f"/v1/visits/{name}/report", headers=WAIT))
+        return {facing.get("sku") for facing in report["shelves"][0]["shelf"]["facings"]}
+
+    def galleries() -> dict[bytes, int]:
+        contents = (file.read_bytes() for file in (shelf_cluster.leader().data / "files" / environment).iterdir())
+        return {content[:8]: len(content) for content in contents if content.startswith(b"RBGALL")}
+
+    assert visit("a1") == {None}
+    places = [group["samples"][0]["place"] for group in ok(client.get("/v1/pack-groups"))["groups"]]
+    ok(client.post("/v1/pack-groups/answers", json={"places": places[-3:], "not_in_catalogue": True}))
+    assert visit("a2") == {None}
+    ok(client.post("/v1/pack-groups/answers", json={"places": places[:1], "sku": "1001"}))
+    assert visit("a3") == {None, "1001"}
+    assert galleries()[b"RBGALL02"] < galleries()[b"RBGALL01"] / 2
+
+
 def test_many_exports_at_once_all_get_their_turn(cluster: Cluster, environment: str) -> None:
     ok(cluster.client("operator", environment).post("/v1/imports?after=0", files=files(products=PRODUCTS)))
     rep = cluster.client("rep", environment)

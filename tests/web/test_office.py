@@ -1,9 +1,11 @@
 """Head office's page in Chromium. REBOUND_SCREENSHOTS=FOLDER saves a picture of each step."""
 
+import base64
 import csv
 import datetime
 import json
 import os
+import random
 import re
 from collections.abc import Callable, Iterator
 from decimal import ROUND_HALF_UP, Decimal
@@ -20,7 +22,8 @@ from playwright.sync_api import Locator, Page, Route, expect
 
 Step = Callable[[Page, str], None]
 MARKUP = '<img src=x onerror="throw 1">&amp;'
-# Its result is the content of a file, so a test writes what the detector has seen.
+SEEN = "office-seen.json"
+# Its result is the content of that file, so a test writes what the detector has seen.
 DETECTOR = """
 format = 1
 name = "digest"
@@ -74,7 +77,7 @@ def write(file: Path, rows: list[list[str]]) -> Path:
 def office(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The environment `invented` has invented months. `default` has one visit, which saw no jam and lacks one tea."""
     with pytest.MonkeyPatch.context() as patch, clusters(pytestconfig, tmp_path_factory) as start:
-        seen = tmp_path_factory.mktemp("detector") / "seen.json"
+        seen = tmp_path_factory.getbasetemp() / SEEN
         patch.setattr(harness, "DIGEST", DETECTOR.format(seen=seen))
         cluster = start(servers=1)
         cluster.run("catalogue", "import", *(write(cluster.folder / f"{name}.csv", LISTS[name]) for name in LISTS))
@@ -252,21 +255,21 @@ def test_it_fits_a_phone_in_the_dark_and_loading_is_not_empty(
     step(page, "overview-narrow")
 
 
-def test_a_pack_is_named_and_the_name_taken_back(office: Cluster, desktop: Page, step: Step) -> None:
+def test_a_pack_without_a_look_is_named_and_the_name_taken_back(office: Cluster, desktop: Page, step: Step) -> None:
     page, api = desktop, office.client()
     pack = until("the report", lambda: api.get("/v1/unknown-packs").json()["packs"], seconds=10)[0]
     sign_in(page, office, "default", "view=packs", "operator")
-    expect(page.locator(".shelf svg image")).to_have_count(1)
+    expect(page.locator(".samples svg image")).to_have_count(1)
     step(page, "packs")
-    page.get_by_role("button", name="Name it").click()
-    page.get_by_role("button", name="Name the pack").click()
+    page.get_by_role("button", name="Search the catalogue").click()
+    page.get_by_role("button", name="Name the group").click()
     expect(page.get_by_role("alert")).to_have_text("Choose a product first.")
     page.get_by_role("searchbox").fill("nuts")
     expect(page.get_by_role("radio")).to_have_count(1)
     page.get_by_role("radio").check()
     step(page, "naming")
-    page.get_by_role("button", name="Name the pack").click()
-    expect(page.get_by_role("status")).to_have_text("Named Nuts")
+    page.get_by_role("button", name="Name the group").click()
+    expect(page.get_by_label("Your answers")).to_contain_text("Nuts")
     assert [(one["sku"], one["visit"]) for one in api.get("/v1/learnt-pictures").json()["pictures"]] == [
         ("nut0", "monday")
     ]
@@ -274,8 +277,65 @@ def test_a_pack_is_named_and_the_name_taken_back(office: Cluster, desktop: Page,
 
     page.get_by_role("button", name="Undo").click()
     page.get_by_role("button", name="Take it back").click()
-    expect(page.get_by_role("button", name="Name it")).to_be_visible()
+    expect(page.get_by_role("button", name="Search the catalogue")).to_be_visible()
     assert api.get("/v1/unknown-packs").json()["packs"] == [pack]
+
+
+def visit_designs(cluster: Cluster, environment: str, visit: int, designs: list[int]) -> None:
+    """Reports a visit with one photo of unknown packs. Each design looks a little different in each visit."""
+    photo, result = shelf(*["product"] * len(designs))
+    seen, api, url = json.loads(result), cluster.client("admin", environment), f"/v1/visits/v{visit}"
+    for pack, design in zip(seen["objects"], designs, strict=True):
+        look = base64.b64encode(bytes([1, visit]) + random.Random(design).randbytes(63)).decode().rstrip("=")
+        candidates = [{"sku": "tea3", "score": 0.2}, {"sku": "jam0", "score": 0.1}] if design == 1 else []
+        pack.update(group=design, look=look, candidates=candidates)
+    (cluster.folder.parent / SEEN).write_text(json.dumps(seen))
+    api.put(url, json={"store": "101", "recogniser": "digest"}).raise_for_status()
+    api.put(f"{url}/photos/1", content=photo, headers={"Content-Type": "image/jpeg"}).raise_for_status()
+    api.post(f"{url}/done").raise_for_status()
+    assert api.get(f"{url}/report", headers={"Prefer": "wait=60"}).json()["revision"] == 1
+
+
+def test_one_answer_teaches_a_group_of_packs(office: Cluster, desktop: Page, step: Step) -> None:
+    page, environment = desktop, office.new_environment()
+    api, catalogue = office.client("admin", environment), ["--in-environment", environment, "catalogue"]
+    office.run(*catalogue, "import", office.folder / "products.csv")
+    for visit in range(6):
+        visit_designs(office, environment, visit, [1, 1, 1, 2] if visit else [1, 1, 3, 3])
+
+    def learnt() -> list[tuple[str, str]]:
+        return sorted((one["sku"], one["visit"]) for one in api.get("/v1/learnt-pictures").json()["pictures"])
+
+    groups = [[one["place"] for one in group["samples"]] for group in api.get("/v1/pack-groups").json()["groups"]]
+    sign_in(page, office, environment, "view=packs", "operator")
+    cards, sizes = page.locator(".pack-group"), ["17 packs in 6 visits", "5 packs in 5 visits", "2 packs in 1 visit"]
+    expect(cards.locator("h2")).to_have_text(sizes)
+    expect(cards.locator(".likeliest b")).to_have_text([MARKUP, "Jam"])
+    cards.first.get_by_label("Learn pack 5").uncheck()
+    step(page, "groups")
+    cards.first.get_by_role("button", name="Jam").click()
+    expect(page.get_by_text("7 packs in 2 groups")).to_be_visible()
+    assert learnt() == sorted(("jam0", place["visit"]) for place in groups[0][:4])
+
+    cards.first.get_by_role("button", name="Not in our catalogue").click()
+    expect(page.get_by_text("2 packs in 1 group")).to_be_visible()
+    assert office.run(*catalogue, "pictures", "list", "--not-in-catalogue").count("visit v") == 5
+    page.get_by_role("button", name="Undo").last.click()
+    page.get_by_role("button", name="Take it back").click()
+    expect(cards.locator("h2")).to_have_text([sizes[0], sizes[2]])
+    assert [sku for sku, _ in learnt()] == [""] * 5
+    page.set_viewport_size({"width": 390, "height": 800})
+    step(page, "groups-narrow")
+
+    api.delete("/v1/visits/v0/photos/1").raise_for_status()
+    cards.last.get_by_role("button", name="Not in our catalogue").click()
+    expect(page.get_by_role("alert")).to_contain_text("whose photo is deleted")
+    page.reload()
+    expect(cards.locator("h2")).to_have_text(["15 packs in 5 visits"])
+    expect(page.get_by_text("Not shown: 4 packs")).to_be_visible()
+    for places, sku, is_stranger in [(0, "jam0", False), (6, "", True), (1, "", False), (1, "jam0", True)]:
+        bad = {"places": groups[1][:1] * places, "sku": sku, "not_in_catalogue": is_stranger}
+        assert api.post("/v1/pack-groups/answers", json=bad).status_code == 400
 
 
 def test_a_figure_leads_to_its_visit_report_and_photos(office: Cluster, desktop: Page, step: Step) -> None:

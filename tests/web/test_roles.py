@@ -88,6 +88,8 @@ CASES = {
     "POST /v1/imports/preview": Case(OPERATE, request={"files": {"files": ("products.csv", "sku,name\n1,One\n")}}),
     "POST /v1/imports": Case(OPERATE, (409,), PRODUCTS | {"params": {"after": 999}}),
     "GET /v1/unknown-packs": Case(READ),
+    "GET /v1/pack-groups": Case(READ),
+    "POST /v1/pack-groups/answers": Case(OPERATE, (400, 404), {"json": {"places": [PLACE], "sku": "none"}}),
     "GET /v1/learnt-pictures": Case(READ),
     "POST /v1/learnt-pictures": Case(OPERATE, (400, 404), {"json": {"place": PLACE, "sku": "none"}}),
     "DELETE /v1/learnt-pictures/{id}": Case(OPERATE, (204,), names={"id": "missing"}),

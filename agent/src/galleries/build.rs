@@ -1,7 +1,7 @@
 //! The work of the worker that has the lease: cuts crops out of photos, and builds a gallery. Pictures are decoded only
 //! in recogniser processes, so a bad one harms nothing else. Start with [`describe`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use super::Shared;
-use super::cache::CachedGallery;
+use super::cache::{CachedFile, CachedGallery};
 use crate::machine::Failure;
 use crate::remote::{Remote, disk};
 use crate::runner::Runner;
@@ -52,7 +52,7 @@ pub(super) struct PendingUpload {
     recogniser_digest: String,
     basis: Bytes,
     about: v1::Gallery,
-    file: Arc<CachedGallery>,
+    file: Arc<CachedFile>,
 }
 
 /// Has a recogniser's process describe one picture. Tries again once if the process dies or hangs, because the picture
@@ -170,16 +170,20 @@ impl Builder<'_> {
     }
 
     /// Writes the gallery's file. Describes only the pictures that the previous gallery lacks.
-    async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<CachedGallery>), Status> {
+    async fn make(&self, order: v1::BuildGallery) -> Result<(v1::Gallery, Arc<CachedFile>), Status> {
         let (begun, recogniser) = (Instant::now(), &self.manifest.name);
-        let mut known = self.previous(&order.previous).await?;
-        let new: BTreeSet<Key> = order
+        let (previous, gallery) = self.previous(&order.previous).await?.unzip();
+        let entries = gallery.unwrap_or_default().entries.into_iter();
+        let mut known: BTreeMap<Key, _> = entries
+            .map(|entry| ((entry.picture, entry.kind), Ok(entry.descriptor)))
+            .collect();
+        let (names, new): (BTreeMap<Key, String>, _) = order
             .pictures
             .iter()
-            .map(key)
-            .filter(|key| !known.contains_key(key))
-            .collect();
-        let described = new.len();
+            .map(|picture| (key(picture), picture.name.clone()))
+            .filter(|(key, _)| !known.contains_key(key))
+            .partition(|(key, _)| key.1 == PictureKind::Name);
+        let described = names.len() + new.len();
         info!(
             recogniser,
             pictures = order.pictures.len(),
@@ -188,20 +192,40 @@ impl Builder<'_> {
         );
         let slots = self.shared.runner.slots();
         let turns = Semaphore::new(slots);
-        let all: Vec<_> = new.into_iter().map(|key| self.picture(key, &turns)).collect();
+        let all: Vec<_> = new.into_keys().map(|key| self.picture(key, &turns)).collect();
         let new: Vec<_> = iter(all)
             .buffer_unordered(slots + PICTURES_AHEAD)
             .try_collect::<Vec<_>>()
             .boxed()
             .await?;
         known.extend(new);
+        // One at a time, because a process that describes names needs much more memory.
+        for (key, name) in names {
+            let path = self.shared.cache.new_file()?;
+            tokio::fs::write(&path, name).await.map_err(disk)?;
+            let descriptor = self.descriptor(&path, key.1).await?;
+            known.insert(key, descriptor);
+        }
+        for ((picture, _), described) in &known {
+            if let Err(Problem { why, .. }) = described {
+                warn!(picture, why, "a picture is left out of the gallery");
+            }
+        }
         check_health(&known)?;
         let path = self.shared.cache.new_file()?;
         let (about, file) = blocking(move || {
             let (gallery, mut about) = assemble(order.pictures, &known);
-            about.digest = gallery.write(&path)?.digest;
+            drop(known);
+            about.digest = match previous.filter(|_| order.layered) {
+                Some(previous) => {
+                    let file = gallery.write_on(&previous.gallery(), &path)?;
+                    about.bases = previous.digests().take(file.bases.len()).collect();
+                    file.digest
+                }
+                None => gallery.write(&path)?.digest,
+            };
             let (digest, bytes) = (about.digest.clone(), std::fs::metadata(&path)?.len());
-            Ok((about, Arc::new(CachedGallery { digest, path, bytes })))
+            Ok((about, Arc::new(CachedFile { digest, path, bytes })))
         })
         .await?;
         let took_ms = begun.elapsed().as_millis() as u64;
@@ -210,66 +234,62 @@ impl Builder<'_> {
             digest = about.digest,
             described,
             left_out = about.left_out,
+            bytes = file.bytes,
             took_ms,
             "a gallery is built"
         );
         Ok((about, file))
     }
 
-    /// The descriptors in the previous gallery; none if there is none, or if it is gone.
-    async fn previous(&self, digest: &str) -> Result<BTreeMap<Key, Result<Vec<u8>, Problem>>, Status> {
+    /// The files and the content of the previous gallery, unless there is none, or it is gone.
+    async fn previous(&self, digest: &str) -> Result<Option<(CachedGallery, Gallery)>, Status> {
         if digest.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(None);
         }
         let read = match self.shared.cache.get(self.remote, digest).await {
-            Ok(file) => blocking(move || Gallery::read(&file.path)).await,
+            Ok(files) => blocking(move || files.gallery().read().map(|gallery| (files, gallery))).await,
             Err(status) if status.code() == Code::NotFound => Err(status),
             Err(status) => return Err(status),
         };
-        let gallery = read.unwrap_or_else(|status| {
+        if let Err(status) = &read {
             warn!(
                 digest,
                 why = status.message(),
                 "the previous gallery is unusable: all pictures are described again"
             );
-            Gallery::default()
-        });
-        let entries = gallery.entries.into_iter();
-        Ok(entries
-            .map(|entry| ((entry.picture, entry.kind), Ok(entry.descriptor)))
-            .collect())
+        }
+        Ok(read.ok())
     }
 
     /// Downloads a picture, and describes it when it has its turn.
     async fn picture(&self, key: Key, turns: &Semaphore) -> Result<(Key, Result<Vec<u8>, Problem>), Status> {
-        let path = self.shared.cache.new_file()?;
-        let (why, cause) = match self
-            .remote
-            .get(&key.0, &path, self.manifest.limits.max_photo_bytes)
-            .await
-        {
-            Ok(_) => {
-                let _turn = turns.acquire().await;
-                match describe(&self.shared.runner, &self.manifest.name, &path, key.1).await {
-                    Ok(descriptor) => return Ok((key, Ok(descriptor))),
-                    Err(Failure {
-                        cause: Cause::Released | Cause::Fetch,
-                        message,
-                    }) => return Err(Status::internal(message)),
-                    Err(failure) => (failure.message, failure.cause),
-                }
-            }
-            Err(status) => match status.code() {
-                Code::NotFound => (
-                    "the file store lacks this picture; import it again".to_owned(),
-                    Cause::Fetch,
-                ),
-                Code::OutOfRange => (status.message().to_owned(), Cause::Input),
+        let (path, max_bytes) = (
+            self.shared.cache.new_file()?,
+            self.manifest.limits.max_photo_bytes,
+        );
+        if let Err(status) = self.remote.get(&key.0, &path, max_bytes).await {
+            let (why, cause) = match status.code() {
+                Code::NotFound => ("the file store lacks this picture; import it again", Cause::Fetch),
+                Code::OutOfRange => (status.message(), Cause::Input),
                 _ => return Err(status),
-            },
-        };
-        warn!(picture = key.0, why, "a picture is left out of the gallery");
-        Ok((key, Err(Problem { why, cause })))
+            };
+            let why = why.to_owned();
+            return Ok((key, Err(Problem { why, cause })));
+        }
+        let _turn = turns.acquire().await;
+        let descriptor = self.descriptor(&path, key.1).await?;
+        Ok((key, descriptor))
+    }
+
+    async fn descriptor(&self, file: &Path, kind: PictureKind) -> Result<Result<Vec<u8>, Problem>, Status> {
+        match describe(&self.shared.runner, &self.manifest.name, file, kind).await {
+            Ok(descriptor) => Ok(Ok(descriptor)),
+            Err(Failure {
+                cause: Cause::Released | Cause::Fetch,
+                message,
+            }) => Err(Status::internal(message)),
+            Err(Failure { cause, message: why }) => Ok(Err(Problem { why, cause })),
+        }
     }
 }
 
@@ -289,7 +309,9 @@ fn check_health(known: &BTreeMap<Key, Result<Vec<u8>, Problem>>) -> Result<(), S
 }
 
 fn key(picture: &v1::GalleryPicture) -> Key {
-    let kind = if picture.crop {
+    let kind = if !picture.name.is_empty() {
+        PictureKind::Name
+    } else if picture.crop {
         PictureKind::Crop
     } else {
         PictureKind::PackShot
@@ -320,7 +342,11 @@ fn assemble(
             }),
         }
     }
-    (about.pictures, about.left_out) = (gallery.entries.len() as u32, about.problems.len() as u32);
+    let pictures = gallery
+        .entries
+        .iter()
+        .filter(|entry| entry.kind != PictureKind::Name);
+    (about.pictures, about.left_out) = (pictures.count() as u32, about.problems.len() as u32);
     // The leader looks out for missing pictures, so these come first.
     about.problems.sort_by_key(|problem| !problem.missing);
     about.problems.truncate(PROBLEMS_MAX);

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rebound_agent_protocol::gallery::GalleryFile;
+use rebound_agent_protocol::gallery::{GalleryFile, Layer};
 use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::OnceCell;
 use tonic::Status;
@@ -13,29 +13,46 @@ use crate::remote::{Remote, disk};
 
 /// Disk space for galleries that no photo needs now, in bytes. Those that were used last stay.
 const CACHE_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// Maximum number of galleries that are kept.
-const GALLERIES_MAX: usize = 64;
+/// Maximum number of files that are kept.
+const FILES_MAX: usize = 512;
 /// Largest gallery, in bytes: the largest file of the file store.
 const GALLERY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// A gallery's file. Dropping this deletes it.
-pub(super) struct CachedGallery {
+/// One layer of a gallery. Dropping this deletes it.
+pub(super) struct CachedFile {
     pub digest: String,
     pub path: TempPath,
     pub bytes: u64,
 }
 
+/// All files of a gallery. They stay until this is dropped.
+#[derive(Clone)]
+pub(super) struct CachedGallery {
+    top: Arc<CachedFile>,
+    /// The lowest first.
+    bases: Vec<Arc<CachedFile>>,
+}
+
 impl CachedGallery {
     pub fn gallery(&self) -> GalleryFile {
         GalleryFile {
-            digest: self.digest.clone(),
-            path: self.path.to_path_buf(),
+            digest: self.top.digest.clone(),
+            path: self.top.path.to_path_buf(),
+            bases: self.bases.iter().map(|base| base.path.to_path_buf()).collect(),
         }
+    }
+
+    /// The digests of its files, the lowest first.
+    pub fn digests(&self) -> impl Iterator<Item = String> {
+        self.bases
+            .iter()
+            .chain([&self.top])
+            .map(|file| file.digest.clone())
     }
 }
 
-/// Has a gallery once it is on the disk.
-type CacheSlot = Arc<OnceCell<Arc<CachedGallery>>>;
+/// Has a file once it is on the disk.
+type CacheSlot = Arc<OnceCell<Arc<CachedFile>>>;
 
 /// The galleries that were used last. A gallery gets here only by its digest, which the leader names for one
 /// environment's photos.
@@ -62,29 +79,41 @@ impl Cache {
             .into_temp_path())
     }
 
-    /// The gallery with this digest. Downloads it if need be, once for all callers.
-    pub async fn get(&self, remote: &Remote, digest: &str) -> Result<Arc<CachedGallery>, Status> {
+    /// The gallery with this digest. Downloads the layers that are not here yet.
+    pub async fn get(&self, remote: &Remote, digest: &str) -> Result<CachedGallery, Status> {
+        let (top, mut bases) = (self.file(remote, digest).await?, Vec::new());
+        // Whoever reads a damaged file says what is wrong with it.
+        while let Ok(base) = Layer::base_of(&bases.first().unwrap_or(&top).path)
+            && !base.is_empty()
+        {
+            bases.insert(0, self.file(remote, &base).await?);
+        }
+        Ok(CachedGallery { top, bases })
+    }
+
+    /// The file with this digest. Downloads it if need be, once for all callers.
+    async fn file(&self, remote: &Remote, digest: &str) -> Result<Arc<CachedFile>, Status> {
         let download = || async {
             let (digest, path) = (digest.to_owned(), self.new_file()?);
             let bytes = remote.get(&digest, &path, GALLERY_BYTES_MAX).await?;
-            Ok(Arc::new(CachedGallery { digest, path, bytes }))
+            Ok(Arc::new(CachedFile { digest, path, bytes }))
         };
         self.slot(digest).get_or_try_init(download).await.cloned()
     }
 
-    /// Adds a gallery that this worker has built.
-    pub fn add(&self, stored: Arc<CachedGallery>) {
-        // This fails only if the cache has the same gallery already.
+    /// Adds a file that this worker has built.
+    pub fn add(&self, stored: Arc<CachedFile>) {
+        // This fails only if the cache has the same file already.
         let _ = self.slot(&stored.digest).set(stored);
     }
 
-    /// The place of a gallery, which becomes the one that was used last. Drops those for which there is no room.
+    /// The place of a file, which becomes the one that was used last. Drops those for which there is no room.
     fn slot(&self, digest: &str) -> CacheSlot {
         let mut places = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         let at = places.iter().position(|(known, _)| known == digest);
         let place = at.map(|at| places.remove(at).1).unwrap_or_default();
         places.insert(0, (digest.to_owned(), place.clone()));
-        places.truncate(GALLERIES_MAX);
+        places.truncate(FILES_MAX);
         let mut bytes = 0;
         places.retain(|(_, place)| {
             bytes += place.get().map_or(0, |stored| stored.bytes);
@@ -103,7 +132,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::open(dir.path().join("galleries")).unwrap();
         let add = |digest: &str| {
-            let stored = Arc::new(CachedGallery {
+            let stored = Arc::new(CachedFile {
                 digest: digest.to_owned(),
                 path: cache.new_file().unwrap(),
                 bytes: CACHE_BYTES_MAX / 2,
@@ -111,12 +140,12 @@ mod tests {
             cache.add(stored.clone());
             stored
         };
-        let (a, b) = (add("a").gallery().path, add("b"));
+        let (a, b) = (add("a").path.to_path_buf(), add("b"));
         cache.slot("a");
         add("c");
         cache.slot("c");
         assert!(a.exists() && cache.slot("b").get().is_none());
-        let path = b.gallery().path;
+        let path = b.path.to_path_buf();
         assert!(path.exists());
         drop(b);
         assert!(!path.exists());

@@ -484,6 +484,14 @@ class NamedPack(TypedDict):
     id: str
 
 
+class NamedPacks(TypedDict):
+    """
+    What an answer has taught.
+    """
+
+    ids: list[str]
+
+
 class NamedPool(TypedDict):
     pool: str
 
@@ -929,6 +937,16 @@ class CatalogueList(TypedDict):
     catalogues: list[CatalogueRevision]
 
 
+class GroupAnswer(TypedDict):
+    """
+    Says what the samples of a group are. It has either `sku` or `not_in_catalogue`.
+    """
+
+    not_in_catalogue: NotRequired[bool | None]
+    places: list[PackPlace]
+    sku: NotRequired[str | None]
+
+
 class ImportChange(TypedDict):
     added: ImportItems
     before: int
@@ -1066,6 +1084,28 @@ class MapStory(TypedDict):
     links: list[MapLink]
     sentences: list[str]
     title: str
+
+
+class PackGroup(TypedDict):
+    """
+    Unknown or doubtful packs that look alike.
+    """
+
+    candidates: list[Product]
+    packs: int
+    samples: list[UnknownPack]
+    visits: int
+
+
+class PackGroupList(TypedDict):
+    """
+    The largest groups of packs.
+    """
+
+    groups: list[PackGroup]
+    total_groups: int
+    total_packs: int
+    without_photo: int
 
 
 class PackName(TypedDict):

@@ -1,9 +1,9 @@
 //! Says with which gallery a worker must read its photos, and has one worker build it if there is none yet. Start with
 //! [`Galleries::ask`].
 //!
-//! A gallery is a file. For each environment and each version of a recogniser, a document names the newest one and the
-//! list of pictures that it was built from. Leases are only in the leader's memory: if a failover loses one, two
-//! workers may build the same gallery, and nothing else happens.
+//! A gallery is a file, or several layers of files. For each environment and each version of a recogniser, a document
+//! names the newest one and the list of pictures that it was built from. Leases are only in the leader's memory: if a
+//! failover loses one, two workers may build the same gallery, and nothing else happens.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,6 +22,7 @@ use crate::context::DEFAULT_ENVIRONMENT;
 use crate::reports::Reports;
 use crate::reports::learnt::{Picture, Source};
 
+mod names;
 mod pointer;
 
 use pointer::{Basis, Pointer};
@@ -50,8 +51,20 @@ pub enum GalleryError {
     File(#[from] FileError),
 }
 
-/// Which gallery is meant: an environment, and the digest of a recogniser.
-type Key = (String, Digest);
+/// Which gallery is meant: an environment, the digest of a recogniser, and what the worker can read.
+type Key = (String, Digest, Format);
+
+/// What a gallery may have. Workers of different versions may have the same recogniser, so each format has its own
+/// document.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Format {
+    /// One file with pictures of products.
+    Plain,
+    /// Also layers, and crops of packs that are not in the catalogue.
+    Layered,
+    /// Also the names of products.
+    Named,
+}
 
 /// The right to cut crops and to build a gallery.
 #[derive(Clone)]
@@ -131,7 +144,7 @@ impl Galleries {
     pub async fn environment(&self, claim: &v1::Claim) -> Result<String, RequestError> {
         let is_held = |lease: &Lease| lease.is_of(claim) && Instant::now() < lease.until;
         let has_lease = |(_, one): &(&Key, &GalleryState)| one.lease.as_ref().is_some_and(is_held);
-        if let Some(((environment, _), _)) = self.memory().iter().find(has_lease) {
+        if let Some(((environment, ..), _)) = self.memory().iter().find(has_lease) {
             return Ok(environment.clone());
         }
         let query = GetRunOwner {
@@ -149,6 +162,11 @@ impl Galleries {
         let key = (
             self.environment(&claim).await?,
             request.recogniser_digest.parse()?,
+            match (request.layered, request.names) {
+                (false, _) => Format::Plain,
+                (true, false) => Format::Layered,
+                (true, true) => Format::Named,
+            },
         );
         let own = self.with(&key, |one| one.lease.clone().filter(|lease| lease.is_of(&claim)));
         let (mut lost, mut cut_covers) = (None, None);
@@ -162,7 +180,9 @@ impl Galleries {
                 self.record_cuts(&key.0, cut.crops).await?;
                 cut_covers = own.map(|lease| lease.covers);
             }
-            Some(News::Built(built)) => {
+            // A server of an earlier version has ordered it, so it may lack entries.
+            Some(News::Built(_)) if request.layered => {}
+            Some(News::Built(built) | News::BuiltLayered(built)) => {
                 let digest = self.built(&key, &request.recogniser, built).await?;
                 if let Some(digest) = &digest {
                     self.files.announce(Name::new(&key.0, digest.parse()?)?);
@@ -174,7 +194,7 @@ impl Galleries {
                 );
             }
             Some(News::Lost(digest)) => {
-                lost = self.files.missing(&key.0, &[digest]).await?.pop();
+                lost = Some(digest);
                 self.with(&key, |one| {
                     one.ready.take_if(|(_, ready)| Some(&*ready) == lost.as_ref())
                 });
@@ -191,7 +211,7 @@ impl Galleries {
         Ok(next)
     }
 
-    /// What the worker must do. `lost` is a gallery that the file store lacks. `cut_covers` is set if the worker has
+    /// What the worker must do. `lost` is a gallery that it could not fetch. `cut_covers` is set if the worker has
     /// just cut all crops that came up to that log entry.
     async fn next(
         &self,
@@ -213,9 +233,9 @@ impl Galleries {
         let covers = self.node.status().status.applied;
         let version = self.reports.pictures_version(&key.0).await?;
         let mut pointer = self.pointer(key).await?;
-        pointer.take_if(|pointer| lost.as_ref() == Some(&pointer.gallery.digest));
         if let Some(pointer) = &pointer
             && pointer.basis.is_current(version)
+            && lost.as_ref() != Some(&pointer.gallery.digest)
             && !self.may_be_better(key, pointer).await
         {
             if let Err(why) = self.prolong(key, pointer).await {
@@ -227,10 +247,24 @@ impl Galleries {
         if !self.lease(key, claim, covers) {
             return Ok(Next::Wait(v1::Nothing {}));
         }
-        let (pictures, crops) = orders(self.reports.pictures(&key.0).await?);
+        let (mut pictures, crops) = orders(self.reports.pictures(&key.0).await?);
         // After one round of cutting, build. Otherwise answers that keep arriving would delay the photos for ever.
         if !crops.is_empty() && cut_covers.is_none() {
             return Ok(Next::Cut(v1::CutCrops { crops }));
+        }
+        match key.2 {
+            Format::Plain => pictures.retain(|picture| !picture.sku.is_empty()),
+            Format::Layered => {}
+            Format::Named => pictures.extend(self.names(&key.0, pictures.len()).await?),
+        }
+        if pointer.is_none() {
+            pointer = self.pointer(&(key.0.clone(), key.1, Format::Plain)).await?;
+        }
+        // A worker may still have a file that the store has lost. Nothing must be built on that.
+        if let Some(Pointer { gallery, .. }) = &pointer
+            && let Err(FileError::Missing(_)) = self.check_stored(&key.0, gallery).await
+        {
+            pointer = None;
         }
         let basis = Basis::of(version, &pictures, crops.is_empty());
         let gallery = match pointer {
@@ -241,6 +275,7 @@ impl Galleries {
                     basis: basis.to_json().into(),
                     previous: other.map(|other| other.gallery.digest).unwrap_or_default(),
                     pictures,
+                    layered: key.2 != Format::Plain,
                 }));
             }
         };
@@ -326,6 +361,12 @@ impl Galleries {
     }
 }
 
+/// The digests of all files of a gallery.
+pub fn files_of(gallery: &v1::Gallery) -> Vec<String> {
+    let all = gallery.bases.iter().chain([&gallery.digest]);
+    all.filter(|digest| !digest.is_empty()).cloned().collect()
+}
+
 /// Counts pictures that a worker could not describe or cut.
 fn count_left_out(pictures: u32) {
     metrics::counter!("rebound_pictures_left_out_total").increment(pictures.into());
@@ -337,9 +378,12 @@ fn orders(list: Vec<Picture>) -> (Vec<v1::GalleryPicture>, Vec<v1::CropOrder>) {
     for Picture { sku, source } in list {
         let crop = matches!(source, Source::Crop(_));
         match source {
-            Source::PackShot(digest) | Source::Crop(digest) => {
-                pictures.push(v1::GalleryPicture { sku, digest, crop })
-            }
+            Source::PackShot(digest) | Source::Crop(digest) => pictures.push(v1::GalleryPicture {
+                sku,
+                digest,
+                crop,
+                name: String::new(),
+            }),
             Source::Uncut { id, uri, area } => crops.push(v1::CropOrder {
                 id,
                 photo: uri,

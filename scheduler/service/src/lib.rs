@@ -27,6 +27,7 @@ mod intake;
 mod inventory;
 mod map;
 mod own_visits;
+mod pack_groups;
 mod principal;
 mod reports;
 mod routes;

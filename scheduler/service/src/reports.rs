@@ -32,13 +32,15 @@ use crate::backend::{
 pub mod answers;
 pub mod daily;
 mod delivery;
+mod history;
 mod indexes;
 pub mod lanes;
 pub mod learnt;
 mod photos;
 mod revisions;
 mod shared;
-mod unknown_packs;
+pub mod unknown_packs;
+pub mod variety;
 pub mod webhook;
 
 use indexes::Indexes;
@@ -63,6 +65,7 @@ pub struct Reports {
     room: Arc<Semaphore>,
     indexes: Indexes,
     shared: SharedReports,
+    taught: history::Taught,
     /// Held while an answer and what it teaches are written, so that both follow the same answer.
     answering: Arc<Mutex<()>>,
     receivers: Arc<dyn Receivers>,
@@ -89,6 +92,7 @@ impl Reports {
             room: Arc::new(Semaphore::new(processors)),
             indexes: Indexes::default(),
             shared: SharedReports::default(),
+            taught: history::Taught::default(),
             answering: Arc::default(),
             receivers,
             lanes: Lanes::default(),
@@ -143,6 +147,10 @@ impl Reports {
         let replacement =
             |job: &JobView| Some((job.id.0, label(&job.job.labels, REPLACES_LABEL)?.to_owned()));
         let (record, state) = (&view.row.record, view.row.state);
+        let (taught, last) = tokio::join!(
+            self.taught.before(self, environment, view),
+            history::last_range(self, environment, view)
+        );
         let mut visit = Visit {
             id: view.row.id.clone(),
             name: record.name.clone(),
@@ -154,8 +162,8 @@ impl Reports {
             partial: state == VisitState::Partial || record.archived,
             replacements: view.jobs.iter().filter_map(replacement).collect(),
             reported: view.reported.clone(),
-            taught: Default::default(),
-            last: Default::default(),
+            taught,
+            last,
             answers,
         };
         let ids = photos::PhotoIds::of(&view.jobs);
@@ -173,7 +181,7 @@ impl Reports {
     }
 
     /// Does work that takes milliseconds on a thread of its own, so that the runtime's threads stay free to schedule.
-    async fn on_thread<T: Send + 'static>(
+    pub(crate) async fn on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, RequestError> {
@@ -232,6 +240,26 @@ impl Reports {
             task = (first + list.len()).max(task + 1);
         }
         Ok(())
+    }
+
+    /// What the recogniser saw on a photo: nothing, if its result is deleted or unusable.
+    pub(crate) async fn seen(
+        &self,
+        environment: &str,
+        job: u64,
+        task: u64,
+    ) -> Result<Recognised, RequestError> {
+        let query = GetResults {
+            job: JobId(job),
+            first: task,
+            limit: 1,
+        };
+        let found = match self.load(environment, query).await {
+            Err(RequestError::Rejected(_)) => None,
+            page => page?.results.pop().filter(|(found, ..)| *found == task),
+        };
+        let seen = found.and_then(|(.., result)| Recognised::parse(&result.output.plain()).ok());
+        Ok(seen.unwrap_or_default())
     }
 
     /// Builds the index of a new catalogue in the background, so that the next report need not wait for it.

@@ -24,6 +24,7 @@ use crate::galleries::Galleries;
 use crate::identity::Identities;
 use crate::inventory::Inventories;
 use crate::map::LiveMap;
+use crate::pack_groups::Doubts;
 use crate::reports::Reports;
 use crate::upload_memory::{FaultCache, StripBudget};
 
@@ -44,6 +45,7 @@ pub struct Service {
     pub(crate) inventories: Inventories,
     pub(crate) strip_budget: StripBudget,
     pub(crate) fault_cache: FaultCache,
+    pub(crate) doubts: Doubts,
     pub(crate) map: Arc<LiveMap>,
     /// Verifies that each joining agent runs on the machine that it names. `None`: no verification.
     pub(crate) identities: Option<Identities>,
@@ -80,6 +82,7 @@ impl Service {
             identities: certificates.map(Identities::new),
             strip_budget: StripBudget::default(),
             fault_cache: FaultCache::default(),
+            doubts: Doubts::default(),
             audit: AuditQueue::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }

@@ -25,10 +25,12 @@ use crate::reports::answers::RepAnswer;
 use crate::reports::learnt::Learnt;
 use crate::service::Service;
 
+mod packs;
 mod search;
 mod visits;
 mod webhooks;
 
+use packs::{name_pack, name_packs, pack_groups, unknown_packs};
 use search::{products, stores};
 pub(crate) use visits::job_of_visit;
 use visits::{add_photos, close_visit, get_visit, open_visit, reference, visits, watch_visit};
@@ -64,6 +66,8 @@ calls! {
     "Shelf/ReportFeed", READ => report_feed(v1::ReportFeedRequest) -> v1::ReportFeedReply;
     "Shelf/UnknownPacks", READ => unknown_packs(v1::UnknownPacksRequest) -> v1::UnknownPacksReply;
     "Shelf/NamePack", OPERATE => name_pack(v1::NamePackRequest) -> v1::NamePackReply;
+    "Shelf/PackGroups", READ => pack_groups(v1::PackGroupsRequest) -> v1::PackGroupsReply;
+    "Shelf/NamePacks", OPERATE => name_packs(v1::NamePacksRequest) -> v1::NamePacksReply;
 }
 
 async fn prepare_import(
@@ -249,36 +253,6 @@ async fn report_feed(
         reports: reports.collect(),
         more: page.more,
     })
-}
-
-async fn unknown_packs(
-    service: &Service,
-    call: &CallContext,
-    request: v1::UnknownPacksRequest,
-) -> Result<v1::UnknownPacksReply, ApiError> {
-    let before = match request.before_us {
-        0 => Time(u64::MAX),
-        us => Time(us),
-    };
-    Ok(service.reports.unknown_packs(call.environment(), before).await?)
-}
-
-async fn name_pack(
-    service: &Service,
-    call: &CallContext,
-    request: v1::NamePackRequest,
-) -> Result<v1::NamePackReply, ApiError> {
-    let (reports, place) = (&service.reports, request.place.unwrap_or_default());
-    let sides = <[i32; 4]>::try_from(place.sides);
-    let sides = sides.map_err(|_| ApiError::invalid("place.sides", "must be four numbers"))?;
-    let view = reports
-        .view(call.environment(), reference(place.visit, true))
-        .await?;
-    let pack = (place.job, place.task, sides.into());
-    let learnt = reports
-        .name_pack(&call.caller(), &view, pack, request.sku)
-        .await?;
-    Ok(v1::NamePackReply { learnt })
 }
 
 async fn answer(

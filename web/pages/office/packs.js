@@ -1,8 +1,8 @@
-// Packs that recognition does not know yet. An operator names them, and recognition learns from that.
+// Packs that recognition does not know yet, in groups that look alike. An operator names a group, and recognition learns it.
 
 import { Problem, call, path, query } from "../common/api.js";
 import { counted } from "../common/format.js";
-import { html, useRef, useState } from "../common/preact.js";
+import { html, useState } from "../common/preact.js";
 import { Confirm, Loading, ProblemNotice, useLoad } from "../common/ui.js";
 import { MarkedPhoto } from "../report/photos.js";
 import { link } from "./address.js";
@@ -10,58 +10,86 @@ import { dayName } from "./periods.js";
 import { ProductFace, useProducts } from "./products.js";
 
 /** @import { Box } from "../report/types.js" */
+/** @import { Product } from "./products.js" */
 
 /**
  * @typedef {object} Pack
  * @property {{visit: string, box: Box}} place
  * @property {string} store
  * @property {string} date
- * @property {string | null} photo_url
+ * @property {string} photo_url
  * @property {number} width
  * @property {number} height
  * @property {string | null} brand
  */
 
-/** @typedef {{id: string, name: string}} Named The learnt picture, and its product's name. */
+/** @typedef {{samples: Pack[], packs: number, visits: number, candidates: Product[]}} Group */
+/** @typedef {{ids: string[], name: string, group: Group}} Answer The learnt pictures, and what the group was called. */
 
-/** How many more packs are shown at a time. */
-const STEP = 24;
-/** Most pages that are read for one step. A page has ten reports, and may have no pack. */
-const PAGES_MAX = 5;
+/** How many more groups are shown at a time. Each loads up to five photos. */
+const STEP = 8;
+/** Most groups that the servers list. */
+const GROUPS_MAX = 200;
 /** How many products a search offers. */
 const OFFERS = 8;
+const STRANGER = "Not in our catalogue";
 
 /** @param {{canChange: boolean}} props */
 export function Packs({ canChange }) {
-  const [wanted, setWanted] = useState(STEP);
-  const read = useRef({ packs: /** @type {Pack[]} */ ([]), unseen: 0, cursor: /** @type {string | null} */ ("") }).current;
-  const { value, problem, isLoading } = useLoad(async () => {
-    for (let pages = 0; pages < PAGES_MAX && read.cursor !== null && read.packs.length < wanted; pages++) {
-      /** @type {{packs: Pack[], next: string | null}} */
-      const { packs, next } = await call(`/v1/unknown-packs${query({ cursor: read.cursor })}`);
-      const seen = packs.filter((pack) => pack.photo_url);
-      read.packs.push(...seen);
-      read.unseen += packs.length - seen.length;
-      read.cursor = next;
-    }
-    return { packs: read.packs.slice(0, wanted), hasMore: read.cursor !== null || read.packs.length > wanted };
-  }, [wanted]);
+  const [limit, setLimit] = useState(STEP);
+  const [answers, setAnswers] = useState(/** @type {Answer[]} */ ([]));
+  /** @type {() => Promise<{groups: Group[], total_groups: number, total_packs: number, without_photo: number}>} */
+  const load = () => call(`/v1/pack-groups${query({ limit })}`);
+  const { value, problem, isLoading } = useLoad(load, [limit, answers]);
+  const open = value?.groups.filter((group) => answers.every((answer) => answer.group !== group)) ?? [];
+  /** @param {Answer} answer */
+  const add = (answer) => setAnswers((all) => [answer, ...all]);
+  /** @param {Answer} answer */
+  const remove = (answer) => setAnswers((all) => all.filter((other) => other !== answer));
   return html`<header class="head">
       <div>
         <h1>Unknown packs</h1>
-        <p class="quiet">Recognition could not tell which products these are. Name one, and it learns the pack for later photos.</p>
+        <p class="quiet">Recognition is not sure of these packs. Name a group, and it learns the ticked ones for later photos.</p>
       </div>
       ${!canChange && html`<small>Only operators can name packs.</small>`}
     </header>
     <${ProblemNotice} problem=${problem} />
+    ${answers.length > 0 && html`<${Answers} answers=${answers} onUndone=${remove} />`}
     ${!value && !problem && html`<${Loading} height="24rem" />`}
     ${value &&
-    html`<section class="card stack">
-      ${!value.packs.length && html`<p class="empty">${value.hasMore ? "The newest reports have no pack to name." : "There is no pack to name."}</p>`}
-      <ul class="shelf" aria-label="Unknown packs">${value.packs.map((pack) => html`<${PackCard} pack=${pack} canChange=${canChange} />`)}</ul>
-      ${read.unseen > 0 && html`<small>Not shown: ${counted(read.unseen, "pack")} on photos that were not uploaded to Rebound.</small>`}
-      ${value.hasMore && html`<div><button onClick=${() => isLoading || setWanted(wanted + STEP)}>${isLoading ? "Loading…" : "Show more"}</button></div>`}
+    html`<section class="stack" aria-busy=${isLoading || open.length < value.groups.length}>
+      <p class=${value.total_groups ? "quiet" : "card empty"} role="status">
+        ${value.total_groups ? `${counted(value.total_packs, "pack")} in ${counted(value.total_groups, "group")}` : "There is no pack to name."}
+      </p>
+      <ul class="stack" aria-label="Groups of packs">
+        ${open.map((group) => html`<${GroupCard} key=${JSON.stringify(group.samples)} group=${group} canChange=${canChange} onAnswer=${add} />`)}
+      </ul>
+      ${value.without_photo > 0 && html`<small>Not shown: ${counted(value.without_photo, "pack")} on photos that were not uploaded to Rebound, or are deleted.</small>`}
+      ${value.groups.length < Math.min(value.total_groups, GROUPS_MAX) && html`<div><button onClick=${() => setLimit(limit + STEP)}>Show more</button></div>`}
     </section>`}`;
+}
+
+/** @param {{answers: Answer[], onUndone: (answer: Answer) => void}} props */
+function Answers({ answers, onUndone }) {
+  const [asked, setAsked] = useState(/** @type {Answer | undefined} */ (undefined));
+  /** @param {Answer} answer */
+  async function undo(answer) {
+    for (const id of answer.ids) await call(path`/v1/learnt-pictures/${id}`, { method: "DELETE" });
+    onUndone(answer);
+  }
+  return html`<ul class="card named" aria-label="Your answers">
+      ${answers.map(
+        (answer) => html`<li key=${answer.ids[0]}>
+          <${PackPhoto} pack=${answer.group.samples[0]} zoom="pack" />
+          <span><b><bdi>${answer.name}</bdi></b><br /><small>${counted(answer.group.packs, "pack")}</small></span>
+          <button onClick=${() => setAsked(answer)}>Undo</button>
+        </li>`,
+      )}
+    </ul>
+    ${asked &&
+    html`<${Confirm} title="Take the answer back?" verb="Take it back" onConfirm=${() => undo(asked)} onClose=${() => setAsked(undefined)}>
+      <p>Recognition forgets ${counted(asked.ids.length, "picture")} that you called “<bdi>${asked.name}</bdi>”.</p>
+    <//>`}`;
 }
 
 /** @param {{pack: Pack, zoom: "pack" | "place"}} props */
@@ -69,36 +97,68 @@ function PackPhoto({ pack, zoom }) {
   return html`<${MarkedPhoto} url=${pack.photo_url} size=${pack} box=${pack.place.box} zoom=${zoom} />`;
 }
 
-/** @param {{pack: Pack, canChange: boolean}} props */
-function PackCard({ pack, canChange }) {
-  const [named, setNamed] = useState(/** @type {Named | undefined} */ (undefined));
-  const [dialog, setDialog] = useState(/** @type {"name" | "undo" | undefined} */ (undefined));
-  const close = () => setDialog(undefined);
-  const undo = () => call(path`/v1/learnt-pictures/${named?.id ?? ""}`, { method: "DELETE" }).then(() => setNamed(undefined));
-  return html`<li>
-    <${PackPhoto} pack=${pack} zoom="pack" />
-    <b role="status">${named && html`<span class="badge good">Named</span> `}<bdi>${named?.name ?? pack.brand ?? "Brand not known"}</bdi></b>
-    <a class="basis" href=${link({ visit: pack.place.visit })}><bdi>${[pack.store && `Store ${pack.store}`, dayName(pack.date)].filter(Boolean).join(" · ")}</bdi></a>
-    ${canChange && html`<button onClick=${() => setDialog(named ? "undo" : "name")}>${named ? "Undo" : "Name it"}</button>`}
-    ${dialog === "name" && html`<${Naming} pack=${pack} onNamed=${setNamed} onClose=${close} />`}
-    ${dialog === "undo" &&
-    html`<${Confirm} title="Take the name back?" verb="Take it back" onConfirm=${undo} onClose=${close}>
-      <p>Recognition forgets this picture of <bdi>${named?.name}</bdi>.</p>
-    <//>`}
+/** @param {{group: Group, canChange: boolean, onAnswer: (answer: Answer) => void}} props */
+function GroupCard({ group, canChange, onAnswer }) {
+  const [ticks, setTicks] = useState(group.samples.map(() => true));
+  const [state, setState] = useState(/** @type {{isBusy?: boolean, isSearching?: boolean, problem?: Problem}} */ ({}));
+  const ticked = group.samples.filter((_, at) => ticks[at]);
+  /** @param {Product} [product] Without one, the packs are not in the catalogue. */
+  async function teach(product) {
+    const json = { places: ticked.map((pack) => pack.place), sku: product?.sku, not_in_catalogue: !product };
+    const { ids } = await call("/v1/pack-groups/answers", { method: "POST", json });
+    onAnswer({ ids, name: product ? product.name || product.sku : STRANGER, group });
+  }
+  /** @type {(product?: Product) => (event: MouseEvent) => void} */
+  const answer = (product) => (event) => {
+    // The second click of a double click may hit the next group, which has moved up.
+    if (event.detail > 1) return;
+    setState({ isBusy: true });
+    teach(product).catch((error) => setState({ problem: Problem.from(error) }));
+  };
+  /** @param {number} at */
+  const toggle = (at) => setTicks(ticks.map((tick, other) => (other === at ? !tick : tick)));
+  const isOff = state.isBusy || !ticked.length;
+  return html`<li class="card pack-group">
+    <div class="stack">
+      <h2>${counted(group.packs, "pack")} in ${counted(group.visits, "visit")}</h2>
+      <ul class="samples">
+        ${group.samples.map(
+          (pack, at) => html`<li>
+            <label>
+              <${PackPhoto} pack=${pack} zoom="pack" />
+              ${canChange && html`<input type="checkbox" aria-label="Learn pack ${at + 1}" checked=${ticks[at]} onChange=${() => toggle(at)} />`}
+            </label>
+            <a class="basis" href=${link({ visit: pack.place.visit })}><bdi>${[pack.store && `Store ${pack.store}`, dayName(pack.date)].filter(Boolean).join(" · ")}</bdi></a>
+          </li>`,
+        )}
+      </ul>
+    </div>
+    ${canChange &&
+    html`<div class="stack">
+      <p class="quiet">${ticked.length ? "Which product is this? Untick packs that differ." : "Tick at least one pack."}</p>
+      <div class="likeliest">
+        ${group.candidates.map((product) => html`<button value=${product.sku} disabled=${isOff} onClick=${answer(product)}><${ProductFace} product=${product} /></button>`)}
+      </div>
+      <div class="row">
+        <button disabled=${isOff} onClick=${() => setState({ isSearching: true })}>Search the catalogue</button>
+        <button disabled=${isOff} onClick=${answer()}>${STRANGER}</button>
+      </div>
+      <${ProblemNotice} problem=${state.problem} />
+    </div>`}
+    ${state.isSearching && html`<${Naming} pack=${ticked[0]} onChosen=${teach} onClose=${() => setState({})} />`}
   </li>`;
 }
 
-/** @param {{pack: Pack, onNamed: (named: Named) => void, onClose: () => void}} props */
-function Naming({ pack, onNamed, onClose }) {
+/** @param {{pack: Pack, onChosen: (product: Product) => Promise<void>, onClose: () => void}} props */
+function Naming({ pack, onChosen, onClose }) {
   const { box, page, problem, empty } = useProducts(OFFERS, pack.brand ?? "");
   /** @param {FormData} fields */
   async function name(fields) {
     const product = page?.products.find(({ sku }) => sku === fields.get("sku"));
     if (!product) throw new Problem(400, "Choose a product first.");
-    const { id } = await call("/v1/learnt-pictures", { method: "POST", json: { place: pack.place, sku: product.sku } });
-    onNamed({ id, name: product.name || product.sku });
+    await onChosen(product);
   }
-  return html`<${Confirm} title="Which product is this?" verb="Name the pack" onConfirm=${name} onClose=${onClose}>
+  return html`<${Confirm} title="Which product is this?" verb="Name the group" onConfirm=${name} onClose=${onClose}>
     <div class="naming">
       <div class="stack"><${PackPhoto} pack=${pack} zoom="pack" /><${PackPhoto} pack=${pack} zoom="place" /></div>
       <div class="stack">

@@ -32,6 +32,9 @@ pub enum PicturesCommand {
         /// Only the pictures that recognition does not use
         #[arg(long)]
         unused: bool,
+        /// Only the pictures of packs that are not in the catalogue
+        #[arg(long, conflicts_with = "sku")]
+        not_in_catalogue: bool,
     },
     /// Write a picture into a file, to look at it
     Save {
@@ -58,6 +61,7 @@ enum Kind {
 #[derive(Serialize)]
 struct PictureView {
     id: String,
+    /// Empty: the pack is not in the catalogue.
     sku: String,
     /// The product's name; empty if the catalogue lacks it.
     name: String,
@@ -92,7 +96,13 @@ pub async fn run(ctx: &mut Context, command: PicturesCommand) -> Result<Exit, Fa
     let (revision, mut catalogue) = super::newest(ctx).await?;
     let mut all = pictures(ctx, &catalogue).await?;
     match command {
-        PicturesCommand::List { sku, learnt, unused } => {
+        PicturesCommand::List {
+            sku,
+            learnt,
+            unused,
+            not_in_catalogue,
+        } => {
+            all.retain(|one| !not_in_catalogue || one.sku.is_empty());
             all.retain(|one| sku.as_ref().is_none_or(|sku| one.sku == *sku));
             if let Some(sku) = sku.filter(|sku| all.is_empty() && catalogue.product(sku).is_none()) {
                 return Err(Failure::not_found(format!(
@@ -224,7 +234,11 @@ fn table(all: &[PictureView]) -> Table {
             ],
             None => ["import", "-", "-"].map(str::to_owned),
         };
-        table.row([&one.id, &one.sku, &one.name, &from, &by, &at, state(one)]);
+        let [sku, name] = match one.sku.as_str() {
+            "" => ["-", "(not in the catalogue)"],
+            sku => [sku, &one.name],
+        };
+        table.row([&one.id, sku, name, &from, &by, &at, state(one)]);
     }
     table
 }

@@ -137,6 +137,22 @@ impl Query for GetVisit {
     }
 }
 
+/// The id of the store's visit before this one; see [`State::visit_before`].
+#[derive(Clone, Debug)]
+pub struct GetVisitBefore {
+    /// The visit's id.
+    pub id: String,
+}
+
+impl Query for GetVisitBefore {
+    type Output = Option<String>;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Option<String>, CommandError> {
+        let before = cx.env().and_then(|env| cx.state.visit_before(env, &self.id));
+        Ok(before.map(str::to_owned))
+    }
+}
+
 /// Like [`GetVisit`], but the leader holds the answer back while the visit's version is `seen`, at most until the
 /// request's time limit.
 #[derive(Clone, Debug)]

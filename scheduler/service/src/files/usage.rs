@@ -10,7 +10,7 @@ use rebound_core::state::visits::CATALOGUE;
 
 use crate::backend::{Digest, FileUsage};
 use crate::facts::Facts;
-use crate::galleries::Galleries;
+use crate::galleries::{Galleries, files_of};
 use crate::inventory::Inventories;
 use crate::reports::Reports;
 use crate::reports::learnt::Crop;
@@ -55,7 +55,7 @@ impl FileUsage for Usage {
             Crop::Uncut(_) | Crop::Failed(_) => None,
         });
         let galleries = self.galleries.list(environment).await?.into_iter();
-        let others = learnt.chain(galleries.map(|gallery| gallery.digest));
+        let others = learnt.chain(galleries.flat_map(|gallery| files_of(&gallery)));
         let mut used: BTreeSet<Digest> = others.filter_map(|digest| digest.parse().ok()).collect();
         used.extend(self.facts.used(environment).await?);
         used.extend(self.inventories.used(environment).await?);

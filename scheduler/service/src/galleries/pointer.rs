@@ -9,10 +9,10 @@ use rebound_proto::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{Galleries, GalleryError, Key, count_left_out};
+use super::{Format, Galleries, GalleryError, Key, count_left_out, files_of};
 use crate::backend::{Digest as FileDigest, FileError, Name};
 
-/// The prefix of the documents' names; the recogniser's digest follows it.
+/// The prefix of the documents' names; see [`document`].
 const GALLERY: &str = "gallery/";
 /// A document expires this long after it was written, in µs: 30 days. Its gallery is then deleted.
 const LASTS: u64 = 30 * 24 * 3600 * SECOND;
@@ -20,6 +20,8 @@ const LASTS: u64 = 30 * 24 * 3600 * SECOND;
 const PROLONG_AFTER: u64 = 24 * 3600 * SECOND;
 /// Maximum number of pictures that a document names as left out.
 const PROBLEMS_MAX: usize = 1_000;
+/// Maximum number of layers below a gallery's file.
+const BASES_MAX: usize = 16;
 /// Longest text that is kept of a worker's message, in bytes.
 const TEXT_BYTES_MAX: usize = 200;
 /// How many of a gallery's problems are logged one by one.
@@ -72,11 +74,8 @@ pub(super) struct Pointer {
 }
 
 impl Galleries {
-    pub(super) async fn pointer(
-        &self,
-        (environment, recogniser): &Key,
-    ) -> Result<Option<Pointer>, RequestError> {
-        self.open(environment, &format!("{GALLERY}{recogniser}")).await
+    pub(super) async fn pointer(&self, key: &Key) -> Result<Option<Pointer>, RequestError> {
+        self.open(&key.0, &document(key)).await
     }
 
     async fn open(&self, environment: &str, name: &str) -> Result<Option<Pointer>, RequestError> {
@@ -128,14 +127,14 @@ impl Galleries {
             lasts: LASTS,
             ..Finish::default()
         };
-        let name = format!("{GALLERY}{}", key.1);
+        let name = document(key);
         let written = self
             .reports
             .put(&key.0, &self.actor, &name, after, gallery.encode_to_vec(), finish);
         written.await.map(drop)
     }
 
-    /// Makes this gallery the newest, and has the one before it deleted. False if there is one of a newer list.
+    /// Makes this gallery the newest, and has replaced files deleted. False if there is one of a newer list.
     pub(super) async fn point_to(
         &self,
         key: &Key,
@@ -153,13 +152,25 @@ impl Galleries {
         (gallery.recogniser, gallery.recogniser_digest) = (shortened(recogniser), key.1.to_string());
         let after = before.as_ref().map_or(0, |before| before.revision);
         self.write(key, after, &gallery, &basis).await?;
-        let replaced = before
-            .map(|before| before.gallery.digest)
-            .filter(|digest| *digest != gallery.digest);
-        if let Some(digest) = replaced.and_then(|digest| digest.parse().ok()) {
-            self.files.retire(Name::new(&key.0, digest)?).await;
+        let kept = files_of(&gallery);
+        for digest in before.map(|before| files_of(&before.gallery)).unwrap_or_default() {
+            if !kept.contains(&digest) {
+                self.files.retire(Name::new(&key.0, digest.parse()?)?).await;
+            }
         }
         Ok(true)
+    }
+
+    /// Fails unless the file store has all files of a gallery.
+    pub(super) async fn check_stored(
+        &self,
+        environment: &str,
+        gallery: &v1::Gallery,
+    ) -> Result<(), FileError> {
+        match self.files.missing(environment, &files_of(gallery)).await?.pop() {
+            Some(digest) => Err(FileError::Missing(digest.parse()?)),
+            None => Ok(()),
+        }
     }
 
     /// Records the gallery that a worker has built and stored. Returns its digest, unless there is a newer one.
@@ -173,14 +184,11 @@ impl Galleries {
             .map_err(|why| FileError::Invalid(format!("basis: {why}")))?;
         let mut gallery = built.gallery.unwrap_or_default();
         let (environment, digest) = (&key.0, gallery.digest.clone());
-        if !self
-            .files
-            .missing(environment, std::slice::from_ref(&digest))
-            .await?
-            .is_empty()
-        {
-            return Err(FileError::Missing(digest.parse()?).into());
+        digest.parse::<FileDigest>()?;
+        if gallery.bases.len() > BASES_MAX {
+            return Err(FileError::Invalid(format!("bases: must be at most {BASES_MAX}")).into());
         }
+        self.check_stored(environment, &gallery).await?;
         gallery.problems.truncate(PROBLEMS_MAX);
         for problem in &mut gallery.problems {
             (problem.sku, problem.why) = (shortened(&problem.sku), shortened(&problem.why));
@@ -246,6 +254,16 @@ impl Galleries {
         let problems = newest.flat_map(|gallery| gallery.problems);
         Ok(problems.map(|problem| (problem.digest, problem.why)).collect())
     }
+}
+
+/// The name of a gallery's document.
+fn document((_, recogniser, format): &Key) -> String {
+    let suffix = match format {
+        Format::Plain => "",
+        Format::Layered => "-layered",
+        Format::Named => "-named",
+    };
+    format!("{GALLERY}{recogniser}{suffix}")
 }
 
 fn shortened(text: &str) -> String {

@@ -11,6 +11,7 @@ use rebound_shelf::visit::{Answer, Confirmed, Verdict};
 
 use super::Reports;
 use super::learnt::{Crop, Learnt};
+use super::variety::Appearance;
 use crate::backend::PhotoList;
 
 /// What a rep says, before it is checked against the report.
@@ -56,7 +57,10 @@ impl Reports {
                 Some(digest) => Crop::Stored(digest),
                 None => Crop::Uncut(self.whole_uri(environment, &pack).await?),
             };
-            new = Some(Learnt::new(by, view.now.0, visit, &said.id, pack, crop));
+            let appearance = Appearance::of(&self.seen(environment, pack.job, pack.task).await?, pack.area);
+            new = Some(Learnt::new(
+                by, view.now.0, visit, &said.id, pack, crop, appearance,
+            ));
         }
         let _turn = self.answering.lock().await;
         let all = self.add_answer(by, ASKED, &view, &answer).await?;

@@ -1,4 +1,4 @@
-//! The pictures of an environment: the catalogue's pack shots, and the crops that reps have confirmed. Start with
+//! The pictures of an environment: the catalogue's pack shots, and the crops that people have named. Start with
 //! [`Reports::pictures`] and [`Learnt`].
 //!
 //! Learnt pictures are listed in documents of their own. So an import leaves them alone, and learning neither uses up
@@ -6,7 +6,7 @@
 //! documents, so that one answer writes little to the log. The pictures themselves are in the file store.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 use rebound_core::command::Finish;
@@ -20,17 +20,20 @@ use rebound_shelf::visit::Confirmed;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::variety::Appearance;
 use super::{LEVEL, Reports};
 use crate::backend::Origin;
+
+mod choice;
+#[cfg(test)]
+mod tests;
 
 /// The prefix of the documents' names; the shard follows it.
 const LEARNT: &str = "learnt/";
 /// Into how many documents the list is split. Stored ids and names depend on it: never change it.
 const SHARDS: u64 = 64;
-/// Maximum number of stored learnt pictures of one product, and of its others. The newest stay.
-const OF_PRODUCT_MAX: usize = 5;
-/// Maximum number of learnt pictures in one document. The newest stay.
-const IN_SHARD_MAX: usize = PICTURES_MAX / SHARDS as usize;
+/// How many further documents have the packs that are not in the catalogue.
+const STRANGER_SHARDS: u64 = 8;
 /// Maximum number of characters that are kept of a worker's reason why it could not cut a picture out.
 const PROBLEM_MAX: usize = 300;
 
@@ -40,6 +43,7 @@ pub(super) const NAMED: &str = "named";
 /// A picture that recognition uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Picture {
+    /// Empty: a pack that is not in the catalogue.
     pub sku: String,
     pub source: Source,
 }
@@ -59,7 +63,8 @@ pub enum Source {
     },
 }
 
-/// A part of a shelf photo that a rep has confirmed as a product.
+/// A part of a shelf photo that somebody has confirmed as a product. Without a SKU it is a stranger: a pack that is not
+/// in the catalogue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Learnt {
     /// The shard, and a hash of the answer.
@@ -71,6 +76,11 @@ pub struct Learnt {
     pub at_us: u64,
     pub pack: Confirmed,
     pub crop: Crop,
+    #[serde(default)]
+    pub appearance: Appearance,
+    /// True while its product has enough better crops; see [`choice`].
+    #[serde(default)]
+    pub is_reserve: bool,
 }
 
 /// What became of the pixels of a learnt picture.
@@ -97,23 +107,47 @@ impl Crop {
 
 impl Learnt {
     /// What the answer to a question teaches. The same answer gives the same id.
-    pub fn new(by: &Caller, at_us: u64, visit: &str, question: &str, pack: Confirmed, crop: Crop) -> Learnt {
+    pub fn new(
+        by: &Caller,
+        at_us: u64,
+        visit: &str,
+        question: &str,
+        pack: Confirmed,
+        crop: Crop,
+        appearance: Appearance,
+    ) -> Learnt {
         let sides = <[i32; 4]>::from(pack.area);
         // The id of a question has its product. A pack that is named anew needs another id too.
         let about = if question == NAMED { &pack.sku } else { question };
         let answer = format!("{visit}\n{about}\n{}\n{}\n{sides:?}", pack.job, pack.task);
+        let hash = xxh3_64(answer.as_bytes()) >> 24;
+        let shard = match pack.sku.as_str() {
+            "" => format!("{:02x}", SHARDS + hash % STRANGER_SHARDS),
+            sku => shard(sku),
+        };
         Learnt {
-            id: format!("{}{:010x}", shard(&pack.sku), xxh3_64(answer.as_bytes()) >> 24),
+            id: format!("{shard}{hash:010x}"),
             visit: visit.to_owned(),
             question: question.to_owned(),
             by: by.actor.clone(),
             at_us,
             pack,
             crop,
+            appearance,
+            is_reserve: false,
         }
     }
 
-    fn is_stored(&self) -> bool {
+    /// True if the catalogue has lost its product.
+    pub fn is_orphan(&self, catalogue: &Catalogue) -> bool {
+        !self.pack.sku.is_empty() && catalogue.product(&self.pack.sku).is_none()
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.crop, Crop::Failed(_))
+    }
+
+    pub fn is_stored(&self) -> bool {
         matches!(self.crop, Crop::Stored(_))
     }
 
@@ -183,8 +217,6 @@ impl Reports {
             let is_waiting = |one: &&mut Learnt| one.id == id && matches!(one.crop, Crop::Uncut(_));
             if let Some(one) = all.iter_mut().find(is_waiting) {
                 one.crop = crop.clone();
-                let sku = one.pack.sku.clone();
-                drop_oldest(all, &sku);
             }
         };
         let by = Origin::internal(environment, &self.actor).by;
@@ -214,19 +246,24 @@ impl Reports {
         self.change(by, &shard(sku), learn).await
     }
 
-    /// Learns one more picture, unless it is known.
-    pub(super) async fn add_learnt(&self, by: &Caller, new: &Learnt) -> Result<(), RequestError> {
-        let add = |all: &mut Vec<Learnt>| {
-            all.retain(|one| one.id != new.id || !matches!(one.crop, Crop::Failed(_)));
-            if all.iter().all(|one| one.id != new.id) {
-                all.push(new.clone());
-                drop_oldest(all, &new.pack.sku);
-            }
-        };
-        self.change(by, &shard(&new.pack.sku), add).await
+    /// Learns those of these pictures that are not known. The first counts as the newest.
+    pub(super) async fn add_learnt(&self, by: &Caller, new: &[Learnt]) -> Result<(), RequestError> {
+        let shards: BTreeSet<&str> = new.iter().map(|one| shard_of_id(&one.id)).collect();
+        for shard in shards {
+            let add = |all: &mut Vec<Learnt>| {
+                for new in new.iter().rev().filter(|new| shard_of_id(&new.id) == shard) {
+                    all.retain(|one| one.id != new.id || !one.has_failed());
+                    if all.iter().all(|one| one.id != new.id) {
+                        all.push(new.clone());
+                    }
+                }
+            };
+            self.change(by, shard, add).await?;
+        }
+        Ok(())
     }
 
-    /// Changes one document of the list. Writes nothing if `change` changes nothing.
+    /// Changes one document of the list, and keeps its limits. Writes nothing if `change` changes nothing.
     async fn change(
         &self,
         by: &Caller,
@@ -241,6 +278,7 @@ impl Reports {
             if all == before {
                 return Ok(());
             }
+            choice::choose(&mut all);
             let json = serde_json::to_vec(&all).map_err(|_| RequestError::Unknown)?;
             let content = zstd::encode_all(&json[..], LEVEL).map_err(|_| RequestError::Unknown)?;
             let written = self.put_for(by, &name, after, content, Finish::default());
@@ -338,41 +376,25 @@ fn shard_of_id(id: &str) -> &str {
     id.get(..2).unwrap_or_default()
 }
 
-/// Puts `new` in the place of what `visit` has taught about a product, and drops the oldest pictures beyond the limits.
+/// Puts `new` in the place of what `visit` has taught about a product.
 fn replace(all: &mut Vec<Learnt>, visit: &str, sku: &str, new: Option<&Learnt>) {
     if new.is_some_and(|new| all.iter().any(|one| one.id == new.id && one.is_stored())) {
         return;
     }
     all.retain(|one| one.visit != visit || one.pack.sku != sku || one.question == NAMED);
     all.extend(new.cloned());
-    drop_oldest(all, sku);
-}
-
-/// Keeps the limits after one picture of a product was added or stored. Only a stored picture pushes out a stored one
-/// of its product, because another may never be cut out.
-fn drop_oldest(all: &mut Vec<Learnt>, sku: &str) {
-    for is_stored in [true, false] {
-        let is_rival = |one: &Learnt| one.pack.sku == sku && one.is_stored() == is_stored;
-        if all.iter().filter(|one| is_rival(one)).count() > OF_PRODUCT_MAX
-            && let Some(oldest) = all.iter().position(is_rival)
-        {
-            all.remove(oldest);
-        }
-    }
-    all.drain(..all.len().saturating_sub(IN_SHARD_MAX));
 }
 
 /// Sorts learnt pictures by id, and says of each why recognition does not use it. The newest get the room that the pack
-/// shots leave.
+/// shots leave, and strangers come last.
 fn with_problems(catalogue: &Catalogue, mut all: Vec<Learnt>) -> Vec<(Learnt, Option<String>)> {
-    all.sort_by_key(|one| Reverse(one.at_us));
+    all.sort_by_key(|one| (one.pack.sku.is_empty(), Reverse(one.at_us)));
     let mut room = PICTURES_MAX.saturating_sub(catalogue.picture_count());
     let judged = all.into_iter().map(|one| {
         let problem = match &one.crop {
             Crop::Failed(why) => Some(why.clone()),
-            _ if catalogue.product(&one.pack.sku).is_none() => {
-                Some("the catalogue lacks its product".to_owned())
-            }
+            _ if one.is_orphan(catalogue) => Some("the catalogue lacks its product".to_owned()),
+            _ if one.is_reserve => Some("in reserve: its product has enough varied crops".to_owned()),
             _ if room == 0 => Some(format!("the environment has {PICTURES_MAX} pictures without it")),
             _ => {
                 room -= 1;
@@ -384,101 +406,4 @@ fn with_problems(catalogue: &Catalogue, mut all: Vec<Learnt>) -> Vec<(Learnt, Op
     let mut judged: Vec<_> = judged.collect();
     judged.sort_by(|(a, _), (b, _)| a.id.cmp(&b.id));
     judged
-}
-
-#[cfg(test)]
-mod tests {
-    use rebound_shelf::catalogue::Product;
-
-    use super::*;
-
-    fn lesson(visit: u64, sku: &str, left: i32, crop: Crop) -> Learnt {
-        let pack = Confirmed {
-            sku: sku.into(),
-            job: visit,
-            task: 0,
-            uri: "file:///a.jpg".into(),
-            area: [left, 0, 90, 90].into(),
-        };
-        let by = crate::backend::Origin::internal("shops", "rep").by;
-        Learnt::new(&by, visit, &visit.to_string(), sku, pack, crop)
-    }
-
-    fn stored() -> Crop {
-        Crop::Stored("digest".into())
-    }
-
-    fn teach(all: &mut Vec<Learnt>, new: &Learnt) {
-        replace(all, &new.visit, &new.pack.sku, Some(new));
-    }
-
-    #[test]
-    fn a_changed_answer_takes_its_picture_back_and_a_repeated_one_keeps_it() {
-        let (other, first) = (lesson(1, "quark", 0, stored()), lesson(1, "kefir", 0, stored()));
-        let mut all = vec![other.clone(), first.clone()];
-        teach(
-            &mut all,
-            &lesson(1, "kefir", 0, Crop::Uncut("file:///a.jpg".into())),
-        );
-        assert_eq!(all, [other.clone(), first]);
-        let moved = lesson(1, "kefir", 40, stored());
-        teach(&mut all, &moved);
-        assert_eq!(all, [other.clone(), moved]);
-        replace(&mut all, "1", "kefir", None);
-        assert_eq!(all, [other]);
-    }
-
-    #[test]
-    fn the_newest_usable_pictures_of_a_product_stay() {
-        let mut all = vec![lesson(0, "quark", 0, stored())];
-        for visit in 1..=7 {
-            let crop = if visit == 4 {
-                Crop::Failed("gone".into())
-            } else {
-                stored()
-            };
-            teach(&mut all, &lesson(visit, "kefir", 0, crop));
-        }
-        let visits: Vec<u64> = all.iter().map(|one| one.at_us).collect();
-        assert_eq!(visits, [0, 2, 3, 4, 5, 6, 7]);
-        for visit in 10..20 {
-            teach(&mut all, &lesson(visit, "kefir", 0, Crop::Uncut(String::new())));
-        }
-        let visits: Vec<u64> = all.iter().map(|one| one.at_us).collect();
-        assert_eq!(visits, [0, 2, 3, 5, 6, 7, 15, 16, 17, 18, 19]);
-        for visit in 8..400 {
-            teach(&mut all, &lesson(visit, &visit.to_string(), 0, stored()));
-        }
-        assert_eq!((all.len(), all[IN_SHARD_MAX - 1].at_us), (IN_SHARD_MAX, 399));
-    }
-
-    #[test]
-    fn learnt_pictures_get_the_room_that_pack_shots_leave() {
-        let catalogue = Catalogue {
-            products: vec![Product {
-                sku: "kefir".into(),
-                pictures: vec![String::new(); PICTURES_MAX - 1],
-                ..Product::default()
-            }],
-            ..Catalogue::default()
-        };
-        let all = vec![
-            lesson(1, "kefir", 0, stored()),
-            lesson(2, "kefir", 0, stored()),
-            lesson(3, "kefir", 0, Crop::Failed("gone".into())),
-            lesson(4, "quark", 0, stored()),
-        ];
-        let mut judged = with_problems(&catalogue, all);
-        judged.sort_by_key(|(one, _)| one.at_us);
-        let problems: Vec<_> = judged.iter().map(|(_, problem)| problem.as_deref()).collect();
-        assert_eq!(
-            problems,
-            [
-                Some("the environment has 20000 pictures without it"),
-                None,
-                Some("gone"),
-                Some("the catalogue lacks its product")
-            ]
-        );
-    }
 }

@@ -248,7 +248,7 @@ impl Made {
         made.map_err(|_| RequestError::Unknown)?
     }
 
-    pub(super) fn parse(&self) -> Result<Report, RequestError> {
+    pub(crate) fn parse(&self) -> Result<Report, RequestError> {
         serde_json::from_slice(&self.json).map_err(|why| {
             tracing::error!(revision = self.revision, %why, "a report cannot be read");
             RequestError::Unknown

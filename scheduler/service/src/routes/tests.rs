@@ -141,6 +141,7 @@ fn each_role_has_its_calls() {
         "Shelf/Products",
         "Shelf/ReportFeed",
         "Shelf/UnknownPacks",
+        "Shelf/PackGroups",
         "Shelf/Webhook",
         "Uploads/Usage",
     ];
@@ -157,6 +158,7 @@ fn each_role_has_its_calls() {
         "Access/RevokeUser",
         "Access/SetUser",
         "Shelf/NamePack",
+        "Shelf/NamePacks",
         "Shelf/PrepareImport",
         "Insight/Rebuild",
         "Shelf/RemovePictures",

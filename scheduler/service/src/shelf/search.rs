@@ -50,21 +50,24 @@ pub(super) async fn products(
                 &one.size,
             ]
         });
-        let products = found.into_iter().map(|one| v1::CatalogueProduct {
-            sku: one.sku.clone(),
-            gtin: one.gtin.clone(),
-            name: one.name.clone(),
-            brand: one.brand.clone(),
-            manufacturer: one.manufacturer.clone(),
-            category: one.category.clone(),
-            size: one.size.clone(),
-            own: one.own,
-            pictures: one.pictures.clone(),
-        });
-        let products = products.collect();
+        let products = found.into_iter().map(product).collect();
         v1::ProductsReply { products, next }
     })
     .await
+}
+
+pub(super) fn product(one: &Product) -> v1::CatalogueProduct {
+    v1::CatalogueProduct {
+        sku: one.sku.clone(),
+        gtin: one.gtin.clone(),
+        name: one.name.clone(),
+        brand: one.brand.clone(),
+        manufacturer: one.manufacturer.clone(),
+        category: one.category.clone(),
+        size: one.size.clone(),
+        own: one.own,
+        pictures: one.pictures.clone(),
+    }
 }
 
 /// Runs `find` over the newest catalogue, on a thread that may block.

@@ -93,6 +93,8 @@ pass_on! {
     report_feed(ReportFeedRequest) -> ReportFeedReply;
     unknown_packs(UnknownPacksRequest) -> UnknownPacksReply;
     name_pack(NamePackRequest) -> NamePackReply;
+    pack_groups(PackGroupsRequest) -> PackGroupsReply;
+    name_packs(NamePacksRequest) -> NamePacksReply;
 }
 
 pass_on! {

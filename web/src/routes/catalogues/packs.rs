@@ -8,12 +8,15 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use super::search::Product;
 use crate::time::rfc3339;
 use crate::{Caller, Json, Paging, Path, Problem, Query, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_unknown_packs))
+        .routes(routes!(list_pack_groups))
+        .routes(routes!(name_packs))
         .routes(routes!(list_learnt_pictures, name_pack))
         .routes(routes!(delete_learnt_picture))
 }
@@ -32,6 +35,19 @@ struct PackPlace {
     #[serde(rename = "box")]
     #[schema(min_items = 4, max_items = 4)]
     sides: Vec<i32>,
+}
+
+impl PackPlace {
+    /// `field` is what an error calls the job.
+    fn checked(self, field: &str) -> Result<v1::PackPlace, Problem> {
+        let job = self.job.parse();
+        Ok(v1::PackPlace {
+            visit: self.visit,
+            job: job.map_err(|_| Problem::invalid(field, format!("{field} must be a job's id")))?,
+            task: self.task,
+            sides: self.sides,
+        })
+    }
 }
 
 /// A pack whose product was not recognised.
@@ -134,26 +150,110 @@ struct NamedPack {
 #[utoipa::path(post, path = "/v1/learnt-pictures", tag = "catalogues", request_body = PackName,
     responses((status = 200, description = "The pack is named.", body = NamedPack)))]
 async fn name_pack(caller: Caller, Json(name): Json<PackName>) -> Result<Json<NamedPack>, Problem> {
-    let job = name.place.job.parse();
-    let place = v1::PackPlace {
-        visit: name.place.visit,
-        job: job.map_err(|_| Problem::invalid("place.job", "place.job must be a job's id"))?,
-        task: name.place.task,
-        sides: name.place.sides,
-    };
     let request = v1::NamePackRequest {
         timeout_us: 0,
-        place: Some(place),
+        place: Some(name.place.checked("place.job")?),
         sku: name.sku,
     };
     let id = caller.shelf().name_pack(request).await?.into_inner().learnt;
     Ok(Json(NamedPack { id }))
 }
 
+/// Unknown or doubtful packs that look alike.
+#[derive(Serialize, ToSchema)]
+struct PackGroup {
+    /// Up to 5 varied packs to learn from. All packs of the group look like the first.
+    samples: Vec<UnknownPack>,
+    /// How many packs the group has.
+    packs: u32,
+    /// In how many visits they were seen.
+    visits: u32,
+    /// Up to 4 products that they may be, the likeliest first.
+    candidates: Vec<Product>,
+}
+
+/// The largest groups of packs.
+#[derive(Serialize, ToSchema)]
+struct PackGroupList {
+    groups: Vec<PackGroup>,
+    /// How many groups there are.
+    total_groups: u32,
+    /// How many packs all groups have.
+    total_packs: u32,
+    /// How many packs are in no group, because their photos were not uploaded or are deleted.
+    without_photo: u32,
+}
+
+/// Groups the unknown and doubtful packs of recent visits by their look.
+///
+/// Packs that look like a named one are left out, so each answer makes room for a smaller group.
+#[utoipa::path(get, path = "/v1/pack-groups", tag = "catalogues",
+    params(("limit" = Option<u32>, Query, minimum = 1, description = "How many groups: 100 by default, at most 200.")),
+    responses((status = 200, description = "Groups, the largest first.", body = PackGroupList)))]
+async fn list_pack_groups(
+    caller: Caller,
+    Query(paging): Query<Paging>,
+) -> Result<Json<PackGroupList>, Problem> {
+    let request = v1::PackGroupsRequest {
+        timeout_us: 0,
+        limit: paging.limit(LIST_MAX)?,
+    };
+    let list = caller.shelf().pack_groups(request).await?.into_inner();
+    let groups = list.groups.into_iter().map(|group| PackGroup {
+        samples: group.samples.into_iter().map(Into::into).collect(),
+        packs: group.packs,
+        visits: group.visits,
+        candidates: group.candidates.into_iter().map(Into::into).collect(),
+    });
+    Ok(Json(PackGroupList {
+        groups: groups.collect(),
+        total_groups: list.total_groups,
+        total_packs: list.total_packs,
+        without_photo: list.without_photo,
+    }))
+}
+
+/// Says what the samples of a group are. It has either `sku` or `not_in_catalogue`.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct GroupAnswer {
+    #[schema(min_items = 1, max_items = 5)]
+    places: Vec<PackPlace>,
+    /// A product of the catalogue.
+    sku: Option<String>,
+    /// True: the catalogue lacks their product, so such packs must get no name.
+    not_in_catalogue: Option<bool>,
+}
+
+/// What an answer has taught.
+#[derive(Serialize, ToSchema)]
+struct NamedPacks {
+    /// The id of the learnt picture of each place. Delete them to take the answer back.
+    ids: Vec<String>,
+}
+
+/// Names the samples of a group, so that recognition learns them.
+///
+/// Safe to repeat; another answer about the same packs takes the place of the first.
+#[utoipa::path(post, path = "/v1/pack-groups/answers", tag = "catalogues", request_body = GroupAnswer,
+    responses((status = 200, description = "The packs are named.", body = NamedPacks)))]
+async fn name_packs(caller: Caller, Json(answer): Json<GroupAnswer>) -> Result<Json<NamedPacks>, Problem> {
+    let places = answer.places.into_iter().map(|place| place.checked("places.job"));
+    let request = v1::NamePacksRequest {
+        timeout_us: 0,
+        places: places.collect::<Result<_, _>>()?,
+        sku: answer.sku.unwrap_or_default(),
+        not_in_catalogue: answer.not_in_catalogue.unwrap_or_default(),
+    };
+    let ids = caller.shelf().name_packs(request).await?.into_inner().learnt;
+    Ok(Json(NamedPacks { ids }))
+}
+
 /// A part of a shelf photo that somebody has confirmed as a product.
 #[derive(Serialize, ToSchema)]
 struct LearntPicture {
     id: String,
+    /// Empty: the pack is not in the catalogue.
     sku: String,
     /// For `/v1/pictures/{digest}`; null: no worker has cut it out yet.
     picture: Option<String>,

@@ -76,7 +76,7 @@ async fn list_stores(
 
 /// A product. What the catalogue does not say is empty.
 #[derive(Serialize, ToSchema)]
-struct Product {
+pub(super) struct Product {
     sku: String,
     /// The number under the barcode.
     gtin: String,
@@ -89,6 +89,22 @@ struct Product {
     own: bool,
     /// Its pack shots, for `/v1/pictures/{digest}`. The first is the one to show.
     pictures: Vec<String>,
+}
+
+impl From<v1::CatalogueProduct> for Product {
+    fn from(one: v1::CatalogueProduct) -> Product {
+        Product {
+            sku: one.sku,
+            gtin: one.gtin,
+            name: one.name,
+            brand: one.brand,
+            manufacturer: one.manufacturer,
+            category: one.category,
+            size: one.size,
+            own: one.own,
+            pictures: one.pictures,
+        }
+    }
 }
 
 /// A page of products.
@@ -112,17 +128,7 @@ async fn list_products(
         .products(search.request(paging)?)
         .await?
         .into_inner();
-    let products = page.products.into_iter().map(|one| Product {
-        sku: one.sku,
-        gtin: one.gtin,
-        name: one.name,
-        brand: one.brand,
-        manufacturer: one.manufacturer,
-        category: one.category,
-        size: one.size,
-        own: one.own,
-        pictures: one.pictures,
-    });
+    let products = page.products.into_iter().map(Product::from);
     Ok(Json(ProductPage {
         products: products.collect(),
         next: text_opt(page.next),

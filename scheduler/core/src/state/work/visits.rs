@@ -4,6 +4,7 @@
 //! - `naming`: ids, names, and which visit a new job belongs to.
 //! - `lifecycle`: how a visit opens, closes and ends.
 //! - `active`: the open visits for which a worker is kept ready.
+//! - `by_store`: which visit to a store came before another.
 //!
 //! Which visits need a report follows from the records, so a new leader knows it at once. Below cluster version
 //! [`VISITS`] no records are stored: all jobs with the same label `visit` are one visit, and [`State::visit`] derives a
@@ -27,6 +28,7 @@ use crate::types::{EntryId, EnvId, JobId, Time};
 use crate::version::VISITS;
 
 mod active;
+mod by_store;
 mod lifecycle;
 mod naming;
 #[cfg(test)]
@@ -62,7 +64,7 @@ pub const ASKED: &str = "asked/";
 
 /// Identifies a visit: its environment and its id.
 pub type VisitKey = (EnvId, String);
-/// An entry of the index by name; see [`naming::name_key`].
+/// An entry of the index by name or by store; see [`naming::name_key`] and [`by_store::store_key`].
 type NameKey = (EnvId, Box<str>);
 
 /// The record of a visit.
@@ -207,6 +209,8 @@ pub struct Visits {
     jobs: BTreeMap<VisitKey, BTreeSet<JobId>>,
     /// The visits whose id is not their name.
     by_name: BTreeSet<NameKey>,
+    /// The visits whose store is known.
+    by_store: BTreeSet<NameKey>,
     /// Visits by their [`Visit::timer`].
     timers: BTreeSet<(Time, VisitKey)>,
     /// Open visits by their [`Visit::last_active`].
@@ -223,6 +227,7 @@ impl Visits {
             table: Table::new(number),
             jobs: BTreeMap::new(),
             by_name: BTreeSet::new(),
+            by_store: BTreeSet::new(),
             timers: BTreeSet::new(),
             open: BTreeSet::new(),
             due: BTreeSet::new(),
@@ -255,6 +260,7 @@ impl Visits {
 
     fn insert(&mut self, key: VisitKey, visit: Visit) {
         self.by_name.extend(naming::name_key(&key, &visit));
+        self.by_store.extend(by_store::store_key(&key, &visit));
         self.timers.extend(visit.timer().map(|at| (at, key.clone())));
         self.open.extend(visit.last_active().map(|at| (at, key.clone())));
         self.table.insert(key, visit);
@@ -264,6 +270,9 @@ impl Visits {
         let visit = self.table.remove(key)?;
         if let Some(name) = naming::name_key(key, &visit) {
             self.by_name.remove(&name);
+        }
+        if let Some(store) = by_store::store_key(key, &visit) {
+            self.by_store.remove(&store);
         }
         if let Some(at) = visit.timer() {
             self.timers.remove(&(at, key.clone()));
@@ -472,6 +481,7 @@ impl State {
     /// visits whose report is not up to date, because the others are mostly packed.
     pub(crate) fn reindex_visits(&mut self, notes: &Notes) {
         (self.visits.by_name, self.visits.timers) = self.visits.indexes();
+        self.visits.by_store = self.visits.store_index();
         self.visits.open = self.visits.open_index();
         let has_ids = self.version() >= VISITS;
         let mut all: BTreeMap<VisitKey, (BTreeSet<JobId>, EntryId)> = BTreeMap::new();
@@ -498,6 +508,7 @@ impl State {
         visits.table.check();
         let (by_name, timers) = visits.indexes();
         assert_eq!(visits.by_name, by_name, "names of visits");
+        assert_eq!(visits.by_store, visits.store_index(), "stores of visits");
         assert_eq!(visits.timers, timers, "timers of visits");
         assert_eq!(visits.open, visits.open_index(), "open visits");
         assert_eq!(visits.jobs, self.jobs_by_visit(), "jobs of visits");

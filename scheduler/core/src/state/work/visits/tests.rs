@@ -564,3 +564,25 @@ fn reports_are_listed_in_the_order_in_which_they_were_written() {
     assert_eq!(visits(log.env()), ["a", "b"]);
     assert!(visits(EnvId(9)).is_empty());
 }
+
+#[test]
+fn the_visit_before_is_the_stores_last_earlier_one_with_a_report() {
+    let mut log = Log::at_version(VISITS);
+    let visits = [
+        ("z", 1, 12),
+        ("b", 1, 12),
+        ("late", 1, 10),
+        ("other", 11, 11),
+        ("bare", 1, 13),
+        ("c", 1, 14),
+    ];
+    for (id, store, day) in visits {
+        log.submit(&format!("visit={id} store={store} date=2027-01-{day}"))
+            .unwrap();
+        if id != "bare" {
+            log.write(&format!("{REPORT}{id}"), REPORT_LASTS);
+        }
+    }
+    let before = visits.map(|(id, ..)| log.state.visit_before(log.env(), id).unwrap_or("none"));
+    assert_eq!(before, ["late", "z", "none", "none", "b", "b"]);
+}
