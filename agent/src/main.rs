@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use rebound_agent::bench::{self, BenchArgs};
 use rebound_agent::config::{LogFormat, Options};
+use rebound_agent::recognise::siglip::install::{self, FetchArgs};
 use rebound_agent::recognise::{ChildArgs, child_main};
 use tracing::error;
 use tracing_subscriber::EnvFilter;
@@ -29,6 +30,8 @@ enum Command {
     Run(Box<RunArgs>),
     /// Measure how many photos a second this machine recognises, and the time and memory it needs; takes a minute
     Bench(Box<BenchArgs>),
+    /// Make the recogniser shelf-large: download SigLIP 2 (1.5 GB), check it and convert it, once; needs 3 GB of memory
+    Fetch(FetchArgs),
     /// Run one recogniser that reads requests on stdin and answers on stdout (started by the agent itself)
     #[command(hide = true)]
     Recognise {
@@ -67,7 +70,14 @@ fn main() -> ExitCode {
             gpu,
         }),
         Some(Command::Run(args)) => run(*args),
-        Some(Command::Bench(args)) => measure(&args),
+        Some(Command::Bench(args)) => run_to_end("bench", bench::run(&args)),
+        Some(Command::Fetch(args)) => run_to_end("fetch", async {
+            eprintln!(
+                "The recogniser is ready in {}",
+                install::run(&args).await?.display()
+            );
+            Ok(())
+        }),
         None => run(cli.run),
     }
 }
@@ -116,15 +126,16 @@ fn run(args: RunArgs) -> ExitCode {
     }
 }
 
-fn measure(args: &BenchArgs) -> ExitCode {
-    let measured = start_log("warn", LogFormat::Text).and_then(|()| {
+/// Runs a subcommand that ends by itself, and prints its error.
+fn run_to_end(command: &str, work: impl Future<Output = Result<(), String>>) -> ExitCode {
+    let ended = start_log("warn", LogFormat::Text).and_then(|()| {
         let runtime = one_thread().map_err(|error| format!("no runtime: {error}"))?;
-        runtime.block_on(bench::run(args))
+        runtime.block_on(work)
     });
-    match measured {
+    match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(problem) => {
-            eprintln!("rebound-agent bench: {problem}");
+            eprintln!("rebound-agent {command}: {problem}");
             ExitCode::FAILURE
         }
     }

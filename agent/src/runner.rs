@@ -80,6 +80,10 @@ pub struct Runner {
     manifests: Arc<BTreeMap<String, Manifest>>,
     idle: Arc<Mutex<BTreeMap<String, Vec<Child>>>>,
     gpus: Gpus,
+    /// How many of the slots have cores of their own.
+    parallel: usize,
+    /// Each photo in work holds a weak reference, so these count the busy slots.
+    busy: Arc<()>,
 }
 
 /// One photo to process, and how.
@@ -103,7 +107,10 @@ impl Runner {
     /// Loads each recogniser once to test it, on a GPU if the machine has one. Returns a runner with the recognisers
     /// that loaded, and the errors of the others.
     pub async fn probe(config: RunnerConfig, manifests: Vec<Manifest>) -> (Runner, Vec<(String, String)>) {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let runner = Runner {
+            parallel: config.slots.min(cores / config.threads.max(1)),
+            busy: Arc::default(),
             gpus: Gpus::new(config.gpus),
             config: Arc::new(config),
             manifests: Arc::new(
@@ -169,7 +176,7 @@ impl Runner {
                 format!("this worker has no recogniser {name:?}"),
             ));
         };
-        let mut stop = stop;
+        let (mut stop, _busy) = (stop, Arc::downgrade(&self.busy));
         let mut child = tokio::select! {
             child = self.child(manifest, &execution) => child?,
             _ = &mut stop => return Err(stopped()),
@@ -198,7 +205,9 @@ impl Runner {
             return Err(changed);
         }
         let limit = photo_timeout(&execution.spec, manifest);
-        let request = request(&execution, manifest, limit);
+        // The photos in work share the idle slots evenly.
+        let spare_slots = (self.parallel / Arc::weak_count(&self.busy)).saturating_sub(1);
+        let request = request(&execution, manifest, limit, spare_slots);
         let watch = if manifest.kind == Kind::Command {
             limit + COMMAND_GRACE
         } else {
@@ -426,7 +435,7 @@ fn photo_timeout(spec: &v1::Spec, manifest: &Manifest) -> Duration {
     limit.min(MAX_PHOTO_TIMEOUT)
 }
 
-fn request(execution: &Execution, manifest: &Manifest, limit: Duration) -> Request {
+fn request(execution: &Execution, manifest: &Manifest, limit: Duration, spare_slots: usize) -> Request {
     Request {
         id: 0,
         path: execution.photo.path().to_owned(),
@@ -435,6 +444,7 @@ fn request(execution: &Execution, manifest: &Manifest, limit: Duration) -> Reque
         max_result_bytes: execution.max_result_bytes,
         timeout_ms: u64::try_from(limit.as_millis()).unwrap_or(u64::MAX).max(1),
         action: execution.action.clone(),
+        spare_slots,
     }
 }
 

@@ -3,6 +3,7 @@
 
 pub mod command;
 pub mod compare;
+mod gallery;
 mod recognise;
 mod score_shelves;
 

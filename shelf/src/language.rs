@@ -57,8 +57,8 @@ pub struct Texts {
     /// Asks the rep to take a photo again. Takes the photo's number, from 1, and the reasons: texts of
     /// [`Texts::fault`], separated by commas.
     pub retake: fn(usize, &str) -> String,
-    /// Asks whether a product is in the store. Takes the product's name.
-    pub question: fn(&str) -> String,
+    /// Asks for a product by its name. The flag says that its family was seen.
+    pub question: fn(&str, bool) -> String,
     pub warning: fn(&Problem) -> String,
     pub fault: fn(Fault) -> &'static str,
     pub why_not_checked: fn(WhyNotChecked) -> &'static str,
@@ -91,8 +91,10 @@ pub struct Texts {
     pub not_all_checked: &'static str,
     /// Warning that a display may be counted more than once, because several photos may show it.
     pub displays_twice: &'static str,
-    /// Warning that shares are uncertain, because facings that appear on two photos may be counted twice.
-    pub facings_twice: &'static str,
+    /// Warning that shares are uncertain: see [`Share::uncertain`](crate::report::Share::uncertain).
+    pub shares_uncertain: &'static str,
+    /// Follows a number of facings whose brand is not sure.
+    pub in_doubt: &'static str,
 
     // Key figures, in the order of `Figures`.
     pub availability: &'static str,

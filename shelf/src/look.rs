@@ -19,7 +19,7 @@ pub struct Look {
 
 impl Look {
     /// From this likeness on, two packs probably have the same design.
-    pub const SAME: f32 = 0.55;
+    pub const SAME: f32 = 0.63;
 
     pub fn new(tag: u8, bits: [u8; BYTES]) -> Look {
         Look { tag, bits }

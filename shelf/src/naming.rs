@@ -1,26 +1,28 @@
 //! Decides which product each pack is, if the recogniser has compared how packs look. Start with [`Naming::name`].
 //!
-//! 1. **Pictures.** The scores of a pack, of its equals on the photo and of its views on other photos are averaged.
+//! 1. **Pictures.** The scores of a pack, of its equals on the photo and of its views on other photos are averaged. The
+//!    other sizes of a design join them: see [`lookalikes`].
 //! 2. **Words** on any of these packs change the odds, and may propose a product without a picture.
 //! 3. **The rest** builds on what all packs are after that: the tag, the size, the neighbours, the planogram.
 //!
-//! Evidence adds up as logarithms of odds: see [`weights`]. A pack gets a name once it is likelier than not.
+//! Evidence adds up as logarithms of odds: see [`weights`]. The [`verdict`] says only what is sure.
 
 mod belief;
 mod context;
+mod lookalikes;
 mod size;
 mod tags;
 #[cfg(test)]
 mod tests;
+pub mod verdict;
 mod weights;
 mod words;
 
 use std::collections::BTreeMap;
 
-use jiff::civil::Date;
-
 use belief::Belief;
 use context::{Context, Plan};
+use lookalikes::Lookalikes;
 use weights::*;
 use words::Words;
 
@@ -28,7 +30,8 @@ use crate::catalogue::{Product, Store};
 use crate::read::{Index, Read};
 use crate::report::rules::Rules;
 use crate::seen::Object;
-use crate::shelf::{Candidate, Facing, ItemRef, Shelf};
+use crate::shelf::{Facing, ItemRef, Shelf};
+use crate::visit::Visit;
 
 /// Maximum number of products that are considered for one pack.
 const CANDIDATES_MAX: usize = 10;
@@ -64,6 +67,7 @@ pub struct TagClues {
 /// The evidence about the packs of a visit.
 pub struct Naming<'a> {
     index: &'a Index,
+    lookalikes: Lookalikes<'a>,
     photos: Vec<Photo<'a>>,
     /// `None` if there is nothing to name.
     store: Option<(Rules<'a>, Plan<'a>)>,
@@ -77,12 +81,20 @@ struct Photo<'a> {
     tags: Vec<Words<'a>>,
 }
 
+/// What names are needed for.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Purpose {
+    /// To find how photos overlap. A lookalike's name serves as well as the right one.
+    Alignment,
+    Report,
+}
+
 /// A pack that shows what another one is: its photo, its index there, and its weight.
 type View = (usize, usize, f64);
 
 impl<'a> Naming<'a> {
     /// `clues` has one entry for each photo of the visit.
-    pub fn new(clues: &'a [Clues<'a>], index: &'a Index, store: &Store, day: Date) -> Naming<'a> {
+    pub fn new(clues: &'a [Clues<'a>], index: &'a Index, store: &Store, visit: &'a Visit) -> Naming<'a> {
         let catalogue = index.catalogue();
         let picture = |look: &PackClues<'_>| {
             let Object {
@@ -122,20 +134,26 @@ impl<'a> Naming<'a> {
             .flat_map(|photo| photo.words.iter().chain(&photo.tags));
         let skus = pictured
             .chain(worded.filter_map(|words| words.product))
-            .map(|(it, _)| it.sku.as_str());
+            .flat_map(|(it, _)| index.relatives(&it.sku).take(CANDIDATES_MAX).chain([it]))
+            .map(|it| it.sku.as_str());
         let has_packs = clues.iter().any(|clues| !clues.packs.is_empty());
         let store = has_packs.then(|| {
             (
-                Rules::new(catalogue, store, day, skus),
+                Rules::new(catalogue, store, visit.day, skus),
                 Plan::of(catalogue, store),
             )
         });
-        Naming { index, photos, store }
+        Naming {
+            index,
+            lookalikes: Lookalikes::new(index, &visit.taught),
+            photos,
+            store,
+        }
     }
 
     /// Names the facings, and gives facings and gaps their tags. Facings that are marked as duplicates count as views
     /// of one pack.
-    pub fn name(&self, shelves: &mut [Option<Shelf>]) {
+    pub fn name(&self, shelves: &mut [Option<Shelf>], purpose: Purpose) {
         let Some((rules, plan)) = &self.store else {
             return;
         };
@@ -145,29 +163,39 @@ impl<'a> Naming<'a> {
             let Some(shelf) = shelf.as_mut().filter(|shelf| shelf.facings.len() == looks.len()) else {
                 continue;
             };
-            let write = |shelf: &mut Shelf, beliefs: &[Belief<'_>]| {
-                for ((facing, belief), views) in shelf.facings.iter_mut().zip(beliefs).zip(views) {
-                    let read = views
-                        .iter()
-                        .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
-                    decide(facing, belief, read);
-                }
+            let is_wary = purpose == Purpose::Report && photo.clues.has_gallery;
+            let write =
+                |shelf: &mut Shelf, beliefs: &[Belief<'_>], least: u8, ceiling: &dyn Fn(&Product) -> f64| {
+                    for ((facing, belief), views) in shelf.facings.iter_mut().zip(beliefs).zip(views) {
+                        let read = views
+                            .iter()
+                            .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
+                        verdict::write(facing, belief, read, least, ceiling, self.index);
+                    }
+                };
+            let find_tags = |shelf: &mut Shelf, beliefs: &[Belief<'_>]| {
+                write(shelf, beliefs, verdict::LIKELY, &|_| 1.0);
                 tags::assign(shelf, looks);
             };
-            let seen: Vec<Belief<'_>> = views.iter().map(|views| self.seen(views)).collect();
-            write(shelf, &seen);
+            let seen: Vec<Belief<'_>> = views.iter().map(|views| self.seen(views, is_wary)).collect();
+            find_tags(shelf, &seen);
             let mut beliefs = seen.clone();
             let context = Context::new(&shelf.facings, looks, &seen);
             for (pack, belief) in beliefs.iter_mut().enumerate() {
                 if let Some(tag) = shelf.facings[pack].tag.map(|tag| tag as usize) {
                     let agrees = |product: &Product| rules.agrees(&product.sku, shelf.tags[tag].price?);
-                    photo.weigh_tag(belief, tag, agrees);
+                    self.weigh_tag(photo, belief, tag, agrees);
                 }
                 size::weigh(belief, pack, &shelf.facings, &seen);
                 belief.weigh(context.evidence(pack, self.index, plan));
             }
-            write(shelf, &beliefs);
+            find_tags(shelf, &beliefs);
             tags::forget_misread(shelf, &photo.clues.tags, rules);
+            if is_wary {
+                write(shelf, &beliefs, verdict::NAMED, &|product| {
+                    self.lookalikes.ceiling(product)
+                });
+            }
         }
     }
 
@@ -214,7 +242,7 @@ impl<'a> Naming<'a> {
     }
 
     /// What a pack may be by the pictures and words of its views. The first view is the pack itself.
-    fn seen(&self, views: &[View]) -> Belief<'a> {
+    fn seen(&self, views: &[View], with_relatives: bool) -> Belief<'a> {
         let pictures = views
             .iter()
             .map(|&(photo, pack, weight)| (&self.photos[photo].pictures[pack], weight));
@@ -222,13 +250,16 @@ impl<'a> Naming<'a> {
         belief.truncate(CANDIDATES_MAX);
         let count: f64 = views.iter().map(|view| view.2).sum();
         belief.sharpen(1.0 + FURTHER_VIEWS * (1.0 - 1.0 / count.max(1.0)));
+        if with_relatives {
+            belief = self.lookalikes.spread(&belief);
+        }
         let read = views.iter().enumerate().map(|(at, &(photo, pack, _))| {
             let photo = &self.photos[photo];
             (photo, &photo.words[pack], if at == 0 { 1.0 } else { EQUAL_WORDS })
         });
         let read: Vec<_> = read.filter(|(_, words, _)| !words.is_empty()).collect();
         for (photo, words, weight) in &read {
-            photo.propose(&mut belief, words, *weight);
+            self.propose(photo, &mut belief, words, *weight);
         }
         // The same word on five equal packs is one piece of evidence, so only the strongest view counts.
         belief.weigh(|product| {
@@ -239,13 +270,11 @@ impl<'a> Naming<'a> {
         });
         belief
     }
-}
 
-impl<'a> Photo<'a> {
     /// Adds the product that the words name to what a pack may be. `factor` lessens its odds.
-    fn propose(&self, belief: &mut Belief<'a>, words: &Words<'a>, factor: f64) {
+    fn propose(&self, photo: &Photo<'a>, belief: &mut Belief<'a>, words: &Words<'a>, factor: f64) {
         if let Some((product, odds)) = words.product {
-            let was_compared = self.clues.has_gallery && !product.pictures.is_empty();
+            let was_compared = photo.clues.has_gallery && self.lookalikes.has_picture(product);
             belief.propose(
                 product,
                 factor * odds * if was_compared { UNLIKE_PICTURE } else { 1.0 },
@@ -254,9 +283,15 @@ impl<'a> Photo<'a> {
     }
 
     /// Adds the evidence of a pack's tag. `agrees` says whether the tag has a product's agreed price.
-    fn weigh_tag(&self, belief: &mut Belief<'a>, tag: usize, agrees: impl Fn(&Product) -> Option<bool>) {
-        let words = &self.tags[tag];
-        self.propose(belief, words, TAG_NAME);
+    fn weigh_tag(
+        &self,
+        photo: &Photo<'a>,
+        belief: &mut Belief<'a>,
+        tag: usize,
+        agrees: impl Fn(&Product) -> Option<bool>,
+    ) {
+        let words = &photo.tags[tag];
+        self.propose(photo, belief, words, TAG_NAME);
         belief.weigh(|product| {
             let is_coded = words.coded.is_some_and(|coded| coded.sku == product.sku);
             let named = TAG_WORDS * words.evidence(product);
@@ -264,37 +299,6 @@ impl<'a> Photo<'a> {
             price + if is_coded { named.max(TAG_CODE) } else { named }
         });
     }
-}
-
-/// Writes what a pack is. `read` is the brand that words on it name, with the confidence in percent.
-fn decide(facing: &mut Facing, belief: &Belief<'_>, read: Option<(&str, u8)>) {
-    // No evidence makes a name certain.
-    let percent = |probability: f64| (100.0 * probability).round().min(99.0) as u8;
-    let candidate = |(product, probability): (&Product, f64)| Candidate {
-        sku: product.sku.clone(),
-        percent: percent(probability),
-    };
-    facing.candidates = belief.iter().map(candidate).collect();
-    let named = belief.best().filter(|(_, probability)| *probability > 0.5);
-    let brands = belief.iter().map(|(it, _)| {
-        (
-            it.brand.as_str(),
-            belief.probability(|other| other.brand == it.brand),
-        )
-    });
-    let likely = brands
-        .filter(|(_, probability)| *probability > 0.5)
-        .map(|(brand, it)| (brand, percent(it)))
-        .next();
-    let (brand, confidence) = match named {
-        Some((product, probability)) => (product.brand.as_str(), percent(probability)),
-        None => read
-            .or(likely.filter(|(brand, _)| !brand.is_empty()))
-            .unwrap_or_default(),
-    };
-    facing.sku = named.map(|(product, _)| product.sku.clone());
-    facing.brand = Some(brand.to_owned()).filter(|brand| !brand.is_empty());
-    facing.confidence = confidence;
 }
 
 /// True if two packs may have the same height. Perspective changes heights from row to row, so only packs of one row

@@ -39,7 +39,7 @@ use scene::{Scene, Thing};
 
 use crate::catalogue::Store;
 use crate::merge::merge;
-use crate::naming::{Clues, Naming};
+use crate::naming::{Clues, Naming, Purpose};
 use crate::report::Overlap;
 use crate::seen::Recognised;
 use crate::shelf::{Display, Gap, Shelf};
@@ -57,12 +57,16 @@ pub fn visit(visit: &Visit, photos: &[&Photo], index: &Index) -> (Vec<Option<She
         ..Store::default()
     };
     let store = index.catalogue().store(&visit.store).unwrap_or(&unlisted);
-    shelves(&seen.collect::<Vec<_>>(), index, store, visit.day)
+    shelves(&seen.collect::<Vec<_>>(), index, store, visit)
 }
 
 /// Finds out what is on a single photo of an unknown store.
 pub fn shelf(recognised: &Recognised, index: &Index) -> Shelf {
-    let (mut shelves, _) = shelves(&[Some(recognised)], index, &Store::default(), Date::MAX);
+    let visit = Visit {
+        day: Date::MAX,
+        ..Visit::default()
+    };
+    let (mut shelves, _) = shelves(&[Some(recognised)], index, &Store::default(), &visit);
     shelves.pop().flatten().unwrap_or_default()
 }
 
@@ -70,7 +74,7 @@ fn shelves(
     seen: &[Option<&Recognised>],
     index: &Index,
     store: &Store,
-    day: Date,
+    visit: &Visit,
 ) -> (Vec<Option<Shelf>>, Vec<Overlap>) {
     let scenes: Vec<Option<Scene<'_>>> = seen.iter().map(|seen| seen.map(Scene::of)).collect();
     let notation = Notation::of(&index.catalogue().prices, store, scenes.iter().flatten());
@@ -80,13 +84,11 @@ fn shelves(
     let photos = seen.iter().zip(&scenes).map(read);
     let (mut shelves, clues): (Vec<_>, Vec<_>) = photos.map(Option::unzip).unzip();
     let clues: Vec<Clues<'_>> = clues.into_iter().map(Option::unwrap_or_default).collect();
-    let naming = Naming::new(&clues, index, store, day);
+    let naming = Naming::new(&clues, index, store, visit);
     // Names show how photos overlap, and overlapping photos then give second views of the packs.
-    naming.name(&mut shelves);
+    naming.name(&mut shelves, Purpose::Alignment);
     let overlaps = merge(&mut shelves);
-    if overlaps.iter().any(|overlap| overlap.merged) {
-        naming.name(&mut shelves);
-    }
+    naming.name(&mut shelves, Purpose::Report);
     (shelves, overlaps)
 }
 

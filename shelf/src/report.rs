@@ -51,6 +51,7 @@ pub use assortment::{Listing, Presence};
 pub use products::ProductCard;
 pub use questions::{BadAnswer, Question, Region};
 pub use unchecked::{Cause, MustStockCounts, NotChecked, PriceNotChecked, WhyNoPrice, WhyNotChecked};
+pub use unknown::SURE;
 pub use warnings::{Problem, Warning, is_unknown_store};
 
 /// The version of the report's format.
@@ -261,8 +262,8 @@ pub struct Ratio {
     pub share: f64,
 }
 
-/// The part of a category's shelf that a brand or manufacturer has. Facings that were not recognised belong to nobody,
-/// but count in the category.
+/// The part of a category's shelf that a brand or manufacturer has. Each facing counts for its likeliest brand. Those
+/// that were not recognised belong to nobody, but count in the category.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Share {
     pub category: String,
@@ -272,13 +273,17 @@ pub struct Share {
     pub name: String,
     /// The share of facings.
     pub facings: Ratio,
+    /// How many of these facings may well belong to another brand. 0 in reports that older versions wrote.
+    #[serde(default)]
+    pub doubtful: u32,
     /// The share of the category's shelf by total width of facings, 0 to 1; `None` if widths are not known.
     pub linear: Option<f64>,
     /// The agreed share of facings, 0 to 1.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<f64>,
     /// True if facings of the category may be counted twice, because photos that show it seem to overlap and were not
-    /// [merged](Overlap::merged). Always false in reports that older versions wrote.
+    /// [merged](Overlap::merged). Also true if over a fifth of them are `doubtful`.
+    /// Always false in reports that older versions wrote.
     #[serde(default)]
     pub uncertain: bool,
 }

@@ -75,10 +75,13 @@ pub struct Facing {
     /// The customer's number of the product; `None`: it is not known which product this is.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sku: Option<String>,
+    /// The product's family, if only that is known: the design is sure, and the size or form is not.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub family: Option<String>,
     /// The brand, if it is known. It may be known although the product is not.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub brand: Option<String>,
-    /// How certain the product (or else the brand) is, in percent.
+    /// The probability that the product is right (or else the family, or else the brand), in percent.
     pub confidence: u8,
     #[serde(rename = "box")]
     pub area: Area,
@@ -93,12 +96,31 @@ pub struct Facing {
     /// What the pack may be after all evidence, best first, also if `sku` is `None`. Not written to JSON.
     #[serde(skip)]
     pub candidates: Vec<Candidate>,
+    /// The likeliest brand and its probability in percent, also if that is too low for `brand`. Not written to JSON.
+    #[serde(skip)]
+    pub likeliest_brand: Option<(String, u8)>,
     /// True if an edge of the photo cuts off a part of the pack. Not written to JSON.
     #[serde(skip)]
     pub is_cut: bool,
     /// True if a detector has found the pack. Else its box is estimated from its words. Not written to JSON.
     #[serde(skip)]
     pub is_boxed: bool,
+}
+
+impl Facing {
+    /// The brand in whose share the pack counts, and its probability in percent.
+    pub fn counted_brand(&self) -> Option<(&str, u8)> {
+        let likeliest = self
+            .likeliest_brand
+            .as_ref()
+            .map(|(brand, percent)| (brand.as_str(), *percent));
+        let Some(brand) = self.brand.as_deref() else {
+            return likeliest.filter(|_| self.sku.is_none());
+        };
+        likeliest
+            .filter(|(other, _)| *other == brand)
+            .max(Some((brand, self.confidence)))
+    }
 }
 
 /// A product that a pack may be.

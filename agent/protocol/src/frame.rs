@@ -55,6 +55,9 @@ pub struct Request {
     /// What to do with the photo.
     #[serde(default)]
     pub action: Action,
+    /// How many idle slots of the worker this photo may use beside its own.
+    #[serde(default)]
+    pub spare_slots: usize,
 }
 
 /// What a [`Request`] asks for.
@@ -66,7 +69,7 @@ pub enum Action {
     Recognise,
     /// Recognise the photo with this gallery.
     RecogniseWith(GalleryFile),
-    /// The file is a picture of a product. The result is its descriptor, as a string of hex digits.
+    /// The file is a picture of a product, or has its name. The result is its descriptor, as a string of hex digits.
     Describe(PictureKind),
     /// Write a part of the photo to a JPEG file. The result is `null`.
     Cut {
@@ -267,6 +270,7 @@ mod tests {
             max_pixels: 2,
             max_result_bytes: 4,
             timeout_ms: 3,
+            spare_slots: 5,
             action: Action::Describe(PictureKind::Crop),
         }
     }

@@ -18,7 +18,7 @@ use image::RgbImage;
 use rebound_agent_protocol::frame::{
     self, Action, Failure, FailureCause, FrameError, FromChild, MAX_RESULT_BYTES, Outcome, Reply, Request,
 };
-use rebound_agent_protocol::gallery::{Gallery, GalleryFile, MAX_DESCRIPTOR_BYTES};
+use rebound_agent_protocol::gallery::{GalleryFile, MAX_DESCRIPTOR_BYTES, PictureKind};
 use rebound_agent_protocol::manifest::{
     CommandSettings, DetectorSettings, Manifest, ReaderSettings, Settings,
 };
@@ -179,7 +179,15 @@ impl LoadedRecogniser {
         };
         let max_bytes = request.max_result_bytes.min(MAX_RESULT_BYTES);
         let value = match self {
+            Self::OnPixels(loaded) if request.action == Action::Describe(PictureKind::Name) => {
+                let name = std::fs::read_to_string(&request.path);
+                let name = name.map_err(|why| {
+                    Failure::new(FailureCause::Fetch, format!("the name cannot be read: {why}"))
+                })?;
+                hex::encode(loaded.recogniser.describe_name(&name)?).into()
+            }
             Self::OnPixels(loaded) => {
+                loaded.recogniser.use_spare_slots(request.spare_slots);
                 loaded.answer(&request.action, &photo::open(&request.path, limits)?, max_bytes)?
             }
             Self::Program { .. } if request.action != Action::Recognise => {
@@ -258,12 +266,12 @@ impl PixelRecogniser {
         }
         self.recogniser.use_gallery(None)?;
         self.gallery = None;
-        let Some(GalleryFile { digest, path }) = file else {
+        let Some(file @ GalleryFile { digest, path, .. }) = file else {
             return Ok(());
         };
         let unreadable =
             |error| Failure::recogniser(format!("the gallery {} cannot be read: {error}", path.display()));
-        let gallery = Gallery::read(path).map_err(unreadable)?;
+        let gallery = file.read().map_err(unreadable)?;
         self.recogniser.use_gallery(Some((digest.clone(), gallery)))?;
         self.gallery = Some(digest.clone());
         Ok(())

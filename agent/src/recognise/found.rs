@@ -33,6 +33,9 @@ pub struct Object {
     /// Packs with the same number look the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<u32>,
+    /// A fingerprint by which servers group the packs of different photos. Of a group, only one pack has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub look: Option<String>,
 }
 
 /// A product that a pack may be.
@@ -55,9 +58,18 @@ impl Object {
     pub const DISPLAY: &str = "display";
 }
 
-/// Drops the least certain words and objects until the result has at most `max_bytes` as JSON. Returns how many were
-/// dropped. The others keep their order.
+/// Shortens a result to at most `max_bytes` as JSON. Unlikely candidates and looks go first, and then the least certain
+/// words and objects. Returns how many of these were dropped. The others keep their order.
 pub fn fit(words: &mut Vec<Word>, objects: &mut Vec<Object>, max_bytes: usize) -> usize {
+    for (candidates, has_looks) in [(4, true), (3, true), (3, false), (2, false)] {
+        if RESULT_FRAME_BYTES + size(words) + size(objects) <= max_bytes {
+            return 0;
+        }
+        for object in objects.iter_mut() {
+            object.candidates.truncate(candidates);
+            object.look.take_if(|_| !has_looks);
+        }
+    }
     let words_sizes = words.iter().map(|word| (word.confidence, size(word)));
     let sizes: Vec<(f64, usize)> = words_sizes
         .chain(objects.iter().map(|object| (object.confidence, size(object))))
@@ -89,6 +101,24 @@ fn size(entry: &impl Serialize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_full_shelf_loses_candidates_and_looks_before_it_loses_packs() {
+        let candidate = Candidate {
+            sku: "4006381333931".into(),
+            score: 0.125,
+        };
+        let pack = Object {
+            candidates: vec![candidate; 6],
+            look: Some("A".repeat(87)),
+            ..Object::default()
+        };
+        for (packs, left) in [(100, (6, true)), (200, (4, true)), (350, (3, false))] {
+            let mut objects = vec![pack.clone(); packs];
+            assert_eq!(fit(&mut Vec::new(), &mut objects, 64 * 1024), 0);
+            assert_eq!((objects[0].candidates.len(), objects[0].look.is_some()), left);
+        }
+    }
 
     #[test]
     fn the_least_certain_go_whatever_they_are() {

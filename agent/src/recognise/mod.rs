@@ -8,6 +8,7 @@
 //! - [`quality`]: measures how good a photo is
 //! - [`resize`]: prepares pictures in the same way as in the models' training
 //! - [`classifier`], [`shelf`], [`shelf_text`], [`detector`], [`command`]: the kinds of recognisers
+//! - [`siglip`]: the second describer of `shelf-large`
 //! - [`found`]: makes what was found fit into a result
 //! - [`runtime`], [`session`]: ONNX Runtime
 //! - [`tree`]: ends what a recogniser's program has started
@@ -19,6 +20,7 @@ mod crop;
 pub mod detector;
 pub mod found;
 mod launch;
+mod onnx;
 pub mod photo;
 pub mod quality;
 mod regions;
@@ -27,6 +29,7 @@ pub mod runtime;
 pub mod session;
 pub mod shelf;
 pub mod shelf_text;
+pub mod siglip;
 pub mod tree;
 
 pub use child::{ChildArgs, child_main};
@@ -45,6 +48,14 @@ pub trait Recogniser {
     fn describe(&mut self, _picture: &RgbImage, _kind: PictureKind) -> Result<Vec<u8>, Failure> {
         Err(Failure::recogniser("this recogniser uses no pictures"))
     }
+
+    /// Returns the descriptor of a product's name.
+    fn describe_name(&mut self, _name: &str) -> Result<Vec<u8>, Failure> {
+        Err(Failure::recogniser("this recogniser uses no names"))
+    }
+
+    /// Says how many slots of the worker are idle, so that the next photo may use their cores too.
+    fn use_spare_slots(&mut self, _slots: usize) {}
 
     /// Sets the gallery for the following photos, with its digest; `None`: they are read without one. Each change of
     /// gallery begins with a call with `None`, so that two galleries are never in memory together.

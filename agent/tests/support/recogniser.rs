@@ -62,6 +62,7 @@ pub struct Child {
     to: Option<ChildStdin>,
     from: mpsc::Receiver<ChildEvent>,
     next_id: u64,
+    pub spare_slots: usize,
 }
 
 impl Drop for Child {
@@ -99,6 +100,7 @@ impl Child {
             to,
             from,
             next_id: 1,
+            spare_slots: 0,
         }
     }
 
@@ -176,6 +178,7 @@ impl Child {
             max_result_bytes: frame::MAX_RESULT_BYTES,
             timeout_ms,
             action,
+            spare_slots: self.spare_slots,
         };
         frame::write(self.to.as_mut().expect("it is open"), &request).unwrap();
         match self.next() {

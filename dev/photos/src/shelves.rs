@@ -2,6 +2,7 @@
 //! on the photos. Each photo counts as a visit of its own. Start with [`Set::open`] and [`Set::score`].
 
 pub mod figures;
+pub mod levels;
 mod lists;
 mod pairs;
 pub mod results;
@@ -9,11 +10,12 @@ pub mod sheet;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use rebound_shelf::catalogue::Catalogue;
+use rebound_shelf::geometry::Area;
 use rebound_shelf::import::{self, File, Import};
 use rebound_shelf::read::Index;
 use rebound_shelf::report::{Basis, Language, Report};
@@ -21,6 +23,7 @@ use rebound_shelf::seen::Recognised;
 use rebound_shelf::visit::{Outcome, Photo, Visit};
 
 use crate::boxes::{self, Boxes};
+use crate::rng::Rng;
 use figures::ShelfScore;
 use results::Results;
 
@@ -51,7 +54,10 @@ pub struct ShelvesArgs {
     /// A folder of pictures that are named by SKU or barcode; may be repeated
     #[arg(long, value_name = "DIR", requires = "catalogue")]
     pub pictures: Vec<PathBuf>,
-    /// Random seed for the absent products on the must-stock lists
+    /// Teach each product with up to N of its true boxes, never from the photo that is being scored; 0 to 5
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "catalogue", conflicts_with = "results", value_parser = clap::value_parser!(u8).range(0..=5))]
+    pub teach: u8,
+    /// Random seed for the absent products on the must-stock lists, and for the boxes that teach
     #[arg(long, value_name = "N", default_value_t = crate::DEFAULT_SEED)]
     pub seed: u64,
     /// Write the worst mistakes as a contact sheet into this PNG file
@@ -119,6 +125,21 @@ impl Set {
         self.folder.join(photo)
     }
 
+    /// The true packs of each product, as photo and box, in an order that is drawn with `seed`.
+    pub fn packs(&self, seed: u64) -> BTreeMap<&str, Vec<(&str, Area)>> {
+        let mut all: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for (photo, labels) in &self.boxes {
+            for label in labels.objects.iter().filter(|label| !label.ignore) {
+                if let Some(Some(sku)) = &label.sku {
+                    all.entry(sku).or_default().push((photo.as_str(), label.area));
+                }
+            }
+        }
+        let mut rng = Rng::of_photo(seed, 0);
+        all.values_mut().for_each(|packs| rng.shuffle(packs));
+        all
+    }
+
     /// Makes a report of each photo that has a result, and compares it with the truth. The catalogue's stores and
     /// must-stock lists are replaced: each photo gets a list of its own, drawn with `seed`.
     pub fn score(
@@ -137,8 +158,8 @@ impl Set {
                 score.without_result += 1;
                 continue;
             };
-            let report = report(photo, &recorded.result, &index);
-            score.add(photo, labels, &report, recorded.processor_ms, index.catalogue());
+            let report = report(photo, &recorded.result, &recorded.taught, &index);
+            score.add(photo, labels, &report, recorded.processor_ms, &index);
             if let Some(list) = lists.get(photo) {
                 score.add_list(photo, labels, list, &report);
             }
@@ -151,7 +172,7 @@ impl Set {
 }
 
 /// The report of a visit that has this one photo, to a store of the photo's name.
-fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
+fn report(photo: &str, result: &serde_json::Value, taught: &BTreeSet<String>, index: &Index) -> Report {
     let outcome = Recognised::parse(result.to_string().as_bytes());
     let visit = Visit {
         id: photo.to_owned(),
@@ -163,7 +184,7 @@ fn report(photo: &str, result: &serde_json::Value, index: &Index) -> Report {
             outcome: outcome.map_or_else(|error| Outcome::Failed(error.to_string()), Outcome::Seen),
         }],
         closed: true,
-        answers: Vec::new(),
+        taught: taught.clone(),
         ..Default::default()
     };
     let basis = Basis {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rebound_console::exit::Failure;
+use rebound_console::sibling;
 
 /// The script that fetches ONNX Runtime and models through the machine's own Python, and checks their digests.
 const SETUP: &str = include_str!("../../../deploy/setup.sh");
@@ -78,6 +79,23 @@ pub fn fetch(name: &str, note: &mut dyn FnMut(&str)) -> Result<Option<PathBuf>, 
     match fs::rename(&models, &kept) {
         Err(error) if !is_whole(&kept) => Err(failed(error)),
         _ => Ok(Some(folder)),
+    }
+}
+
+/// The recogniser that the agent makes of `shelf` and a model from its hub.
+pub const LARGE: &str = "shelf-large";
+
+/// Makes [`LARGE`] in the folder of recognisers that has `shelf`, and returns that folder.
+pub fn large(folder: PathBuf) -> Result<PathBuf, Failure> {
+    let mut agent = Command::new(sibling::program("rebound-agent")?);
+    match agent
+        .args(["fetch", LARGE, "--recognisers"])
+        .arg(&folder)
+        .status()
+    {
+        Ok(ended) if ended.success() => Ok(folder),
+        Ok(_) => Err(Failure::failed(format!("`rebound-agent fetch {LARGE}` failed"))),
+        Err(error) => Err(Failure::failed(format!("cannot run rebound-agent: {error}"))),
     }
 }
 

@@ -42,7 +42,7 @@ const RENDERED_MAX: u64 = 24;
 /// pixels high.
 const RENDERED_SIZE: (u32, u32) = (1024, 768);
 /// The recognisers that ship and whose results are the input for shelf reports.
-const FOR_REPORTS: [&str; 2] = ["shelf", "shelf-text"];
+const FOR_REPORTS: [&str; 3] = ["shelf", fetch::LARGE, "shelf-text"];
 /// Time limit of a photo with those recognisers, in µs. Their own limit of a minute is too short on a busy machine.
 const PHOTO_TIMEOUT_US: u64 = 300_000_000;
 /// Timeout of two waits: for the cluster to become idle, and for it to elect its first leader.
@@ -388,6 +388,7 @@ pub(crate) fn recognisers(ctx: &mut Context, named: Option<&Path>, name: &str) -
     }
     let fetched = match named {
         Some(_) => None,
+        None if name == fetch::LARGE => Some(fetch::large(recognisers(ctx, None, "shelf")?)?),
         None => fetch::fetch(name, &mut |text| ctx.out.note(text))?,
     };
     match fetched {

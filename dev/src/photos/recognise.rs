@@ -59,6 +59,7 @@ impl Process {
             max_pixels: self.manifest.limits.max_pixels,
             max_result_bytes: MAX_RESULT_BYTES,
             timeout_ms: 0,
+            spare_slots: 0,
             action,
         };
         match frame::write(&mut self.requests, &request).and_then(|()| frame::read(&mut self.replies)) {

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rebound_agent_protocol::frame::{Action, Outcome};
-use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
+use rebound_agent_protocol::frame::Outcome;
 use rebound_client::file_digest;
 use rebound_console::context::Context;
 use rebound_console::exit::{Exit, Failure};
 use rebound_console::output::{Align, Table, clean, counted};
-use rebound_pictures::{Source, Unusable};
+use rebound_pictures::{Signature, Source, Unusable};
 use rebound_shelf::catalogue::Catalogue;
 
 use super::command::percent;
+use super::gallery::Galleries;
 use super::recognise::Process;
 use super::shelves::figures::ShelfScore;
 use super::shelves::results::{self, Recorded, Results};
@@ -32,8 +32,8 @@ pub fn run(ctx: &mut Context, args: &ShelvesArgs) -> Result<Exit, Failure> {
             let name = name.as_deref().unwrap_or_default();
             let folder = recognisers(ctx, args.recognisers.as_deref(), name)?.join(name);
             let mut process = Process::start(&folder)?;
-            let action = gallery(ctx, &mut process, &catalogue, store.path())?;
-            recognise(ctx, &mut process, &set, &action)?
+            let galleries = Galleries::new(ctx, &mut process, &catalogue, store.path(), &set, args)?;
+            recognise(ctx, &mut process, &set, &galleries)?
         }
     };
     if let Some(path) = &args.save {
@@ -65,14 +65,16 @@ fn catalogue(ctx: &mut Context, args: &ShelvesArgs, store: &Path) -> Result<Cata
     for one in &found.problems {
         ctx.out.note(&clean(&format!("{} {}", one.picture, one.problem)));
     }
-    let keep = |source: &Source| {
+    let mut signatures = BTreeMap::new();
+    let mut keep = |source: &Source| {
         let Source::File(path) = source else {
             return Err(Unusable(
                 "is a URL; download it into a folder for --pictures".into(),
             ));
         };
-        let (bytes, _) = rebound_pictures::prepare(rebound_pictures::read(path)?)?;
+        let (bytes, image) = rebound_pictures::prepare(rebound_pictures::read(path)?)?;
         let digest = file_digest(&bytes);
+        signatures.insert(digest.clone(), Signature::of(&image));
         let kept = std::fs::write(store.join(&digest), bytes);
         kept.map(|()| digest)
             .map_err(|error| Unusable(format!("cannot be copied: {error}")))
@@ -87,49 +89,8 @@ fn catalogue(ctx: &mut Context, args: &ShelvesArgs, store: &Path) -> Result<Cata
             }
         }
     }
+    rebound_pictures::note_alike(&mut catalogue, &signatures);
     Ok(catalogue)
-}
-
-/// Lets the recogniser describe the pictures in `store`, if it uses any. Returns what to ask of it for each photo.
-fn gallery(
-    ctx: &mut Context,
-    process: &mut Process,
-    catalogue: &Catalogue,
-    store: &Path,
-) -> Result<Action, Failure> {
-    if !process.manifest.uses_pictures() || catalogue.picture_count() == 0 {
-        return Ok(Action::Recognise);
-    }
-    ctx.out.note(&format!(
-        "Describing {}",
-        counted(catalogue.picture_count() as u64, "picture")
-    ));
-    let (mut gallery, kind) = (Gallery::default(), PictureKind::PackShot);
-    for product in &catalogue.products {
-        for picture in &product.pictures {
-            let descriptor = match process.request(&store.join(picture), Action::Describe(kind))? {
-                Outcome::Ok(text) => {
-                    hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string())
-                }
-                Outcome::Error(why) => Err(why.message),
-            };
-            match descriptor {
-                Ok(descriptor) => gallery.entries.push(Entry {
-                    sku: product.sku.clone(),
-                    picture: picture.clone(),
-                    kind,
-                    descriptor,
-                }),
-                Err(why) => ctx.out.note(&clean(&format!(
-                    "A picture of {} is left out: {why}",
-                    product.sku
-                ))),
-            }
-        }
-    }
-    let file = gallery.write(&store.join("gallery"));
-    let file = file.map_err(|error| Failure::failed(format!("the gallery cannot be written: {error}")))?;
-    Ok(Action::RecogniseWith(file))
 }
 
 /// Runs the recogniser on each photo. A photo that fails is named, and gets the result `null`.
@@ -137,20 +98,21 @@ fn recognise(
     ctx: &mut Context,
     process: &mut Process,
     set: &Set,
-    action: &Action,
+    galleries: &Galleries,
 ) -> Result<Results, Failure> {
     ctx.out.note(&format!(
         "Recognising {}",
         counted(set.boxes.len() as u64, "photo")
     ));
-    if let (Some(first), Some(_)) = (set.boxes.keys().next(), action.gallery()) {
-        // The first request loads the gallery, which is not part of a photo's time.
-        process.request(&set.path(first), action.clone())?;
-    }
     let mut results = Results::new();
     for photo in set.boxes.keys() {
+        let (action, taught) = galleries.action(photo)?;
+        if results.is_empty() && action.gallery().is_some() {
+            // The first request loads the gallery, which is not part of a photo's time.
+            process.request(&set.path(photo), action.clone())?;
+        }
         let before = process.processor_ms();
-        let (result, after) = match process.request(&set.path(photo), action.clone())? {
+        let (result, after) = match process.request(&set.path(photo), action)? {
             Outcome::Ok(result) => (result, process.processor_ms()),
             Outcome::Error(why) => {
                 ctx.out.note(&clean(&format!("{photo}: {why}")));
@@ -160,6 +122,7 @@ fn recognise(
         let recorded = Recorded {
             photo: photo.clone(),
             result,
+            taught,
             processor_ms: after.zip(before).map(|(after, before)| after - before),
         };
         results.insert(photo.clone(), recorded);
@@ -187,6 +150,13 @@ fn print(ctx: &mut Context, score: &ShelfScore) -> Result<(), Failure> {
         }
         if let Some(seconds) = score.processor_seconds {
             line += &format!("; {seconds:.2} s of processor time a photo");
+        }
+        if let Some(seconds) = score.processor_seconds_per_100_packs {
+            line += &format!(", {seconds:.1} s for 100 packs");
+        }
+        if let Some(points) = score.levels.leading_share_error {
+            line +=
+                &format!(".\nThe share of a photo's leading brand is {points:.1} points off, in the mean");
         }
         out.line(&(line + "."))
     })?)

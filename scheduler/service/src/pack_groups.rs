@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rebound_core::query::{GetVisitPhotos, ListReports, WrittenReport};
 use rebound_core::reply::RequestError;
 use rebound_core::types::Time;
+use rebound_shelf::report::SURE;
 use rebound_shelf::report::{PhotoShelf, Report};
 use rebound_shelf::seen::Recognised;
 use rebound_shelf::shelf::Facing;
@@ -21,8 +22,6 @@ pub mod grouping;
 
 use grouping::Sighting;
 
-/// A name with less confidence than this is doubtful, in percent.
-const SURE: u8 = 80;
 /// Maximum number of visits whose packs are grouped, the last reported first.
 const VISITS_MAX: usize = 200;
 /// Maximum number of sightings that are grouped. At worst, each is compared with all others.

@@ -26,7 +26,10 @@ pub static TEXTS: Texts = Texts {
         }
     },
     retake: |number, reasons| format!("Take photo {number} again: {reasons}."),
-    question: |name| format!("Is {name} here?"),
+    question: |name, has_family| {
+        let start = if has_family { "Which size? " } else { "" };
+        format!("{start}Is {name} here?")
+    },
     warning: |problem| {
         match problem {
         Problem::TooFewRecognised { photos, named, found } => {
@@ -109,7 +112,8 @@ pub static TEXTS: Texts = Texts {
     no_actions: "Nothing to do here.",
     not_all_checked: "No task was found, but not everything could be checked.",
     displays_twice: "Some photos may show the same display, which is counted twice then.",
-    facings_twice: "Shares are uncertain: some photos may show the same facings, which are counted twice then.",
+    shares_uncertain: "Shares are uncertain: some photos may show the same facings, or many packs have no sure brand.",
+    in_doubt: "in doubt",
 
     availability: "On the shelf",
     out_of_stock: "Out of stock",

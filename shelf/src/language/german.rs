@@ -44,7 +44,10 @@ pub static TEXTS: Texts = Texts {
         }
     },
     retake: |number, reasons| format!("Foto {number} bitte neu aufnehmen: {reasons}."),
-    question: |name| format!("Ist {name} da?"),
+    question: |name, has_family| {
+        let start = if has_family { "Welche Größe? " } else { "" };
+        format!("{start}Ist {name} da?")
+    },
     warning: |problem| {
         match problem {
         Problem::TooFewRecognised { photos, named, found } => {
@@ -127,7 +130,8 @@ pub static TEXTS: Texts = Texts {
     no_actions: "Hier ist nichts zu tun.",
     not_all_checked: "Keine Aufgabe gefunden, aber nicht alles konnte geprüft werden.",
     displays_twice: "Manche Fotos zeigen vielleicht dasselbe Display. Dann ist es doppelt gezählt.",
-    facings_twice: "Die Anteile sind unsicher: Manche Fotos zeigen vielleicht dieselben Facings. Dann zählen sie doppelt.",
+    shares_uncertain: "Die Anteile sind unsicher: Manche Fotos zeigen vielleicht dieselben Facings, oder bei vielen Packungen ist die Marke fraglich.",
+    in_doubt: "fraglich",
 
     availability: "Im Regal",
     out_of_stock: "Nicht vorrätig",

@@ -7,7 +7,7 @@ use crate::price::Price;
 use crate::read::tests::Rng;
 use crate::read::{self, Index};
 use crate::seen::{Match, Object, Recognised, Word};
-use crate::shelf::Shelf;
+use crate::shelf::{Facing, Shelf};
 use crate::visit::{Outcome, Photo, Visit};
 
 /// Drinks of two brands, and soaps. `plum` has no picture, and the two colas have one design. The planogram has `lime`
@@ -19,6 +19,7 @@ fn catalogue() -> Catalogue {
         name: format!("{brand} {name}"),
         size: size.into(),
         category: category.into(),
+        family: if category == "soaps" { sku } else { "" }.into(),
         pictures: Vec::from_iter((sku != "plum").then(|| "ab12".into())),
         gtin: if sku == "lime" { "4006381333931" } else { "" }.into(),
         ..Product::default()
@@ -142,13 +143,21 @@ fn row(packs: &[&str]) -> Shelf {
     visit("", vec![photo(&[packs])]).remove(0)
 }
 
-/// The product of each pack, or else its brand.
+/// The product of each pack if it is likelier than not, or else its brand.
 fn names(shelf: &Shelf) -> String {
     let names = shelf
         .facings
         .iter()
-        .map(|it| it.sku.as_deref().or(it.brand.as_deref()).unwrap_or("?"));
+        .map(|it| likely(it).or(it.brand.as_deref()).unwrap_or("?"));
     names.collect::<Vec<_>>().join(" ")
+}
+
+fn likely(facing: &Facing) -> Option<&str> {
+    facing
+        .candidates
+        .first()
+        .filter(|best| best.percent > 50)
+        .map(|best| best.sku.as_str())
 }
 
 /// A pack whose picture leaves open which of two products it is.
@@ -159,7 +168,15 @@ fn open(clues: &str) -> String {
 }
 
 #[test]
-fn a_pack_is_named_once_that_is_likelier_than_not() {
+fn a_pack_gets_its_product_or_else_its_family_or_else_its_brand() {
+    let said = |pack| {
+        let facing = row(&[pack]).facings.remove(0);
+        [facing.sku, facing.family, facing.brand].map(|name| name.is_some())
+    };
+    assert_eq!(said("lemon=90 lime=5"), [true, false, true]);
+    assert_eq!(said("cola-l=55 cola-s=40"), [false, true, true]);
+    assert_eq!(said("lemon=60 lime=20"), [false, false, true]);
+    assert_eq!(said("lemon=45 tonic=40"), [false; 3]);
     assert_eq!(names(&row(&["lemon=60 lime=20"])), "lemon");
     assert_eq!(names(&row(&[OPEN])), "Korvin");
     assert_eq!(names(&row(&["", "withdrawn=95"])), "? ?");
@@ -207,7 +224,9 @@ fn equal_packs_share_a_name_but_repeat_their_mistakes() {
     assert_eq!(names(&row(&["lime=95", OPEN, "lime=95"])), "lime lime lime");
     let many = row(&["lemon=55 #1"; 12]);
     assert!(
-        many.facings.iter().all(|it| (55..80).contains(&it.confidence)),
+        many.facings
+            .iter()
+            .all(|it| (55..80).contains(&it.candidates[0].percent)),
         "{many:?}"
     );
     assert_eq!(names(&row(&["lemon=20 #1"; 6])), "? ? ? ? ? ?");
@@ -229,7 +248,7 @@ fn a_product_of_the_photos_category_is_likelier() {
         "cola-l=95",
         "soap1=48 lemon=40",
     ]);
-    assert_eq!(shelf.facings[4].sku.as_deref(), Some("lemon"));
+    assert_eq!(likely(&shelf.facings[4]), Some("lemon"));
 }
 
 #[test]
@@ -254,7 +273,7 @@ fn an_overlapping_photo_is_a_second_view_despite_unknown_and_wrong_packs() {
         &["", "tonic=90", "lime=90", "", "cola-s=60"],
     ]);
     let shelves = visit("", vec![first, second]);
-    assert_eq!(shelves[0].facings[15].sku.as_deref(), Some("lime"));
+    assert_eq!(likely(&shelves[0].facings[15]), Some("lime"));
     let facings = shelves.iter().flat_map(|shelf| &shelf.facings);
     assert_eq!(facings.filter(|it| it.duplicate_of.is_none()).count(), 18);
 }
@@ -325,7 +344,7 @@ fn any_scores_give_sorted_probabilities_in_any_order_of_the_boxes() {
                 "{facing:?}"
             );
             assert!(
-                facing.sku.is_none() || (50..100).contains(&facing.confidence),
+                facing.sku.is_none() || (70..100).contains(&facing.confidence),
                 "{facing:?}"
             );
         }

@@ -10,6 +10,15 @@ pub const CUT_VIEW: f64 = 0.4;
 /// Equal packs make the same mistakes. So any number of views count as no more than 1 + this many independent ones.
 pub const FURTHER_VIEWS: f64 = 0.3;
 
+/// Against the best product of its family, another with a picture has its odds to this power, and at least these odds.
+pub const WITHIN_FAMILY: (f64, f64) = (0.7, 0.02);
+/// The least such odds of a product without a picture.
+pub const UNPICTURED_SIZE: f64 = 0.6;
+/// The fraction of clear matches that are a size or flavour which the catalogue lacks.
+pub const UNLISTED: f64 = 0.04;
+/// The fraction of clear matches that are another product of the brand, if hardly any of these has a picture.
+pub const UNPICTURED_BRAND: f64 = 0.13;
+
 /// A word or size of the product was read. It counts this fraction of the logarithm of its rarity in the catalogue, and
 /// at most [`WORD_MOST`].
 pub const WORD: f64 = 0.7;
@@ -37,6 +46,8 @@ pub const TAG_CODE: f64 = 2.0;
 pub const AGREED_PRICE: f64 = 0.9;
 pub const OTHER_PRICE: f64 = -0.4;
 
+/// The least and the most that a pack's width counts, and its height, by how well it fits the catalogue's.
+pub const SIDE: (f64, f64) = (-1.3, 0.2);
 /// The pack's height does not fit the product, but fits another product of its brand.
 pub const OTHER_SIZE: f64 = -2.5;
 /// A neighbour of the same size, which is not in the pack's group, is surely the product.
@@ -44,7 +55,7 @@ pub const NEIGHBOUR: f64 = 1.5;
 /// Any other pack on the photo is surely the product.
 pub const ELSEWHERE: f64 = 0.3;
 /// The least and the most that a category counts, by how much more of the photo it fills than of the catalogue.
-pub const CATEGORY: (f64, f64) = (-1.5, 0.7);
+pub const CATEGORY: (f64, f64) = (-2.0, 0.3);
 /// The store's planograms have the product: anywhere, and beside the product of a neighbour.
 pub const PLANNED: f64 = 0.3;
 pub const PLANNED_BESIDE: f64 = 0.6;

@@ -57,7 +57,7 @@ impl Page<'_> {
                         category => (name(category)),
                     }
                 }
-                @if category[0].uncertain { p { (self.texts.facings_twice) } }
+                @if category[0].uncertain { p { (self.texts.shares_uncertain) } }
                 @for owners in category.chunk_by(|one, next| one.kind == next.kind) {
                     @if owners[0].kind != ShareKind::Unknown { h4 { ((self.texts.share_kind)(owners[0].kind)) } }
                     (list(&html! { @for share in owners { (self.share(share)) } }))
@@ -74,6 +74,8 @@ impl Page<'_> {
         };
         let part = |label, share| format!(" · {label} {}", self.texts.percent(share));
         let mut details = self.parts(share.facings);
+        details
+            .extend((share.doubtful > 0).then(|| format!(" · {} {}", share.doubtful, self.texts.in_doubt)));
         details.extend(share.linear.map(|linear| part(self.texts.linear, linear)));
         details.extend(share.target.map(|target| part(self.texts.target, target)));
         self.row(&owner, &details, share.facings.share, share.target)

@@ -78,7 +78,8 @@ impl Page<'_> {
     fn names(&self, shelf: &Shelf) -> Markup {
         let is_same = |one: &Facing, next: &Facing| {
             let is_near = next.area.left.saturating_sub(one.area.right) < one.area.width() / 2;
-            (one.row, &one.sku, &one.brand) == (next.row, &next.sku, &next.brand) && is_near
+            (one.row, &one.sku, &one.family, &one.brand) == (next.row, &next.sku, &next.family, &next.brand)
+                && is_near
         };
         let named = shelf.facings.chunk_by(is_same).filter_map(|run| {
             let product = run[0]
@@ -86,7 +87,10 @@ impl Page<'_> {
                 .as_ref()
                 .map(|sku| self.report.product(sku).map_or(sku, |one| &one.name));
             let area = run.iter().map(|facing| facing.area).reduce(Area::union)?;
-            Some((product.or(run[0].brand.as_ref())?, area))
+            Some((
+                product.or(run[0].family.as_ref()).or(run[0].brand.as_ref())?,
+                area,
+            ))
         });
         html! { @for (text, area) in named { span style=(position(area, shelf)) { (name(text)) } } }
     }

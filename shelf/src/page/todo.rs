@@ -85,7 +85,7 @@ impl Page<'_> {
             div.ask {
                 (self.product(&question.sku))
                 div {
-                    p { (with_name(&(self.texts.question)(NAME), &question.name)) }
+                    p { (with_name(&(self.texts.question)(NAME, question.family.is_some()), &question.name)) }
                     (self.answer(question.answer.as_ref()))
                     @if question.answer.is_none() && question.places.is_empty() {
                         small { (self.labels.no_places) }

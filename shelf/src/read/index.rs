@@ -6,6 +6,7 @@
 //! same word are treated like one brand, but each is named only if all its words were read.
 
 mod fit;
+mod kin;
 mod name;
 
 pub use name::Name;
@@ -38,6 +39,7 @@ pub struct Index {
     barcodes: Vec<(u64, u32)>,
     /// How many products each category has.
     categories: BTreeMap<String, u32>,
+    kin: kin::Kin,
 }
 
 /// A phrase that identifies products by itself: a brand, an alias, or the name of a product without a brand.
@@ -110,6 +112,7 @@ impl Index {
         }
         barcodes.sort_unstable();
         Index {
+            kin: kin::Kin::of(&catalogue),
             barcodes,
             categories,
             catalogue,

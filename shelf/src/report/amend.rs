@@ -44,7 +44,7 @@ impl Report {
             action.text = (texts.action)(&action.name, &action.task);
         }
         for question in &mut self.questions {
-            question.text = (texts.question)(&question.name);
+            question.text = (texts.question)(&question.name, question.family.is_some());
         }
         for retake in &mut self.retakes {
             retake.text = sentence(retake.photo as usize, &retake.faults, texts);

@@ -37,14 +37,14 @@ impl Report {
         let store = store(visit, catalogue);
 
         let listed = Rules::new(catalogue, &store, visit.day, std::iter::empty());
-        let likeness = Likeness::weigh(photos, &mut shelves, catalogue, &listed);
+        let likeness = Likeness::weigh(photos, &mut shelves, basis.index, &listed, &visit.last);
         let recognition = Recognition::new(photos, &shelves);
         recognition.withhold(&mut shelves);
         let mut warnings = warnings::warnings(&shelves, &recognition, catalogue, &store, &listed, texts);
         if visit.partial {
             warnings.insert(0, Warning::new(Problem::Partial, texts));
         }
-        questions::apply(&visit.answers, photos, &mut shelves, catalogue);
+        questions::apply(&visit.answers, photos, &mut shelves, basis.index);
         let retakes = retakes::retakes(photos, &shelves, &overlaps, visit, texts);
 
         let layout = Layout::new(&shelves);
@@ -74,7 +74,7 @@ impl Report {
             unknown: &unknown,
             likeness: &likeness,
             photos,
-            answers: &visit.answers,
+            visit,
         };
         let stock = check.stock();
         let moves = moves(&fits, &in_place, &scene, &unknown);

@@ -1,24 +1,35 @@
 //! Weighs the evidence that a must-stock product is among the packs. Start with [`Likeness`].
 //!
 //! A product on the store's must-stock list is likelier to stand on its shelves than any other of the catalogue. So the
-//! list is a prior: it decides between candidates that the pictures leave open.
+//! list is a prior: it decides between candidates that the pictures leave open. The store's last visit then shifts the
+//! doubt that is left, and names nothing.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalogue::Catalogue;
+use crate::naming::verdict::NAMED;
+use crate::read::Index;
 use crate::shelf::{Candidate, Facing, Shelf};
 use crate::visit::Photo;
 
 use super::Region;
 use super::recognition::Method;
 use super::rules::Rules;
+use super::unknown::SURE;
 
 /// How many times likelier a must-stock product is than another candidate, at most. It is less if the list has a large
 /// part of the catalogue, because it then says little.
 const PRIOR_MOST: f64 = 4.0;
-/// A product is present if a pack is this product with at least this probability, in percent.
-const PRESENT: u8 = 50;
+/// A must-stock product names a pack from this probability on, in percent.
+const PRESENT: u8 = 60;
+/// It also needs this fraction of its family's probability. The list does not say which size stands here.
+const OF_FAMILY: f64 = 0.75;
+/// The factors for the odds of a product that the store had at its last visit, and of one that it lacked.
+const HAD: f64 = 3.0;
+const LACKED: f64 = 0.3;
+/// The last visit may have made the same mistake. So it raises no confidence above this, in percent.
+const RECALLED_MOST: u8 = 85;
 /// A pack comes near a product from this probability on, in percent.
 pub const NEAR: u8 = 5;
 /// Maximum number of places in a question.
@@ -34,22 +45,36 @@ struct Lookalike {
     /// The pack's row and its best candidate. Packs of one photo that agree in both are probably one product.
     run: (u32, String),
     is_duplicate: bool,
+    /// The product's family, if the pack is sure only as that.
+    family: Option<String>,
 }
 
 impl Likeness {
-    /// Applies the prior to all packs that were compared with pictures, and names those that it settles.
+    /// Applies the prior to all packs that were compared with pictures, and names those that it settles. `last` is
+    /// [`Visit::last`](crate::visit::Visit::last).
     pub fn weigh(
         photos: &[&Photo],
         shelves: &mut [Option<Shelf>],
-        catalogue: &Catalogue,
+        index: &Index,
         rules: &Rules,
+        last: &BTreeMap<String, bool>,
     ) -> Likeness {
-        let prior = prior(catalogue, rules);
+        let prior = prior(index.catalogue(), rules);
+        let families: BTreeSet<_> = rules.must_stock.keys().map(|sku| index.family(sku)).collect();
+        let prior = |sku: &str| {
+            if families.contains(&index.family(sku)) {
+                prior
+            } else {
+                1.0
+            }
+        };
         let mut products: BTreeMap<String, Vec<Lookalike>> = BTreeMap::new();
         for (photo, shelf) in (0..).zip(shelves) {
             for facing in shelf.iter_mut().flat_map(|shelf| &mut shelf.facings) {
                 if Method::of(photos[photo as usize]) == Some(Method::Pictures) {
-                    apply(prior, facing, catalogue, rules);
+                    weigh(facing, prior);
+                    name_listed(facing, index, rules);
+                    recall(facing, index, last);
                 }
                 for Candidate { sku, percent } in &facing.candidates {
                     products.entry(sku.clone()).or_default().push(Lookalike {
@@ -60,6 +85,10 @@ impl Likeness {
                         },
                         run: (facing.row, facing.candidates[0].sku.clone()),
                         is_duplicate: facing.duplicate_of.is_some(),
+                        family: facing
+                            .family
+                            .clone()
+                            .filter(|family| index.family(sku) == Some(family)),
                     });
                 }
             }
@@ -75,8 +104,9 @@ impl Likeness {
         self.of(sku).first().map_or(0, |pack| pack.percent)
     }
 
-    pub fn is_present(&self, sku: &str) -> bool {
-        self.best(sku) >= PRESENT
+    /// The product's family, if a pack is sure only as that.
+    pub fn family(&self, sku: &str) -> Option<String> {
+        self.of(sku).iter().find_map(|pack| pack.family.clone())
     }
 
     /// Where the rep should look for the product. Equal neighbours of a place come after all other packs.
@@ -104,33 +134,63 @@ fn prior(catalogue: &Catalogue, rules: &Rules) -> f64 {
     (f64::from(all) / f64::from(listed.max(1))).clamp(1.0, PRIOR_MOST)
 }
 
-/// Multiplies the odds of a pack's must-stock candidates by `prior`. If one of them is then likely enough, it names the
-/// pack.
-fn apply(prior: f64, facing: &mut Facing, catalogue: &Catalogue, rules: &Rules) {
-    let is_listed = |one: &Candidate| rules.must_stock.contains_key(one.sku.as_str());
-    let listed = facing.candidates.iter().filter(|one| is_listed(one));
-    let listed: f64 = listed.map(|one| f64::from(one.percent) / 100.0).sum();
-    let total = 1.0 + (prior - 1.0) * listed.min(1.0);
+/// Multiplies the odds of each of a pack's candidates by its factor.
+fn weigh(facing: &mut Facing, factor: impl Fn(&str) -> f64) {
+    let none = (100.0 - sum(facing, |_| 1.0)).max(0.0);
+    let total = none + sum(facing, &factor);
     for one in &mut facing.candidates {
-        let factor = if is_listed(one) { prior } else { 1.0 };
-        one.percent = (f64::from(one.percent) * factor / total).round().min(100.0) as u8;
+        one.percent = (100.0 * f64::from(one.percent) * factor(&one.sku) / total).round() as u8;
     }
     facing.candidates.sort_by_key(|one| Reverse(one.percent));
-    let best = facing.candidates.first();
-    let best = best.filter(|best| is_listed(best) && best.percent >= PRESENT);
-    // A pack that had this name before keeps its confidence, which needs no prior.
-    if let Some(Candidate { sku, percent }) = best
-        .filter(|best| facing.sku.as_ref() != Some(&best.sku))
-        .cloned()
+}
+
+/// The sum of the percentages of a pack's candidates, each times its factor.
+fn sum(facing: &Facing, factor: impl Fn(&str) -> f64) -> f64 {
+    facing
+        .candidates
+        .iter()
+        .map(|one| f64::from(one.percent) * factor(&one.sku))
+        .sum()
+}
+
+/// Gives a pack the must-stock product or the family that the prior has made likely enough. Such a name is never sure.
+fn name_listed(facing: &mut Facing, index: &Index, rules: &Rules) {
+    let (Some(best), Some(family)) = (facing.candidates.first().cloned(), facing.likeliest_family(index))
+    else {
+        return;
+    };
+    let is_likely =
+        best.percent >= PRESENT && f64::from(best.percent) >= OF_FAMILY * f64::from(family.percent);
+    // A pack that had its name before keeps its confidence, which needs no prior.
+    if is_likely && rules.must_stock.contains_key(best.sku.as_str()) && facing.sku.as_ref() != Some(&best.sku)
     {
-        name(facing, &sku, percent, catalogue);
+        facing.name(&best.sku, best.percent.min(SURE - 1), index);
+    } else if facing.sku.is_none() && facing.family.is_none() && family.percent >= NAMED {
+        facing.unname(NAMED, index);
+        if facing.family.is_some() {
+            facing.confidence = family.percent.min(SURE - 1);
+        }
     }
 }
 
-/// Gives a pack this product and its brand.
-pub fn name(facing: &mut Facing, sku: &str, confidence: u8, catalogue: &Catalogue) {
-    let brand = catalogue.product(sku).map(|product| product.brand.clone());
-    facing.brand = brand.filter(|brand| !brand.is_empty());
-    facing.sku = Some(sku.to_owned());
-    facing.confidence = confidence;
+/// Weighs a pack's candidates by the last visit. That changes their order and a name's confidence, and may take the name.
+fn recall(facing: &mut Facing, index: &Index, last: &BTreeMap<String, bool>) {
+    if !facing.candidates.iter().any(|one| last.contains_key(&one.sku)) {
+        return;
+    }
+    let named = |facing: &Facing| sum(facing, |sku| f64::from(facing.sku.as_deref() == Some(sku)));
+    let factor = |sku: &str| last.get(sku).map_or(1.0, |had| if *had { HAD } else { LACKED });
+    // The candidates gain nothing together: the past says which of them it is, and not that it is one of them.
+    let (before, gain) = (
+        named(facing),
+        (sum(facing, factor) / sum(facing, |_| 1.0)).max(1.0),
+    );
+    weigh(facing, |sku| factor(sku) / gain);
+    if before > 0.0 {
+        let confidence = (f64::from(facing.confidence) * named(facing) / before).round() as u8;
+        facing.confidence = confidence.min(facing.confidence.max(RECALLED_MOST));
+        if facing.confidence < PRESENT {
+            facing.unname(NAMED, index);
+        }
+    }
 }

@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{Catalogue, Product};
+use crate::catalogue::Product;
 use crate::geometry::Area;
 use crate::language::Texts;
+use crate::read::{Index, letters};
 use crate::shelf::{ItemRef, Shelf};
 use crate::visit::{Answer, Confirmed, Photo, Verdict};
 
-use super::likeness::{self, Likeness};
+use super::likeness::Likeness;
 use super::{Report, products};
 
 /// Maximum number of open questions in a report. Each answer makes room for the next.
@@ -25,6 +26,9 @@ pub struct Question {
     pub sku: String,
     /// The product's name, or its number if it has none.
     pub name: String,
+    /// The product's family, if that was seen. The question is then which size it is, and `name` has the size.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub family: Option<String>,
     /// The whole question, in the report's language.
     pub text: String,
     /// The packs that may be this product, the likeliest first. Empty: no pack looks like it.
@@ -134,12 +138,16 @@ pub fn questions(
     texts: &Texts,
 ) -> Vec<Question> {
     let write = |product: &&Product| {
-        let name = products::name(product);
+        let (mut name, family) = (products::name(product).to_owned(), likeness.family(&product.sku));
+        if family.is_some() && !letters(&name).contains(&letters(&product.size)) {
+            name = format!("{name} {}", product.size);
+        }
         Question {
             id: format!("{ID_START}{}", product.sku),
             sku: product.sku.clone(),
-            name: name.to_owned(),
-            text: (texts.question)(name),
+            text: (texts.question)(&name, family.is_some()),
+            name,
+            family,
             places: likeness.places(&product.sku),
             answer: answer_about(&product.sku, answers).cloned(),
         }
@@ -151,7 +159,7 @@ pub fn questions(
 
 /// Corrects the names of packs by the rep's answers. A `no` takes the product's name from all packs. A `yes` gives it to
 /// the pack that she pointed to, on all photos that show this pack.
-pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], catalogue: &Catalogue) {
+pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], catalogue: &Index) {
     for answer in answers {
         let Some(sku) = subject(answer).filter(|sku| answer_about(sku, answers) == Some(answer)) else {
             continue;
@@ -163,10 +171,11 @@ pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>
         for (photo, shelf) in (0..).zip(shelves.iter_mut()) {
             for (index, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
                 if confirmed == Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index })) {
-                    likeness::name(facing, sku, 100, catalogue);
+                    facing.name(sku, 100, catalogue);
                     facing.candidates.clear();
                 } else if answer.verdict == Verdict::No && facing.sku.as_deref() == Some(sku) {
                     (facing.sku, facing.brand, facing.confidence) = (None, None, 0);
+                    facing.likeliest_brand = None;
                 }
             }
         }

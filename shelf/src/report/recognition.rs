@@ -1,6 +1,5 @@
 //! Judges how well the packs on each photo were recognised. Start with [`Recognition::new`].
 
-use crate::catalogue::Product;
 use crate::shelf::{Facing, Fault, Shelf};
 use crate::visit::{Outcome, Photo};
 
@@ -106,11 +105,6 @@ impl Recognition {
         self.methods.get(photo as usize) == Some(&Some(Method::Pictures))
     }
 
-    /// True if packs were compared with a picture of this product.
-    pub fn compared(&self, product: &Product) -> bool {
-        self.uses(Method::Pictures) && !product.pictures.is_empty()
-    }
-
     /// Removes from poor photos what follows from the packs that were found. A place without a found pack is no gap
     /// there, and the rows are too uncertain to call one cut off.
     pub fn withhold(&self, shelves: &mut [Option<Shelf>]) {
@@ -127,12 +121,15 @@ pub fn is_named(facing: &Facing) -> bool {
     facing.sku.is_some() || facing.brand.is_some()
 }
 
-/// True if the pack is named, or is clearly none of the catalogue's products. Without pictures, a pack is clearly
-/// another product if print reads well at its place: the price below it was read.
+/// True if the pack is named, counts for a brand, or is clearly none of the catalogue's products. Without pictures, a pack
+/// is clearly another product if print reads well at its place: the price below it was read.
 fn is_settled(facing: &Facing, shelf: &Shelf, method: Method) -> bool {
     is_named(facing)
         || match method {
-            Method::Pictures => facing.candidates.iter().all(|one| one.percent < NO_MATCH_BELOW),
+            Method::Pictures => {
+                facing.likeliest_brand.is_some()
+                    || facing.candidates.iter().all(|one| one.percent < NO_MATCH_BELOW)
+            }
             Method::Words | Method::Detector | Method::Looks => has_price(facing, shelf),
         }
 }

@@ -131,13 +131,13 @@ fn known(text: &str) -> Option<&str> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// Adds manufacturer and category to facings of which only the brand is known. Copies both from a product of that
-/// brand, preferably a product on the photos.
+/// Adds manufacturer and category to facings that count for a brand and have no product. Copies both from a product of
+/// that brand, preferably a candidate or a product on the photos.
 fn add_brands<'a>(packs: &mut [Vec<Pack<'a>>], catalogue: &'a Catalogue) {
     let all = || packs.iter().flatten();
     let mut brands: BTreeMap<&str, Option<&Product>> = all()
         .filter(|pack| pack.product.is_none())
-        .filter_map(|pack| Some((pack.brand?, None)))
+        .filter_map(|pack| Some((pack.facing.counted_brand()?.0, None)))
         .collect();
     let mut missing = brands.len();
     for product in all().filter_map(|pack| pack.product).chain(&catalogue.products) {
@@ -150,9 +150,18 @@ fn add_brands<'a>(packs: &mut [Vec<Pack<'a>>], catalogue: &'a Catalogue) {
         }
     }
     for pack in packs.iter_mut().flatten().filter(|pack| pack.product.is_none()) {
-        if let Some(Some(product)) = pack.brand.and_then(|brand| brands.get(brand)) {
+        let Some((brand, _)) = pack.facing.counted_brand() else {
+            continue;
+        };
+        let mut candidates = pack
+            .facing
+            .candidates
+            .iter()
+            .filter_map(|one| catalogue.product(&one.sku));
+        if let Some(product) = candidates.find(|one| one.brand == brand).or(brands[brand]) {
             pack.manufacturer = known(&product.manufacturer);
-            pack.category = Some(&product.category);
+            // A guess must not make a category count as photographed.
+            pack.category = pack.brand.map(|_| product.category.as_str());
         }
     }
 }

@@ -6,13 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::catalogue::Target;
 
 use super::figures::rounded;
+use super::likeness::NEAR;
 use super::scene::{Pack, Scene};
+use super::unknown::SURE;
 use super::{Overlap, Ratio, Share, ShareKind};
+
+/// A category's shares are uncertain if more than this percentage of its facings is doubtful.
+const DOUBTFUL_MOST: u32 = 20;
 
 /// Part of a category's shelf.
 #[derive(Clone, Copy)]
 struct Part {
     facings: u32,
+    doubtful: u32,
     /// The summed widths of the facings. `None`: the width of one is not known.
     mm: Option<u64>,
 }
@@ -26,10 +32,12 @@ struct Category<'a> {
 impl Part {
     const EMPTY: Part = Part {
         facings: 0,
+        doubtful: 0,
         mm: Some(0),
     };
 
-    fn add(&mut self, mm: Option<u64>) {
+    fn add(&mut self, mm: Option<u64>, is_doubtful: bool) {
+        self.doubtful += u32::from(is_doubtful);
         self.facings += 1;
         self.mm = self.mm.zip(mm).map(|(sum, mm)| sum.saturating_add(mm));
     }
@@ -72,9 +80,11 @@ pub fn shares(scene: &Scene, targets: &[Target], overlaps: &[Overlap]) -> Vec<Sh
             kind: owner.0,
             name: owner.1.to_owned(),
             facings: Ratio::new(part.facings, category.all.facings),
+            doubtful: part.doubtful,
             linear: part.linear(category.all),
             target: agreed.get(&(name, owner)).map(|share| f64::from(*share) / 1000.0),
-            uncertain: uncertain.contains(name),
+            uncertain: uncertain.contains(name)
+                || 100 * category.all.doubtful > DOUBTFUL_MOST * category.all.facings,
         }));
     }
     shares
@@ -91,14 +101,24 @@ fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
                 all: Part::EMPTY,
                 owners: BTreeMap::new(),
             });
-        category.all.add(mm);
+        let likeliest = pack.facing.counted_brand();
+        let brand = pack.brand.or(likeliest.map(|(brand, _)| brand));
+        let is_doubtful = match likeliest {
+            Some((_, percent)) => percent < SURE && !pack.facing.candidates.is_empty(),
+            None => pack.sku.is_none() && pack.facing.candidates.iter().any(|one| one.percent >= NEAR),
+        };
+        category.all.add(mm, is_doubtful);
         let owners = [
-            pack.brand.map(|name| (ShareKind::Brand, name)),
+            brand.map(|name| (ShareKind::Brand, name)),
             pack.manufacturer.map(|name| (ShareKind::Manufacturer, name)),
-            (pack.product.is_none() && pack.brand.is_none()).then_some((ShareKind::Unknown, "")),
+            (pack.product.is_none() && brand.is_none()).then_some((ShareKind::Unknown, "")),
         ];
         for owner in owners.into_iter().flatten() {
-            category.owners.entry(owner).or_insert(Part::EMPTY).add(mm);
+            category
+                .owners
+                .entry(owner)
+                .or_insert(Part::EMPTY)
+                .add(mm, is_doubtful);
         }
     }
     categories

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::catalogue::Product;
 use crate::shelf::ItemRef;
-use crate::visit::{Answer, Photo, Verdict};
+use crate::visit::{Photo, Verdict, Visit};
 
 use super::abbreviations::is_printed;
 use super::actions::{Draft, must_stock_rank};
@@ -15,7 +15,7 @@ use super::planogram::Fit;
 use super::questions::{QUESTIONS_MAX, answer_about};
 use super::recognition::{Method, has_percent};
 use super::rules::Rules;
-use super::scene::{Pack, Scene};
+use super::scene::Scene;
 use super::unknown::{SURE, Unknown};
 use super::vacancy::{self, Missing, Vacant};
 use super::{Cause, MustStockCounts, NotChecked, Task, WhyNotChecked};
@@ -48,7 +48,7 @@ pub struct Check<'c, 'a> {
     pub unknown: &'c [Unknown<'c>],
     pub likeness: &'c Likeness,
     pub photos: &'c [&'c Photo],
-    pub answers: &'c [Answer],
+    pub visit: &'c Visit,
 }
 
 /// What the report says about a must-stock product that it has not seen.
@@ -96,27 +96,30 @@ impl<'a> Check<'_, 'a> {
     }
 
     fn verdict(&self, product: &Product) -> Option<Verdict> {
-        answer_about(&product.sku, self.answers).map(|answer| answer.verdict)
+        answer_about(&product.sku, &self.visit.answers).map(|answer| answer.verdict)
     }
 
-    /// A name from a picture counts only if it is likely enough. Any other name counts.
+    /// A pack of the right brand at the planned place counts only without pictures. With them, it would have matched.
     fn is_seen(&self, product: &Product) -> bool {
-        let is_named =
-            |pack: &Pack| pack.facing.sku.is_none() || !self.scene.recognition.used_pictures(pack.at.photo);
         let mut packs = self
             .scene
             .facings(&product.sku)
             .iter()
             .filter_map(|at| self.scene.pack(*at));
-        packs.any(|pack| is_named(pack) || pack.facing.confidence >= SURE)
-            || (self.scene.recognition.uses(Method::Pictures) && self.likeness.is_present(&product.sku))
+        packs.any(|pack| pack.facing.sku.is_some() || !self.scene.recognition.used_pictures(pack.at.photo))
+    }
+
+    /// True if packs were compared with a picture of this product.
+    fn is_compared(&self, product: &Product) -> bool {
+        let has_picture = !product.pictures.is_empty() || self.visit.taught.contains(&product.sku);
+        has_picture && self.scene.recognition.uses(Method::Pictures)
     }
 
     /// Counts a product that was seen, and asks for more facings unless unrecognised ones could be those that it lacks.
     fn count(&self, product: &Product, stock: &mut Stock) {
         let cover = self.coverage.of(product);
         let is_covered = matches!(cover, Cover::Whole | Cover::Partly | Cover::NoCategory);
-        let is_compared = self.scene.recognition.compared(product);
+        let is_compared = self.is_compared(product);
         stock.present += 1;
         // With pictures, the report would have asked about the product, whatever a retake may hide.
         stock.seen += u32::from(is_covered || (is_compared && cover == Cover::Retake));
@@ -154,17 +157,20 @@ impl<'a> Check<'_, 'a> {
     fn finding(&self, missing: &Missing, vacant: Option<&Vacant>) -> Finding {
         let product = missing.product;
         let recognition = self.scene.recognition;
-        let is_compared = recognition.compared(product);
+        let is_compared = self.is_compared(product);
         let skip = |why| Finding::NotChecked(why, None);
         let unsure = |cause| Finding::NotChecked(WhyNotChecked::NotRecognised, cause);
         let cover = self.coverage.of(product);
         let is_near = self.likeness.best(&product.sku) >= NEAR;
         let may_be_here = is_near || self.coverage.shelf_of(product) != Cover::Elsewhere;
+        // A product without a picture is asked about if there is a pack to point to. The answer then teaches it.
+        let can_ask = is_compared || (is_near && recognition.uses(Method::Pictures));
         match cover {
             Cover::Incomplete => skip(WhyNotChecked::PhotosMissing),
-            Cover::Retake if is_compared && may_be_here => Finding::Question,
+            _ if can_ask && self.likeness.family(&product.sku).is_some() => Finding::Question,
+            Cover::Retake if can_ask && may_be_here => Finding::Question,
             Cover::Retake => skip(WhyNotChecked::RetakeNeeded),
-            Cover::Poor if is_compared => Finding::Question,
+            Cover::Poor if can_ask => Finding::Question,
             Cover::Poor => unsure(Some(Cause::TooFewRecognised)),
             Cover::Elsewhere if !self.scene.facings(&product.sku).is_empty() => Finding::Question,
             Cover::Elsewhere => skip(WhyNotChecked::CategoryNotPhotographed),
@@ -182,7 +188,7 @@ impl<'a> Check<'_, 'a> {
                         is_empty || (was_sought && cover == Cover::Whole && self.is_surely_named(product));
                     if is_shown && !is_near && !may_be_unknown {
                         Finding::Missing
-                    } else if is_compared {
+                    } else if can_ask {
                         Finding::Question
                     } else {
                         unsure(Some(Cause::NoPicture))

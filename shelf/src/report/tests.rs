@@ -11,6 +11,7 @@ use super::*;
 
 mod displays;
 mod honest;
+mod names;
 mod questions;
 mod schema;
 mod store;

@@ -29,13 +29,13 @@ export function Shares({ report }) {
   const shares = report.shares.filter((share) => share.kind !== "manufacturer");
   const categories = [...new Set(shares.map((share) => share.category))];
   if (!shares.length) return null;
-  const row = (/** @type {Report["shares"][0]} */ { name, kind, facings, target, uncertain }) =>
+  const row = (/** @type {Report["shares"][0]} */ { name, kind, facings, target, doubtful, uncertain }) =>
     html`<li>
       <bdi>${kind === "unknown" ? texts.unknownPacks : name}</bdi>
       <span>
         <b>${percent(facings.share)}</b>${" "}
         <small>
-          ${texts.of(facings.count, facings.of)}${target ? `, ${texts.target} ${percent(target)}` : ""}
+          ${texts.of(facings.count, facings.of)}${doubtful ? `, ${doubtful} ${texts.inDoubt}` : ""}${target ? `, ${texts.target} ${percent(target)}` : ""}
           ${uncertain && `, ${texts.uncertain}`}
         </small>
       </span>

@@ -25,7 +25,7 @@
  * @property {Question[]} questions
  * @property {Retake[]} retakes
  * @property {Record<string, Ratio | null> & {perfect_store: number | null}} figures
- * @property {{category: string, kind: string, name: string, facings: Ratio, target?: number, uncertain: boolean}[]} shares
+ * @property {{category: string, kind: string, name: string, facings: Ratio, target?: number, doubtful?: number, uncertain: boolean}[]} shares
  * @property {{name: string, sku: string, why: string, cause?: string}[]} not_checked
  * @property {{name: string, sku: string, why: string}[]} prices_not_checked
  * @property {string[]} planograms_not_checked

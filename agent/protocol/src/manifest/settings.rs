@@ -132,7 +132,7 @@ pub struct ShelfSettings {
     pub min_confidence: [f32; 3],
     /// At this likeness of a pack and a picture, "this product" and "none of them" are equally likely.
     pub even_likeness: f32,
-    /// How alike a pack usually is to the 5th to 16th best pictures. `even_likeness` holds for such a pack.
+    /// How alike a pack usually is to the 5th to 16th best products. `even_likeness` holds for such a pack.
     pub rival_likeness: f32,
     /// Each step of this size in likeness multiplies a product's odds by e.
     pub likeness_step: f32,

@@ -1,45 +1,65 @@
-//! Compares a pack with the pictures of a customer's products. Start with [`Catalogue::candidates`].
+//! Compares a pack with the pictures and names of a customer's products. Start with [`Catalogue::candidates`].
+//!
+//! Evidence adds up as natural logarithms of odds against "none of these". The model card says how the weights were
+//! chosen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_agent_protocol::frame::Failure;
 use rebound_agent_protocol::gallery::{Gallery, PictureKind};
 use rebound_agent_protocol::manifest::ShelfSettings;
 
-use super::descriptor::Descriptor;
+use super::descriptor::{BYTES, Descriptor};
+use super::opinion::{Embeddings, Opinion};
 use crate::recognise::found::Candidate;
+use crate::recognise::siglip::Embedding;
 
-/// Number of pictures that the quick search picks for a close comparison with a pack.
+/// Number of pictures that the quick search picks for a close comparison with a pack, and that SigLIP adds.
 const SHORTLIST: usize = 96;
+const SIGLIP_SHORTLIST: usize = 24;
 /// Maximum number of candidates for a pack.
-const CANDIDATES: usize = 5;
+const CANDIDATES: usize = 6;
 /// Candidates with a lower score are left out.
 const MIN_SCORE: f64 = 0.002;
 /// Number of candidates, however unlikely, that a pack keeps if it matches nothing. It may be a new design, and a
 /// question to the rep needs a place to point to.
 const HINTS: usize = 2;
-/// A crop of a shelf photo shares light and blur with all packs on shelves, so it must be more alike than a pack shot.
-const CROP_HANDICAP: f32 = 0.04;
-/// The ranks, from 0, of the pictures that are surely of other products: the first few may be the right one and its
-/// flavours.
+/// A crop of a shelf photo shares light and blur with all packs on shelves, so it counts less than a pack shot.
+const CROP_HANDICAP: f32 = 2.0;
+/// The ranks, from 0, of the products that are surely others: the first few may be the right one and its flavours.
 const RIVALS: std::ops::Range<usize> = 4..16;
 /// If these are more or less alike than usual, the likeness that a product needs follows by this share.
-const RIVAL_WEIGHT: f32 = 0.7;
-/// In a gallery with fewer pictures the rivals count less: they are unlike the pack only because there are so few.
-const TRUSTED_PICTURES: f32 = 60.0;
+const RIVAL_WEIGHT: f32 = 0.5;
+/// If fewer products have a picture, the rivals count less: they are unlike the pack only because there are so few.
+const TRUSTED_PRODUCTS: f32 = 60.0;
 /// The natural logarithms of the aspect ratios of a pack and its picture usually differ by about this much.
 const ASPECT_SPREAD: f32 = 0.3;
+/// A good match also speaks for lookalikes that have no picture. So these, and "none of these", get this share of the
+/// pictures' evidence.
+const LOOKALIKES: f64 = 0.45;
+/// With SigLIP, a likeness is ours plus this share of its cosine. The three numbers below then take the place of the
+/// manifest's `even_likeness`, `rival_likeness` and `likeness_step`.
+const SIGLIP_SHARE: f32 = 0.28;
+const FUSED: [f32; 3] = [0.762, 0.731, 0.023];
+/// The SKU of pictures of packs that are not in the catalogue.
+const FOREIGN: &str = "";
 
-/// The pictures of a gallery, ready for comparisons.
+/// The entries of a gallery, ready for comparisons.
 pub struct Catalogue {
     descriptors: Vec<Descriptor>,
     /// For each descriptor, its product and what its picture shows.
     pictures: Vec<(String, PictureKind)>,
+    /// The products that have a picture.
+    pictured: BTreeSet<String>,
+    /// `None`: the recogniser has no SigLIP.
+    pub embeddings: Option<Embeddings>,
 }
 
 impl Catalogue {
-    pub fn of(gallery: Gallery) -> Result<Self, Failure> {
-        let (mut descriptors, mut pictures) = (Vec::new(), Vec::new());
+    /// `mean_pack` is that of SigLIP, if the recogniser has it.
+    pub fn of(gallery: Gallery, mean_pack: Option<&Embedding>) -> Result<Self, Failure> {
+        let (mut descriptors, mut pictures, mut embeddings, mut names) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for entry in gallery.entries {
             let foreign = || {
                 Failure::recogniser(format!(
@@ -47,57 +67,105 @@ impl Catalogue {
                     entry.picture
                 ))
             };
-            descriptors.push(Descriptor::from_bytes(&entry.descriptor).ok_or_else(foreign)?);
+            if entry.kind == PictureKind::Name {
+                names.push((
+                    entry.sku,
+                    Embedding::from_bytes(&entry.descriptor).ok_or_else(foreign)?,
+                ));
+                continue;
+            }
+            let (ours, rest) = entry.descriptor.split_at_checked(BYTES).ok_or_else(foreign)?;
+            descriptors.push(Descriptor::from_bytes(ours).ok_or_else(foreign)?);
+            if mean_pack.is_some() {
+                embeddings.push((entry.kind, Embedding::from_bytes(rest).ok_or_else(foreign)?));
+            }
             pictures.push((entry.sku, entry.kind));
         }
         Ok(Self {
+            pictured: pictures.iter().map(|(sku, _)| sku.clone()).collect(),
+            embeddings: mean_pack.map(|mean| Embeddings::new(embeddings, names, mean)),
             descriptors,
             pictures,
         })
     }
 
-    /// The products that the pack may be, the likeliest first.
-    pub fn candidates(&self, pack: &Descriptor, settings: &ShelfSettings) -> Vec<Candidate> {
-        let mut compared = Vec::new();
-        for at in pack.nearest(&self.descriptors, SHORTLIST) {
+    /// The products that the pack may be, the likeliest first. `opinion` is SigLIP's, if it was asked.
+    pub fn candidates(
+        &self,
+        pack: &Descriptor,
+        opinion: Option<&Opinion>,
+        settings: &ShelfSettings,
+    ) -> Vec<Candidate> {
+        let odds = |(sku, evidence): (_, f32)| (sku, f64::from(evidence).exp());
+        let mut products: Vec<(&str, f64)> = self
+            .by_pictures(pack, opinion, settings)
+            .into_iter()
+            .map(odds)
+            .collect();
+        let sum = |products: &[(&str, f64)]| products.iter().map(|(_, odds)| odds).sum::<f64>();
+        let none = (1.0 + sum(&products)).powf(LOOKALIKES);
+        let named = opinion.into_iter().flat_map(Opinion::by_name_alone);
+        let named = named.filter(|(sku, _)| !self.pictured.contains(*sku)).map(odds);
+        products.extend(named.map(|(sku, odds)| (sku, odds * none)));
+        let total = none + sum(&products);
+        products.retain(|(sku, _)| *sku != FOREIGN);
+        products.sort_by(|a, b| b.1.total_cmp(&a.1));
+        let is_unknown = products.first().is_some_and(|(_, odds)| *odds < none);
+        let is_kept = |(rank, (_, odds)): &(usize, (&str, f64))| {
+            odds / total >= MIN_SCORE || (is_unknown && *rank < HINTS)
+        };
+        let kept = products.into_iter().enumerate().take(CANDIDATES).filter(is_kept);
+        kept.map(|(_, (sku, odds))| Candidate {
+            sku: sku.into(),
+            score: (odds / total * 1000.0).floor() / 1000.0,
+        })
+        .collect()
+    }
+
+    /// The evidence for the products whose pictures come near the pack. A product counts with its best picture.
+    fn by_pictures(
+        &self,
+        pack: &Descriptor,
+        opinion: Option<&Opinion>,
+        settings: &ShelfSettings,
+    ) -> Vec<(&str, f32)> {
+        let ours = [
+            settings.even_likeness,
+            settings.rival_likeness,
+            settings.likeness_step,
+        ];
+        let [even, usual, step] = opinion.map_or(ours, |_| FUSED);
+        let mut shortlist = BTreeSet::from_iter(pack.nearest(&self.descriptors, SHORTLIST));
+        shortlist.extend(
+            opinion
+                .iter()
+                .flat_map(|opinion| opinion.nearest.iter().take(SIGLIP_SHORTLIST)),
+        );
+        let mut products: BTreeMap<&str, f32> = BTreeMap::new();
+        for at in shortlist {
             let (picture, (sku, kind)) = (&self.descriptors[at], &self.pictures[at]);
+            let likeness =
+                pack.likeness(picture) + opinion.map_or(0.0, |opinion| SIGLIP_SHARE * opinion.cosines[at]);
             let handicap = if *kind == PictureKind::Crop {
                 CROP_HANDICAP
             } else {
                 0.0
             };
-            compared.push((
-                pack.likeness(picture) - handicap,
-                misfit(pack, picture),
-                sku.as_str(),
-            ));
+            let best = products.entry(sku).or_insert(f32::MIN);
+            *best = best.max((likeness - usual) / step - handicap - misfit(pack, picture));
         }
-        compared.sort_by(|a, b| b.0.total_cmp(&a.0));
-        // A blurred or dark pack is less like every picture, its own too. The pictures behind the best few show by how
-        // much, if there are enough of them.
-        let rivals = compared.iter().skip(RIVALS.start).take(RIVALS.len());
-        let excess = rivals.map(|rival| rival.0 - settings.rival_likeness).sum::<f32>() / RIVALS.len() as f32;
-        let trust = (self.descriptors.len() as f32 / TRUSTED_PICTURES).min(1.0);
-        let even = settings.even_likeness + RIVAL_WEIGHT * trust * excess;
-        // The log odds of each product against "none of these". A product counts with its best picture.
-        let mut products: BTreeMap<&str, f64> = BTreeMap::new();
-        for (likeness, misfit, sku) in compared {
-            let best = products.entry(sku).or_insert(f64::MIN);
-            *best = best.max(((likeness - even) / settings.likeness_step - misfit).into());
-        }
-        let total = 1.0 + products.values().map(|odds| odds.exp()).sum::<f64>();
-        let mut products: Vec<(&str, f64)> = products.into_iter().collect();
+        let mut products = Vec::from_iter(products);
         products.sort_by(|a, b| b.1.total_cmp(&a.1));
-        let is_unknown = products.first().is_some_and(|(_, odds)| *odds < 0.0);
-        let is_kept = |(rank, (_, odds)): &(usize, (&str, f64))| {
-            odds.exp() / total >= MIN_SCORE || (is_unknown && *rank < HINTS)
-        };
-        let kept = products.into_iter().enumerate().take(CANDIDATES).filter(is_kept);
-        kept.map(|(_, (sku, odds))| Candidate {
-            sku: sku.into(),
-            score: (odds.exp() / total * 1000.0).floor() / 1000.0,
-        })
-        .collect()
+        // A blurred or dark pack is less like every picture, its own too. The products behind the best few show by how
+        // much, if there are enough of them.
+        let rivals = products.iter().skip(RIVALS.start).take(RIVALS.len());
+        let excess = rivals.map(|rival| rival.1).sum::<f32>() / RIVALS.len() as f32;
+        let trust = (self.pictured.len() as f32 / TRUSTED_PRODUCTS).min(1.0);
+        let needed = (even - usual) / step + RIVAL_WEIGHT * trust * excess;
+        for (sku, evidence) in &mut products {
+            *evidence += opinion.map_or(0.0, |opinion| opinion.by_name(sku)) - needed;
+        }
+        products
     }
 }
 
@@ -134,9 +202,9 @@ mod tests {
             descriptor: descriptor.to_bytes(),
         };
         let entries = pictures.iter().map(entry).collect();
-        let candidates = Catalogue::of(Gallery { entries })
+        let candidates = Catalogue::of(Gallery { entries }, None)
             .unwrap()
-            .candidates(pack, &SETTINGS);
+            .candidates(pack, None, &SETTINGS);
         candidates
             .into_iter()
             .map(|each| (each.sku, each.score))
@@ -163,11 +231,25 @@ mod tests {
         // The pack shares five rows of eight with the milk, and four or none with each rival.
         let sharing = |rows: usize| pack(move |cell| if cell < rows * 8 { cell } else { cell + 32 });
         let milk = |rows: usize| {
-            let mut pictures = vec![("rival", sharing(rows)); 60];
+            let rivals: Vec<String> = (0..60).map(|at| at.to_string()).collect();
+            let mut pictures: Vec<_> = rivals.iter().map(|sku| (sku.as_str(), sharing(rows))).collect();
             pictures.push(("milk", sharing(5)));
             scores(&pack(|cell| cell), &pictures)[0].1
         };
         assert!(milk(0) > 0.99 && milk(4) < 0.9, "{} {}", milk(0), milk(4));
+    }
+
+    #[test]
+    fn a_picture_of_a_foreign_pack_keeps_it_from_the_name_of_its_lookalike() {
+        let copy = pack(|cell| if cell < 56 { cell } else { 0 });
+        let pictures = [("milk", pack(|cell| cell)), (FOREIGN, copy.clone())];
+        assert!(scores(&copy, &pictures[..1])[0].1 > 0.99);
+        assert!(
+            scores(&copy, &pictures)
+                .iter()
+                .all(|(sku, score)| sku == "milk" && *score < 0.01)
+        );
+        assert!(scores(&pictures[0].1, &pictures)[0].1 > 0.99);
     }
 
     #[test]

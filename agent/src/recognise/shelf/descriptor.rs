@@ -1,5 +1,11 @@
 //! What a pack looks like, in numbers, and how alike two packs are. `agent/train/describer.py` trains for this comparison.
 
+use std::sync::LazyLock;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
+use xxhash_rust::xxh3::xxh3_64;
+
 /// A picture is described by this many patches across and down.
 const GRID: usize = 8;
 const CELLS: usize = GRID * GRID;
@@ -11,8 +17,11 @@ const REACH: usize = 2;
 /// The model's vectors have length 1. Their numbers are stored as bytes, times this.
 const SCALE: f32 = 200.0;
 
+/// The bits of a look.
+const LOOK_BITS: usize = 512;
+
 /// Bytes of a stored descriptor.
-const BYTES: usize = 4 + SUMMARY + CELLS + CELLS * PATCH;
+pub const BYTES: usize = 4 + SUMMARY + CELLS + CELLS * PATCH;
 
 /// What a pack looks like.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,6 +77,20 @@ impl Descriptor {
                 .map(|patch| patch.map(u8::cast_signed))
                 .collect(),
         })
+    }
+
+    /// The look for a result, as `rebound_shelf::look` reads it. `tag` stands for the describer. Each bit says on which
+    /// side of a fixed random plane the summary lies, so similar packs share most bits.
+    pub fn look(&self, tag: u8) -> String {
+        static PLANES: LazyLock<Vec<[i8; SUMMARY]>> = LazyLock::new(|| {
+            let sign = |at: usize| (xxh3_64(&(at as u64).to_le_bytes()) & 2) as i8 - 1;
+            (0..LOOK_BITS)
+                .map(|plane| std::array::from_fn(|at| sign(plane * SUMMARY + at)))
+                .collect()
+        });
+        let add = |byte: u8, plane| byte << 1 | u8::from(dot(&self.summary, plane) > 0);
+        let bytes = PLANES.chunks(8).map(|planes| planes.iter().fold(0, add));
+        BASE64_STANDARD_NO_PAD.encode([tag].into_iter().chain(bytes).collect::<Vec<_>>())
     }
 
     /// The positions of the `count` others whose summaries are nearest to this one's, the nearest first.

@@ -5,17 +5,16 @@ use super::descriptor::Descriptor;
 /// A pack is compared closely with this many first packs of groups.
 const SHORTLIST: usize = 4;
 
-/// The number of each pack's group; `None` if it looks like no other pack. `products` has the product of each pack that
+/// The packs of each group, as indexes. A group may have a single pack. `products` has the product of each pack that
 /// its picture has settled. Two flavours can be very alike, so such packs never join a group of another product.
 ///
 /// A pack joins the group whose first pack it is most alike, with a likeness of `same` at least. It is not compared with
 /// later members: a chain of small steps would join different flavours. So pass the surest packs first.
-pub fn of(packs: &[Descriptor], products: &[Option<&str>], same: f32) -> Vec<Option<u32>> {
+pub fn of(packs: &[Descriptor], products: &[Option<&str>], same: f32) -> Vec<Vec<usize>> {
     let mut firsts: Vec<Descriptor> = Vec::new();
-    // For each group, its size and its product.
-    let mut known: Vec<(u32, Option<&str>)> = Vec::new();
-    let mut groups = Vec::with_capacity(packs.len());
-    for (pack, product) in packs.iter().zip(products) {
+    // For each group, its packs and its product.
+    let mut known: Vec<(Vec<usize>, Option<&str>)> = Vec::new();
+    for (at, (pack, product)) in packs.iter().zip(products).enumerate() {
         let fits = |group: &usize| {
             known[*group]
                 .1
@@ -30,15 +29,12 @@ pub fn of(packs: &[Descriptor], products: &[Option<&str>], same: f32) -> Vec<Opt
         let group = best.map_or(firsts.len(), |(_, group)| group);
         if group == firsts.len() {
             firsts.push(pack.clone());
-            known.push((0, None));
+            known.push((Vec::new(), None));
         }
-        known[group] = (known[group].0 + 1, known[group].1.or(*product));
-        groups.push(group);
+        known[group].0.push(at);
+        known[group].1 = known[group].1.or(*product);
     }
-    groups
-        .into_iter()
-        .map(|group| (known[group].0 > 1).then_some(group as u32))
-        .collect()
+    known.into_iter().map(|(packs, _)| packs).collect()
 }
 
 #[cfg(test)]
@@ -50,13 +46,13 @@ mod tests {
     fn small_steps_do_not_chain_into_one_group() {
         // Each pack differs from the one before in one more row of eight.
         let packs = [0, 8, 16].map(|changed| pack(|cell| if cell < changed { 63 } else { cell }));
-        assert_eq!(of(&packs, &[None; 3], 0.85), [Some(0), Some(0), None]);
+        assert_eq!(of(&packs, &[None; 3], 0.85), [vec![0, 1], vec![2]]);
     }
 
     #[test]
     fn packs_that_are_surely_different_products_stay_apart() {
         let packs = vec![pack(|cell| cell); 4];
         let products = [None, Some("mild"), Some("hot"), Some("hot")];
-        assert_eq!(of(&packs, &products, 0.85), [Some(0), Some(0), Some(1), Some(1)]);
+        assert_eq!(of(&packs, &products, 0.85), [[0, 1], [2, 3]]);
     }
 }

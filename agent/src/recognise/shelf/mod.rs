@@ -4,7 +4,8 @@
 //! 2. [`describer`] turns each pack into a [`descriptor`].
 //! 3. [`catalogue`] compares it with the customer's pictures, and gives candidates. [`groups`] tells which packs look
 //!    the same.
-//! 4. [`words`] reads the tags, and the packs that their picture did not settle.
+//! 4. `shelf-large` asks SigLIP for a second [`opinion`] on the packs that are in doubt, once for each group.
+//! 5. [`words`] reads the tags, and the packs that their picture did not settle.
 //!
 //! The result names no product. The report decides, because it knows more: prices, the planogram and other photos.
 //! `agent/train/` makes the models, and `agent/recognisers/shelf/MODEL_CARD.md` says how good they are.
@@ -17,26 +18,33 @@ mod descriptor;
 mod digits;
 mod finder;
 mod groups;
+mod opinion;
 mod words;
 
 use image::RgbImage;
 use ort::environment::Environment;
 use rebound_agent_protocol::frame::Failure;
 use rebound_agent_protocol::gallery::{Gallery, PictureKind};
-use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, ShelfSettings};
+use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, Resize, ShelfSettings};
 use serde_json::{Value, json};
 
 use super::Recogniser;
 use super::found::{Candidate, Object, fit};
 use super::quality::Quality;
 use super::shelf_text::ShelfText;
+use super::siglip::{self, Siglip};
 use area::Area;
 use catalogue::Catalogue;
 use describer::Describer;
+use descriptor::Descriptor;
 use finder::{Class, Finder};
 
 /// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
-const SETTLED: f64 = 0.9;
+const SETTLED: f64 = 0.7;
+/// From this score on, SigLIP would hardly change the answer.
+const SURE: f64 = 0.93;
+/// SigLIP describes at most this many packs of a photo, those of the largest groups first. This bounds a photo's time.
+const OPINIONS_MAX: usize = 200;
 
 /// Room for the gallery's digest in a result, in bytes.
 const DIGEST_BYTES: usize = 80;
@@ -46,6 +54,10 @@ pub struct Shelf {
     settings: ShelfSettings,
     finder: Finder,
     describer: Describer,
+    /// Stands for the describer in looks.
+    look_tag: u8,
+    siglip: Option<Siglip>,
+    spare_slots: usize,
     text: ShelfText,
     /// The digest of the gallery in use, and its pictures.
     gallery: Option<(String, Catalogue)>,
@@ -60,6 +72,8 @@ pub enum Stage {
     Describe,
     /// The packs were compared with the gallery and with each other.
     Match,
+    /// SigLIP has given its opinions, if the recogniser has it.
+    Opinions,
     /// The tags were read.
     ReadTags,
     /// The packs were read.
@@ -67,7 +81,7 @@ pub enum Stage {
 }
 
 impl Shelf {
-    /// Verifies and loads the four models. Each photo uses `threads` threads. The error message is for the operator.
+    /// Verifies and loads the models. Each photo uses `threads` threads. The error message is for the operator.
     pub fn load(
         manifest: &Manifest,
         settings: &ShelfSettings,
@@ -80,7 +94,16 @@ impl Shelf {
             super::session::load(environment, &model, threads)
                 .map_err(|error| format!("the {role} cannot be loaded: {error}"))
         };
+        let siglip = manifest
+            .describes_names()
+            .then(|| Siglip::load(manifest, environment, threads));
+        let describer = manifest.files.iter().find(|file| file.role == "describer");
         Ok(Self {
+            look_tag: describer
+                .and_then(|file| hex::decode(&file.sha256).ok()?.pop())
+                .unwrap_or(0),
+            siglip: siglip.transpose().map_err(|failure| failure.message)?,
+            spare_slots: 0,
             settings: settings.clone(),
             finder: Finder::new(session("finder")?, settings),
             describer: Describer::new(session("describer")?),
@@ -107,35 +130,43 @@ impl Shelf {
         done(Stage::Describe);
 
         let candidates = |pack| match &self.gallery {
-            Some((_, catalogue)) => catalogue.candidates(pack, &self.settings),
+            Some((_, catalogue)) => catalogue.candidates(pack, None, &self.settings),
             None => Vec::new(),
         };
-        let candidates: Vec<Vec<Candidate>> = descriptors.iter().map(candidates).collect();
+        let mut candidates: Vec<Vec<Candidate>> = descriptors.iter().map(candidates).collect();
         let products: Vec<Option<&str>> = candidates.iter().map(|pack| settled(pack)).collect();
         let groups = groups::of(&descriptors, &products, self.settings.same_likeness);
         done(Stage::Match);
+
+        self.ask_siglip(photo, &packs, &descriptors, &groups, &mut candidates)?;
+        done(Stage::Opinions);
 
         let mut words = words::on_tags(&mut self.text, photo, &tags)?;
         done(Stage::ReadTags);
 
         let named = packs
             .iter()
-            .zip(&products)
-            .filter(|(_, product)| product.is_some());
+            .zip(&candidates)
+            .filter(|(_, candidates)| settled(candidates).is_some());
         let skipped: Vec<Area> = named.map(|(area, _)| *area).chain(tags).collect();
         // Without pictures, words are all that names a pack. Then they are worth any time.
         let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
         words.extend(words::elsewhere(&mut self.text, photo, &skipped, budget)?);
         done(Stage::ReadPacks);
 
-        let described = of(Class::Pack).zip(candidates).zip(groups);
+        let described = of(Class::Pack).zip(candidates);
         let mut objects: Vec<Object> = described
-            .map(|((pack, candidates), group)| Object {
+            .map(|(pack, candidates)| Object {
                 candidates,
-                group,
                 ..pack.object()
             })
             .collect();
+        for (number, group) in (0..).zip(&groups) {
+            objects[group[0]].look = Some(descriptors[group[0]].look(self.look_tag));
+            for pack in group {
+                objects[*pack].group = (group.len() > 1).then_some(number);
+            }
+        }
         objects.extend(of(Class::Tag).chain(of(Class::Gap)).map(|each| each.object()));
         let dropped = fit(&mut words, &mut objects, max_bytes.saturating_sub(DIGEST_BYTES));
         let mut result = json!({
@@ -146,6 +177,43 @@ impl Shelf {
         }
         Ok(result)
     }
+
+    /// Gives new candidates to the groups of which no pack is sure. SigLIP sees the first pack of each.
+    fn ask_siglip(
+        &mut self,
+        photo: &RgbImage,
+        packs: &[Area],
+        descriptors: &[Descriptor],
+        groups: &[Vec<usize>],
+        candidates: &mut [Vec<Candidate>],
+    ) -> Result<(), Failure> {
+        let (Some(siglip), Some((_, catalogue))) = (&mut self.siglip, &self.gallery) else {
+            return Ok(());
+        };
+        let is_sure = |pack: &usize| candidates[*pack].first().is_some_and(|best| best.score >= SURE);
+        let mut doubtful: Vec<_> = groups.iter().filter(|group| !group.iter().any(is_sure)).collect();
+        doubtful.sort_by_key(|group| std::cmp::Reverse(group.len()));
+        doubtful.truncate(OPINIONS_MAX);
+        let crops: Vec<_> = doubtful
+            .iter()
+            .map(|group| for_siglip(photo, packs[group[0]]))
+            .collect();
+        for (group, embedding) in doubtful
+            .into_iter()
+            .zip(siglip.describe(&crops, self.spare_slots)?)
+        {
+            let opinion = catalogue.embeddings.as_ref().map(|all| all.opinion(&embedding));
+            for pack in group {
+                candidates[*pack] =
+                    catalogue.candidates(&descriptors[*pack], opinion.as_ref(), &self.settings);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn for_siglip(picture: &RgbImage, area: Area) -> RgbImage {
+    area.cut(picture, siglip::SIDE, siglip::SIDE, Resize::Bicubic)
 }
 
 /// The product of a pack, if its picture leaves little doubt.
@@ -164,13 +232,30 @@ impl Recogniser for Shelf {
             PictureKind::PackShot => describer::without_border(picture),
             PictureKind::Crop | PictureKind::Name => Area::whole(picture),
         };
-        Ok(self.describer.describe(picture, area)?.to_bytes())
+        let mut bytes = self.describer.describe(picture, area)?.to_bytes();
+        if let Some(siglip) = &mut self.siglip {
+            bytes.extend(siglip.describe(&[for_siglip(picture, area)], 0)?[0].to_bytes());
+        }
+        Ok(bytes)
+    }
+
+    fn describe_name(&mut self, name: &str) -> Result<Vec<u8>, Failure> {
+        let siglip = self
+            .siglip
+            .as_mut()
+            .ok_or_else(|| Failure::recogniser("names need SigLIP"))?;
+        Ok(siglip.describe_text(name)?.to_bytes())
+    }
+
+    fn use_spare_slots(&mut self, slots: usize) {
+        self.spare_slots = slots;
     }
 
     fn use_gallery(&mut self, gallery: Option<(String, Gallery)>) -> Result<(), Failure> {
         self.gallery = None;
         if let Some((digest, gallery)) = gallery {
-            self.gallery = Some((digest, Catalogue::of(gallery)?));
+            let mean_pack = self.siglip.as_ref().map(|siglip| &siglip.mean_pack);
+            self.gallery = Some((digest, Catalogue::of(gallery, mean_pack)?));
         }
         Ok(())
     }

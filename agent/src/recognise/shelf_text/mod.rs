@@ -14,7 +14,6 @@
 
 pub mod detect;
 pub mod geometry;
-mod onnx;
 pub mod print;
 pub mod read;
 pub mod simplify;

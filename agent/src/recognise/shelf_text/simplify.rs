@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 
-use super::onnx::{Attribute, Graph, Model, Node, Tensor};
+use crate::recognise::onnx::{Attribute, Graph, Model, Node, Tensor};
 
 /// Returns the model with fewer operations. A file with fields that the parser does not know is returned unchanged.
 pub fn simplified(file: &[u8]) -> Cow<'_, [u8]> {

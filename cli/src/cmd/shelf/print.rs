@@ -189,7 +189,7 @@ fn doubts(report: &Report) -> Vec<String> {
         doubts.push(texts.displays_twice.to_owned());
     }
     if report.shares.iter().any(|share| share.uncertain) {
-        doubts.push(texts.facings_twice.to_owned());
+        doubts.push(texts.shares_uncertain.to_owned());
     }
     for check in &report.displays {
         if let Some(why) = check.why_not_checked {

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use rebound_shelf::catalogue::Catalogue;
 use rebound_shelf::geometry::Area;
+use rebound_shelf::read::Index;
 use rebound_shelf::report::{Report, Task};
 use rebound_shelf::seen::Object;
 use rebound_shelf::shelf::{Facing, Shelf};
 use serde::Serialize;
 
+use super::levels::{Levels, likeliest};
 use super::lists::List;
 use super::pairs::{Pairs, size};
 use crate::boxes::{Label, Labels};
@@ -34,14 +36,23 @@ pub struct ShelfScore {
     pub names: Readings,
     /// The names of packs whose product has no picture. Words alone may name such a pack right.
     pub names_without_picture: Readings,
+    /// The packs with a picture whose likeliest product is right, be it sure or not.
+    pub likeliest_right: u64,
+    pub levels: Levels,
     /// How often names are right, by their confidence.
     pub calibration: Vec<Band>,
     pub prices: Readings,
     /// What reports say of the must-stock products that are on their photo, and of those that are not.
     pub present: Verdicts,
     pub absent: Verdicts,
+    /// The questions about present products whose first place shows the product.
+    pub first_place_right: u64,
     /// Mean processor time of the recogniser for a photo, in seconds; `None`: the results do not have it.
     pub processor_seconds: Option<f64>,
+    /// The same for each 100 packs that it found.
+    pub processor_seconds_per_100_packs: Option<f64>,
+    #[serde(skip)]
+    timed_packs: usize,
     #[serde(skip)]
     processor_ms: Vec<f64>,
     /// By kind, and the worst of each kind first.
@@ -158,7 +169,7 @@ impl ShelfScore {
         labels: &Labels,
         report: &Report,
         processor_ms: Option<f64>,
-        catalogue: &Catalogue,
+        index: &Index,
     ) {
         self.photos += 1;
         self.failed += u64::from(report.photos.failed);
@@ -166,6 +177,7 @@ impl ShelfScore {
         let empty = Shelf::default();
         let shelf = report.shelves.first().and_then(|photo| photo.shelf.as_ref());
         let shelf = shelf.unwrap_or(&empty);
+        self.timed_packs += processor_ms.map_or(0, |_| shelf.facings.len());
         let mut pair = |counts: &mut Option<MatchCounts>, class: &str, areas: Vec<Area>| {
             let pairs = Pairs::of(labels, class, &areas);
             if let Some(counts) = counts {
@@ -179,7 +191,7 @@ impl ShelfScore {
                 self.mistakes
                     .extend(missed.chain(pairs.strangers.iter().map(stranger)));
             }
-            pairs.truth
+            pairs
         };
         let packs = pair(
             &mut self.packs,
@@ -196,10 +208,18 @@ impl ShelfScore {
             Object::GAP,
             shelf.gaps.iter().map(|one| one.area).collect(),
         );
-        for (label, find) in packs {
-            self.add_name(photo, label, find.map(|find| &shelf.facings[find]), catalogue);
+        let facing = |find: usize| &shelf.facings[find];
+        let strangers: Vec<_> = packs.strangers.into_iter().map(facing).collect();
+        let packs: Vec<_> = packs
+            .truth
+            .into_iter()
+            .map(|(label, find)| (label, find.map(facing)))
+            .collect();
+        self.levels.add(&packs, &strangers, index);
+        for (label, facing) in packs {
+            self.add_name(photo, label, facing, index.catalogue());
         }
-        for (label, find) in tags {
+        for (label, find) in tags.truth {
             let Some(price) = label.price else { continue };
             let read = find.map(|find| shelf.tags[find].price);
             if self.prices.add(Some(price), read) != Some(true)
@@ -230,6 +250,8 @@ impl ShelfScore {
         };
         let is_right = names.add(sku.as_ref(), facing.map(|facing| facing.sku.as_ref()));
         let Some(facing) = facing else { return };
+        self.likeliest_right +=
+            u64::from(has_picture && likeliest(facing).map(|best| best.0) == sku.as_deref());
         let mut bands = self.calibration.iter_mut();
         if let (Some(is_right), Some(band)) = (is_right, bands.rfind(|band| band.from <= facing.confidence)) {
             band.named += 1;
@@ -268,6 +290,13 @@ impl ShelfScore {
                 }
             }
         }
+        for question in &report.questions {
+            let first = Vec::from_iter(question.places.first().map(|place| place.area));
+            let mut packs = Pairs::of(labels, Object::PRODUCT, &first).truth.into_iter();
+            self.first_place_right += u64::from(
+                packs.any(|(label, find)| find.is_some() && label.sku == Some(Some(question.sku.clone()))),
+            );
+        }
         for sku in list.present.iter().filter(|sku| is_claimed(sku)) {
             let pack = labels
                 .objects
@@ -288,6 +317,9 @@ impl ShelfScore {
         let times = &self.processor_ms;
         self.processor_seconds =
             (!times.is_empty()).then(|| times.iter().sum::<f64>() / times.len() as f64 / 1e3);
+        self.processor_seconds_per_100_packs =
+            (self.timed_packs > 0).then(|| times.iter().sum::<f64>() / self.timed_packs as f64 / 10.0);
+        self.levels.finish();
         self.mistakes.sort_by_key(|one| {
             let size = one.area.map_or(0.0, size) as u64;
             (one.kind, std::cmp::Reverse((one.confidence, size)))
@@ -309,6 +341,11 @@ impl ShelfScore {
             );
         }
         let (names, others, prices) = (self.names, self.names_without_picture, self.prices);
+        row(
+            "packs with a picture: likeliest product right",
+            self.likeliest_right,
+            names.labelled,
+        );
         row("packs with a picture: named right", names.right, names.labelled);
         row("packs with a picture: named wrong", names.wrong, names.labelled);
         row(
@@ -321,6 +358,27 @@ impl ShelfScore {
             others.wrong,
             others.labelled,
         );
+        let Levels {
+            labelled,
+            product,
+            family,
+            brand,
+            ..
+        } = &self.levels;
+        for (what, level) in [("product", product), ("family", family), ("brand", brand)] {
+            row(&format!("names of a {what}: right"), level.right, level.named);
+            row(&format!("all packs: {what} named right"), level.right, *labelled);
+            row(
+                &format!("all packs: {what} right, at nine in ten"),
+                level.right_at_nine_in_ten,
+                *labelled,
+            );
+        }
+        let sure = self.calibration.iter().filter(|band| band.from >= 90);
+        let (right, named) = sure.fold((0, 0), |(right, named), band| {
+            (right + band.right, named + band.named)
+        });
+        row("names of confidence 90 % or more: right", right, named);
         for (at, band) in self.calibration.iter().enumerate() {
             let to = BANDS.get(at + 1).map_or(100, |next| next - 1);
             row(
@@ -346,6 +404,11 @@ impl ShelfScore {
         );
         row("absent products: not checked", absent.not_checked, absent.listed);
         row("present products: asked about", present.asked, present.listed);
+        row(
+            "these questions: first place right",
+            self.first_place_right,
+            present.asked,
+        );
         row(
             "present products: not checked",
             present.not_checked,

@@ -1,6 +1,6 @@
 //! Files of recorded results: JSON, one line a photo. Start with [`read`] and [`write`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,9 @@ pub struct Recorded {
     pub result: Value,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processor_ms: Option<f64>,
+    /// The products of which the gallery had a crop.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub taught: BTreeSet<String>,
 }
 
 /// Reads the results for the photos of `set`, and skips all others. Of several for one photo, the last counts.

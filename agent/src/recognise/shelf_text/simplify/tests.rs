@@ -4,7 +4,16 @@ use ort::environment::Environment;
 use ort::value::TensorRef;
 
 use super::*;
-use crate::recognise::shelf_text::onnx::writing::{model, text};
+
+/// A model with the input `x`, a picture of any size, and the output `y`.
+fn model(nodes: Vec<Node>, weights: Vec<Tensor>) -> Vec<u8> {
+    Model::file(
+        nodes,
+        weights,
+        crate::recognise::onnx::Element::Float,
+        &[("", 12)],
+    )
+}
 use crate::recognise::{runtime, session};
 
 /// A process can have only one.
@@ -177,9 +186,9 @@ fn pictures_are_read_before_they_are_enlarged() {
     let node = |operator: &str, inputs: &[&str], output: &str| {
         let attributes = match operator {
             "Resize" => vec![
-                text("mode", "nearest"),
-                text("coordinate_transformation_mode", "asymmetric"),
-                text("nearest_mode", "floor"),
+                Attribute::of_text("mode", "nearest"),
+                Attribute::of_text("coordinate_transformation_mode", "asymmetric"),
+                Attribute::of_text("nearest_mode", "floor"),
             ],
             "Concat" => vec![Attribute::of_integer("axis", 1)],
             "Conv" if inputs[1] != "mixture" => vec![Attribute::of_integers("pads", &[1; 4])],

@@ -1,12 +1,27 @@
-//! The parts of ONNX's file format that [`simplify`](super::simplify) reads and writes.
+//! The parts of ONNX's file format that Rebound reads and writes, to simplify and to convert models.
 //!
 //! Messages that are only passed on are kept as bytes. [`Model::parse`] refuses a file with fields that these types do
 //! not have, because writing it again would lose them.
 
 use prost::Message;
 
-/// ONNX's code for the element type `float`.
-const FLOAT: i32 = 1;
+/// The types of a tensor's elements, with ONNX's codes.
+#[derive(Clone, Copy)]
+pub enum Element {
+    Float = 1,
+    U8 = 2,
+    I8 = 3,
+    I64 = 7,
+}
+
+/// The version of the operators of one domain that a model uses.
+#[derive(Clone, PartialEq, Message)]
+struct OperatorSet {
+    #[prost(string, tag = "1")]
+    domain: String,
+    #[prost(int64, tag = "2")]
+    version: i64,
+}
 
 /// A whole file.
 #[derive(Clone, PartialEq, Message)]
@@ -85,8 +100,9 @@ pub struct Node {
     pub attributes: Vec<Attribute>,
     #[prost(string, optional, tag = "6")]
     doc: Option<String>,
+    /// Who defines the operator; none: ONNX itself.
     #[prost(string, optional, tag = "7")]
-    domain: Option<String>,
+    pub domain: Option<String>,
 }
 
 /// A setting of an operation. `kind` says which of the other fields holds the value.
@@ -139,6 +155,35 @@ pub struct Tensor {
 }
 
 impl Model {
+    /// The file of a model with the input `x` and the floats `y` as its output, both of any shape. `versions` has the
+    /// version of the operators of each domain.
+    pub fn file(nodes: Vec<Node>, weights: Vec<Tensor>, input: Element, versions: &[(&str, i64)]) -> Vec<u8> {
+        let value = |name: &str, element: Element| Value {
+            name: Some(name.into()),
+            kind: Some(vec![0x0a, 2, 0x08, element as u8]),
+            doc: None,
+        };
+        let graph = Graph {
+            nodes,
+            name: Some("rebound".into()),
+            weights,
+            inputs: vec![value("x", input).encode_to_vec()],
+            outputs: vec![value("y", Element::Float)],
+            ..Graph::default()
+        };
+        let set = |&(domain, version): &(&str, i64)| OperatorSet {
+            domain: domain.into(),
+            version,
+        };
+        let model = Model {
+            ir_version: Some(9),
+            graph: Some(graph),
+            operator_sets: versions.iter().map(|one| set(one).encode_to_vec()).collect(),
+            ..Model::default()
+        };
+        model.encode_to_vec()
+    }
+
     /// Parses a file. `None` if it is no model, or has fields that would be lost.
     pub fn parse(file: &[u8]) -> Option<Self> {
         let model = Self::decode(file).ok()?;
@@ -194,6 +239,18 @@ impl Attribute {
         }
     }
 
+    /// A setting that is a text.
+    pub fn of_text(name: &str, value: &str) -> Self {
+        /// ONNX's type code for an attribute that is one text.
+        const TEXT: i32 = 3;
+        Self {
+            name: Some(name.into()),
+            text: Some(value.into()),
+            kind: Some(TEXT),
+            ..Self::default()
+        }
+    }
+
     /// A setting that is a list of integers.
     pub fn of_integers(name: &str, values: &[i64]) -> Self {
         /// ONNX's type code for an attribute that is a list of integers.
@@ -210,11 +267,17 @@ impl Attribute {
 impl Tensor {
     /// A tensor of floats.
     pub fn of(name: String, shape: Vec<i64>, values: &[f32]) -> Self {
+        let raw = values.iter().flat_map(|value| value.to_le_bytes());
+        Self::of_bytes(name, shape, Element::Float, raw.collect())
+    }
+
+    /// A tensor whose elements are in `raw`, little-endian.
+    pub fn of_bytes(name: String, shape: Vec<i64>, element: Element, raw: Vec<u8>) -> Self {
         Self {
             shape,
-            element: Some(FLOAT),
+            element: Some(element as i32),
             name: Some(name),
-            raw: Some(values.iter().flat_map(|value| value.to_le_bytes()).collect()),
+            raw: Some(raw),
             ..Self::default()
         }
     }
@@ -222,14 +285,8 @@ impl Tensor {
     /// The tensor's values. Empty if they are not floats, or if their number does not match the shape.
     pub fn values(&self) -> Vec<f32> {
         let values: Vec<f32> = match &self.raw {
-            _ if self.element() != FLOAT => Vec::new(),
-            Some(raw) => raw
-                .as_chunks()
-                .0
-                .iter()
-                .copied()
-                .map(f32::from_le_bytes)
-                .collect(),
+            _ if self.element() != Element::Float as i32 => Vec::new(),
+            Some(raw) => floats(raw),
             None => self.floats.clone(),
         };
         let count = self
@@ -244,45 +301,12 @@ impl Tensor {
     }
 }
 
-/// What tests need to write small models.
-#[cfg(test)]
-pub mod writing {
-    use super::*;
-
-    /// A model with the input `x`, a picture of any size, and the output `y`.
-    pub fn model(nodes: Vec<Node>, weights: Vec<Tensor>) -> Vec<u8> {
-        // Floats in any shape.
-        let floats = vec![0x0a, 2, 0x08, 1];
-        let value = |name: &str| Value {
-            name: Some(name.into()),
-            kind: Some(floats.clone()),
-            doc: None,
-        };
-        let graph = Graph {
-            nodes,
-            name: Some("test".into()),
-            weights,
-            inputs: vec![value("x").encode_to_vec()],
-            outputs: vec![value("y")],
-            ..Graph::default()
-        };
-        let model = Model {
-            ir_version: Some(8),
-            graph: Some(graph),
-            // Version 12 of ONNX's own operators.
-            operator_sets: vec![vec![0x10, 12]],
-            ..Model::default()
-        };
-        model.encode_to_vec()
-    }
-
-    /// A setting that is a text.
-    pub fn text(name: &str, value: &str) -> Attribute {
-        Attribute {
-            name: Some(name.into()),
-            text: Some(value.into()),
-            kind: Some(3),
-            ..Attribute::default()
-        }
-    }
+/// Reads floats that are little-endian.
+pub fn floats(raw: &[u8]) -> Vec<f32> {
+    raw.as_chunks()
+        .0
+        .iter()
+        .copied()
+        .map(f32::from_le_bytes)
+        .collect()
 }

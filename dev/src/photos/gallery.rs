@@ -1,0 +1,137 @@
+//! Builds the galleries for `score-shelves`, as workers would. Start with [`Galleries::new`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use rebound_agent_protocol::frame::{Action, Outcome};
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
+use rebound_console::context::Context;
+use rebound_console::exit::Failure;
+use rebound_console::output::{clean, counted};
+use rebound_shelf::catalogue::Catalogue;
+
+use super::recognise::Process;
+use super::shelves::{Set, ShelvesArgs};
+
+/// All that the recogniser has described.
+pub struct Galleries<'a> {
+    store: &'a Path,
+    /// The pack shots and the names.
+    entries: Vec<Entry>,
+    /// The crops of each product, each with its photo.
+    crops: BTreeMap<&'a str, Vec<(&'a str, Entry)>>,
+    /// How many crops of a product a gallery has at most.
+    teach: usize,
+}
+
+impl<'a> Galleries<'a> {
+    /// Describes the catalogue, whose pictures are in `store`, and the crops for `--teach`. What fails is named and left
+    /// out.
+    pub fn new(
+        ctx: &mut Context,
+        process: &mut Process,
+        catalogue: &Catalogue,
+        store: &'a Path,
+        set: &'a Set,
+        args: &ShelvesArgs,
+    ) -> Result<Self, Failure> {
+        let mut all = Galleries {
+            store,
+            entries: Vec::new(),
+            crops: BTreeMap::new(),
+            teach: args.teach.into(),
+        };
+        if !process.manifest.uses_pictures() {
+            return Ok(all);
+        }
+        ctx.out.note(&format!(
+            "Describing {}",
+            counted(catalogue.products.len() as u64, "product")
+        ));
+        let scratch = store.join("scratch");
+        let mut describe = |process: &mut Process, sku: &str, kind, path: &Path| {
+            let descriptor = match process.request(path, Action::Describe(kind))? {
+                Outcome::Ok(text) => {
+                    hex::decode(text.as_str().unwrap_or_default()).map_err(|why| why.to_string())
+                }
+                Outcome::Error(why) => Err(why.message),
+            };
+            let descriptor = descriptor.map_err(|why| {
+                ctx.out
+                    .note(&clean(&format!("A picture of {sku} is left out: {why}")))
+            });
+            let entry = |descriptor| Entry {
+                sku: sku.into(),
+                picture: String::new(),
+                kind,
+                descriptor,
+            };
+            Ok::<_, Failure>(descriptor.ok().map(entry))
+        };
+        // The model for names stays loaded only until the next picture.
+        for product in &catalogue.products {
+            if process.manifest.describes_names() && !product.caption().is_empty() {
+                std::fs::write(&scratch, product.caption()).map_err(unwritten)?;
+                all.entries
+                    .extend(describe(process, &product.sku, PictureKind::Name, &scratch)?);
+            }
+        }
+        for product in &catalogue.products {
+            for picture in &product.pictures {
+                all.entries.extend(describe(
+                    process,
+                    &product.sku,
+                    PictureKind::PackShot,
+                    &store.join(picture),
+                )?);
+            }
+        }
+        for (sku, packs) in set
+            .packs(args.seed)
+            .into_iter()
+            .filter(|(sku, _)| catalogue.product(sku).is_some())
+        {
+            let crops = all.crops.entry(sku).or_default();
+            for (photo, area) in packs {
+                let lacks = |scored: &String| {
+                    scored != photo && crops.iter().filter(|crop| crop.0 != scored).count() < all.teach
+                };
+                let edges = <[i32; 4]>::from(area).map(|edge| edge.max(0).unsigned_abs());
+                let cut = Action::Cut {
+                    edges,
+                    to: scratch.clone(),
+                };
+                if set.boxes.keys().any(lacks)
+                    && matches!(process.request(&set.path(photo), cut)?, Outcome::Ok(_))
+                {
+                    crops.extend(
+                        describe(process, sku, PictureKind::Crop, &scratch)?.map(|entry| (photo, entry)),
+                    );
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    /// What to ask of the recogniser for this photo, and the products that other photos have taught.
+    pub fn action(&self, photo: &str) -> Result<(Action, BTreeSet<String>), Failure> {
+        let crops = self
+            .crops
+            .values()
+            .flat_map(|crops| crops.iter().filter(|crop| crop.0 != photo).take(self.teach));
+        let crops = crops.map(|(_, entry)| entry);
+        let taught = crops.clone().map(|entry| entry.sku.clone()).collect();
+        let entries: Vec<Entry> = self.entries.iter().chain(crops).cloned().collect();
+        if entries.is_empty() {
+            return Ok((Action::Recognise, taught));
+        }
+        let file = Gallery { entries }
+            .write(&self.store.join("gallery"))
+            .map_err(unwritten)?;
+        Ok((Action::RecogniseWith(file), taught))
+    }
+}
+
+fn unwritten(error: std::io::Error) -> Failure {
+    Failure::failed(format!("the gallery cannot be written: {error}"))
+}

@@ -1,0 +1,66 @@
+//! Which products may be taken for each other: those of a family, and those of a brand. Start with [`Index::family`].
+
+use std::collections::BTreeMap;
+
+use super::Index;
+use crate::catalogue::{Catalogue, Product};
+
+/// The families and brands of a catalogue.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Kin {
+    /// The name of each product's family.
+    families: Vec<String>,
+    /// The indexes of all products, sorted by family.
+    by_family: Vec<usize>,
+    /// For each brand: how many of its products have no pack shot, and how many it has.
+    brands: BTreeMap<String, (usize, usize)>,
+}
+
+impl Kin {
+    pub(super) fn of(catalogue: &Catalogue) -> Kin {
+        let families = catalogue.families();
+        let mut by_family: Vec<usize> = (0..families.len()).collect();
+        by_family.sort_by_key(|at| &families[*at]);
+        let mut brands: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+        for product in &catalogue.products {
+            let (without, all) = brands.entry(product.brand.clone()).or_default();
+            *without += usize::from(product.pictures.is_empty());
+            *all += 1;
+        }
+        Kin {
+            families,
+            by_family,
+            brands,
+        }
+    }
+}
+
+impl Index {
+    /// The name of a product's family; `None` if the catalogue lacks the product.
+    pub fn family(&self, sku: &str) -> Option<&str> {
+        let at = self
+            .catalogue
+            .products
+            .binary_search_by_key(&sku, |one| &one.sku)
+            .ok()?;
+        Some(&self.kin.families[at])
+    }
+
+    /// All products of this product's family, itself too.
+    pub(crate) fn relatives(&self, sku: &str) -> impl ExactSizeIterator<Item = &Product> {
+        let (
+            Kin {
+                families, by_family, ..
+            },
+            family,
+        ) = (&self.kin, self.family(sku));
+        let from = by_family.partition_point(|at| Some(&*families[*at]) < family);
+        let to = by_family.partition_point(|at| Some(&*families[*at]) <= family);
+        by_family[from..to].iter().map(|at| &self.catalogue.products[*at])
+    }
+
+    /// How many of a brand's products have no pack shot, and how many it has.
+    pub(crate) fn without_pack_shot(&self, brand: &str) -> (usize, usize) {
+        self.kin.brands.get(brand).copied().unwrap_or_default()
+    }
+}
