@@ -131,6 +131,10 @@ test-extra: test-build ## What CI adds to make test: 60 seeds, short benchmarks 
 test-rust: test-build ## The tests in Rust alone; ONLY=name chooses some
 	@$(ENV) cargo nextest run $(CARGO_FLAGS) --workspace --tests $(ONLY)
 
+.PHONY: test-large
+test-large: test-build ## Fetches the recogniser shelf-large (1.5 GB) into a temporary folder, and tries it on a real photo
+	@$(ENV) cargo test $(CARGO_FLAGS) -p rebound-agent -p rebound-client --test all shelf_large -- --ignored
+
 .PHONY: test-aws
 test-aws: test-tools quick ## deploy/aws on an imitated AWS, from the first apply to the destroy, with machines in namespaces; as root
 	@$(ENV) $(PYTEST) tests/aws $(PYTEST_FLAGS)

@@ -145,3 +145,73 @@ fn most_packs_on_a_real_shelf_are_found_and_have_a_likely_product() {
     );
     assert!(likely * 2 > hits.len(), "{likely} of {}", hits.len());
 }
+
+/// Runs `rebound-agent fetch` beside `shelf` in this folder. The error is what the program said.
+fn fetch(folder: &Path, from: Option<&Path>) -> Result<(), String> {
+    if !folder.join("shelf").exists() {
+        std::os::unix::fs::symlink(recogniser("shelf"), folder.join("shelf")).unwrap();
+    }
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_rebound-agent"));
+    command
+        .args(["fetch", "shelf-large", "--recognisers"])
+        .arg(folder);
+    let done = command
+        .args(from.map(|from| format!("--from={}", from.display())))
+        .output()
+        .unwrap();
+    done.status
+        .success()
+        .then_some(())
+        .ok_or(String::from_utf8(done.stderr).unwrap())
+}
+
+#[test]
+fn other_files_than_the_published_ones_make_no_recogniser() {
+    if !can_read_words("shelf") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    std::fs::write(folder.join("tokenizer.model"), "cut off").unwrap();
+    let said = fetch(folder, Some(folder)).unwrap_err();
+    assert!(said.contains("tokenizer.model has 7 bytes"), "{said}");
+    assert!(!folder.join("shelf-large/manifest.toml").exists());
+}
+
+#[test]
+#[ignore = "downloads 1.5 GB: make test-large"]
+fn shelf_large_is_converted_once_and_knows_packs_by_their_names_on_any_number_of_cores() {
+    let Some(crisps) = rebound_needs::data("shelves/crisps") else {
+        return;
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    fetch(folder, None).unwrap();
+    fetch(folder, Some(&folder.join("nowhere"))).unwrap();
+    let (mut child, kind) = (Child::ready(&folder.join("shelf-large"), 1), PictureKind::Name);
+    let entries = ["Estrella potato chips", "Orange juice", "Shampoo"].map(|name| {
+        std::fs::write(folder.join("name"), name).unwrap();
+        let described = asked(&mut child, Action::Describe(kind), &folder.join("name"));
+        let descriptor = hex::decode(described.as_str().unwrap()).unwrap();
+        Entry {
+            sku: name.into(),
+            picture: String::new(),
+            kind,
+            descriptor,
+        }
+    });
+    let gallery = Gallery {
+        entries: entries.into(),
+    };
+    let action = Action::RecogniseWith(gallery.write(&folder.join("gallery")).unwrap());
+    let photo = crisps.join("photos/IMG_1866_chips_frame_00065.jpg");
+    let result = asked(&mut child, action.clone(), &photo);
+    let best = packs(&result).into_iter().map(|pack| &pack["candidates"][0]);
+    let likely: Vec<_> = best.filter(|best| best["score"].as_f64() > Some(0.5)).collect();
+    assert!(
+        likely.len() >= 10 && likely.iter().all(|best| best["sku"] == "Estrella potato chips"),
+        "{result}"
+    );
+    child.spare_slots = 3;
+    assert_eq!(asked(&mut child, action, &photo), result);
+}
