@@ -730,6 +730,7 @@ ReportRow: TypeAlias = int
 
 class ReportShare(TypedDict):
     category: str
+    doubtful: NotRequired[ReportCount]
     facings: ReportRatio
     kind: Literal['brand', 'manufacturer', 'unknown']
     linear: float | None
@@ -1266,6 +1267,7 @@ class ReportFacing(TypedDict):
     brand: NotRequired[str]
     confidence: int
     duplicate_of: NotRequired[ReportPlace]
+    family: NotRequired[str]
     row: ReportRow
     sku: NotRequired[ReportSku]
     tag: NotRequired[ReportTagIndex]
@@ -1312,6 +1314,7 @@ class ReportQuestion(TypedDict):
     """
 
     answer: NotRequired[ReportAnswer]
+    family: NotRequired[str]
     id: str
     name: str
     places: list[ReportRegion]
