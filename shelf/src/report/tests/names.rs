@@ -23,7 +23,7 @@ fn customer() -> Catalogue {
 }
 
 /// The report of a row of packs, each with its width in pixels and its scores.
-fn report(packs: &[(i32, &[(&str, f64)])], last: &[(&str, bool)]) -> Report {
+pub fn report(packs: &[(i32, &[(&str, f64)])], last: &[(&str, bool)]) -> Report {
     let objects = (0..).zip(packs).map(|(at, (width, scores))| {
         let candidates = Vec::from_iter(scores.iter().map(|(sku, score)| json!({"sku": sku, "score": score})));
         let left = 100 + 600 * at;

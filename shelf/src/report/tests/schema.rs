@@ -314,7 +314,10 @@ fn the_published_schema_names_what_reports_have_and_nothing_else() {
             .all(|(a, b)| a.text != b.text)
     );
     let nothing = Visited::new(Default::default(), &[]).report();
-    for report in [everything, german, nothing, answered()] {
+    // JSON lacks the candidates, so compare this report as it is stored.
+    let sized = serde_json::to_value(super::names::report(&[(200, &[("oat", 0.99)])], &[])).unwrap();
+    let sized = serde_json::from_value(sized).unwrap();
+    for report in [everything, german, nothing, answered(), sized] {
         let json = serde_json::to_string(&report).expect("reports can be written");
         assert_eq!(
             serde_json::from_str::<Report>(&json).expect("reports can be read"),
