@@ -67,6 +67,7 @@ pub struct TagClues {
 /// The evidence about the packs of a visit.
 pub struct Naming<'a> {
     index: &'a Index,
+    visit: &'a Visit,
     lookalikes: Lookalikes<'a>,
     photos: Vec<Photo<'a>>,
     /// `None` if there is nothing to name.
@@ -145,7 +146,8 @@ impl<'a> Naming<'a> {
         });
         Naming {
             index,
-            lookalikes: Lookalikes::new(index, &visit.taught),
+            visit,
+            lookalikes: Lookalikes::new(index, visit),
             photos,
             store,
         }
@@ -274,7 +276,7 @@ impl<'a> Naming<'a> {
     /// Adds the product that the words name to what a pack may be. `factor` lessens its odds.
     fn propose(&self, photo: &Photo<'a>, belief: &mut Belief<'a>, words: &Words<'a>, factor: f64) {
         if let Some((product, odds)) = words.product {
-            let was_compared = photo.clues.has_gallery && self.lookalikes.has_picture(product);
+            let was_compared = photo.clues.has_gallery && self.visit.has_picture(product);
             belief.propose(
                 product,
                 factor * odds * if was_compared { UNLIKE_PICTURE } else { 1.0 },

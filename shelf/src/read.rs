@@ -86,7 +86,9 @@ fn shelves(
     let clues: Vec<Clues<'_>> = clues.into_iter().map(Option::unwrap_or_default).collect();
     let naming = Naming::new(&clues, index, store, visit);
     // Names show how photos overlap, and overlapping photos then give second views of the packs.
-    naming.name(&mut shelves, Purpose::Alignment);
+    if shelves.len() > 1 {
+        naming.name(&mut shelves, Purpose::Alignment);
+    }
     let overlaps = merge(&mut shelves);
     naming.name(&mut shelves, Purpose::Report);
     (shelves, overlaps)

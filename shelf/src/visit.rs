@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use crate::catalogue::Product;
 use crate::geometry::Area;
 use crate::seen::Recognised;
 
@@ -40,6 +41,13 @@ pub struct Visit {
     pub taught: BTreeSet<String>,
     /// The [`Report::range`](crate::report::Report::range) of the store's last visit; empty if there was none.
     pub last: BTreeMap<String, bool>,
+}
+
+impl Visit {
+    /// True if the product has a pack shot or a learnt picture.
+    pub(crate) fn has_picture(&self, product: &Product) -> bool {
+        !product.pictures.is_empty() || self.taught.contains(&product.sku)
+    }
 }
 
 /// One photo of a visit.

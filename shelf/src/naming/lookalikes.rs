@@ -7,6 +7,7 @@ use super::belief::Belief;
 use super::weights::{UNLISTED, UNPICTURED_BRAND, UNPICTURED_SIZE, WITHIN_FAMILY};
 use crate::catalogue::Product;
 use crate::read::Index;
+use crate::visit::Visit;
 
 /// At most this many products of a family join the candidates of a pack.
 const RELATIVES_MAX: usize = 8;
@@ -14,28 +15,27 @@ const RELATIVES_MAX: usize = 8;
 /// Knows which products have a picture: a pack shot or a learnt one.
 pub struct Lookalikes<'a> {
     index: &'a Index,
-    taught: &'a BTreeSet<String>,
+    visit: &'a Visit,
     /// For each brand, how many of its products have only learnt pictures.
     only_taught: BTreeMap<&'a str, usize>,
 }
 
 impl<'a> Lookalikes<'a> {
-    /// `taught` has the SKUs of the products with a learnt picture.
-    pub fn new(index: &'a Index, taught: &'a BTreeSet<String>) -> Lookalikes<'a> {
+    pub fn new(index: &'a Index, visit: &'a Visit) -> Lookalikes<'a> {
         let mut only_taught = BTreeMap::new();
-        for product in taught.iter().filter_map(|sku| index.catalogue().product(sku)) {
+        for product in visit
+            .taught
+            .iter()
+            .filter_map(|sku| index.catalogue().product(sku))
+        {
             *only_taught.entry(product.brand.as_str()).or_default() +=
                 usize::from(product.pictures.is_empty());
         }
         Lookalikes {
             index,
-            taught,
+            visit,
             only_taught,
         }
-    }
-
-    pub fn has_picture(&self, product: &Product) -> bool {
-        !product.pictures.is_empty() || self.taught.contains(&product.sku)
     }
 
     /// Shares the probability of each family more evenly among its products. A picture shows a design, and hardly a size.
@@ -55,7 +55,7 @@ impl<'a> Lookalikes<'a> {
             let others = others.filter(|other| belief.iter().all(|(it, _)| it.sku != other.sku));
             members.extend(others.map(|other| (other, 0.0)));
             for (product, weight) in &mut members {
-                let least = if self.has_picture(product) {
+                let least = if self.visit.has_picture(product) {
                     WITHIN_FAMILY.1
                 } else {
                     UNPICTURED_SIZE

@@ -159,7 +159,7 @@ pub fn questions(
 
 /// Corrects the names of packs by the rep's answers. A `no` takes the product's name from all packs. A `yes` gives it to
 /// the pack that she pointed to, on all photos that show this pack.
-pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], catalogue: &Index) {
+pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>], index: &Index) {
     for answer in answers {
         let Some(sku) = subject(answer).filter(|sku| answer_about(sku, answers) == Some(answer)) else {
             continue;
@@ -169,9 +169,9 @@ pub fn apply(answers: &[Answer], photos: &[&Photo], shelves: &mut [Option<Shelf>
             .as_ref()
             .and_then(|pack| find(pack, photos, shelves));
         for (photo, shelf) in (0..).zip(shelves.iter_mut()) {
-            for (index, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
-                if confirmed == Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index })) {
-                    facing.name(sku, 100, catalogue);
+            for (at, facing) in (0..).zip(shelf.iter_mut().flat_map(|shelf| &mut shelf.facings)) {
+                if confirmed == Some(facing.duplicate_of.unwrap_or(ItemRef { photo, index: at })) {
+                    facing.name(sku, 100, index);
                     facing.candidates.clear();
                 } else if answer.verdict == Verdict::No && facing.sku.as_deref() == Some(sku) {
                     (facing.sku, facing.brand, facing.confidence) = (None, None, 0);

@@ -111,8 +111,7 @@ impl<'a> Check<'_, 'a> {
 
     /// True if packs were compared with a picture of this product.
     fn is_compared(&self, product: &Product) -> bool {
-        let has_picture = !product.pictures.is_empty() || self.visit.taught.contains(&product.sku);
-        has_picture && self.scene.recognition.uses(Method::Pictures)
+        self.visit.has_picture(product) && self.scene.recognition.uses(Method::Pictures)
     }
 
     /// Counts a product that was seen, and asks for more facings unless unrecognised ones could be those that it lacks.

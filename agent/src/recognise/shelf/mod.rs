@@ -42,7 +42,7 @@ use finder::{Class, Finder};
 /// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
 const SETTLED: f64 = 0.7;
 /// From this score on, SigLIP would hardly change the answer.
-const SURE: f64 = 0.93;
+const NO_OPINION_FROM: f64 = 0.93;
 /// SigLIP describes at most this many packs of a photo, those of the largest groups first. This bounds a photo's time.
 const OPINIONS_MAX: usize = 200;
 
@@ -190,7 +190,11 @@ impl Shelf {
         let (Some(siglip), Some((_, catalogue))) = (&mut self.siglip, &self.gallery) else {
             return Ok(());
         };
-        let is_sure = |pack: &usize| candidates[*pack].first().is_some_and(|best| best.score >= SURE);
+        let is_sure = |pack: &usize| {
+            candidates[*pack]
+                .first()
+                .is_some_and(|best| best.score >= NO_OPINION_FROM)
+        };
         let mut doubtful: Vec<_> = groups.iter().filter(|group| !group.iter().any(is_sure)).collect();
         doubtful.sort_by_key(|group| std::cmp::Reverse(group.len()));
         doubtful.truncate(OPINIONS_MAX);

@@ -32,7 +32,7 @@ const PRICE_STRETCH: f32 = 1.3;
 /// It counts only with this confidence. No price is better than a wrong one.
 const PRICE_CONFIDENCE: f32 = 0.87;
 /// A price that the detector's line gave with this confidence is not read again.
-const SURE: f64 = 0.97;
+const READ_ONCE_FROM: f64 = 0.97;
 
 /// A tag on a sheet.
 #[derive(Clone, Copy, Debug)]
@@ -136,7 +136,7 @@ fn mend_price(
     // Taller print is the price. A longer line has more to say, such as a currency or a unit. A sure one is enough.
     let is_better = |word: &Word| {
         let length = around(word).width() / line.width();
-        let is_whole = length > 1.3 || (length > 0.85 && word.confidence >= SURE);
+        let is_whole = length > 1.3 || (length > 0.85 && word.confidence >= READ_ONCE_FROM);
         around(word).height() > 1.5 * line.height() || (is_on_ink(word) && is_whole)
     };
     if words.iter().any(is_better) {

@@ -41,7 +41,7 @@ use read::Reader;
 const PRINTS_SIDE: u32 = 1280;
 
 /// Least confidence at which a line's text is reused for other lines that look the same.
-const SURE: f32 = 0.9;
+const REUSED_FROM: f32 = 0.9;
 
 /// A loaded recogniser of kind `shelf-text`.
 pub struct ShelfText {
@@ -181,7 +181,7 @@ impl Reading {
     /// never reused: a 6 and an 8 look much alike, and prices seldom repeat.
     fn counts_for(&self, fingerprint: &Fingerprint) -> bool {
         let is_word = !self.text.contains(|letter: char| letter.is_numeric());
-        self.confidence >= SURE && is_word && self.print.is_same_as(fingerprint)
+        self.confidence >= REUSED_FROM && is_word && self.print.is_same_as(fingerprint)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::catalogue::Product;
 use crate::read::dictionary::TermId;
 
 /// Confidence in a product or brand whose words were all read, in percent.
-const SURE: u32 = 97;
+const ALL_READ: u32 = 97;
 /// Factor for the confidence if a word had a wrong letter, in percent.
 const AFTER_WRONG_LETTER: u32 = 92;
 /// Factor for the confidence, in percent. It applies if the product was identified although some words of its name were
@@ -176,7 +176,7 @@ impl Index {
 impl<'a> Candidate<'a> {
     fn name(&self, rivals: Rivals, is_exact: bool) -> Name<'a> {
         let less = |percent: u32, when: bool| if when { percent } else { 100 };
-        let sure = SURE * less(AFTER_WRONG_LETTER, !is_exact) / 100;
+        let sure = ALL_READ * less(AFTER_WRONG_LETTER, !is_exact) / 100;
         let of_product = less(AFTER_UNREAD, self.unread > 0) * less(AFTER_SHORTER_NAME, rivals.longer);
         let brand = brand(self.product).filter(|_| !rivals.brand);
         // Without a brand, only the whole name identifies a product.
