@@ -1,6 +1,9 @@
 //! What a product's name says once sizes, counts and packaging are left out. Start with [`Design::of`].
 
-use rebound_text::loose_name;
+use std::borrow::Cow;
+
+use icu_normalizer::DecomposingNormalizerBorrowed;
+use rebound_text::{loose_name, plain_name};
 
 use super::vocabulary::{Role, role};
 use crate::catalogue::Product;
@@ -17,8 +20,10 @@ pub struct Design {
 
 impl Design {
     pub fn of(product: &Product) -> Design {
-        let (name, size) = (tokens(&product.name), tokens(&product.size));
-        let brand_words: Vec<String> = tokens(&product.brand).into_iter().map(|one| one.word).collect();
+        let [name, size, brand] =
+            [&product.name, &product.size, &product.brand].map(|text| usual_width(text));
+        let (name, size) = (tokens(&name), tokens(&size));
+        let brand_words: Vec<String> = tokens(&brand).into_iter().map(|one| one.word).collect();
         let brand = brand_words.concat();
         let (mut words, mut text, mut follows) = (Vec::new(), String::new(), false);
         for (at, token) in name.iter().enumerate() {
@@ -53,10 +58,11 @@ impl Design {
         } else {
             &product.family
         };
-        if normalised(name).contains(&normalised(&product.brand)) {
-            name.to_owned()
+        let (name, brand) = (usual_width(name), usual_width(&product.brand));
+        if normalised(&name).contains(&normalised(&brand)) {
+            name.into_owned()
         } else {
-            format!("{} {name}", product.brand).trim_end().to_owned()
+            format!("{brand} {name}").trim_end().to_owned()
         }
     }
 
@@ -87,6 +93,23 @@ fn abbreviates(short: &str, long: &str) -> bool {
             && short.chars().count() > 1
             && short.chars().next() == long.chars().next()
             && short.chars().all(|letter| letters.any(|other| other == letter))
+}
+
+/// Replaces full-width and half-width forms. Other compatibility forms stay, or `™` would become a part of its word.
+fn usual_width(text: &str) -> Cow<'_, str> {
+    let is_form = |c: char| matches!(c, '\u{3000}' | '\u{ff01}'..='\u{ffee}');
+    if !text.contains(is_form) {
+        return Cow::Borrowed(text);
+    }
+    let mut usual = String::new();
+    for c in text.chars() {
+        if is_form(c) {
+            usual.push_str(&DecomposingNormalizerBorrowed::new_nfkd().normalize(&c.to_string()));
+        } else {
+            usual.push(c);
+        }
+    }
+    Cow::Owned(plain_name(&usual))
 }
 
 fn normalised(text: &str) -> String {

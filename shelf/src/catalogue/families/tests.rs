@@ -45,6 +45,14 @@ fn sizes_counts_packaging_order_and_case_make_no_other_family() {
 }
 
 #[test]
+fn the_width_of_letters_makes_no_other_family() {
+    let mut all = named("Ｔｅａ™ １．５Ｌ|Tea 330 ml|ＴＥＡ（６ｘ５００ｍｌ）");
+    all.products[0].brand = "Ａｌｍ＇ｓ".into();
+    assert_eq!(all.families(), ["Alm's Tea"; 3]);
+    assert_eq!(named("ﾎﾟﾃﾄ 60g|ポテト９０ｇ").families(), ["Alm's ポテト"; 2]);
+}
+
+#[test]
 fn numbers_and_words_of_varieties_stay() {
     let all = named(
         "Milk 1 l|Milk 1,5% 1 l|Milk 3.5 %|Milk 1 800 g|Milk 2 x6|Milk 3 pack of 6|Milk 800 g 4|Milk 5 bottle|Milk+|\
