@@ -65,6 +65,14 @@ def test_a_preview_changes_nothing_and_its_confirmation_needs_the_same_catalogue
     assert (again["has_changes"], again["revision"], newest(client)) == (False, None, 2)
 
 
+def test_an_import_of_products_lists_the_proposed_families(cluster: Cluster, environment: str) -> None:
+    client = cluster.client("operator", environment)
+    products = files(products=PRODUCTS + "1003,Holmara Oat 500 g,Holmara\n")
+    families = [{"family": "Holmara Oat", "skus": ["1001", "1003"]}]
+    assert ok(client.post("/v1/imports?after=0", files=products))["families"] == families
+    assert ok(client.post("/v1/imports/preview", files=files(prices="sku,price\n1001,1.99\n")))["families"] == []
+
+
 def test_bad_files_are_named_and_bad_rows_are_skipped_on_request(cluster: Cluster, environment: str) -> None:
     client = cluster.client("operator", environment)
     both = files(products=PRODUCTS, prices="sku,price\n1001,1.99\n1002,-3.00\n")

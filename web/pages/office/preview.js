@@ -10,6 +10,7 @@ import { LISTS, sentence } from "./words.js";
 /** @typedef {{count: number, examples: string[]}} Items */
 /** @typedef {Items & {problem: string}} Warning */
 /** @typedef {{file: string, line: number, field: string, problem: string, fix: string}} BadRow */
+/** @typedef {{family: string, skus: string[]}} Family */
 /** @typedef {{table: string, kind: string | null, rows: number, columns: {column: string, field: string | null}[], remarks: string[]}} ReadTable */
 
 /**
@@ -32,11 +33,14 @@ import { LISTS, sentence } from "./words.js";
  * @property {number} bad_row_count
  * @property {BadRow[]} bad_rows
  * @property {Pictures | null} pictures
+ * @property {Family[]} [families] Servers of earlier versions leave it out.
  */
 
 /** How many examples a warning has. Of those with more than `LONG` letters, such as URLs, it has one. */
 const EXAMPLES_MAX = 5;
 const LONG = 80;
+/** How many products of a family are shown. */
+const SKUS_MAX = 30;
 
 /** @param {Items} items */
 function examplesOf({ count: all, examples }) {
@@ -63,7 +67,7 @@ function warningsOf({ warnings, tables, pictures }) {
 
 /** @param {{outcome: Outcome}} props */
 export function Preview({ outcome }) {
-  const { changes, pictures, tables, bad_row_count: badRows } = outcome;
+  const { changes, pictures, tables, families = [], bad_row_count: badRows } = outcome;
   const warnings = warningsOf(outcome);
   /** @type {(items: Items, verb: string, tone: string) => unknown} */
   const part = (items, verb, tone) => items.count > 0 && html`<dd><span class="badge ${tone}">${count(items.count)} ${verb}</span>${examplesOf(items)}</dd>`;
@@ -96,6 +100,7 @@ export function Preview({ outcome }) {
         ${warnings.map((one) => html`<li class="notice warn">${sentence(one.problem)}${one.count > 1 && ` (${count(one.count)})`}${examplesOf(one)}</li>`)}
       </ul>
     </section>`}
+    ${families.length > 0 && html`<${Families} families=${families} />`}
     ${tables.length > 0 &&
     html`<section>
       <h3>How the files were read</h3>
@@ -118,6 +123,21 @@ function BadRows({ outcome: { bad_rows: rows, bad_row_count: total } }) {
     <h3>${counted(total, "row")} with errors</h3>
     <p class="quiet">Correct the file and choose it again, or leave out what is wrong.</p>
     <${Table} label="errors" columns=${columns} load=${load} rowKey=${(/** @type {BadRow} */ row) => rows.indexOf(row)} hasSearch=${false} limit=${5} />
+  </section>`;
+}
+
+/** @param {{families: Family[]}} props */
+function Families({ families }) {
+  /** @type {Column<Family>[]} */
+  const columns = [
+    { title: "Family", cell: (row) => html`<bdi>${row.family}</bdi>` },
+    { title: "SKUs", cell: ({ skus }) => examplesOf({ count: skus.length, examples: skus.slice(0, SKUS_MAX) }) },
+  ];
+  const load = async (/** @type {Ask} */ { offset, limit }) => ({ rows: families.slice(offset, offset + limit), total: families.length });
+  return html`<section class="stack">
+    <h3>Proposed families</h3>
+    <p class="quiet">Each is one design in several sizes or forms. To correct them, add a column “family”.</p>
+    <${Table} label="families" columns=${columns} load=${load} rowKey=${(/** @type {Family} */ row) => row.family} hasSearch=${false} limit=${5} />
   </section>`;
 }
 

@@ -27,6 +27,15 @@ pub(super) struct Import {
     bad_rows: Vec<BadRow>,
     /// Null if the files have neither products nor pictures.
     pictures: Option<ImportPictures>,
+    /// The proposed families; empty if the files have neither products nor pictures. A column `family` corrects them.
+    families: Vec<ImportFamily>,
+}
+
+/// One design in several sizes or forms.
+#[derive(Serialize, ToSchema)]
+struct ImportFamily {
+    family: String,
+    skus: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -122,6 +131,11 @@ impl Import {
         draft: Draft,
         pictures: Option<Outcome>,
     ) -> Import {
+        let families = pictures.as_ref().map(|_| draft.catalogue.proposed_families());
+        let families = families.into_iter().flatten().map(|one| ImportFamily {
+            family: one.family,
+            skus: one.skus,
+        });
         let warnings = draft.warnings.into_iter().map(|one| ImportWarning {
             problem: one.problem,
             count: one.count,
@@ -144,6 +158,7 @@ impl Import {
             bad_row_count: draft.bad_rows.count,
             bad_rows: bad_rows.collect(),
             pictures: pictures.map(Into::into),
+            families: families.collect(),
         }
     }
 }
