@@ -21,7 +21,7 @@ use rebound_proto::v1::gallery_request::News;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::fetch::Fetcher;
 use crate::machine::{Failure, TaskKey};
@@ -37,7 +37,7 @@ const LOSSES_MAX: u32 = 3;
 
 /// A run's gallery, or `None` if its environment has no pictures; or why there is no answer.
 type SearchResult = Result<Option<CachedGallery>, Failure>;
-/// Gets [`SearchResult`] when the search has ended. The search stops asking when the last receiver is dropped.
+/// Gets [`SearchResult`] as soon as there is one. The search stops asking when the last receiver is dropped.
 type Search = watch::Receiver<Option<SearchResult>>;
 
 /// The galleries on this worker. Clones share all state.
@@ -142,7 +142,18 @@ impl Galleries {
         let remote = self.remote(task).for_recogniser(manifest);
         let (shared, manifest) = (self.0.clone(), manifest.clone());
         tokio::spawn(async move {
-            let found = shared.find(&remote, &manifest, &tell).await.map_err(|status| {
+            let found = shared.find(&remote, &manifest, &tell).await;
+            if let Err(status) = &found
+                && tell.borrow().is_some()
+            {
+                warn!(
+                    job,
+                    why = status.message(),
+                    "the gallery still lacks names; a later run adds them"
+                );
+                return;
+            }
+            let found = found.map_err(|status| {
                 let why = format!(
                     "the gallery of the environment's pictures is unavailable: {}",
                     status.message()
@@ -172,7 +183,7 @@ impl Shared {
             remote,
             manifest,
         };
-        let (mut news, mut losses) = (None, 0);
+        let (mut news, mut losses, mut has_waited) = (None, 0, false);
         loop {
             let has_news = news.is_some();
             let next = tokio::select! {
@@ -195,7 +206,15 @@ impl Shared {
                     }
                     got => return got.map(Some),
                 },
-                Ok(Next::Wait(_)) => None,
+                Ok(Next::Wait(_)) => {
+                    if !std::mem::replace(&mut has_waited, true) {
+                        info!(
+                            recogniser = manifest.name,
+                            "photos wait while new pictures or names are described"
+                        );
+                    }
+                    None
+                }
                 Ok(Next::Cut(order)) => Some(News::Cut(leased(remote, builder.cut(order)).await?)),
                 Ok(Next::Build(order)) => {
                     let news = if order.layered {
@@ -203,7 +222,16 @@ impl Shared {
                     } else {
                         News::Built
                     };
-                    Some(news(leased(remote, builder.build(order)).await?))
+                    let build = async {
+                        // The build needs the same files, and deals with a failure.
+                        if order.previous_serves
+                            && let Ok(gallery) = self.cache.get(remote, &order.previous).await
+                        {
+                            tell.send_replace(Some(Ok(Some(gallery))));
+                        }
+                        builder.build(order).await
+                    };
+                    Some(news(leased(remote, build).await?))
                 }
             };
         }

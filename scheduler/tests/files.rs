@@ -209,6 +209,20 @@ async fn ask(cluster: &Cluster, at: usize, claim: &v1::Claim, news: Option<News>
     Ok(reply.into_inner().next.unwrap())
 }
 
+/// Asks the leader as a worker whose recogniser describes names.
+async fn ask_named(cluster: &Cluster, claim: &v1::Claim, news: Option<News>) -> Result<Next, Status> {
+    let request = v1::GalleryRequest {
+        claim: Some(claim.clone()),
+        recogniser: "shelf".to_owned(),
+        recogniser_digest: digest(b"manifest"),
+        news,
+        layered: true,
+        names: true,
+    };
+    let mut client = GalleriesClient::new(to(cluster, cluster.leader().await).await);
+    Ok(client.ask(request).await?.into_inner().next.unwrap())
+}
+
 /// Carries out an order to build: uploads `content` as the gallery, and reports that it lacks these pictures.
 async fn build(
     cluster: &Cluster,
@@ -327,18 +341,7 @@ fn only_a_worker_that_knows_them_gets_names_and_layers_and_a_lost_base_is_built_
         import(&cluster, 0, "Oat biscuits", &[]).await;
         let claim = hold_a_photo(&cluster, "a").await;
         let leader = cluster.leader().await;
-        let client = GalleriesClient::new(to(&cluster, leader).await);
-        let ask_layered = async |news| {
-            let request = v1::GalleryRequest {
-                claim: Some(claim.clone()),
-                recogniser: "shelf".to_owned(),
-                recogniser_digest: digest(b"manifest"),
-                news,
-                layered: true,
-                names: true,
-            };
-            Ok(client.clone().ask(request).await?.into_inner().next.unwrap())
-        };
+        let ask_layered = async |news| ask_named(&cluster, &claim, news).await;
         let first = order(ask_layered(None).await);
         assert!(first.layered);
         assert_eq!(first.pictures[0].name, "Oat biscuits");
@@ -371,6 +374,46 @@ fn only_a_worker_that_knows_them_gets_names_and_layers_and_a_lost_base_is_built_
         }
         let lost = Some(News::Lost(digest(b"top")));
         assert_eq!(order(ask_layered(lost).await).previous, "");
+    });
+}
+
+#[test]
+fn a_gallery_serves_while_names_are_added_and_a_new_leader_goes_on_with_them() {
+    runtime().block_on(async {
+        let mut cluster = Cluster::start().await;
+        import(&cluster, 0, "Oat biscuits", &[]).await;
+        put(&cluster, "default", b"some").await.unwrap();
+        put(&cluster, "default", b"all").await.unwrap();
+        let built = |order: v1::BuildGallery, content: &[u8], names_left: u32| {
+            Some(News::BuiltLayered(v1::GalleryBuilt {
+                basis: order.basis,
+                gallery: Some(v1::Gallery {
+                    digest: digest(content),
+                    names_left,
+                    ..Default::default()
+                }),
+            }))
+        };
+        let claim = hold_a_photo(&cluster, "a").await;
+        let first = order(ask_named(&cluster, &claim, None).await);
+        assert!(!first.previous_serves && first.names_step > 0);
+        let step = order(ask_named(&cluster, &claim, built(first, b"some", 1)).await);
+        assert!(step.previous_serves && step.previous == digest(b"some"));
+
+        let leader = cluster.leader().await;
+        cluster.stop(leader).await;
+        let other = v1::Claim {
+            lease: 2,
+            ..claim.clone()
+        };
+        let working = Some(News::Working(v1::Nothing {}));
+        ask_named(&cluster, &claim, working).await.unwrap();
+        let ready = ask_named(&cluster, &other, None).await.unwrap();
+        assert_eq!(ready, Next::Ready(digest(b"some")));
+
+        assert_eq!(order(ask_named(&cluster, &claim, None).await), step);
+        let done = ask_named(&cluster, &claim, built(step, b"all", 0)).await;
+        assert_eq!(done.unwrap(), Next::Ready(digest(b"all")));
     });
 }
 

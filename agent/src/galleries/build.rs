@@ -1,7 +1,7 @@
 //! The work of the worker that has the lease: cuts crops out of photos, and builds a gallery. Pictures are decoded only
 //! in recogniser processes, so a bad one harms nothing else. Start with [`describe`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -32,6 +32,8 @@ pub const CUTS_AT_ONCE: usize = 4;
 const CUTS_FOR: Duration = Duration::from_secs(20);
 /// If the recogniser fails on most of a gallery's pictures, and on at least this many, the worker is at fault.
 const SICK_FROM: usize = 10;
+/// Photos wait until a gallery has this many names, or all. Among few names, a wrong one would often fit best.
+const NAMES_MIN: usize = 500;
 /// Maximum number of left-out pictures that the leader is told by name.
 const PROBLEMS_MAX: usize = 1_000;
 /// Longest reason that the leader is told, in bytes.
@@ -39,8 +41,11 @@ const WHY_BYTES_MAX: usize = 200;
 
 /// What a descriptor depends on: the picture's digest and its kind.
 type Key = (String, PictureKind);
+type Descriptors = BTreeMap<Key, Result<Vec<u8>, Problem>>;
+type Names = Vec<(Key, String)>;
 
 /// Why a picture has no descriptor.
+#[derive(Clone)]
 struct Problem {
     why: String,
     /// `Fetch`: the file store lacks it. `Input`: it is broken or too large. Others: the recogniser has failed.
@@ -51,6 +56,8 @@ struct Problem {
 pub(super) struct PendingUpload {
     recogniser_digest: String,
     basis: Bytes,
+    /// The gallery on which it may be a layer.
+    previous: String,
     about: v1::Gallery,
     file: Arc<CachedFile>,
 }
@@ -148,7 +155,10 @@ impl Builder<'_> {
     pub async fn build(&self, order: v1::BuildGallery) -> Result<v1::GalleryBuilt, Status> {
         let (basis, recogniser_digest) = (order.basis.clone(), self.manifest.digest_hex());
         let unsent = || self.shared.unsent.lock().unwrap_or_else(PoisonError::into_inner);
-        let same = unsent().take_if(|one| one.basis == basis && one.recogniser_digest == recogniser_digest);
+        let previous = order.previous.clone();
+        let same = unsent().take_if(|one| {
+            one.basis == basis && one.previous == previous && one.recogniser_digest == recogniser_digest
+        });
         let (about, file) = match same {
             Some(PendingUpload { about, file, .. }) => (about, file),
             None => self.make(order).await?,
@@ -157,6 +167,7 @@ impl Builder<'_> {
             *unsent() = Some(PendingUpload {
                 recogniser_digest,
                 basis,
+                previous,
                 about,
                 file,
             });
@@ -177,37 +188,33 @@ impl Builder<'_> {
         let mut known: BTreeMap<Key, _> = entries
             .map(|entry| ((entry.picture, entry.kind), Ok(entry.descriptor)))
             .collect();
-        let (names, new): (BTreeMap<Key, String>, _) = order
-            .pictures
-            .iter()
-            .map(|picture| (key(picture), picture.name.clone()))
-            .filter(|(key, _)| !known.contains_key(key))
-            .partition(|(key, _)| key.1 == PictureKind::Name);
+        let (names, later) = new_names(&order, |key| known.contains_key(key));
+        let mut new: BTreeSet<Key> = order.pictures.iter().map(key).collect();
+        new.retain(|key| key.1 != PictureKind::Name && !known.contains_key(key));
         let described = names.len() + new.len();
         info!(
             recogniser,
             pictures = order.pictures.len(),
             new = described,
+            names = names.len(),
+            names_left = later.len(),
+            photos_wait = !order.previous_serves,
             "building a gallery"
         );
         let slots = self.shared.runner.slots();
         let turns = Semaphore::new(slots);
-        let all: Vec<_> = new.into_keys().map(|key| self.picture(key, &turns)).collect();
+        let all: Vec<_> = new.into_iter().map(|key| self.picture(key, &turns)).collect();
         let new: Vec<_> = iter(all)
             .buffer_unordered(slots + PICTURES_AHEAD)
             .try_collect::<Vec<_>>()
             .boxed()
             .await?;
         known.extend(new);
-        // One at a time, because a process that describes names needs much more memory.
-        for (key, name) in names {
-            let path = self.shared.cache.new_file()?;
-            tokio::fs::write(&path, name).await.map_err(disk)?;
-            let descriptor = self.descriptor(&path, key.1).await?;
-            known.insert(key, descriptor);
-        }
-        for ((picture, _), described) in &known {
-            if let Err(Problem { why, .. }) = described {
+        known.extend(self.names(names, later).await?);
+        for ((picture, kind), described) in &known {
+            if let Err(Problem { why, .. }) = described
+                && *kind != PictureKind::Name
+            {
                 warn!(picture, why, "a picture is left out of the gallery");
             }
         }
@@ -281,6 +288,26 @@ impl Builder<'_> {
         Ok((key, descriptor))
     }
 
+    /// Describes names one at a time, because a process needs much more memory for that. No text is too bad for the
+    /// model, so after a failure all others are left out too, also the `later` ones.
+    async fn names(&self, names: Names, later: Names) -> Result<Descriptors, Status> {
+        let mut all = Descriptors::new();
+        for (key, name) in &names {
+            let path = self.shared.cache.new_file()?;
+            tokio::fs::write(&path, name).await.map_err(disk)?;
+            let descriptor = self.descriptor(&path, key.1).await?;
+            if let Err(Problem { why, .. }) = &descriptor {
+                warn!(why, "names are left out of the gallery");
+                for (key, _) in names.iter().chain(&later) {
+                    all.entry(key.clone()).or_insert_with(|| descriptor.clone());
+                }
+                break;
+            }
+            all.insert(key.clone(), descriptor);
+        }
+        Ok(all)
+    }
+
     async fn descriptor(&self, file: &Path, kind: PictureKind) -> Result<Result<Vec<u8>, Problem>, Status> {
         match describe(&self.shared.runner, &self.manifest.name, file, kind).await {
             Ok(descriptor) => Ok(Ok(descriptor)),
@@ -294,7 +321,7 @@ impl Builder<'_> {
 }
 
 /// Fails if the recogniser has failed on most pictures. No worker should use such a gallery.
-fn check_health(known: &BTreeMap<Key, Result<Vec<u8>, Problem>>) -> Result<(), Status> {
+fn check_health(known: &Descriptors) -> Result<(), Status> {
     let problems = known.values().filter_map(|one| one.as_ref().err());
     let failed: Vec<_> = problems
         .filter(|one| !matches!(one.cause, Cause::Fetch | Cause::Input))
@@ -308,6 +335,23 @@ fn check_health(known: &BTreeMap<Key, Result<Vec<u8>, Problem>>) -> Result<(), S
     Ok(())
 }
 
+/// The names to describe now, and those for later orders. The leader lists the most important first.
+fn new_names(order: &v1::BuildGallery, is_known: impl Fn(&Key) -> bool) -> (Names, Names) {
+    let mut seen = BTreeSet::new();
+    let (known, mut new): (Names, Names) = order
+        .pictures
+        .iter()
+        .filter(|one| !one.name.is_empty() && seen.insert(one.digest.clone()))
+        .map(|one| (key(one), one.name.clone()))
+        .partition(|(key, _)| is_known(key));
+    let count = match order.names_step {
+        0 => new.len(),
+        step => NAMES_MIN.saturating_sub(known.len()).max(step as usize),
+    };
+    let later = new.split_off(count.min(new.len()));
+    (new, later)
+}
+
 fn key(picture: &v1::GalleryPicture) -> Key {
     let kind = if !picture.name.is_empty() {
         PictureKind::Name
@@ -319,22 +363,20 @@ fn key(picture: &v1::GalleryPicture) -> Key {
     (picture.digest.clone(), kind)
 }
 
-/// The gallery of these pictures in their order, and what the leader is told about it. `known` has every picture.
-fn assemble(
-    pictures: Vec<v1::GalleryPicture>,
-    known: &BTreeMap<Key, Result<Vec<u8>, Problem>>,
-) -> (Gallery, v1::Gallery) {
+/// The gallery of these pictures in their order, and what the leader is told about it. `known` lacks only names.
+fn assemble(pictures: Vec<v1::GalleryPicture>, known: &Descriptors) -> (Gallery, v1::Gallery) {
     let (mut gallery, mut about) = (Gallery::default(), v1::Gallery::default());
     for picture in pictures {
         let key = key(&picture);
-        match &known[&key] {
-            Ok(descriptor) => gallery.entries.push(Entry {
+        match known.get(&key) {
+            None => about.names_left += 1,
+            Some(Ok(descriptor)) => gallery.entries.push(Entry {
                 sku: picture.sku,
                 picture: picture.digest,
                 kind: key.1,
                 descriptor: descriptor.clone(),
             }),
-            Err(problem) => about.problems.push(v1::PictureProblem {
+            Some(Err(problem)) => about.problems.push(v1::PictureProblem {
                 sku: picture.sku,
                 digest: picture.digest,
                 why: shortened(&problem.why),
@@ -368,6 +410,29 @@ async fn blocking<T: Send + 'static>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_come_in_steps_and_in_the_leaders_order_once_there_are_enough() {
+        let name = |at: usize| v1::GalleryPicture {
+            digest: at.to_string(),
+            name: at.to_string(),
+            ..Default::default()
+        };
+        let mut order = v1::BuildGallery {
+            pictures: (0..NAMES_MIN + 30).chain([0]).map(name).collect(),
+            ..Default::default()
+        };
+        assert!(new_names(&order, |_| false).1.is_empty());
+        order.names_step = 20;
+        let mut known = Descriptors::new();
+        for (first, left) in [(0, 30), (NAMES_MIN, 10), (NAMES_MIN + 20, 0)] {
+            let (now, _) = new_names(&order, |key| known.contains_key(key));
+            assert_eq!(now[0].1, first.to_string());
+            known.extend(now.into_iter().map(|(key, _)| (key, Ok(Vec::new()))));
+            let (_, about) = assemble(order.pictures.clone(), &known);
+            assert_eq!((about.names_left, about.left_out), (left, 0));
+        }
+    }
 
     #[test]
     fn a_recogniser_that_fails_on_most_pictures_makes_no_gallery() {

@@ -208,6 +208,15 @@ impl Galleries {
             // The worker asks again either way.
             let _ = tokio::time::timeout(WAIT, released).await;
         }
+        if let (Next::Ready(digest), Format::Named) = (&next, key.2) {
+            match self.more_names(&key, &claim, digest).await {
+                Ok(Some(order)) => return Ok(Next::Build(order)),
+                Ok(None) => {}
+                Err(why) => {
+                    tracing::warn!(environment = key.0, %why, "no further names were ordered; the next photo tries again");
+                }
+            }
+        }
         Ok(next)
     }
 
@@ -226,7 +235,9 @@ impl Galleries {
             self.release(key, claim, None);
             return Ok(Next::Ready(digest));
         }
-        if lease.is_some_and(|lease| !lease.is_of(claim)) {
+        let is_taken = lease.is_some_and(|lease| !lease.is_of(claim));
+        // The other worker may only be adding names. The document then has a gallery that serves.
+        if is_taken && key.2 != Format::Named {
             return Ok(Next::Wait(v1::Nothing {}));
         }
         // The reads below see all entries up to this one.
@@ -244,7 +255,7 @@ impl Galleries {
             return Ok(self.ready(key, claim, covers, pointer.gallery.digest.clone()));
         }
         let covers = cut_covers.unwrap_or(covers);
-        if !self.lease(key, claim, covers) {
+        if is_taken || !self.lease(key, claim, covers) {
             return Ok(Next::Wait(v1::Nothing {}));
         }
         let (mut pictures, crops) = orders(self.reports.pictures(&key.0).await?);
@@ -276,6 +287,8 @@ impl Galleries {
                     previous: other.map(|other| other.gallery.digest).unwrap_or_default(),
                     pictures,
                     layered: key.2 != Format::Plain,
+                    names_step: names::STEP_WHILE_PHOTOS_WAIT,
+                    previous_serves: false,
                 }));
             }
         };

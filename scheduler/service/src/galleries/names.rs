@@ -6,15 +6,52 @@ use rebound_core::reply::RequestError;
 use rebound_proto::v1;
 use rebound_shelf::catalogue::{Catalogue, PICTURES_MAX, Product};
 
-use super::Galleries;
+use super::{Basis, Galleries, GalleryError, Key, orders};
 use crate::backend::Digest;
 
 /// Maximum number of names in a gallery.
 const NAMES_MAX: usize = 5_000;
 /// Longest name, in bytes. The rest is cut off.
 const NAME_BYTES_MAX: usize = 400;
+/// How many new names one order describes. Each takes about 0.15 s, and a new picture must wait for the order's end.
+const STEP: u32 = 100;
+pub(super) const STEP_WHILE_PHOTOS_WAIT: u32 = 20;
 
 impl Galleries {
+    /// The order to add names to the gallery that is `ready`, with the lease. `None` if it lacks none, another worker
+    /// has the lease, or the pictures have changed: these go first.
+    pub(super) async fn more_names(
+        &self,
+        key: &Key,
+        claim: &v1::Claim,
+        ready: &str,
+    ) -> Result<Option<v1::BuildGallery>, GalleryError> {
+        if self.with(key, |one| one.lease.is_some()) {
+            return Ok(None);
+        }
+        let pointer = self.pointer(key).await?;
+        let Some(pointer) = pointer.filter(|one| one.gallery.names_left > 0 && one.gallery.digest == ready)
+        else {
+            return Ok(None);
+        };
+        self.check_stored(&key.0, &pointer.gallery).await?;
+        let covers = self.node.status().status.applied;
+        let version = self.reports.pictures_version(&key.0).await?;
+        if !pointer.basis.is_current(version) || !self.lease(key, claim, covers) {
+            return Ok(None);
+        }
+        let (mut pictures, crops) = orders(self.reports.pictures(&key.0).await?);
+        pictures.extend(self.names(&key.0, pictures.len()).await?);
+        Ok(Some(v1::BuildGallery {
+            basis: Basis::of(version, &pictures, crops.is_empty()).to_json().into(),
+            previous: pointer.gallery.digest,
+            pictures,
+            layered: true,
+            names_step: STEP,
+            previous_serves: true,
+        }))
+    }
+
     /// The names for a gallery that has this many pictures.
     pub(super) async fn names(
         &self,

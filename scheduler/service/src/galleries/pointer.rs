@@ -208,6 +208,7 @@ impl Galleries {
             digest,
             pictures,
             left_out,
+            names_left = gallery.names_left,
             "a gallery is ready"
         );
         for v1::PictureProblem { sku, digest, why, .. } in gallery.problems.iter().take(PROBLEMS_LOGGED) {
