@@ -171,7 +171,7 @@ package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/
 
 .PHONY: proto
 proto: setup ## Writes the code and the descriptors in proto/src anew from the .proto files
-	@$(ENV) WRITE_PROTO=1 cargo test $(CARGO_FLAGS) -p rebound-tests --test all proto::
+	@$(ENV) WRITE_PROTO=1 cargo test $(CARGO_FLAGS) -p rebound-proto --features grpc --test all
 
 .PHONY: reference
 reference: quick ## Writes the pages on commands, settings and metrics in docs/reference anew from the code

@@ -12509,6 +12509,9 @@ pub struct Gallery {
     /// If the file `digest` has only changes: the digests of the layers below it, the lowest first. At most 16.
     #[prost(string, repeated, tag = "8")]
     pub bases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Number of products' names that are still to be described. Photos are read without them meanwhile.
+    #[prost(uint32, tag = "9")]
+    pub names_left: u32,
 }
 /// Why a gallery lacks a picture.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12660,6 +12663,12 @@ pub struct BuildGallery {
     /// True: the new gallery may be a layer on `previous`, or on one of its bases.
     #[prost(bool, tag = "4")]
     pub layered: bool,
+    /// After this many new names, the worker may leave the others to later orders. 0: it must describe all.
+    #[prost(uint32, tag = "5")]
+    pub names_step: u32,
+    /// True: `previous` lacks only names. The run's photos are read with it, and do not wait for this order.
+    #[prost(bool, tag = "6")]
+    pub previous_serves: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GalleryPicture {

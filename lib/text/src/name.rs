@@ -15,7 +15,9 @@ pub fn plain_name(name: &str) -> String {
 /// names that people write in different ways, such as the headers of their tables.
 pub fn loose_name(name: &str) -> String {
     let parts = DecomposingNormalizerBorrowed::new_nfd().normalize(name);
-    let letters: String = parts.chars().filter(|c| c.is_alphanumeric()).collect();
+    // The two voicing marks of Japanese make another word, so they stay.
+    let is_kept = |c: &char| c.is_alphanumeric() || matches!(c, '\u{3099}' | '\u{309a}');
+    let letters: String = parts.chars().filter(is_kept).collect();
     letters.to_lowercase().replace('ß', "ss")
 }
 
@@ -36,5 +38,6 @@ mod tests {
             assert_eq!(loose_name(name), "artgrosse", "{name}");
         }
         assert_eq!(loose_name("—"), "");
+        assert_ne!(loose_name("パン"), loose_name("バン"));
     }
 }

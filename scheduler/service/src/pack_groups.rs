@@ -68,7 +68,11 @@ impl Doubts {
             .reports;
         written.retain(|one| one.is_newest);
         for one in written.into_iter().take(VISITS_MAX) {
-            let packs = self.of_visit(reports, environment, one).await?;
+            let packs = match self.of_visit(reports, environment, one).await {
+                // The visit has expired since it was listed.
+                Err(RequestError::Rejected(_)) => continue,
+                packs => packs?,
+            };
             all.without_photo += packs.without_photo;
             all.sightings.extend(packs.sightings);
             if all.sightings.len() >= SIGHTINGS_MAX {

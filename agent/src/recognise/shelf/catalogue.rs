@@ -42,7 +42,7 @@ const LOOKALIKES: f64 = 0.45;
 const SIGLIP_SHARE: f32 = 0.28;
 const FUSED: [f32; 3] = [0.762, 0.731, 0.023];
 /// The SKU of pictures of packs that are not in the catalogue.
-const FOREIGN: &str = "";
+pub const FOREIGN: &str = "";
 
 /// The entries of a gallery, ready for comparisons.
 pub struct Catalogue {

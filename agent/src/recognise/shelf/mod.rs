@@ -34,7 +34,7 @@ use super::quality::Quality;
 use super::shelf_text::ShelfText;
 use super::siglip::{self, Siglip};
 use area::Area;
-use catalogue::Catalogue;
+use catalogue::{Catalogue, FOREIGN};
 use describer::Describer;
 use descriptor::Descriptor;
 use finder::{Class, Finder};
@@ -257,7 +257,9 @@ impl Recogniser for Shelf {
 
     fn use_gallery(&mut self, gallery: Option<(String, Gallery)>) -> Result<(), Failure> {
         self.gallery = None;
-        if let Some((digest, gallery)) = gallery {
+        // Pictures of foreign packs alone name nothing, so words must still do all of that.
+        let has_product = |gallery: &Gallery| gallery.entries.iter().any(|entry| entry.sku != FOREIGN);
+        if let Some((digest, gallery)) = gallery.filter(|(_, gallery)| has_product(gallery)) {
             let mean_pack = self.siglip.as_ref().map(|siglip| &siglip.mean_pack);
             self.gallery = Some((digest, Catalogue::of(gallery, mean_pack)?));
         }
