@@ -197,6 +197,7 @@ impl<'a> Naming<'a> {
                 write(shelf, &beliefs, verdict::NAMED, &|product| {
                     self.lookalikes.ceiling(product)
                 });
+                context::extend_brands(&mut shelf.facings, self.index);
             }
         }
     }

@@ -105,9 +105,17 @@ pub struct Facing {
     /// True if a detector has found the pack. Else its box is estimated from its words. Not written to JSON.
     #[serde(skip)]
     pub is_boxed: bool,
+    /// True if the detector is not sure that this is a pack. Not written to JSON.
+    #[serde(skip)]
+    pub is_weak: bool,
 }
 
 impl Facing {
+    /// False for a weak find that is like no product. Most of these are signs, cardboard or parts of packs.
+    pub fn counts_in_shares(&self) -> bool {
+        !self.is_weak || self.sku.is_some() || self.counted_brand().is_some()
+    }
+
     /// The brand in whose share the pack counts, and its probability in percent.
     pub fn counted_brand(&self) -> Option<(&str, u8)> {
         let likeliest = self

@@ -68,6 +68,15 @@ class ImportColumn(TypedDict):
     field: NotRequired[str | None]
 
 
+class ImportFamily(TypedDict):
+    """
+    One design in several sizes or forms.
+    """
+
+    family: str
+    skus: list[str]
+
+
 class ImportFiles(TypedDict):
     """
     The files of an import, at most 128 MiB together.
@@ -1400,6 +1409,7 @@ class Import(TypedDict):
     bad_row_count: int
     bad_rows: list[BadRow]
     changes: list[ImportChange]
+    families: list[ImportFamily]
     has_changes: bool
     pictures: NotRequired[ImportPictures | None]
     revision: NotRequired[int | None]

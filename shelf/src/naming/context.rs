@@ -13,6 +13,8 @@ use crate::shelf::Facing;
 const NEAR: f64 = 0.5;
 /// The categories of a photo start from those of the catalogue, as if this many packs showed them.
 const PACKS_BEFORE: f64 = 3.0;
+/// A pack is a little like a product from this probability on, in percent.
+const A_LITTLE: u8 = 5;
 
 /// The products in a store's planograms, each with those that are planned next to it.
 pub struct Plan<'a>(BTreeMap<&'a str, BTreeSet<&'a str>>);
@@ -77,10 +79,7 @@ impl<'a> Context<'a> {
         let (pack, group) = (&self.facings[at], self.clues[at].object.group);
         let is_other =
             move |other: usize| other != at && (group.is_none() || self.clues[other].object.group != group);
-        let is_near = move |other: usize| {
-            let other = &self.facings[other];
-            other.row == pack.row && pack.area.shared(other.area)[0] > -NEAR * f64::from(pack.area.width())
-        };
+        let is_near = move |other: usize| is_neighbour(pack, &self.facings[other]);
         let neighbours: Vec<usize> = (0..self.facings.len())
             .filter(|other| is_other(*other) && is_near(*other))
             .collect();
@@ -107,5 +106,31 @@ impl<'a> Context<'a> {
             let here = (here + PACKS_BEFORE * usual) / (all + PACKS_BEFORE);
             shown.fold(0.0, f64::max) + planned + (here / usual).ln().clamp(CATEGORY.0, CATEGORY.1)
         }
+    }
+}
+
+fn is_neighbour(pack: &Facing, other: &Facing) -> bool {
+    other.row == pack.row && pack.area.shared(other.area)[0] > -NEAR * f64::from(pack.area.width())
+}
+
+/// Brands stand in blocks. So a pack that is only a little like a brand counts in its share, as doubtful, if a neighbour
+/// does. This gives no name, and does not go on to the next neighbour.
+pub fn extend_brands(facings: &mut [Facing], index: &Index) {
+    let guess = |pack: &Facing| {
+        let is_open = !pack.is_weak && pack.sku.is_none() && pack.likeliest_brand.is_none();
+        let best = pack
+            .candidates
+            .first()
+            .filter(|best| is_open && best.percent >= A_LITTLE)?;
+        let brand = &index.catalogue().product(&best.sku)?.brand;
+        let neighbours = facings.iter().filter(|other| is_neighbour(pack, other));
+        let mut brands = neighbours.filter_map(Facing::counted_brand);
+        brands
+            .any(|(other, _)| other == brand)
+            .then(|| (brand.clone(), best.percent))
+    };
+    let guesses: Vec<_> = facings.iter().map(guess).collect();
+    for (facing, guess) in facings.iter_mut().zip(guesses) {
+        facing.likeliest_brand = facing.likeliest_brand.take().or(guess);
     }
 }

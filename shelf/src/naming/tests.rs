@@ -187,6 +187,19 @@ fn a_pack_gets_its_product_or_else_its_family_or_else_its_brand() {
 }
 
 #[test]
+fn a_pack_that_is_a_little_like_its_neighbours_brand_counts_for_it_without_a_name() {
+    let shelf = row(&[
+        "tonic=8", "lemon=97", "lime=8", "lime=8", "", "lemon=97", "lime=1",
+    ]);
+    let counted = shelf.facings.iter().map(|it| it.counted_brand().is_some());
+    assert_eq!(
+        Vec::from_iter(counted),
+        [false, true, true, false, false, true, false]
+    );
+    assert_eq!(shelf.facings[2].brand, None);
+}
+
+#[test]
 fn words_decide_between_candidates_also_for_equal_packs() {
     assert_eq!(names(&row(&[&open("LIME")])), "lime");
     assert_eq!(names(&row(&[&open("#1"), &open("#1 LIME")])), "lime lime");

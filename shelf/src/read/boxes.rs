@@ -11,6 +11,8 @@ use crate::shelf::{Facing, Gap, Shelf, Tag};
 
 /// Two gaps are one if less than this fraction of the smaller width lies between them, and no pack.
 const PIECES: f64 = 0.5;
+/// A find of a pack is weak if the detector's confidence is below this.
+const WEAK_BELOW: f64 = 0.6;
 
 /// Adds the scene's packs, tags and gaps to `shelf`, and returns what names the packs. The facings have no names and
 /// no tags yet.
@@ -28,6 +30,7 @@ pub fn shelf<'a>(shelf: &mut Shelf, scene: &Scene<'a>, index: &Index, notation: 
             row,
             is_cut: pack.is_cut,
             is_boxed: true,
+            is_weak: pack.object.confidence < WEAK_BELOW,
             ..Facing::default()
         });
         clues.packs.push(PackClues {

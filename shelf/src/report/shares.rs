@@ -101,6 +101,11 @@ fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
                 all: Part::EMPTY,
                 owners: BTreeMap::new(),
             });
+        if !pack.facing.counts_in_shares() {
+            // It may still be a stranger's pack, so many of them make the shares uncertain.
+            category.all.doubtful += 1;
+            continue;
+        }
         let likeliest = pack.facing.counted_brand();
         let brand = pack.brand.or(likeliest.map(|(brand, _)| brand));
         let is_doubtful = match likeliest {
@@ -121,6 +126,7 @@ fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
                 .add(mm, is_doubtful);
         }
     }
+    categories.retain(|_, category| category.all.facings > 0);
     categories
 }
 

@@ -98,6 +98,7 @@ impl Levels {
                 .add(brand, facing.brand.as_deref(), facing.counted_brand());
         }
         brands.remove("");
+        counted.retain(|facing| facing.counts_in_shares());
         if let Some((leading, count)) = brands.into_iter().max_by_key(|(_, count)| *count) {
             let said = counted
                 .iter()

@@ -29,7 +29,11 @@ pub fn report(packs: &[(i32, &[(&str, f64)])], last: &[(&str, bool)]) -> Report 
         let left = 100 + 600 * at;
         json!({"class": "product", "confidence": 0.9, "box": [left, 100, left + width, 400], "candidates": candidates})
     });
-    let result = json!({"gallery": "ab12", "objects": Vec::from_iter(objects)});
+    report_of(objects.collect(), last)
+}
+
+fn report_of(objects: Vec<serde_json::Value>, last: &[(&str, bool)]) -> Report {
+    let result = json!({"gallery": "ab12", "objects": objects});
     let mut visited = Visited::new(customer(), &[]);
     visited.add(Outcome::Seen(serde_json::from_value(result).unwrap()), None);
     visited.visit.last = last.iter().map(|&(sku, had)| (sku.into(), had)).collect();
@@ -99,4 +103,17 @@ fn a_share_counts_the_likeliest_brand_and_says_what_is_in_doubt() {
         ("Greniva", 2, 3)
     );
     assert_eq!((share.doubtful, share.uncertain), (1, true));
+}
+
+#[test]
+fn a_weak_find_that_is_like_no_product_is_a_doubt_and_no_part_of_a_share() {
+    let finds = [(100, 0.5, 0.99), (700, 0.9, 0.0), (1300, 0.5, 0.0)].map(|(left, confidence, score)| {
+        let candidates = json!([{"sku": "corn", "score": score}]);
+        json!({"class": "product", "confidence": confidence, "box": [left, 100, left + 100, 400], "candidates": candidates})
+    });
+    let share = &report_of(finds.into(), &[]).shares[0];
+    assert_eq!(
+        (share.facings.count, share.facings.of, share.uncertain),
+        (1, 2, true)
+    );
 }
