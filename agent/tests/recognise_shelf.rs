@@ -23,11 +23,11 @@ fn asked(child: &mut Child, action: Action, path: &Path) -> Value {
     }
 }
 
-/// The action that reads a photo with these pack shots. The name of each file is its SKU.
+/// The action that reads a photo with these pack shots. The name of each file is its SKU; `foreign` has none.
 fn with_pictures(child: &mut Child, pictures: &[PathBuf], folder: &Path) -> Action {
     let kind = PictureKind::PackShot;
     let entry = |path: &PathBuf| Entry {
-        sku: path.file_stem().unwrap().to_str().unwrap().into(),
+        sku: path.file_stem().unwrap().to_str().unwrap().replace("foreign", ""),
         picture: "0".repeat(64),
         kind,
         descriptor: hex::decode(asked(child, Action::Describe(kind), path).as_str().unwrap()).unwrap(),
@@ -89,6 +89,11 @@ fn a_picture_names_its_packs_only_while_its_gallery_is_in_use() {
     );
     assert!(named["gallery"].is_string());
     assert_eq!(asked(&mut child, Action::Recognise, &photo), plain);
+
+    let foreign = folder.path().join("foreign.png");
+    shot.save(&foreign).unwrap();
+    let action = with_pictures(&mut child, &[foreign], folder.path());
+    assert_eq!(asked(&mut child, action, &photo), plain);
 }
 
 #[test]

@@ -24,7 +24,7 @@ mod words;
 use image::RgbImage;
 use ort::environment::Environment;
 use rebound_agent_protocol::frame::Failure;
-use rebound_agent_protocol::gallery::{Gallery, PictureKind};
+use rebound_agent_protocol::gallery::{Entry, Gallery, PictureKind};
 use rebound_agent_protocol::manifest::{DetectorSettings, Manifest, ReaderSettings, Resize, ShelfSettings};
 use serde_json::{Value, json};
 
@@ -37,12 +37,14 @@ use area::Area;
 use catalogue::{Catalogue, FOREIGN};
 use describer::Describer;
 use descriptor::Descriptor;
-use finder::{Class, Finder};
+use finder::{Class, Detection, Finder};
 
 /// A pack's picture settles its product if its best candidate has at least this score. Its words are then not read.
 const SETTLED: f64 = 0.7;
 /// From this score on, SigLIP would hardly change the answer.
 const NO_OPINION_FROM: f64 = 0.93;
+/// A find with less confidence and without an equal is seldom a whole pack, so it is not worth SigLIP's time.
+const WEAK_BELOW: f32 = 0.6;
 /// SigLIP describes at most this many packs of a photo, those of the largest groups first. This bounds a photo's time.
 const OPINIONS_MAX: usize = 200;
 
@@ -121,11 +123,11 @@ impl Shelf {
     ) -> Result<Value, Failure> {
         let found = self.finder.find(photo)?;
         let of = |class| found.iter().filter(move |each| each.class == class);
-        let packs: Vec<Area> = of(Class::Pack).map(|pack| pack.area).collect();
+        let packs: Vec<Detection> = of(Class::Pack).copied().collect();
         let tags: Vec<Area> = of(Class::Tag).map(|tag| tag.area).collect();
         done(Stage::Find);
 
-        let descriptors = packs.iter().map(|pack| self.describer.describe(photo, *pack));
+        let descriptors = packs.iter().map(|pack| self.describer.describe(photo, pack.area));
         let descriptors = descriptors.collect::<Result<Vec<_>, _>>()?;
         done(Stage::Describe);
 
@@ -148,13 +150,13 @@ impl Shelf {
             .iter()
             .zip(&candidates)
             .filter(|(_, candidates)| settled(candidates).is_some());
-        let skipped: Vec<Area> = named.map(|(area, _)| *area).chain(tags).collect();
+        let skipped: Vec<Area> = named.map(|(pack, _)| pack.area).chain(tags).collect();
         // Without pictures, words are all that names a pack. Then they are worth any time.
         let budget = self.gallery.as_ref().map(|_| self.settings.pack_letters);
         words.extend(words::elsewhere(&mut self.text, photo, &skipped, budget)?);
         done(Stage::ReadPacks);
 
-        let described = of(Class::Pack).zip(candidates);
+        let described = packs.iter().zip(candidates);
         let mut objects: Vec<Object> = described
             .map(|(pack, candidates)| Object {
                 candidates,
@@ -182,7 +184,7 @@ impl Shelf {
     fn ask_siglip(
         &mut self,
         photo: &RgbImage,
-        packs: &[Area],
+        packs: &[Detection],
         descriptors: &[Descriptor],
         groups: &[Vec<usize>],
         candidates: &mut [Vec<Candidate>],
@@ -196,11 +198,12 @@ impl Shelf {
                 .is_some_and(|best| best.score >= NO_OPINION_FROM)
         };
         let mut doubtful: Vec<_> = groups.iter().filter(|group| !group.iter().any(is_sure)).collect();
+        doubtful.retain(|group| group.len() > 1 || packs[group[0]].confidence >= WEAK_BELOW);
         doubtful.sort_by_key(|group| std::cmp::Reverse(group.len()));
         doubtful.truncate(OPINIONS_MAX);
         let crops: Vec<_> = doubtful
             .iter()
-            .map(|group| for_siglip(photo, packs[group[0]]))
+            .map(|group| for_siglip(photo, packs[group[0]].area))
             .collect();
         for (group, embedding) in doubtful
             .into_iter()
@@ -258,8 +261,9 @@ impl Recogniser for Shelf {
     fn use_gallery(&mut self, gallery: Option<(String, Gallery)>) -> Result<(), Failure> {
         self.gallery = None;
         // Pictures of foreign packs alone name nothing, so words must still do all of that.
-        let has_product = |gallery: &Gallery| gallery.entries.iter().any(|entry| entry.sku != FOREIGN);
-        if let Some((digest, gallery)) = gallery.filter(|(_, gallery)| has_product(gallery)) {
+        let is_foreign =
+            |entries: &[Entry]| !entries.is_empty() && entries.iter().all(|one| one.sku == FOREIGN);
+        if let Some((digest, gallery)) = gallery.filter(|(_, gallery)| !is_foreign(&gallery.entries)) {
             let mean_pack = self.siglip.as_ref().map(|siglip| &siglip.mean_pack);
             self.gallery = Some((digest, Catalogue::of(gallery, mean_pack)?));
         }
