@@ -2,20 +2,24 @@
 """Measures how fast this machine reads shelves, plays shelf-burst.toml at that speed, and writes the results where
 they stand: shelf.csv, the table in docs/reference/BENCHMARKS.md and the price of a thousand photos in README.md.
 
-Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. Run it
+Usage: shelf.py REBOUND SECONDS PHOTOS PICTURES; rebound-agent lies beside REBOUND, and the last two are folders. It
+measures shelf and shelf-large from REBOUND_RECOGNISERS, or else from agent/recognisers, for SECONDS each. Run it
 on a machine that does nothing else.
 """
 
 import json
+import os
 import re
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
-HEADER = "| slots | photos a second | processor time for a photo, s | memory, MiB | first result after, s |\n|---|---|---|---|---|\n"
-PRICE = "| cost of a thousand photos of shelves, in a simulated day of waves |"
+NAMES = ["shelf", "shelf-large"]
+HEADER = "| recogniser | slots | photos a second | processor time for a photo, s | memory, MiB | first result after, s |\n|---|---|---|---|---|---|\n"
+PRICE = "| cost of a thousand photos with `shelf`; with `shelf-large`, in a simulated day of waves |"
 # Stands below the table while its figures come from a machine that did other things too.
 DISTURBED = r"(\nOther programs ran meanwhile.*\n)?"
 OTHERS_MAX = 0.05
@@ -35,31 +39,41 @@ def replaced(path, pattern, text):
     path.write_text(after)
 
 
+def price(rebound: Path, name: str) -> str:
+    """What a thousand photos cost with this recogniser."""
+    with tempfile.NamedTemporaryFile("w", suffix=".toml", dir=HERE) as scenario:
+        scenario.write((HERE / "shelf-burst.toml").read_text().replace('recogniser = "shelf"', f'recogniser = "{name}"'))
+        scenario.flush()
+        run = asked(rebound, "sim", "run", scenario.name, "--as-is", "--policy", "default")["runs"][0]
+    return f"{run['cost_usd'] * 1_000 / run['outcome']['photos']:.3f} USD"
+
+
 def main():
     rebound, seconds = Path(sys.argv[1]).resolve(), sys.argv[2]
-    bench = [rebound.with_name("rebound-agent"), "bench", "--recognisers", ROOT / "agent" / "recognisers"]
-    bench += ["--recogniser", "shelf", "--photos", Path(sys.argv[3]).resolve(), "--pictures", Path(sys.argv[4]).resolve()]
+    recognisers = Path(os.environ.get("REBOUND_RECOGNISERS") or ROOT / "agent" / "recognisers").resolve()
+    bench = [rebound.with_name("rebound-agent"), "bench", "--recognisers", recognisers]
+    bench += ["--photos", Path(sys.argv[3]).resolve(), "--pictures", Path(sys.argv[4]).resolve()]
     speed = HERE / "shelf.csv.part"
     speed.unlink(missing_ok=True)
-    machine = asked(*bench, "--seconds", seconds, "--out", speed)
-    disturbed = max(row["others"] for row in machine["rows"])
-    if disturbed > OTHERS_MAX:
-        speed.unlink()
-        sys.exit(f"Other programs used {disturbed:.0%} of the processors: nothing was written.")
+    rows = ""
+    for name in NAMES:
+        machine = asked(*bench, "--recogniser", name, "--seconds", seconds, "--out", speed)
+        disturbed = max(row["others"] for row in machine["rows"])
+        if disturbed > OTHERS_MAX:
+            speed.unlink()
+            sys.exit(f"Other programs used {disturbed:.0%} of the processors: nothing was written.")
+        rows += "".join(
+            f"| `{name}` | {row['slots']} | {row['photos_per_second']:.2f} | {row['cpu_seconds']:.2f} | {row['memory_mib']} "
+            f"| {row['first_result_seconds']:.1f} |\n"
+            for row in machine["rows"]
+        )
     speed.replace(HERE / "shelf.csv")
-    rows = "".join(
-        f"| {row['slots']} | {row['photos_per_second']:.2f} | {row['cpu_seconds']:.2f} | {row['memory_mib']} "
-        f"| {row['first_result_seconds']:.1f} |\n"
-        for row in machine["rows"]
-    )
     replaced(ROOT / "docs" / "reference" / "BENCHMARKS.md", re.escape(HEADER) + r"(\|.*\n)*" + DISTURBED, HEADER + rows)
 
-    played = asked(rebound, "sim", "run", HERE / "shelf-burst.toml", "--as-is", "--policy", "default")
-    run = played["runs"][0]
-    thousand = run["cost_usd"] * 1_000 / run["outcome"]["photos"]
-    figure = f"{PRICE} [{thousand:.3f} USD](docs/costs/PLANNING.md#what-a-thousand-photos-cost) |"
+    prices = "; ".join(price(rebound, name) for name in NAMES)
+    figure = f"{PRICE} [{prices}](docs/costs/PLANNING.md#what-a-thousand-photos-cost) |"
     replaced(ROOT / "README.md", "^" + re.escape(PRICE) + ".*$", figure)
-    print(f"A thousand photos of shelves cost {thousand:.3f} USD.\n{rows}", end="")
+    print(f"A thousand photos of shelves cost {prices}.\n{rows}", end="")
 
 
 if __name__ == "__main__":
