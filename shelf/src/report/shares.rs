@@ -102,7 +102,7 @@ fn count<'a>(scene: &Scene<'a>) -> BTreeMap<&'a str, Category<'a>> {
                 owners: BTreeMap::new(),
             });
         if !pack.facing.counts_in_shares() {
-            // It may still be a stranger's pack, so many of them make the shares uncertain.
+            // A weak find may be a pack that the catalogue lacks, so it counts towards `DOUBTFUL_MOST`.
             category.all.doubtful += 1;
             continue;
         }
