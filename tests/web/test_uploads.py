@@ -4,6 +4,7 @@ import contextlib
 import hashlib
 import json
 import os
+import signal
 import socket
 import struct
 import zlib
@@ -133,6 +134,21 @@ def test_a_photo_loses_its_metadata_and_counts_once_through_any_server(
     assert visit.put("01", sent, status=200)["job"] == job
     assert usage(cluster, environment)["bytes"] == len(picture)
     until("one copy on each server", lambda: all(len(stored(one, environment)) == 1 for one in cluster.servers))
+
+
+def test_a_copy_that_arrives_after_its_deletion_does_not_stay(cluster: Cluster, environment: str) -> None:
+    visit = Visit(cluster.client("rep", environment, cluster.leader()))
+    visit.put("01", png())
+    slow, picture = cluster.followers()[0], png(2048)
+    slow.process.send_signal(signal.SIGSTOP)
+    try:
+        with ThreadPoolExecutor(3) as senders:
+            answers = list(senders.map(lambda _: visit.client.put(visit.url("02"), content=picture), range(3)))
+    finally:
+        slow.process.send_signal(signal.SIGCONT)
+    assert sorted(answer.status_code for answer in answers) == [200, 200, 201]
+    until("the copies have arrived", lambda: len(stored(slow, environment)) >= 2 and not arriving(slow))
+    until("only two photos stay", lambda: all(len(stored(one, environment)) == 2 for one in cluster.servers))
 
 
 def test_a_photo_belongs_to_its_rep_and_its_environment(cluster: Cluster, environment: str, visit: Visit) -> None:

@@ -139,9 +139,9 @@ impl Files {
         let send = |other: Holder| {
             let (files, first, name) = (self.clone(), first.clone(), name.clone());
             tokio::spawn(async move {
-                let lost = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
-                let copied = async { other.put(&name, first.get(&name).await?.ok_or_else(lost)?).await };
-                copied.await.inspect_err(|_| files.sweep_soon(&name))
+                copy(&first, &other, &name)
+                    .await
+                    .inspect_err(|_| files.sweep_soon(&name))
             })
         };
         let mut copies: FuturesUnordered<_> = others.into_iter().map(send).collect();
@@ -325,7 +325,12 @@ impl FileStore for Files {
         let deleted = tokio::spawn(async move {
             let (first, mut holders) = files.holders();
             holders.push(first);
-            let answers = join_all(holders.iter().map(|holder| holder.delete(names.clone()))).await;
+            let pass = || join_all(holders.iter().map(|holder| holder.delete(names.clone())));
+            let mut answers = pass().await;
+            // Copies may have arrived during the first pass: see `copy`.
+            if holders.len() > 1 {
+                answers.extend(pass().await);
+            }
             if answers.iter().any(Result::is_err) {
                 files.sweep_soon(&name);
             }
@@ -380,6 +385,20 @@ impl FileStore for Files {
         .await
         .map_err(from_status)
     }
+}
+
+/// Copies a new file to another server.
+///
+/// The deletion of an upload may overtake its copy. So a copy that finds its source gone deletes itself. A copy that
+/// still finds it has arrived before the second pass of [`FileStore::discard`].
+async fn copy(from: &Holder, to: &Holder, name: &Name) -> Result<(), FileError> {
+    let deleted = || FileError::Unavailable("the file was deleted while it was copied".to_owned());
+    to.put(name, from.get(name).await?.ok_or_else(deleted)?).await?;
+    if name.upload.is_some() && !from.missing(vec![name.clone()]).await?.is_empty() {
+        to.delete(vec![name.clone()]).await?;
+        return Err(deleted());
+    }
+    Ok(())
 }
 
 /// The bucket that holds the files, if there is one.
