@@ -166,32 +166,44 @@ impl<'a> Naming<'a> {
                 continue;
             };
             let is_wary = purpose == Purpose::Report && photo.clues.has_gallery;
+            let brand = |pack: usize, belief: &Belief<'a>| {
+                let read = views[pack]
+                    .iter()
+                    .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
+                let both = verdict::likeliest_brand(belief).into_iter().chain(read);
+                both.max_by_key(|(_, percent)| *percent)
+            };
             let write =
                 |shelf: &mut Shelf, beliefs: &[Belief<'_>], least: u8, ceiling: &dyn Fn(&Product) -> f64| {
-                    for ((facing, belief), views) in shelf.facings.iter_mut().zip(beliefs).zip(views) {
-                        let read = views
-                            .iter()
-                            .find_map(|&(photo, pack, _)| self.photos[photo].words[pack].brand);
-                        verdict::write(facing, belief, read, least, ceiling, self.index);
+                    for (facing, belief) in shelf.facings.iter_mut().zip(beliefs) {
+                        verdict::write(facing, belief, least, ceiling, self.index);
                     }
                 };
-            let find_tags = |shelf: &mut Shelf, beliefs: &[Belief<'_>]| {
+            let find_tags = |shelf: &mut Shelf, beliefs: &[Belief<'_>], for_brands: &[Belief<'a>]| {
+                for (pack, (facing, belief)) in shelf.facings.iter_mut().zip(for_brands).enumerate() {
+                    facing.likeliest_brand =
+                        brand(pack, belief).map(|(brand, percent)| (brand.to_owned(), percent));
+                }
                 write(shelf, beliefs, verdict::LIKELY, &|_| 1.0);
                 tags::assign(shelf, looks);
             };
             let seen: Vec<Belief<'_>> = views.iter().map(|views| self.seen(views, is_wary)).collect();
-            find_tags(shelf, &seen);
-            let mut beliefs = seen.clone();
+            find_tags(shelf, &seen, &seen);
+            let (mut beliefs, mut for_brands) = (seen.clone(), Vec::new());
             let context = Context::new(&shelf.facings, looks, &seen);
             for (pack, belief) in beliefs.iter_mut().enumerate() {
                 if let Some(tag) = shelf.facings[pack].tag.map(|tag| tag as usize) {
                     let agrees = |product: &Product| rules.agrees(&product.sku, shelf.tags[tag].price?);
                     self.weigh_tag(photo, belief, tag, agrees);
                 }
+                // A pack of another size is still of the same brand, so the brand is judged without the size.
+                let (evidence, mut any_size) = (context.evidence(pack, self.index, plan), belief.clone());
+                any_size.weigh(&evidence);
+                for_brands.push(any_size);
                 size::weigh(belief, pack, &shelf.facings, &seen);
-                belief.weigh(context.evidence(pack, self.index, plan));
+                belief.weigh(evidence);
             }
-            find_tags(shelf, &beliefs);
+            find_tags(shelf, &beliefs, &for_brands);
             tags::forget_misread(shelf, &photo.clues.tags, rules);
             if is_wary {
                 write(shelf, &beliefs, verdict::NAMED, &|product| {

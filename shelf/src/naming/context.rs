@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::belief::Belief;
+use super::verdict::NEAR;
 use super::weights::{CATEGORY, ELSEWHERE, NEIGHBOUR, PLANNED, PLANNED_BESIDE};
 use super::{PackClues, is_same_height};
 use crate::catalogue::{Catalogue, Product, Store};
@@ -10,11 +11,9 @@ use crate::read::Index;
 use crate::shelf::Facing;
 
 /// Packs are neighbours if at most this fraction of a pack's width is free between them.
-const NEAR: f64 = 0.5;
+const SPACE_MOST: f64 = 0.5;
 /// The categories of a photo start from those of the catalogue, as if this many packs showed them.
 const PACKS_BEFORE: f64 = 3.0;
-/// A pack is a little like a product from this probability on, in percent.
-const A_LITTLE: u8 = 5;
 
 /// The products in a store's planograms, each with those that are planned next to it.
 pub struct Plan<'a>(BTreeMap<&'a str, BTreeSet<&'a str>>);
@@ -110,7 +109,7 @@ impl<'a> Context<'a> {
 }
 
 fn is_neighbour(pack: &Facing, other: &Facing) -> bool {
-    other.row == pack.row && pack.area.shared(other.area)[0] > -NEAR * f64::from(pack.area.width())
+    other.row == pack.row && pack.area.shared(other.area)[0] > -SPACE_MOST * f64::from(pack.area.width())
 }
 
 /// Brands stand in blocks. So a pack that is only a little like a brand counts in its share, as doubtful, if a neighbour
@@ -121,7 +120,7 @@ pub fn extend_brands(facings: &mut [Facing], index: &Index) {
         let best = pack
             .candidates
             .first()
-            .filter(|best| is_open && best.percent >= A_LITTLE)?;
+            .filter(|best| is_open && best.percent >= NEAR)?;
         let brand = &index.catalogue().product(&best.sku)?.brand;
         let neighbours = facings.iter().filter(|other| is_neighbour(pack, other));
         let mut brands = neighbours.filter_map(Facing::counted_brand);

@@ -11,7 +11,7 @@ use crate::shelf::{Facing, Shelf};
 use crate::visit::{Outcome, Photo, Visit};
 
 /// Drinks of two brands, and soaps. `plum` has no picture, and the two colas have one design. The planogram has `lime`
-/// beside `tonic`.
+/// beside `tonic`. Three soaps have a height.
 fn catalogue() -> Catalogue {
     let product = |sku: &str, brand: &str, name: &str, size: &str, category: &str| Product {
         sku: sku.into(),
@@ -29,7 +29,13 @@ fn catalogue() -> Catalogue {
     products.push(product("tonic", "Veldra", "Tonic", "", "drinks"));
     products.push(product("cola-l", "Veldra", "Cola", "1,5 l", "drinks"));
     products.push(product("cola-s", "Veldra", "Cola", "0,5 l", "drinks"));
-    products.extend((0..30).map(|at| product(&format!("soap{at}"), "Drumel", "Soap", "", "soaps")));
+    products.extend((0..27).map(|at| product(&format!("soap{at}"), "Drumel", "Soap", "", "soaps")));
+    products.extend(
+        [("can", 115), ("tin", 115), ("jar", 60)].map(|(sku, height_mm)| Product {
+            height_mm,
+            ..product(sku, "Drumel", "Soap", "", "soaps")
+        }),
+    );
     products.sort();
     let price = |(sku, price): (&str, u32)| PriceRule {
         scope: Scope::AllStores,
@@ -250,6 +256,16 @@ fn the_height_tells_two_sizes_of_one_design_apart() {
     let [large, small] = ["^200", "^140"].map(|height| format!("cola-l=45 cola-s=45 #1 {height}"));
     assert_eq!(names(&row(&[&large, &large, &small])), "cola-l cola-l cola-s");
     assert_eq!(names(&row(&[&large, &large])), "Veldra Veldra");
+}
+
+#[test]
+fn a_height_that_does_not_fit_the_catalogue_takes_the_name_and_leaves_the_brand() {
+    let beside_cans = |pack| row(&["can=95", "can=95", "can=95", pack]).facings.remove(3);
+    assert_eq!(likely(&beside_cans("jar=48 tin=40")), Some("tin"));
+    let (fits, too_high) = (beside_cans("tin=80"), beside_cans("jar=80"));
+    assert_eq!((fits.sku.as_deref(), too_high.sku), (Some("tin"), None));
+    assert_eq!(too_high.brand.as_deref(), Some("Drumel"));
+    assert_eq!(too_high.likeliest_brand, fits.likeliest_brand);
 }
 
 #[test]

@@ -11,13 +11,14 @@ pub const NAMED: u8 = 70;
 pub const LIKELY: u8 = 51;
 /// The least confidence of a brand.
 const BRANDED: u8 = 60;
+/// A pack comes near a product from this probability on, in percent.
+pub const NEAR: u8 = 5;
 
 /// Writes what a pack is. A product or family needs the confidence `least`, after its probability was multiplied by its
-/// `ceiling`. `read` is the brand that words on the pack name, with the confidence in percent.
+/// `ceiling`. The pack must have its likeliest brand already.
 pub fn write(
     facing: &mut Facing,
     belief: &Belief<'_>,
-    read: Option<(&str, u8)>,
     least: u8,
     ceiling: impl Fn(&Product) -> f64,
     index: &Index,
@@ -30,11 +31,6 @@ pub fn write(
     facing
         .candidates
         .sort_by_key(|one| std::cmp::Reverse(one.percent));
-    let brand = likeliest_brand(belief)
-        .into_iter()
-        .chain(read)
-        .max_by_key(|(_, percent)| *percent);
-    facing.likeliest_brand = brand.map(|(brand, percent)| (brand.to_owned(), percent));
     match facing
         .candidates
         .first()
@@ -97,7 +93,7 @@ impl Facing {
 }
 
 /// The likeliest brand and its probability in percent, unless a brand that the catalogue lacks is likelier.
-fn likeliest_brand<'a>(belief: &Belief<'a>) -> Option<(&'a str, u8)> {
+pub fn likeliest_brand<'a>(belief: &Belief<'a>) -> Option<(&'a str, u8)> {
     let brands = belief.iter().filter(|(it, _)| !it.brand.is_empty());
     let brands = brands.map(|(it, _)| {
         (

@@ -30,8 +30,6 @@ const HAD: f64 = 3.0;
 const LACKED: f64 = 0.3;
 /// The last visit may have made the same mistake. So it raises no confidence above this, in percent.
 const RECALLED_MOST: u8 = 85;
-/// A pack comes near a product from this probability on, in percent.
-pub const NEAR: u8 = 5;
 /// Maximum number of places in a question.
 const PLACES_MAX: usize = 3;
 

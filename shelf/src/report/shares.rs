@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::catalogue::Target;
 
 use super::figures::rounded;
-use super::likeness::NEAR;
 use super::scene::{Pack, Scene};
 use super::unknown::SURE;
 use super::{Overlap, Ratio, Share, ShareKind};
+use crate::naming::verdict::NEAR;
 
 /// A category's shares are uncertain if more than this percentage of its facings is doubtful.
 const DOUBTFUL_MOST: u32 = 20;

@@ -10,7 +10,7 @@ use crate::visit::{Photo, Verdict, Visit};
 use super::abbreviations::is_printed;
 use super::actions::{Draft, must_stock_rank};
 use super::coverage::{Cover, Coverage};
-use super::likeness::{Likeness, NEAR};
+use super::likeness::Likeness;
 use super::planogram::Fit;
 use super::questions::{QUESTIONS_MAX, answer_about};
 use super::recognition::{Method, has_percent};
@@ -19,6 +19,7 @@ use super::scene::Scene;
 use super::unknown::{SURE, Unknown};
 use super::vacancy::{self, Missing, Vacant};
 use super::{Cause, MustStockCounts, NotChecked, Task, WhyNotChecked};
+use crate::naming::verdict::NEAR;
 
 /// If this percentage of a shelf's packs is surely named, a product that none of them comes near is missing.
 const SURELY_NAMED: usize = 95;

@@ -4,10 +4,10 @@ use crate::catalogue::Product;
 use crate::price::Price;
 
 use super::layout::Spot;
-use super::likeness::NEAR;
 use super::planogram::Span;
 use super::rules::Rules;
 use super::scene::{Pack, Scene};
+use crate::naming::verdict::NEAR;
 
 /// Minimum confidence, in percent, to trust the name of a facing without further evidence, such as its price tag.
 pub const SURE: u8 = 80;
