@@ -55,10 +55,7 @@ fn connected_agents_learn_that_results_may_be_longer_and_compressed_now() {
                 version: version.into(),
                 ..v1::FinalizeRequest::default()
             };
-            // The leader refuses until it has heard from the server that started last.
-            let mut operator = cluster.operator(leader).await;
-            let raised = async { while operator.finalize(raise).await.is_err() {} };
-            within("the new version", raised).await;
+            cluster.finalize(leader, raise).await;
             let ended = async { while let Ok(Some(_)) = stream.message().await {} };
             within("the end of the agent's stream", ended).await;
 

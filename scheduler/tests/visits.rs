@@ -294,10 +294,9 @@ fn reports_outlive_their_jobs_before_the_upgrade_and_give_records_after_it() {
             (3, &Problem::LatePhotos)
         );
 
-        let mut operator = shop.cluster.operator(shop.leader).await;
-        // The leader refuses until it has heard from the server that started last.
-        let raised = async { while operator.finalize(v1::FinalizeRequest::default()).await.is_err() {} };
-        within("the new version", raised).await;
+        shop.cluster
+            .finalize(shop.leader, v1::FinalizeRequest::default())
+            .await;
         let visits = shop
             .list(|all| all.iter().all(|visit| !visit.store.is_empty()))
             .await;

@@ -265,6 +265,13 @@ impl Cluster {
         OperatorClient::new(channel(&self.configs[at].listen.client).await.unwrap())
     }
 
+    /// Raises the cluster's version. The leader refuses until it has heard from the server that started last.
+    pub async fn finalize(&self, leader: usize, request: v1::FinalizeRequest) {
+        let mut operator = self.operator(leader).await;
+        let raised = async { while operator.finalize(request).await.is_err() {} };
+        within("the new version", raised).await;
+    }
+
     /// Opens a job with this number of photos at the leader; returns its id and its number of tasks.
     pub async fn submit(&self, count: u64) -> (u64, u64) {
         let request = v1::OpenRequest {
