@@ -363,8 +363,8 @@ train: setup ## Trains the two models of shelf with SEED=1, and puts them in pla
 	"$$python" agent/train/install.py "$$out"
 
 .PHONY: machine
-machine: build ## How fast this machine reads shelves, and what a thousand photos then cost; writes both to the docs; fetches shelf-large; 8 minutes, alone
-	@echo "machine: rebound-agent bench with shelf and shelf-large, then a simulated day at each speed. 8 minutes; nothing else should run."
+machine: build ## How fast this machine reads shelves, and what a thousand photos then cost; writes both to the docs; fetches shelf-large; run it alone
+	@echo "machine: rebound-agent bench with shelf and shelf-large, then a simulated day at each speed. Nothing else should run."
 	@$(ENV) $(REBOUND)-agent fetch shelf-large --recognisers "$${REBOUND_RECOGNISERS:-agent/recognisers}"
 	@$(ENV) python3 scenarios/shelf.py $(REBOUND) $(BENCH_SECONDS) $(SHELF_PHOTOS) $(SHELF_PICTURES)
 
