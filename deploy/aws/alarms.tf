@@ -26,6 +26,16 @@ locals {
         expression = "failures", limit = 0, minutes = 5
         metrics    = tomap({ failures = merge(local.leader, { name = "BackupFailures", stat = "Maximum" }) })
       }
+      memory-short = {
+        says       = "A server uses over 80 % of its memory. Take a larger `server_type`, apply and roll."
+        expression = "used", limit = 80, minutes = 10
+        metrics    = tomap({ used = merge(local.leader, { name = "ServerMemoryUsed", stat = "Maximum" }) })
+      }
+      disk-short = {
+        says       = "A server's disk is over 80 % full. Raise `server_disk_gib`, apply and roll."
+        expression = "used", limit = 80, minutes = 10
+        metrics    = tomap({ used = merge(local.leader, { name = "ServerDiskUsed", stat = "Maximum" }) })
+      }
     },
     { for number, group in local.groups : "server-${number}-missing" => {
       says       = "Server ${number} has no machine. Its Auto Scaling group's activities say why."

@@ -18,8 +18,12 @@ locals {
     }
   }
 
+  # Many regions lack t3a. Where it is offered, it is cheaper than t3.
+  t3a_zones   = flatten(data.aws_ec2_instance_type_offerings.t3a[*].locations)
+  server_type = coalesce(var.server_type, length(local.t3a_zones) >= var.server_count ? "t3a.small" : "t3.small")
+
   # Each place has a launch template for each size. The leader only chooses among them.
-  sizes = merge({ usual = var.server_type }, { for type in toset(var.server_schedule[*].type) : type => type })
+  sizes = merge({ usual = local.server_type }, { for type in toset(var.server_schedule[*].type) : type => type })
   templates = merge([for number in keys(local.places) : {
     for size, type in local.sizes : "${number} ${size}" => { place = number, size = size, type = type }
   }]...)
@@ -29,11 +33,22 @@ locals {
 
   server_data = {
     for number in keys(local.places) : number => templatefile("${path.module}/user-data/server.sh", merge(local.release, {
+      cluster   = local.cluster
       region    = local.home
       volume    = aws_ebs_volume.server[number].id
       config    = "cluster = \"${var.cluster}\"\nserver = ${number}\ndata_dir = \"/var/lib/rebound/data\"\n${local.server_toml}"
       log_group = aws_cloudwatch_log_group.servers[0].name
     }))
+  }
+}
+
+data "aws_ec2_instance_type_offerings" "t3a" {
+  count         = local.has_servers ? 1 : 0
+  location_type = "availability-zone-id"
+
+  filter {
+    name   = "instance-type"
+    values = ["t3a.small"]
   }
 }
 
@@ -44,7 +59,7 @@ data "aws_ec2_instance_type" "server" {
   lifecycle {
     postcondition {
       condition     = contains(self.supported_architectures, var.architecture) && self.hypervisor == "nitro"
-      error_message = "Servers need a type for ${var.architecture} on the Nitro system, and ${each.key} is none. Take one such as ${var.architecture == "arm64" ? "t4g" : "t3a"}.small."
+      error_message = "Servers need a type for ${var.architecture} on the Nitro system, and ${each.key} is none. Take one such as ${var.architecture == "arm64" ? "t4g" : "t3"}.small."
     }
   }
 }

@@ -1,25 +1,31 @@
 #!/usr/bin/env python3
-"""Sends a server's journal to CloudWatch Logs. `rebound-logs.service` runs it.
+"""Sends a server's journal, and how full its memory and disks are, to CloudWatch. `rebound-logs.service` runs it.
 
 It needs only what Amazon Linux 2023 has: Python 3.9, `journalctl` and `aws`. The environment names LOG_GROUP,
 LOG_STREAM and STATE_DIRECTORY. A line is sent at least once: the place in the journal moves on after AWS has answered.
+The figures are sent only if it also names CLUSTER.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 EVERY_SECONDS = 30
+# The alarms need a figure in every five minutes.
+FIGURES_EVERY_SECONDS = 240
+DISKS = ("/", "/var/lib/rebound")
 # Limits of one PutLogEvents. It counts 26 bytes beside each message.
 BATCH_BYTES_MAX = 1_000_000
 BATCH_EVENTS_MAX = 10_000
@@ -83,13 +89,34 @@ def send_all(cursor: Path) -> None:
         cursor.with_suffix(".new").replace(cursor)
 
 
+def send_figures(cluster: str) -> None:
+    """All servers send to the same two metrics, whose maximum the alarms watch."""
+    kib = {line.split(":")[0]: int(line.split()[1]) for line in Path("/proc/meminfo").read_text().splitlines()}
+    disks = [shutil.disk_usage(path) for path in DISKS if Path(path).exists()]
+    shares = {
+        "ServerMemoryUsed": 1 - kib["MemAvailable"] / kib["MemTotal"],
+        "ServerDiskUsed": max(disk.used / (disk.used + disk.free) for disk in disks),
+    }
+    common = {"Unit": "Percent", "Dimensions": [{"Name": "Cluster", "Value": cluster}]}
+    data = [{"MetricName": name, "Value": round(100 * share, 1), **common} for name, share in shares.items()]
+    command = ["aws", "cloudwatch", "put-metric-data", "--namespace", "Rebound", "--metric-data", json.dumps(data)]
+    sent = subprocess.run(command, capture_output=True, text=True, check=False)
+    if sent.returncode:
+        print(f"the use of memory and disks is not sent: {sent.stderr.strip()}", file=sys.stderr)
+
+
 def main() -> None:
     cursor = Path(os.environ["STATE_DIRECTORY"], "cursor")
     stopped = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopped.set())
-    send_all(cursor)
-    while not stopped.wait(EVERY_SECONDS):
+    cluster, due = os.environ.get("CLUSTER"), time.monotonic()
+    while not stopped.is_set():
+        # Figures come first: on a full disk, sending the log fails.
+        if cluster and time.monotonic() >= due:
+            due = time.monotonic() + FIGURES_EVERY_SECONDS
+            send_figures(cluster)
         send_all(cursor)
+        stopped.wait(EVERY_SECONDS)
     send_all(cursor)
 
 

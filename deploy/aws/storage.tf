@@ -20,6 +20,12 @@ locals {
   sha256 = local.has_servers ? filesha256(pathexpand(var.release)) : ""
 }
 
+# Who applies. Policies know a session by its role's ARN, with a path that the session's own ARN lacks.
+data "aws_iam_session_context" "own" {
+  count = local.has_servers && length(var.first_admins) == 0 ? 1 : 0
+  arn   = data.aws_caller_identity.own.arn
+}
+
 module "home_bucket" {
   source = "./bucket"
   count  = local.has_servers ? 1 : 0
@@ -27,7 +33,12 @@ module "home_bucket" {
   name         = local.bucket
   region       = local.home
   destroy_data = var.destroy_data
-  secrets      = { "boot/cluster.json" = aws_iam_role.own["controller"].arn }
+
+  # Whoever reads one of these can become the cluster's admin.
+  secrets = {
+    "boot/cluster.json"     = [aws_iam_role.own["controller"].arn]
+    "boot/admin-invitation" = concat([aws_iam_role.own["controller"].arn], var.first_admins, data.aws_iam_session_context.own[*].issuer_arn)
+  }
 
   old_versions = {
     "boot/"     = { days = 30 }
@@ -54,6 +65,7 @@ module "photos_bucket" {
   region       = local.home
   destroy_data = var.destroy_data
   old_versions = { "" = { days = 14 } }
+  expiry       = var.photo_days == null ? {} : { (local.photos.prefix) = var.photo_days }
 }
 
 # Both queues keep messages for 14 days, the most that SQS allows: photos wait there while the cluster sleeps.

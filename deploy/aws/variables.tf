@@ -157,9 +157,20 @@ variable "server_count" {
 }
 
 variable "server_type" {
-  description = "The servers' instance type."
+  description = "The servers' instance type. By default t3a.small, or t3.small where too few zones have that."
   type        = string
-  default     = "t3a.small"
+  default     = null
+}
+
+variable "first_admins" {
+  description = "The ARNs of the roles and users that may read the first admin's invitation. By default whoever applied last."
+  type        = list(string)
+  default     = []
+
+  validation {
+    condition     = alltrue([for one in var.first_admins : can(regex("^arn:[a-z-]+:iam::[0-9]{12}:(root|(role|user)/[^*?]+)$", one))])
+    error_message = "Write roles or users, not sessions, for example arn:aws:iam::123456789012:role/ops."
+  }
 }
 
 variable "server_disk_gib" {
@@ -293,6 +304,22 @@ variable "log_days" {
   description = "How long CloudWatch keeps the servers' logs."
   type        = number
   default     = 30
+}
+
+variable "photo_days" {
+  description = "After how many days photos in the module's bucket are deleted, also those that are there already. By default never."
+  type        = number
+  default     = null
+
+  validation {
+    condition     = var.photo_days == null || try(var.photo_days >= 1 && floor(var.photo_days) == var.photo_days, false)
+    error_message = "Write a whole number of days, for example 90."
+  }
+
+  validation {
+    condition     = var.photo_days == null || var.photos == null
+    error_message = "`photo_days` is for the module's bucket. Give the bucket in `photos` a lifecycle rule of your own."
+  }
 }
 
 variable "aws_backup_days" {

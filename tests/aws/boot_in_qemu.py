@@ -106,7 +106,7 @@ def lightened(archive: Path) -> Path:
 def user_data(archive: Path) -> str:
     release = {"region": "eu-west-1", "bucket": "home", "key": "rebound.tar.gz", "version": "1"}
     release["sha256"] = hashlib.sha256(archive.read_bytes()).hexdigest()
-    server = rendered("server.sh", **release, volume=VOLUME, config=SETTINGS, log_group="servers")
+    server = rendered("server.sh", **release, volume=VOLUME, config=SETTINGS, log_group="servers", cluster="shelves")
     places = {"servers": json.dumps(["127.0.0.1:7401"]), "photos": json.dumps(["s3://photos/"]), "results": ""}
     worker = rendered("worker.sh", **release, **places, invitation="s3://home/token")
     parts = MIMEMultipart()

@@ -32,6 +32,8 @@ def holds(operator: str, value: str | None, wanted: list[str]) -> bool:
             return value in wanted
         case "ArnEquals" | "StringLike":
             return value is not None and matches(value, wanted)
+        case "ArnNotEquals":
+            return not holds("ArnEquals", value, wanted)
         case "Null":
             return wanted == ["true" if value is None else "false"]
     raise ValueError(f"the condition {operator} is not known")

@@ -88,6 +88,13 @@ class Module:
         changes = [line["change"] for line in lines if line["type"] == "planned_change"]
         return {change["resource"]["addr"]: change["action"] for change in changes}
 
+    def planned(self, *targets: str, **variables: object) -> dict[str, Any]:
+        """The values that an apply would give these resources, and those that they need."""
+        self.set(**variables)
+        self.run("plan", "-out=plan", *(f"-target={target}" for target in targets))
+        changes = json.loads(self.run("show", "-json", "plan"))["resource_changes"]
+        return {one["address"]: one["change"]["after"] for one in changes}
+
     def refusals(self, **variables: object) -> list[str]:
         """The messages of a plan that must fail. The variables are not remembered."""
         (self.folder / "wrong.json").write_text(json.dumps(variables))

@@ -4,12 +4,15 @@ import base64
 import json
 import re
 import subprocess
+import sys
+import time
 import tomllib
 
 import audit
 import pytest
 from account import HOME
-from harness import ENVIRON, PROGRAMS, ROOT, need
+from harness import ENVIRON, PROGRAMS, ROOT, need, until
+from iam import decide
 from module import PROGRAM, Module, tool
 
 AWAY = "us-east-1"
@@ -25,9 +28,11 @@ EVERY_OPTION = {
     "daily_mail_environments": {"north": ["lead@example.com"]},
     "destroy_data": True,
     "domain": {"name": "shelves.example.com", "zone": "example.com"},
+    "first_admins": ["arn:aws:iam::123456789012:role/ops"],
     "intake": {"deadline_s": 60},
     "metrics": True,
     "monitoring_networks": ["10.124.200.0/24"],
+    "photo_days": 90,
     "regions": {AWAY: {}},
     "report_copies": "shelf-results/reports/",
     "restore": {"name": "may-14", "from": "s3://old-backups/", "region": AWAY, "at": "2026-05-14T09:00:00Z"},
@@ -82,12 +87,69 @@ def test_every_option_can_be_planned(account, module):
     assert {
         'aws_autoscaling_schedule.server["3 wake"]',
         'aws_backup_selection.own["us-east-1"]',
+        'aws_cloudwatch_metric_alarm.own["disk-short"]',
+        'aws_cloudwatch_metric_alarm.own["memory-short"]',
         'aws_iam_role_policy.own["controller no-commitments"]',
         'aws_iam_role_policy.own["worker no-commitments"]',
         'aws_launch_template.server["3 m5.large"]',
         'aws_lb_target_group_attachment.web["3"]',
     } <= set(plan)
     assert not [name for name in plan if "nat_gateway" in name]
+
+
+@pytest.mark.extra
+@pytest.mark.parametrize(("home", "days", "kind"), [(HOME, None, "t3a.small"), ("eu-north-1", 90, "t3.small")])
+def test_the_server_fits_its_region_and_photos_expire_only_if_asked(module, home, days, kind):
+    lifecycle = "module.photos_bucket[0].aws_s3_bucket_lifecycle_configuration.own"
+    planned = module.planned("aws_launch_template.server", lifecycle, home=home, photo_days=days)
+    assert planned['aws_launch_template.server["1 usual"]']["instance_type"] == kind
+    rules = planned[lifecycle]["rule"]
+    expiry = {
+        rule["filter"][0]["prefix"]: one["days"] for rule in rules for one in rule["expiration"] if one.get("days")
+    }
+    assert expiry == ({"visits/": days} if days else {})
+
+
+@pytest.mark.extra
+def test_a_role_that_may_read_everything_reads_no_secret(account, module):
+    iam, s3 = account.client("iam"), account.client("s3")
+    ops = iam.create_role(RoleName="ops", Path="/sso/", AssumeRolePolicyDocument="{}")["Role"]["Arn"]
+    keys = account.client("sts").assume_role(RoleArn=ops, RoleSessionName="ada")["Credentials"]
+    module.environ["AWS_ACCESS_KEY_ID"] = keys["AccessKeyId"]
+    module.run("apply", "-auto-approve", "-target=module.home_bucket[0].aws_s3_bucket_policy.own")
+    (bucket,) = [one["Name"] for one in s3.list_buckets()["Buckets"]]
+    (server,) = [one["Arn"] for one in iam.list_roles()["Roles"] if one["RoleName"].endswith("-controller")]
+    policy = json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])
+    assert {one.pop("Principal") for one in policy["Statement"]} == {"*"}
+    policy["Statement"].append({"Effect": "Allow", "Action": "s3:Get*", "Resource": "*"})
+    roles = {server, ops, "arn:aws:iam::123456789012:role/auditor"}
+    for key, readers in {
+        "cluster.json": {server},
+        "admin-invitation": {server, ops},
+        "worker-invitation": roles,
+    }.items():
+        for action in ("s3:GetObject", "s3:GetObjectVersion"):
+            asked = ([policy], action, f"arn:aws:s3:::{bucket}/boot/{key}")
+            assert {role for role in roles if decide(*asked, {"aws:PrincipalArn": role}) == "allowed"} == readers, key
+
+
+def test_a_server_sends_the_figures_that_the_alarms_watch(account, tmp_path):
+    (tmp_path / "journalctl").symlink_to("/bin/true")
+    environ = account.environ | {"AWS_DEFAULT_REGION": HOME, "CLUSTER": "shelves", "STATE_DIRECTORY": str(tmp_path)}
+    environ["PATH"] = f"{tmp_path}:{environ['PATH']}"
+    cloudwatch = account.client("cloudwatch")
+    with subprocess.Popen([sys.executable, FILES / "ship_logs.py"], env=environ) as shipper:
+        try:
+            until("figures come", lambda: cloudwatch.list_metrics(Namespace="Rebound")["Metrics"], 120, pause=0.5)
+        finally:
+            shipper.terminate()
+    assert shipper.returncode == 0
+    memory, disk = re.findall(r'name = "(Server\w+)"', (FILES / "alarms.tf").read_text())
+    asked = {"Namespace": "Rebound", "Dimensions": [{"Name": "Cluster", "Value": "shelves"}], "Statistics": ["Maximum"]}
+    asked |= {"StartTime": time.time() - 600, "EndTime": time.time() + 600, "Period": 1200}
+    for name in (memory, disk):
+        (point,) = cloudwatch.get_metric_statistics(MetricName=name, **asked)["Datapoints"]
+        assert 0 < point["Maximum"] <= 100
 
 
 @pytest.mark.world

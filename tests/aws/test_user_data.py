@@ -66,7 +66,7 @@ chmod +x /run/world/bin/nvidia-*; mknod /dev/nvidia0 c 1 3
 
 def test_a_volume_is_formatted_only_while_it_is_blank(world, release):
     volume = world.client("ec2").create_volume(AvailabilityZone=f"{HOME}a", Size=1)["VolumeId"]
-    script = rendered("server.sh", **release, volume=volume, config="", log_group="")
+    script = rendered("server.sh", **release, volume=volume, config="", log_group="", cluster="")
     first = boot(world, script, "--boot")
     first.shell("echo kept >/var/lib/rebound/note")
     second = boot(world, script, "VolumeInUse")

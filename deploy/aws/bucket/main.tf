@@ -64,6 +64,23 @@ resource "aws_s3_bucket_lifecycle_configuration" "own" {
       }
     }
   }
+
+  dynamic "rule" {
+    for_each = var.expiry
+
+    content {
+      id     = "expiry of /${rule.key}"
+      status = "Enabled"
+
+      filter {
+        prefix = rule.key
+      }
+
+      expiration {
+        days = rule.value
+      }
+    }
+  }
 }
 
 resource "aws_s3_bucket_policy" "own" {
@@ -79,12 +96,12 @@ resource "aws_s3_bucket_policy" "own" {
       Action    = "s3:*"
       Resource  = [aws_s3_bucket.own.arn, "${aws_s3_bucket.own.arn}/*"]
       Condition = { Bool = { "aws:SecureTransport" = "false" } }
-      }], [for key, role in var.secrets : {
+      }], [for key, readers in var.secrets : {
       Effect    = "Deny"
       Principal = "*"
       Action    = ["s3:GetObject", "s3:GetObjectVersion"]
       Resource  = "${aws_s3_bucket.own.arn}/${key}"
-      Condition = { ArnNotEquals = { "aws:PrincipalArn" = role } }
+      Condition = { ArnNotEquals = { "aws:PrincipalArn" = readers } }
     }])
   })
 }

@@ -13,9 +13,15 @@ variable "old_versions" {
   type        = map(object({ days = number, at_least = optional(number) }))
 }
 
+variable "expiry" {
+  description = "For each beginning of keys: after how many days objects are deleted."
+  type        = map(number)
+  default     = {}
+}
+
 variable "secrets" {
-  description = "Keys that only one role may read, each with that role's ARN."
-  type        = map(string)
+  description = "Keys that only some roles or users may read, each with their ARNs."
+  type        = map(list(string))
   default     = {}
 }
 

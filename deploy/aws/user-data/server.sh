@@ -69,7 +69,8 @@ chmod 0755 /usr/bin/rebound-admin
 
 log_group='${log_group}'
 if [ -n "$log_group" ]; then
-  printf '%s\n' "AWS_DEFAULT_REGION=$AWS_DEFAULT_REGION" "LOG_GROUP=$log_group" "LOG_STREAM=$machine" >/etc/rebound/logs.env
+  printf '%s\n' "AWS_DEFAULT_REGION=$AWS_DEFAULT_REGION" "LOG_GROUP=$log_group" "LOG_STREAM=$machine" \
+    'CLUSTER=${cluster}' >/etc/rebound/logs.env
 fi
 systemctl daemon-reload
 systemctl enable --now rebound-server
