@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -59,11 +60,39 @@ class Account:
         """Each call so far, with `key` (a machine's is its id), `region`, `service`, `action`, `path` and `query`."""
         return [json.loads(line) for line in (self.folder / "calls.jsonl").read_text().split("\n")[:-1]]
 
+    def billed(self) -> Counter[str]:
+        """How many requests so far were of a kind that AWS bills. Subtract an earlier count for a span of time."""
+        return Counter(filter(None, map(billed_as, self.calls())))
+
+    def set_quotas(self, *, spot: int, on_demand: int, others: int = 0) -> None:
+        """The vCPUs in each region for standard types, and for each other class. A new account has 5, 5 and 0."""
+        self._set("quotas", {"spot": spot, "on-demand": on_demand, "others": others})
+
+    def delay_notices(self, seconds: float) -> None:
+        """From now on, S3 announces each object this much later."""
+        self._set("notice-delay", seconds)
+
+    def _set(self, name: str, value: object) -> None:
+        (self.folder / f"{name}.new").write_text(json.dumps(value))
+        (self.folder / f"{name}.new").rename(self.folder / f"{name}.json")
+
+
+def billed_as(call: dict[str, str]) -> str | None:
+    if call["service"] != "s3":
+        return call["service"] if call["service"] in ("kms", "monitoring", "sns", "sqs") else None
+    asked = {part.partition("=")[0] for part in call["query"].split("&")}
+    if call["action"] == "DELETE" or "delete" in asked:
+        return None
+    if call["action"] in ("POST", "PUT"):
+        return "s3 write"
+    return "s3 list" if asked & {"list-type", "uploads", "versions"} else "s3 read"
+
 
 def start_amazon(folder: Path, before: Sequence[str], *flags: str) -> subprocess.Popen[bytes]:
     """Starts amazon.py without the caller's environment, and waits until it answers."""
     folder.mkdir(parents=True, exist_ok=True)
     environ = {"PATH": os.environ["PATH"], "HOME": str(folder), "AWS_EC2_METADATA_DISABLED": "true"}
+    environ["REBOUND_EC2_PRICES"] = os.environ.get("REBOUND_EC2_PRICES", "")
     with (folder / "amazon.log").open("wb") as log:
         process = subprocess.Popen(
             [*before, sys.executable, HERE / "amazon.py", folder, *flags],

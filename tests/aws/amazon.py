@@ -19,6 +19,7 @@ from pathlib import Path
 from urllib.parse import parse_qs
 from wsgiref.types import StartResponse, WSGIEnvironment
 
+import catalogue
 import hypervisor
 import mends
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, MotoRequestHandler, create_backend_app
@@ -65,6 +66,8 @@ class Amazon:
 def main(folder: Path, has_machines: bool) -> None:
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     mends.apply()
+    # A wrong folder of prices must fail here, and not in each call.
+    catalogue.spot("us-east-1")
     amazon = Amazon(folder)
     if has_machines:
         hypervisor.make_network()

@@ -36,6 +36,7 @@ def make_root(folder: Path) -> Path:
     mount("-t", "overlay", "none", "-o", f"lowerdir=/,upperdir={upper},workdir={work}", root)
     for kind, name in [("proc", "proc"), ("sysfs", "sys"), ("tmpfs", "dev"), ("tmpfs", "run"), ("tmpfs", "tmp")]:
         mount("-t", kind, "-o", "ro" if kind == "sysfs" else "rw", "none", root / name)
+    mount("--bind", folder / "meminfo", root / "proc/meminfo")
     # These may be on other file systems than the root, which an overlay does not show.
     for needed in {Path(sys.base_prefix), Path(sys.prefix), HERE}:
         if not (place := root / needed.relative_to("/")).exists():

@@ -20,6 +20,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
+import catalogue
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
@@ -96,6 +97,7 @@ class Guest:
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "user-data").write_bytes(base64.b64decode(str(record.user_data or "")))
         (folder / "identity.pem").write_bytes(signer.certificate)
+        (folder / "meminfo").write_text(catalogue.meminfo(record.instance_type))
         ip(
             f"netns add {record.id}",
             f"link add {self.link} up type veth peer name eth0 netns {record.id}",

@@ -2,13 +2,16 @@
 
 import base64
 import datetime
+import functools
 import json
 import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
+import catalogue
 from moto.autoscaling.models import AutoScalingBackend
 from moto.autoscaling.responses import AutoScalingResponse
 from moto.budgets.models import budgets_backends
@@ -18,25 +21,25 @@ from moto.core.types import Base64EncodedString
 from moto.ec2.exceptions import EC2ClientError
 from moto.ec2.models.amis import AmiBackend
 from moto.ec2.models.elastic_block_store import EBSBackend
+from moto.ec2.models.fleets import Fleet
 from moto.ec2.models.instances import Instance, InstanceBackend
 from moto.ec2.models.launch_templates import LaunchTemplate, LaunchTemplateBackend
 from moto.ec2.models.security_groups import SecurityGroupRule
+from moto.ec2.responses.fleets import Fleets
 from moto.ec2.responses.general import General
 from moto.ec2.responses.settings import Settings
 from moto.ec2.responses.spot_instances import SpotInstances
 from moto.iam.access_control import PermissionResult
+from moto.s3 import notifications
 from moto.s3.models import FakeBucket
 from moto.s3.responses import S3Response
 from moto.sqs.models import Queue
 
-# Invented on-demand prices, in USD an hour, for all regions. Spot costs 40 % of them.
-PRICES = {"c5.large": 0.096, "m5.large": 0.107, "m6i.large": 0.107, "t3a.small": 0.0204, "t3a.medium": 0.0408}
-
 Json = dict[str, Any]
-MENDS: list[tuple[type, str, Callable[..., Any]]] = []
+MENDS: list[tuple[object, str, Callable[..., Any]]] = []
 
 
-def mend(owner: type, name: str) -> Callable[[Callable[..., Any]], None]:
+def mend(owner: object, name: str) -> Callable[[Callable[..., Any]], None]:
     """Puts a function in place of moto's method. It gets that method before its arguments."""
     return lambda function: MENDS.append((owner, name, function))
 
@@ -44,6 +47,8 @@ def mend(owner: type, name: str) -> Callable[[Callable[..., Any]], None]:
 def apply() -> None:
     # A rule that names another group has a description too.
     SecurityGroupRule.description = property(lambda rule: (rule.ip_range or rule.source_group).get("Description"))
+    # A machine's description has its vCPUs.
+    Instance.cpu_options = property(lambda one: {"CoreCount": vcpus(one.instance_type), "ThreadsPerCore": 1})
 
     def wrapped(function: Callable[..., Any], original: object) -> Callable[..., Any]:
         return lambda *arguments, **named: function(original, *arguments, **named)
@@ -131,9 +136,9 @@ def _(_original: Any, call: Any) -> ActionResult:
     """Spot costs a plausible share of on demand."""
     since = datetime.datetime.now(datetime.UTC).replace(minute=0, second=0, microsecond=0)
     rows = [
-        {"InstanceType": kind, "SpotPrice": f"{price * 0.4:.4f}", "AvailabilityZone": zone.name}
+        {"InstanceType": kind, "SpotPrice": f"{price:.4f}", "AvailabilityZone": zone.name}
         | {"ProductDescription": "Linux/UNIX", "Timestamp": since}
-        for kind, price in PRICES.items()
+        for kind, price in catalogue.spot(call.region).items()
         for zone in call.ec2_backend.describe_availability_zones()
     ]
     return ActionResult({"SpotPriceHistory": rows})
@@ -193,16 +198,94 @@ def _(_original: Any, backend: Any, auto_scaling_group_name: str, scheduled_acti
     backend.scheduled_actions.pop((auto_scaling_group_name, scheduled_action_name), None)
 
 
-def price_list(_request: Json) -> Json:
+def price_list(request: Json) -> Json:
     def product(kind: str, price: float) -> str:
         term = {"priceDimensions": {"A.B.C": {"unit": "Hrs", "pricePerUnit": {"USD": str(price)}}}}
         return json.dumps({"product": {"attributes": {"instanceType": kind}}, "terms": {"OnDemand": {"A.B": term}}})
 
-    return {"FormatVersion": "aws_v1", "PriceList": [product(*row) for row in PRICES.items()]}
+    region = next(one["Value"] for one in request["Filters"] if one["Field"] == "regionCode")
+    return {"FormatVersion": "aws_v1", "PriceList": [product(*row) for row in catalogue.on_demand(region).items()]}
+
+
+def setting(name: str, default: Any) -> Any:
+    """What a test has set through its `Account`."""
+    file = Path(sys.argv[1], f"{name}.json")
+    return json.loads(file.read_text()) if file.exists() else default
+
+
+@mend(notifications, "_send_sqs_message")
+def _(original: Any, *arguments: Any) -> None:
+    """A notice of S3 may come late."""
+    if seconds := setting("notice-delay", 0):
+        threading.Timer(seconds, original, arguments).start()
+    else:
+        original(*arguments)
+
+
+def vcpus(kind: str) -> int:
+    return catalogue.size(kind)[0]
+
+
+def vcpus_allowed(code: str) -> float:
+    standard = {one: market for market, one in catalogue.CLASSES["standard"][1].items()}
+    return float(setting("quotas", {}).get(standard.get(code, "others"), 2048))
 
 
 def quota(request: Json) -> Json:
-    return {"Quota": request | {"Value": 2048.0}}
+    return {"Quota": request | {"Value": vcpus_allowed(request["QuotaCode"])}}
+
+
+def refusal(backend: Any, kind: str, market: str) -> tuple[str, str] | None:
+    """The code and the message with which EC2 would refuse one more such machine."""
+    if kind.startswith(catalogue.PARAVIRTUAL):
+        return "InvalidParameterCombination", "The virtualization type 'hvm' is not supported for this instance type."
+    code = catalogue.quota_code(kind, market)
+    used = sum(
+        vcpus(one.instance_type)
+        for one in backend.all_instances()
+        if one.state in ("pending", "running")
+        and catalogue.quota_code(one.instance_type, one.lifecycle or "on-demand") == code
+    )
+    if used + vcpus(kind) <= vcpus_allowed(code):
+        return None
+    if market == "spot":
+        return "MaxSpotInstanceCountExceeded", "Max spot instance count exceeded"
+    return "VcpuLimitExceeded", "You have requested more vCPU capacity than your current vCPU limit allows."
+
+
+def fill(market: str, original: Any, fleet: Any, count: float) -> None:
+    """A fleet takes from each of its pools in turn, until it is full or the pool is refused."""
+    pools, wanted, fleet.errors = fleet.launch_specs, fleet.fulfilled_capacity + count, []
+    for pool in pools:
+        fleet.launch_specs = [pool]
+        while fleet.fulfilled_capacity < wanted:
+            if refused := refusal(fleet.ec2_backend, pool.instance_type, market):
+                where = {"LaunchTemplateSpecification": pool.launch_template_spec, "Overrides": pool.overrides}
+                error = {"ErrorCode": refused[0], "ErrorMessage": refused[1], "Lifecycle": market}
+                fleet.errors.append({"LaunchTemplateAndOverrides": where, **error})
+                break
+            original(fleet, pool.weighted_capacity)
+    fleet.launch_specs = pools
+
+
+mend(Fleet, "create_spot_requests")(functools.partial(fill, "spot"))
+mend(Fleet, "create_on_demand_requests")(functools.partial(fill, "on-demand"))
+
+
+@mend(Fleets, "create_fleet")
+def _(original: Any, call: Any) -> ActionResult:
+    """The call succeeds, and lists the pools that were refused."""
+    made = original(call).result
+    return ActionResult(made | {"Errors": getattr(call.ec2_backend.get_fleet(made["FleetId"]), "errors", [])})
+
+
+@mend(Instance, "start")
+def _(original: Any, machine: Any) -> Any:
+    """A stopped machine starts only within its quota."""
+    market = machine.lifecycle or "on-demand"
+    if machine.state == "stopped" and (refused := refusal(machine.ec2_backend, machine.instance_type, market)):
+        raise EC2ClientError(*refused)
+    return original(machine)
 
 
 # The request that made each budget, by its name.

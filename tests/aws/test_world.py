@@ -1,5 +1,6 @@
 """The harness itself: if these fail, other tests' machines are not what they seem."""
 
+import catalogue
 import pytest
 
 SCRIPT = """#!/bin/sh
@@ -49,6 +50,7 @@ def test_a_volume_and_an_address_outlive_their_machine(world):
     assert second.address == first.address == interface["PrivateIpAddress"]
     assert second.shell("cat /var/lib/notes/all") == f"{first.id} stopped\n"
     assert {one["key"] for one in world.calls() if one["action"] == "AttachVolume"} == {first.id, second.id}
+    assert second.shell("cat /proc/meminfo") == catalogue.meminfo(second.record["InstanceType"])
     second.crash()
     world.until("its end", lambda: not second.is_up())
     assert "shutting down" not in second.log()
