@@ -17,7 +17,7 @@ use bytes::Bytes;
 use rebound_alarms::Alarms;
 use rebound_proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tracing::{info, warn};
 
@@ -56,9 +56,22 @@ const DONE_WAITING: usize = 64;
 /// Maximum number of inputs passed to the state machine in one call.
 const INPUTS_MAX: usize = 4096;
 
-/// Runs the agent until it has left the cluster. Call it on a runtime whose thread lives as long as the process:
-/// recogniser processes die with the thread that started them.
+/// Runs the agent until it has left the cluster, or gives up. Call it on a runtime whose thread lives as long as the
+/// process: recogniser processes die with the thread that started them.
 pub async fn run(config: Config) -> Result<(), StartError> {
+    let (limit, heard) = (config.give_up_after, Arc::new(Notify::new()));
+    let working = Box::pin(work(config, heard.clone()));
+    let Some(limit) = limit else {
+        return working.await;
+    };
+    let silence = async { while tokio::time::timeout(limit, heard.notified()).await.is_ok() {} };
+    tokio::select! {
+        ended = working => ended,
+        () = silence => Err(StartError::GaveUp(limit)),
+    }
+}
+
+async fn work(config: Config, heard: Arc<Notify>) -> Result<(), StartError> {
     let begun = Instant::now();
     let up_us = config.up_us.unwrap_or_else(machine_up_us);
     let alarms = Alarms::default();
@@ -126,6 +139,7 @@ pub async fn run(config: Config) -> Result<(), StartError> {
         galleries: open_galleries(&config, buckets.clone(), &runner, &link)?,
         runner,
         link,
+        heard,
         outgoing: None,
         inputs: VecDeque::new(),
         done,
@@ -167,6 +181,8 @@ struct Agent {
     health: Health,
     runner: Runner,
     link: Link,
+    /// Is told of each message from a leader that has welcomed this agent.
+    heard: Arc<Notify>,
     outgoing: Option<mpsc::Sender<v1::AgentMessage>>,
     /// Inputs for the state machine that the agent's loop produced itself, such as the end of an attempt with the
     /// built-in recogniser `noop`. The loop handles them before it waits for other events.
@@ -208,7 +224,11 @@ impl Agent {
             }
             self.drain_inputs(&mut ended, &mut inputs);
             let now = self.now();
+            let has_message = inputs.iter().any(|input| matches!(input, Input::Server(_)));
             let actions = self.machine.handle_all(now, inputs).into_iter();
+            if has_message && self.machine.is_welcome() {
+                self.heard.notify_one();
+            }
             // Start attempts first, so that idle recognisers do not wait for writes to the disk and for sends.
             let (starts, others): (Vec<Action>, Vec<Action>) =
                 actions.partition(|action| matches!(action, Action::Start { .. }));

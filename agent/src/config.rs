@@ -22,8 +22,8 @@ use crate::noop::NOOP_BYTES;
 use crate::recognise::child::MAX_THREADS;
 pub use values::Int8;
 use values::{
-    checked_folders, checked_name, in_range, parse_allow_url, parse_endpoint, parse_imds, parse_pool,
-    parse_results,
+    checked_folders, checked_name, in_range, parse_allow_url, parse_endpoint, parse_give_up_after,
+    parse_imds, parse_pool, parse_results,
 };
 
 /// Longest name of a machine, in bytes.
@@ -203,6 +203,10 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS")]
     pub retry_source_secs: Option<u64>,
 
+    /// End with exit code 12 after this time without contact to a leader, such as 90s, 30m or 2h; default: wait for ever
+    #[arg(long, env = "REBOUND_GIVE_UP_AFTER", value_name = "DURATION")]
+    pub give_up_after: Option<String>,
+
     /// Also store each result in S3 below this URL, which must end with /, as CLUSTER/JOB/TASK; this happens before the
     /// cluster records the result
     #[arg(long, env = "REBOUND_RESULTS", value_name = "URL")]
@@ -306,6 +310,8 @@ pub struct Config {
     pub allow_folder: Vec<PathBuf>,
     /// For how long a photo is fetched again while its source has a passing fault.
     pub retry_source_for: Duration,
+    /// The agent ends after this time without contact to a leader; `None`: it waits for ever.
+    pub give_up_after: Option<Duration>,
     /// S3 bucket and key prefix for copies of the results; `None`: no copies.
     pub results: Option<(String, String)>,
     /// S3 service to use instead of Amazon's.
@@ -375,6 +381,7 @@ impl Options {
             file: Some(path.to_owned()),
             allow_folder: self.allow_folder,
             retry_source_secs: self.retry_source_secs.or(file.retry_source_secs),
+            give_up_after: self.give_up_after.or(file.give_up_after),
             allow_url: self.allow_url,
             server: self.server,
             recogniser: self.recogniser,
@@ -526,6 +533,11 @@ impl Options {
             imds: self.imds.as_deref().map(parse_imds).transpose()?,
             clock_rate: in_range("clock-rate", self.clock_rate.unwrap_or(1), 1, MAX_CLOCK_RATE)?,
             up_us: self.up_us,
+            give_up_after: self
+                .give_up_after
+                .as_deref()
+                .map(parse_give_up_after)
+                .transpose()?,
         })
     }
 }

@@ -66,3 +66,16 @@ fn a_file_fills_in_what_flags_leave_open() {
     let error = options().over_file(&path).unwrap_err().to_string();
     assert!(error.contains("line 2") && error.contains("slotz"), "{error}");
 }
+
+#[test]
+fn the_time_to_give_up_needs_a_unit_and_is_unset_by_default() {
+    assert_eq!(options().check().unwrap().give_up_after, None);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("agent.toml");
+    std::fs::write(&path, "give_up_after = '30m'").unwrap();
+    let config = options().over_file(&path).unwrap().check().unwrap();
+    assert_eq!(config.give_up_after, Some(Duration::from_secs(1_800)));
+    for text in ["", "30", "0s", "-1m", "5ms"] {
+        assert!(refused(|o| o.give_up_after = Some(text.into())).starts_with("--give-up-after:"));
+    }
+}

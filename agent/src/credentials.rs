@@ -59,6 +59,7 @@ pub async fn open(
             machine: config.name.clone(),
             identity,
         },
+        outlasts_refusals: config.give_up_after.is_some(),
         members: members.clone(),
         alarms: alarms.clone(),
     };
@@ -73,6 +74,9 @@ pub async fn open(
 struct Keeper {
     invitation: Option<PathBuf>,
     asks: WorkerClaims,
+    /// True if a refused invitation is tried again. An agent that ended and was restarted each time would never reach
+    /// its time to give up.
+    outlasts_refusals: bool,
     members: Members,
     alarms: Alarms,
 }
@@ -98,6 +102,11 @@ impl Keeper {
                 (Err(EnrolError::Unreached(why)), None) => {
                     self.alarms
                         .raise(TOPIC, "no server gives this machine a certificate yet", &why);
+                }
+                (Err(refused), None) if self.outlasts_refusals => {
+                    self.alarms
+                        .raise(TOPIC, "this machine's invitation is refused", &refused);
+                    sleep(PAUSE).await;
                 }
                 (Err(refused), None) => return Err(OpenError::Refused(refused)),
                 (Err(why), Some(damage)) => {

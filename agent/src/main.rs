@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
+use rebound_agent::agent::StartError;
 use rebound_agent::bench::{self, BenchArgs};
 use rebound_agent::config::{LogFormat, Options};
 use rebound_agent::recognise::siglip::install::{self, FetchArgs};
@@ -13,6 +14,8 @@ use tracing_subscriber::EnvFilter;
 
 /// Exit status for wrong arguments or settings.
 const USAGE: u8 = 2;
+/// Exit status after `--give-up-after` without a leader.
+const GAVE_UP: u8 = 12;
 
 /// The worker of Rebound: takes photos from the cluster, runs recognisers on them, and reports the results.
 #[derive(Parser)]
@@ -119,6 +122,10 @@ fn run(args: RunArgs) -> ExitCode {
     runtime.shutdown_background();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error @ StartError::GaveUp(_)) => {
+            error!(%error, "the agent gives up");
+            ExitCode::from(GAVE_UP)
+        }
         Err(error) => {
             error!(%error, "the agent cannot run");
             ExitCode::FAILURE

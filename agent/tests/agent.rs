@@ -10,6 +10,7 @@ use rebound_proto::v1;
 use rebound_proto::v1::Cause;
 use tempfile::TempDir;
 
+mod give_up;
 mod int8;
 mod recovery;
 

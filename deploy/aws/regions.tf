@@ -63,6 +63,8 @@ module "region" {
     invitation = local.has_servers ? "s3://${local.bucket}/boot/worker-invitation" : var.invitation
     photos     = jsonencode(["s3://${local.photos.bucket}/${local.photos.prefix}"])
     results    = var.results == null ? "" : jsonencode("s3://${var.results}")
+
+    give_up_minutes = var.give_up_minutes
   }))
 }
 

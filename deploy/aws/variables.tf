@@ -252,6 +252,19 @@ variable "disk_gib" {
   }
 }
 
+variable "give_up_minutes" {
+  description = "A bought worker powers off after this long without a leader, or without a running agent."
+  type        = number
+  default     = 30
+  nullable    = false
+
+  validation {
+    # A boot, and the replacement of the only server, must fit into it.
+    condition     = var.give_up_minutes >= 10 && var.give_up_minutes <= 10080 && floor(var.give_up_minutes) == var.give_up_minutes
+    error_message = "Write a whole number of minutes from 10 to 10080, for example 30."
+  }
+}
+
 variable "notices" {
   description = "Whether to make a queue in each region for EC2's notices. Without it, the cluster hears of interruptions only from the machines' agents."
   type        = bool

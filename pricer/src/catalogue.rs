@@ -21,6 +21,14 @@ const BASELINES: &str = include_str!("../data/baselines.csv");
 /// Assumed speed, in permille of each vCPU, of a burstable type that has used up its CPU credits and is missing from
 /// `baselines.csv`. It is the lowest baseline of any EC2 type.
 const LEAST_BASELINE: u32 = 50;
+/// The part of a machine's memory that is assumed to be left for its agent, in permille. The hypervisor and Linux keep
+/// the rest; Karpenter deducts the same.
+const USABLE_MEMORY: u64 = 925;
+/// The families from before the Nitro system, and the first Graviton. They are slow, and some cannot boot today's images.
+const OLD_FAMILIES: [&str; 24] = [
+    "a1", "c1", "c3", "c4", "d2", "f1", "g2", "g3", "g3s", "h1", "i2", "i3", "m1", "m2", "m3", "m4", "p2",
+    "p3", "r3", "r4", "t1", "t2", "x1", "x1e",
+];
 
 /// A processor architecture. Each needs its own machine image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -64,6 +72,10 @@ pub struct InstanceSpec {
     pub vcpu: u32,
     /// Memory of one machine, in MiB; may be 0 for bare metal.
     pub memory_mib: u32,
+    /// Memory that the machine's agent offers, in MiB: learnt from agents, or else assumed.
+    pub usable_mib: u32,
+    /// Whether the family is from before the Nitro system, or A1.
+    pub is_old: bool,
     /// Architecture of the processor.
     pub arch: Arch,
     /// Kind of hardware that the type's family has.
@@ -104,6 +116,8 @@ pub struct Catalogue {
     families: BTreeMap<String, Family>,
     types: BTreeMap<String, Exact>,
     baselines: BTreeMap<String, u32>,
+    /// The memory in MiB that agents have offered, by instance type.
+    pub(crate) offered: BTreeMap<String, u32>,
 }
 
 impl std::fmt::Debug for Family {
@@ -126,6 +140,7 @@ impl Catalogue {
     /// If a table is damaged; a test checks all of them.
     pub fn built_in() -> Result<Self, FileError> {
         Ok(Self {
+            offered: BTreeMap::new(),
             families: rows::<Family>("families.csv", FAMILIES)?
                 .into_iter()
                 .map(|row| (row.family.clone(), row))
@@ -165,9 +180,16 @@ impl Catalogue {
                 (vcpu, vcpu.saturating_mul(family.mib_per_vcpu), 0)
             }
         };
+        // Less than half comes from a setting of the image. Learning that would bar one type after the other.
+        let offered = self
+            .offered
+            .get(instance_type)
+            .filter(|mib| (memory_mib / 2 + 1..=memory_mib).contains(mib));
         Some(InstanceSpec {
             vcpu,
             memory_mib,
+            usable_mib: offered.map_or((u64::from(memory_mib) * USABLE_MEMORY / 1_000) as u32, |mib| *mib),
+            is_old: OLD_FAMILIES.contains(&family_name),
             arch: family.arch,
             kind: family.kind,
             gpus,
@@ -231,6 +253,7 @@ mod tests {
                 gpus,
                 metal: false,
                 baseline_permille,
+                ..all.spec(name).unwrap()
             };
             assert_eq!(all.spec(name), Some(spec), "{name}");
         }

@@ -12,6 +12,9 @@ use crate::pool::{is_zone_id, matches_pattern};
 use crate::throughput::Need;
 use crate::transfer::Unpriced;
 
+/// A type with less memory than this, in MiB, leaves too little beside the system and the agent.
+const MEMORY_LEAST: u32 = 2_048;
+
 /// Limits on which machines may be used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -35,6 +38,9 @@ pub struct Limits {
     /// Whether to refuse pools whose zone has a name (`us-east-1a`) instead of an id (`use1-az4`): the same name means
     /// different zones in different accounts.
     pub zone_ids_only: bool,
+    /// Patterns of the types that the buying policy names. They are [preferred](Self::prefers) like any other.
+    #[serde(skip)]
+    pub named: Vec<String>,
 }
 
 impl Default for Limits {
@@ -48,6 +54,7 @@ impl Default for Limits {
             vcpu_min: 1,
             vcpu_max: 96,
             zone_ids_only: false,
+            named: Vec::new(),
         }
     }
 }
@@ -89,6 +96,8 @@ pub enum Exclusion {
     ZoneName,
     /// The cost to transfer photos to the pool's region is unknown.
     Transfer(Unpriced),
+    /// The type is old or has little memory, nobody has named it, and others can run the recogniser.
+    OldOrSmall,
 }
 
 impl fmt::Display for Exclusion {
@@ -99,6 +108,7 @@ impl fmt::Display for Exclusion {
             Self::TypeNotWanted => f.write_str("type not wanted"),
             Self::TypeUnknown => f.write_str("type unknown"),
             Self::Arch(arch) => write!(f, "no image for {arch}"),
+            Self::OldOrSmall => f.write_str("old or small type"),
             Self::Metal => f.write_str("metal"),
             Self::Burstable => f.write_str("burstable"),
             Self::Unlimited => f.write_str("burstable, and may cost more than its price"),
@@ -185,6 +195,14 @@ impl Limits {
             return Err(Exclusion::Unlimited);
         }
         Ok(facts)
+    }
+
+    /// False for a type that is only a last resort: it is old or has little memory, and nobody has named it.
+    pub fn prefers(&self, instance_type: &str, catalogue: &Catalogue) -> bool {
+        let is_fit = |spec: InstanceSpec| !spec.is_old && spec.memory_mib >= MEMORY_LEAST;
+        let mut named = self.types.iter().chain(&self.named);
+        named.any(|pattern| matches_pattern(pattern, instance_type))
+            || catalogue.spec(instance_type).is_some_and(is_fit)
     }
 
     fn allow_spec(&self, spec: &InstanceSpec, need: &Need) -> Result<(), Exclusion> {

@@ -34,6 +34,12 @@ pub struct Experience {
     /// Launches of the last hour that got fewer machines than they asked for. Launches that the cloud refused are not
     /// included.
     pub partial_launches: BTreeMap<LaunchId, PartialLaunch>,
+    /// The least memory in MiB that recent agents of each instance type have offered.
+    pub memory: BTreeMap<String, u32>,
+    /// The generation of machine images that `memory` is about.
+    pub template: u32,
+    /// The instance types and patterns that the buying policy names.
+    pub named_types: Vec<String>,
 }
 
 /// A launch that got too few machines.
@@ -67,8 +73,20 @@ impl Experience {
             let totals = pools.entry(machine.pool.clone()).or_default();
             totals.ran += state.now().0.saturating_sub(machine.paid_to.0);
         }
+        let mut memory: BTreeMap<&String, u32> = BTreeMap::new();
+        for (machine, _, join) in state.recent_joins() {
+            let least = memory.entry(&machine.pool.instance_type).or_insert(u32::MAX);
+            *least = join.resources.memory_mib.min(*least);
+        }
+        let policy = state.control.get().policy;
         Experience {
             demand,
+            memory: memory
+                .into_iter()
+                .map(|(kind, mib)| (kind.clone(), mib))
+                .collect(),
+            template: policy.template,
+            named_types: policy.named_types().cloned().collect(),
             speeds: speeds.collect(),
             pools,
             partial_launches: partial_launches(state.launches.iter().rev(), state.now()),

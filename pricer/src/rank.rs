@@ -92,7 +92,7 @@ fn as_text<S: serde::Serializer>(pool: &Pool, serializer: S) -> Result<S::Ok, S:
 pub struct Ranking {
     /// Usable pools, cheapest first.
     pub rows: Vec<Row>,
-    /// Excluded pools, in the order in which they were passed in, each with the first reason to exclude it.
+    /// Excluded pools, each with the first reason to exclude it.
     pub excluded: Vec<(Pool, Exclusion)>,
 }
 
@@ -136,6 +136,13 @@ pub fn rank(
             Ok(row) => ranking.rows.push(row),
             Err(barred) => ranking.excluded.push((pool.clone(), barred)),
         }
+    }
+    let is_preferred = |row: &Row| limits.prefers(&row.pool.instance_type, market.catalogue);
+    if ranking.rows.iter().any(is_preferred) {
+        let others = ranking.rows.extract_if(.., |row| !is_preferred(row));
+        ranking
+            .excluded
+            .extend(others.map(|row| (row.pool, Exclusion::OldOrSmall)));
     }
     ranking
         .rows

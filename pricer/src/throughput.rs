@@ -49,7 +49,7 @@ impl Need {
     pub fn slots(&self, spec: &InstanceSpec) -> u32 {
         let machine = Resources {
             milli_cpu: spec.vcpu.saturating_mul(1_000),
-            memory_mib: spec.memory_mib,
+            memory_mib: spec.usable_mib,
             gpus: spec.gpus,
         };
         machine.fit_count(&self.slot)

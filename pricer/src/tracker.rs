@@ -65,6 +65,8 @@ pub struct MarketTracker {
     book: PriceBook,
     feed: Feed,
     catalogue: Catalogue,
+    /// The generation of machine images whose memory the catalogue has learnt.
+    template: u32,
     transfers: Transfers,
     needs: BTreeMap<String, Need>,
     risks: Risks,
@@ -89,6 +91,7 @@ impl MarketTracker {
             book,
             feed: Feed::new(),
             catalogue: Catalogue::built_in()?,
+            template: 0,
             transfers: Transfers::built_in()?,
             needs: BTreeMap::new(),
             risks: Risks::default(),
@@ -135,6 +138,11 @@ impl MarketTracker {
             // Ignore the error: only a speed of 0 µs is invalid, and a cluster never stores that speed.
             let _ = self.setup.throughputs.record(name, kind, 1, *us);
         }
+        self.setup.limits.named.clone_from(&experience.named_types);
+        if std::mem::replace(&mut self.template, experience.template) != experience.template {
+            self.catalogue.offered.clear();
+        }
+        self.catalogue.offered.extend(experience.memory.clone());
         let missing = self.missing(experience);
         for (pool, totals) in &experience.pools {
             let before = self.counted.insert(pool.clone(), *totals).unwrap_or_default();
@@ -304,7 +312,7 @@ impl MarketTracker {
         let facts = self.catalogue.spec(&row.pool.instance_type);
         let resources = facts.as_ref().map_or(Resources::default(), |facts| Resources {
             milli_cpu: facts.vcpu.saturating_mul(1_000),
-            memory_mib: facts.memory_mib,
+            memory_mib: facts.usable_mib,
             gpus: facts.gpus,
         });
         let points = match row.pool.market {
@@ -351,198 +359,4 @@ fn speed(row: &Row) -> Speed {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalogue::Arch;
-    use crate::experience::PartialLaunch;
-    use crate::zones::Zone;
-
-    #[test]
-    fn what_a_cluster_learnt_counts_once_and_for_more_than_files() {
-        let mut tracker = MarketTracker::new(MarketSetup::default()).unwrap();
-        let pool = crate::pool::spot("c5.large", "euw1-az1", &crate::pool::ZoneNames::new()).unwrap();
-        let totals = Totals {
-            started: 10,
-            lacked: 10,
-            taken: 5,
-            ran: 10 * 3_600 * SECOND,
-        };
-        let mut learnt = Experience {
-            demand: vec![("shelf-text".to_owned(), Resources::default())],
-            speeds: vec![("shelf-text".to_owned(), "c5.large".to_owned(), 400_000)],
-            pools: BTreeMap::from([(pool.clone(), totals)]),
-            partial_launches: BTreeMap::new(),
-        };
-        let now = Time(1_700_000_000_000_000);
-        let risk = |tracker: &MarketTracker| tracker.risks.of_pool(&pool, &Advice::default(), now);
-        let before = risk(&tracker);
-        tracker.ingest_experience(&learnt, now);
-        let first = risk(&tracker);
-        assert!(
-            first.interruptions_ppm_hour > 10 * before.interruptions_ppm_hour,
-            "{first:?}"
-        );
-        assert!(
-            first.launch_failures_ppm > 2 * before.launch_failures_ppm,
-            "{first:?}"
-        );
-        tracker.ingest_experience(&learnt, now);
-        assert_eq!(risk(&tracker), first, "heard again it is the same");
-        learnt.pools.get_mut(&pool).unwrap().taken += 1;
-        tracker.ingest_experience(&learnt, now);
-        assert_eq!(
-            risk(&tracker).own_interruptions,
-            first.own_interruptions + 1_000_000
-        );
-        let need = Need::new("shelf-text", SLOT_MIB);
-        let facts = Catalogue::built_in().unwrap().spec("c5.large").unwrap();
-        let speed = tracker
-            .setup
-            .throughputs
-            .speed(&need, "c5.large", &facts)
-            .unwrap();
-        assert_eq!((speed.us_per_photo, speed.cap()), (400_000, None));
-    }
-
-    #[test]
-    fn each_machine_that_a_launch_did_not_get_is_a_failure() {
-        let pool = |zone| crate::pool::spot("c5.large", zone, &crate::pool::ZoneNames::new()).unwrap();
-        let (dry, other) = (pool("euw1-az1"), pool("euw1-az2"));
-        let totals = |started, lacked| Totals {
-            started,
-            lacked,
-            ..Totals::default()
-        };
-        let launch = PartialLaunch {
-            pools: vec![dry.clone(), other.clone()],
-            missing: 20,
-        };
-        let mut learnt = Experience {
-            pools: BTreeMap::from([(dry.clone(), totals(0, 1)), (other.clone(), totals(20, 0))]),
-            partial_launches: BTreeMap::from([(LaunchId(7), launch)]),
-            ..Experience::default()
-        };
-        let now = Time(1_700_000_000_000_000);
-        let mut tracker = MarketTracker::new(MarketSetup::default()).unwrap();
-        tracker.ingest_experience(&learnt, now);
-        let risk = |tracker: &MarketTracker, pool| tracker.risks.of_pool(pool, &Advice::default(), now);
-        // Launches are in millionths.
-        assert_eq!(risk(&tracker, &dry).own_launches, 20_000_000);
-        assert!(risk(&tracker, &dry).launch_failures_ppm > 900_000);
-        assert!(
-            risk(&tracker, &other).launch_failures_ppm < 20_000,
-            "it gave all machines asked for"
-        );
-        learnt.pools.insert(dry.clone(), totals(0, 2));
-        tracker.ingest_experience(&learnt, now);
-        assert_eq!(
-            risk(&tracker, &dry).own_launches,
-            21_000_000,
-            "the same launch counts once"
-        );
-    }
-
-    #[test]
-    fn where_no_price_was_ever_heard_machines_are_to_be_had_on_demand() {
-        let mut listed = OnDemand::new(None);
-        for name in ["c5.large", "c7g.large"] {
-            let price = crate::on_demand::Listed::Price(MicroUsd(100_000));
-            listed.list("eu-west-1", name, price).unwrap();
-        }
-        let from = Time(1_700_000_000_000_000);
-        let place = |region: &str, zone: &str| Zone {
-            region: region.to_owned(),
-            zone_id: zone.to_owned(),
-            archs: [Arch::X86].into(),
-        };
-        let all = vec![place("eu-west-1", "euw1-az1"), place("eu-west-1", "euw1-az2")];
-        let known = MarketSetup {
-            on_demand: listed,
-            zones: Zones { all, from },
-            ..MarketSetup::default()
-        };
-        let mut tracker = MarketTracker::new(known).unwrap();
-        tracker.register_demand("shelf-text", &Resources::default());
-        let pools = |tracker: &MarketTracker, at: Time| -> Vec<String> {
-            let market = tracker.market(at);
-            let mut all: Vec<String> = market.pools.keys().map(crate::pool::text).collect();
-            all.sort();
-            all
-        };
-        let both = ["c5.large@euw1-az1/on-demand", "c5.large@euw1-az2/on-demand"];
-        assert_eq!(pools(&tracker, from), both);
-        assert!(
-            pools(&tracker, Time(from.0 - 1)).is_empty(),
-            "prices may yet come"
-        );
-        let pool = crate::pool::spot("c5.large", "euw1-az2", &crate::pool::ZoneNames::new()).unwrap();
-        let absurd = ReportedPrice {
-            pool,
-            at: from,
-            micros: 0,
-            line: 0,
-        };
-        tracker.ingest(std::slice::from_ref(&absurd), from);
-        assert_eq!(pools(&tracker, from), both, "what cannot be true was not heard");
-        let good = ReportedPrice {
-            micros: 30_000,
-            ..absurd
-        };
-        tracker.ingest(&[good], from);
-        let told = ["c5.large@euw1-az2/on-demand", "c5.large@euw1-az2/spot"];
-        assert_eq!(pools(&tracker, from), told, "EC2 says now what there is");
-    }
-
-    #[test]
-    fn gateways_that_photos_pass_are_paid_for() {
-        let ways = |nat: Nat, zone: &str| {
-            let mut listed = OnDemand::new(None);
-            let (pool, now) = (
-                crate::pool::spot("c5.large", zone, &crate::pool::ZoneNames::new()).unwrap(),
-                Time(1_700_000_000_000_000),
-            );
-            let price = crate::on_demand::Listed::Price(MicroUsd(100_000));
-            listed.list(&pool.region, "c5.large", price).unwrap();
-            let known = MarketSetup {
-                on_demand: listed,
-                nat,
-                ..MarketSetup::default()
-            };
-            let mut tracker = MarketTracker::new(known).unwrap();
-            tracker.register_demand("shelf-text", &Resources::default());
-            let told = ReportedPrice {
-                pool: pool.clone(),
-                at: now,
-                micros: 30_000,
-                line: 0,
-            };
-            tracker.ingest(&[told], now);
-            let market = tracker.market(now);
-            // A thousand photos of one MB are one GB.
-            let way = |from: &str| market.transfer_cost(from, &pool.region, 1_000).map(|usd| usd.0);
-            (market.pools.len(), way("us-east-1"), way(&pool.region))
-        };
-        assert_eq!(ways(Nat::None, "euw1-az1"), (2, Some(20_000), Some(0)));
-        assert_eq!(ways(Nat::Away, "euw1-az1"), (2, Some(68_000), Some(0)));
-        assert_eq!(ways(Nat::Always, "euw1-az1"), (2, Some(68_000), Some(48_000)));
-        // The price of NAT gateways in af-south-1 (`afs1`) is unknown. So no photos are sent there from other regions,
-        // and nothing is bought there if even local photos would pass through a gateway.
-        assert_eq!(ways(Nat::Away, "afs1-az1"), (2, None, Some(0)));
-        assert_eq!(ways(Nat::Always, "afs1-az1").0, 0);
-    }
-
-    #[test]
-    fn of_a_restless_price_the_newest_are_told() {
-        let point = |at| Point {
-            at: Time(at),
-            price: MicroUsd(at),
-        };
-        let points: Vec<Point> = (1..=1_000).map(|n| point(n * 1_000_000)).collect();
-        let all = recent_prices(&points, Time(2_000_000_000));
-        assert_eq!(
-            (all.len(), all[RECENT_PRICES_MAX - 1].1.0),
-            (RECENT_PRICES_MAX, 1_000_000_000)
-        );
-        assert_eq!(recent_prices(&points, Time(1)), [], "none of the future");
-    }
-}
+mod tests;

@@ -5555,6 +5555,9 @@ pub struct Policy {
     /// it is 15 % of what the machines cost for these photos. Needs cluster version 6.
     #[prost(uint64, optional, tag = "30")]
     pub minute_micro_usd: ::core::option::Option<u64>,
+    /// Patterns of old or small instance types that may be bought too, such as `m4.*`.
+    #[prost(string, repeated, tag = "31")]
+    pub allow_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What machines cost in addition to their own price, and when spot machines are free.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5861,6 +5864,51 @@ pub struct ScaleStatusReply {
     /// The environments that are outside their working hours.
     #[prost(message, repeated, tag = "41")]
     pub asleep: ::prost::alloc::vec::Vec<Asleep>,
+    /// The account's quotas that the cluster uses, or that hold photos up. Only the leader knows them.
+    #[prost(message, repeated, tag = "42")]
+    pub quotas: ::prost::alloc::vec::Vec<VcpuQuota>,
+    /// Absent: no quota holds photos up.
+    #[prost(message, optional, tag = "43")]
+    pub quota_delay: ::core::option::Option<QuotaDelay>,
+}
+/// How many vCPUs EC2 lets the account run in one region, market and class of instance types.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VcpuQuota {
+    #[prost(string, tag = "1")]
+    pub region: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub spot: bool,
+    /// Such as `standard`.
+    #[prost(string, tag = "3")]
+    pub class: ::prost::alloc::string::String,
+    /// The quota's code in AWS Service Quotas.
+    #[prost(string, tag = "4")]
+    pub code: ::prost::alloc::string::String,
+    /// vCPUs of the cluster's machines and open launches.
+    #[prost(uint32, tag = "5")]
+    pub used: u32,
+    /// vCPUs that the cluster may run: the quota less the account's other machines.
+    #[prost(uint32, tag = "6")]
+    pub allowed: u32,
+    /// `allowed` is an upper bound that follows from a refused launch.
+    #[prost(bool, tag = "7")]
+    pub refused: bool,
+    /// The value at which the quota would hold no photo up now; 0: it holds none up.
+    #[prost(uint32, tag = "8")]
+    pub wanted: u32,
+}
+/// What quotas cost in time.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaDelay {
+    /// Photos that have not ended.
+    #[prost(uint64, tag = "1")]
+    pub photos: u64,
+    /// Estimated time until they are done; absent: never, with the machines that the quotas allow.
+    #[prost(uint64, optional, tag = "2")]
+    pub done_in_us: ::core::option::Option<u64>,
+    /// The same without quotas.
+    #[prost(uint64, tag = "3")]
+    pub without_us: u64,
 }
 /// An environment that sleeps.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

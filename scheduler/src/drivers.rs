@@ -5,6 +5,7 @@ pub mod backups;
 pub mod cloud;
 pub mod credentials;
 pub mod files;
+pub mod memory;
 pub mod peers;
 pub mod receivers;
 pub mod recording;

@@ -485,7 +485,9 @@ impl Node {
         (self.learnt_at, self.open_visits) = (now, open_visits);
         self.wanted_of = state.jobs.unended_specs().collect();
         let mut wants: Vec<(String, Resources)> = Vec::new();
-        let specs = self.wanted_of.iter().filter_map(|spec| state.specs.get(*spec));
+        // The market lists the pools for a recogniser's first spec. A huge photo must not take them from the others.
+        let mut specs = Vec::from_iter(self.wanted_of.iter().filter_map(|spec| state.specs.get(*spec)));
+        specs.sort_by_key(|spec| (spec.resources.memory_mib, spec.resources.milli_cpu));
         let visits = state.active_visits(state.now()).into_iter();
         let expected = visits.map(|(_, name)| (name, Resources::default()));
         let before = self.experience.borrow().demand.clone();
@@ -493,7 +495,11 @@ impl Node {
             let known = before.iter().find(|(known, _)| known == name);
             (name, known.map_or_else(Resources::default, |(_, slot)| *slot))
         }));
-        for (name, resources) in specs.map(|spec| (spec.name(), spec.resources)).chain(expected) {
+        for (name, resources) in specs
+            .iter()
+            .map(|spec| (spec.name(), spec.resources))
+            .chain(expected)
+        {
             if !wants.iter().any(|(known, _)| known == name) && wants.len() < RECOGNISERS_MAX {
                 wants.push((name.to_owned(), resources));
             }

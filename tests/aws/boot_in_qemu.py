@@ -70,6 +70,7 @@ SECOND_BOOT = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
 patiently rebound-admin operator ping
 rebound-admin job list -o json | grep -q grocery81 && passed the server has its data after a reboot
+patiently systemctl is-active rebound-watch && passed the worker is watched after a reboot
 grep -q "server stopped" /srv/log-stream && passed the log is in CloudWatch to its last line
 """
 
@@ -108,7 +109,7 @@ def user_data(archive: Path) -> str:
     release["sha256"] = hashlib.sha256(archive.read_bytes()).hexdigest()
     server = rendered("server.sh", **release, volume=VOLUME, config=SETTINGS, log_group="servers", cluster="shelves")
     places = {"servers": json.dumps(["127.0.0.1:7401"]), "photos": json.dumps(["s3://photos/"]), "results": ""}
-    worker = rendered("worker.sh", **release, **places, invitation="s3://home/token")
+    worker = rendered("worker.sh", **release, **places, invitation="s3://home/token", give_up_minutes="30")
     parts = MIMEMultipart()
     for script in (server, STEPS + INVITE, worker, STEPS + FIRST_BOOT):
         parts.attach(MIMEText(script, "x-shellscript"))

@@ -1,7 +1,8 @@
 """Stands in for systemd on the machines of guest.py. It runs services as their units say, but without their sandbox.
 
-It knows daemon-reload, default, enable [--now], start, stop, restart and is-active. Units other than services, such as
-timers, are accepted and never run. Services write to the machine's console.
+It knows daemon-reload, default, enable [--now], start, stop, restart, is-active, and show for MainPID and
+ExecMainStatus. Units other than services, such as timers, are accepted and never run.
+Services write to the machine's console.
 """
 
 import contextlib
@@ -59,7 +60,10 @@ def supervise(unit: str, settings: dict[str, list[str]]) -> None:
         who = pwd.getpwnam("root") if line.startswith(("+", "-+")) else user
         words = shlex.split(line.lstrip("+-"))
         running.append(subprocess.Popen(words, env=environ, user=who.pw_uid, group=who.pw_gid, extra_groups=[]))
+        (RUN / f"{unit}.MainPID").write_text(str(running[-1].pid))
         code = running[-1].wait()
+        (RUN / f"{unit}.ExecMainStatus").write_text(str(abs(code)))
+        (RUN / f"{unit}.MainPID").write_text("0")
         return 0 if line.startswith("-") else code
 
     signal.signal(signal.SIGTERM, stop)
@@ -105,10 +109,13 @@ def stop(unit: str) -> None:
 
 def main(arguments: list[str]) -> int:
     verb, *names = (word for word in arguments if not word.startswith("-"))
-    assert verb in ("daemon-reload", "default", "enable", "is-active", "restart", "start", "stop"), arguments
+    assert verb in ("daemon-reload", "default", "enable", "is-active", "restart", "show", "start", "stop"), arguments
     ENABLED.mkdir(parents=True, exist_ok=True)
     units = os.listdir(ENABLED) if verb == "default" else [one if "." in one else f"{one}.service" for one in names]
     for unit in units:
+        if verb == "show":
+            (file,) = [RUN / f"{unit}.{word.partition('=')[2]}" for word in arguments if word.startswith("--property=")]
+            print(file.read_text() if file.exists() else 0)
         if verb == "enable":
             (ENABLED / unit).touch()
         if verb in ("stop", "restart"):

@@ -118,7 +118,6 @@ def first_report(world):
         run(tunnel, *[] if (world.folder / ".config/rebound").exists() else [login], policy)
         world.rebound(*SMALL)
         run(*upload)
-        world.until("the visit is there", lambda: "monday" in world.rebound("visit", "list"))
         print(run(report)[-1500:])
     made = world.json("report", "monday")
     assert made["actions"] and "S0001" in made["store"]["name"], made

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.world
 
 PROGRAM = b'#!/bin/sh\n[ "$1" = config ] || { echo "started with $*"; exec sleep infinity; }\n'
 WORKER = {"servers": '["10.0.0.5:7401"]', "photos": '["s3://photos/"]', "results": "", "invitation": ""}
+WORKER |= {"give_up_minutes": "30"}
 
 
 @pytest.fixture(scope="module")
@@ -78,4 +79,4 @@ def test_a_volume_is_formatted_only_while_it_is_blank(world, release):
     second.terminate()
     third = boot(world, script, "rebound: the boot has failed")
     assert f"the file system on {volume} is damaged" in third.log()
-    world.until("the machine shuts down", lambda: not third.is_up())
+    world.until("the machine plans its end", lambda: "shutdown -h +10" in third.log())

@@ -28,6 +28,7 @@ mod reference;
 mod rejoin;
 mod relay;
 mod rendered;
+mod report_watch;
 mod secure;
 mod snapshots;
 mod stale;

@@ -35,23 +35,19 @@ fn services_are_shut_in() {
 }
 
 #[test]
-fn no_worker_ends_its_own_machine() {
+fn the_end_of_an_agent_does_not_end_its_machine() {
     // If EC2 takes a spot machine back within its first hour, that hour is free. If the machine shuts itself down, EC2
-    // charges for it. So no script on a worker may shut its machine down.
-    for file in [
-        "deploy/aws/user-data/worker.sh",
-        "deploy/systemd/rebound-agent.service",
+    // charges for it. An agent ends after a notice, so its unit must leave the machine running.
+    let text =
+        fs::read_to_string(tree::root().join("deploy/systemd/rebound-agent.service")).expect("it is there");
+    for way in [
+        "poweroff",
+        "shutdown",
+        "halt",
+        "reboot",
+        "SuccessAction",
+        "FailureAction",
     ] {
-        let text = fs::read_to_string(tree::root().join(file)).expect("it is there");
-        for way in [
-            "poweroff",
-            "shutdown",
-            "halt",
-            "reboot",
-            "SuccessAction",
-            "FailureAction",
-        ] {
-            assert!(!text.contains(way), "{file}: {way}");
-        }
+        assert!(!text.contains(way), "{way}");
     }
 }

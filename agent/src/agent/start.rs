@@ -34,7 +34,7 @@ use crate::spool::SpoolError;
 /// AWS region in which buckets are assumed to be if `--pool` does not name the machine's region.
 const S3_HOME: &str = "us-east-1";
 
-/// Why the agent cannot start.
+/// Why the agent cannot start, or has given up.
 #[derive(Debug, Error)]
 pub enum StartError {
     /// The data directory cannot be created or locked.
@@ -68,6 +68,9 @@ pub enum StartError {
     /// The download of photos cannot be set up.
     #[error(transparent)]
     Web(#[from] WebError),
+    /// No leader was heard for the time of `--give-up-after`.
+    #[error("no contact to a leader for {0:?}, the limit of --give-up-after")]
+    GaveUp(Duration),
     /// Another call to the operating system failed.
     #[error("{what}: {error}")]
     System {

@@ -1,6 +1,7 @@
 //! Checks and parses single settings.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use rebound_aws::s3;
@@ -106,6 +107,19 @@ pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
             "{text:?} is not the address of an S3 service; give a URL, for example http://127.0.0.1:5000"
         );
         wrong("s3-endpoint", problem)
+    })
+}
+
+pub(super) fn parse_give_up_after(text: &str) -> Result<Duration, ConfigError> {
+    let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
+    let time = units.into_iter().find_map(|(unit, seconds)| {
+        let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
+        Some(Duration::from_secs(seconds) * count)
+    });
+    time.filter(|time| !time.is_zero()).ok_or_else(|| {
+        let problem =
+            format!("{text:?} is not a time; give a whole number above 0 with s, m, h or d, such as 30m");
+        wrong("give-up-after", problem)
     })
 }
 

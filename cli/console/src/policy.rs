@@ -85,6 +85,8 @@ struct File {
     spares: Option<SparesTable>,
     minute_usd: Option<f64>,
     #[serde(default)]
+    allow_types: Vec<String>,
+    #[serde(default)]
     billing: BillingTable,
 }
 
@@ -542,6 +544,7 @@ impl File {
         own.environments.sort_by(|a, b| a.name.cmp(&b.name));
         own.spares = self.spares.as_ref().map(SparesTable::to_core).transpose()?;
         own.billing = self.billing.to_core(own.billing)?;
+        own.allow_types.clone_from(&self.allow_types);
         own.minute = minute("minute_usd", self.minute_usd)?;
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! `rebound scale`: the machines that the cluster buys, the reasons for them, and what holds purchases up.
 
 use clap::Subcommand;
-use rebound_api::fleet::{FleetView, QuarterView, UncappedView};
+use rebound_api::fleet::{FleetView, QuarterView, QuotaDelayView, UncappedView, VcpuQuotaView};
 use rebound_api::rolls::SizeView;
 use rebound_console::context::{Context, Stale};
 use rebound_console::exit::{Exit, Failure};
@@ -65,6 +65,31 @@ fn uncapped_words(one: &UncappedView) -> String {
         counted(one.instances, "machine"),
         one.vcpus,
         one.usd_per_hour
+    )
+}
+
+fn quota_words(one: &VcpuQuotaView) -> String {
+    let bound = if one.refused { "at most " } else { "" };
+    let mut words = format!(
+        "{} of {bound}{} vCPUs: {}, {}, {} types",
+        one.used, one.allowed, one.region, one.market, one.class
+    );
+    words.extend(
+        one.raise
+            .iter()
+            .map(|command| format!("; raise it with `{command}`")),
+    );
+    words
+}
+
+fn delay_words(delay: &QuotaDelayView) -> String {
+    let takes = delay
+        .done_in_us
+        .map_or("for ever".to_owned(), |us| format!("about {}", duration(us)));
+    format!(
+        "{} will take {takes}; without quotas, about {}",
+        counted(delay.photos, "photo"),
+        duration(delay.without_us)
     )
 }
 
@@ -191,6 +216,12 @@ fn status(ctx: &mut Context, reply: &ScaleStatusReply) -> Result<(), Failure> {
         }
         if let Some(lifted) = &shown.without_caps {
             row("without caps", uncapped_words(lifted));
+        }
+        for quota in &shown.quotas {
+            row("quota", quota_words(quota));
+        }
+        if let Some(delay) = &shown.quota_delay {
+            row("held up", delay_words(delay));
         }
         row(
             "machines",

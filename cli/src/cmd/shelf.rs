@@ -34,7 +34,8 @@ pub struct ReportArgs {
     /// Show this revision instead of the newest one
     #[arg(long, value_name = "N")]
     revision: Option<u64>,
-    /// Show the report after each change until the visit is closed and all its photos are read
+    /// Show the report after each change until the visit is closed and all its photos are read; waits for a visit that
+    /// does not exist yet
     #[arg(long, conflicts_with = "revision")]
     watch: bool,
     /// Make the next revision now, with the newest catalogue and answers. The visit's results must still exist
@@ -69,6 +70,7 @@ pub enum WebhookCommand {
 pub async fn report(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure> {
     let client = ctx.client();
     let mut shown = None;
+    let mut is_waiting = false;
     let request = v1::ReportRequest {
         visit: args.visit.clone(),
         revision: args.revision.unwrap_or(0),
@@ -76,7 +78,23 @@ pub async fn report(ctx: &mut Context, args: ReportArgs) -> Result<Exit, Failure
         ..Default::default()
     };
     loop {
-        let reply = client.report_with(request.clone()).await?;
+        let reply = match client.report_with(request.clone()).await.map_err(Failure::from) {
+            Err(failure)
+                if failure.exit == Exit::NotFound && args.watch && !args.refresh && shown.is_none() =>
+            {
+                if !is_waiting {
+                    let note = format!(
+                        "There is no visit {} yet. Waiting for it; Ctrl-C stops.",
+                        args.visit
+                    );
+                    ctx.out.note(&clean(&note));
+                    is_waiting = true;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            reply => reply?,
+        };
         if shown.as_ref() != Some(&reply.report) {
             show(ctx, &args, &reply).await?;
             if reply.revision == 0 {

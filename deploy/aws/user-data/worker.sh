@@ -4,8 +4,48 @@
 # fills in each name in braces.
 set -euo pipefail
 export AWS_DEFAULT_REGION='${region}' AWS_MAX_ATTEMPTS=10
-trap '[ $? = 0 ] || echo "rebound: the boot has failed, so this machine will not join"' EXIT
+
+# EC2 terminates a worker that has shut down. Until then, its console shows what failed.
+trap '[ $? = 0 ] || { echo "rebound: the boot has failed; this machine ends in 5 minutes"; shutdown -h +5; }' EXIT
 mkdir -p /etc/rebound /etc/systemd/system/rebound-agent.service.d
+
+# Without a leader, nobody else would end this machine. The watch comes first, since the boot may hang. It is a
+# service, so it also runs when a stopped spare starts again. An agent that ends after a spot notice does not end the
+# machine at once: a first hour is free only if EC2 ends it.
+cat >/etc/rebound/watch <<'END'
+agent() { systemctl show --value --property="$1" rebound-agent || echo 0; }
+why="the agent does not keep running"
+lost=0 before=0
+while [ "$lost" -lt ${give_up_minutes} ]; do
+  sleep 60
+  pid=$(agent MainPID)
+  if [ "$pid" = 0 ] && [ "$(agent ExecMainStatus)" = 12 ]; then
+    why="the agent has reached no leader"
+    break
+  fi
+  # The count never goes back: each crash also restarts the agent's own wait for a leader.
+  if [ "$pid" = 0 ] || [ "$pid" != "$before" ]; then lost=$((lost + 1)); fi
+  before=$pid
+done
+echo "rebound: $why, so this machine ends"
+shutdown -h now
+END
+cat >/etc/systemd/system/rebound-watch.service <<'END'
+[Unit]
+Description=Powers off a bought worker that cannot work
+[Service]
+ExecStart=/bin/bash /etc/rebound/watch
+Restart=on-failure
+StandardOutput=journal+console
+[Install]
+WantedBy=multi-user.target
+END
+cat >/etc/systemd/system/rebound-agent.service.d/bought.conf <<'END'
+[Service]
+Environment=REBOUND_GIVE_UP_AFTER=${give_up_minutes}m
+RestartPreventExitStatus=12
+END
+systemctl enable --now rebound-watch
 
 # The invitation has the servers' addresses and the fingerprint of their authority. Fetch it beside the release.
 invitation='${invitation}'

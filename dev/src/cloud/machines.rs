@@ -262,7 +262,7 @@ impl LocalCloud {
             ("--pool", place),
             ("--imds", imds),
             ("--milli-cpu", facts.vcpu.saturating_mul(1_000).to_string()),
-            ("--memory-mib", facts.memory_mib.to_string()),
+            ("--memory-mib", facts.usable_mib.to_string()),
             ("--gpus", facts.gpus.to_string()),
             (
                 "--noop-us",

@@ -1,7 +1,8 @@
 //! The machines that the cluster buys, and the forecast of its load.
 
+use rebound_core::plan::quota::raise_command;
 use rebound_core::types::MicroUsd;
-use rebound_proto::v1::{Asleep, ForecastReply, Lifted, Machine, ScaleStatusReply};
+use rebound_proto::v1::{Asleep, ForecastReply, Lifted, Machine, ScaleStatusReply, VcpuQuota};
 use serde::Serialize;
 
 use crate::policy::{DryRunTotalsView, mode_name};
@@ -18,6 +19,8 @@ pub struct FleetView {
     pub brake: Option<String>,
     pub short: Option<ShortfallView>,
     pub without_caps: Option<UncappedView>,
+    pub quotas: Vec<VcpuQuotaView>,
+    pub quota_delay: Option<QuotaDelayView>,
     pub instances: u64,
     pub instances_max: u32,
     pub vcpus: u64,
@@ -53,6 +56,12 @@ impl From<&ScaleStatusReply> for FleetView {
         FleetView {
             short,
             without_caps: reply.lifted.as_ref().map(UncappedView::of),
+            quotas: reply.quotas.iter().map(VcpuQuotaView::from).collect(),
+            quota_delay: reply.quota_delay.map(|delay| QuotaDelayView {
+                photos: delay.photos,
+                done_in_us: delay.done_in_us,
+                without_us: delay.without_us,
+            }),
             mode: mode_name(reply),
             policy_since: reply.since,
             frozen,
@@ -80,6 +89,43 @@ impl From<&ScaleStatusReply> for FleetView {
             machines: reply.machines.iter().map(|one| machine(reply, one)).collect(),
         }
     }
+}
+
+/// A quota of the account, in vCPUs.
+#[derive(Debug, Serialize)]
+pub struct VcpuQuotaView {
+    pub region: String,
+    pub market: &'static str,
+    pub class: String,
+    pub used: u32,
+    pub allowed: u32,
+    /// `allowed` is an upper bound that follows from a refused launch.
+    pub refused: bool,
+    /// The command that raises the quota, if it holds photos up.
+    pub raise: Option<String>,
+}
+
+impl From<&VcpuQuota> for VcpuQuotaView {
+    fn from(quota: &VcpuQuota) -> Self {
+        VcpuQuotaView {
+            region: clean(&quota.region),
+            market: if quota.spot { "spot" } else { "on-demand" },
+            class: clean(&quota.class),
+            used: quota.used,
+            allowed: quota.allowed,
+            refused: quota.refused,
+            raise: (quota.wanted > 0)
+                .then(|| clean(&raise_command(&quota.region, &quota.code, quota.wanted))),
+        }
+    }
+}
+
+/// How long the photos will take with the account's quotas (`None`: for ever), and without them.
+#[derive(Debug, Serialize)]
+pub struct QuotaDelayView {
+    pub photos: u64,
+    pub done_in_us: Option<u64>,
+    pub without_us: u64,
 }
 
 /// An environment that sleeps.

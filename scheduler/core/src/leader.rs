@@ -28,7 +28,7 @@ use std::time::Duration;
 use crate::command::Spec;
 use crate::event::{Event, Fact};
 use crate::limits::{CLOCK_OFF_MAX, CLOCK_SLEW_DIVISOR, SCALING_ROUND_EVERY, WORKER_HEARTBEAT};
-use crate::plan::fleet::{Fleet, Forecast, Unit};
+use crate::plan::fleet::{Fleet, Forecast, MinuteCounts, Unit};
 use crate::plan::market::MarketView;
 use crate::plan::observation::Demand;
 use crate::policy::{Foresight, Mode};
@@ -341,6 +341,22 @@ impl Leader {
         !self.ready || elapsed.saturating_sub(self.ready_at) <= settings.lease + settings.grace
     }
 
+    /// The state's [`fleet`], with what only this leader knows of the cloud's refusals and quotas.
+    pub(crate) fn fleet(
+        &self,
+        state: &State,
+        now: Time,
+        clock_rate: u64,
+        done: Vec<MinuteCounts>,
+    ) -> Option<Fleet> {
+        let mut fleet = fleet(state, now, &self.market, clock_rate, done, |worker| {
+            self.paces.get(&worker)
+        })?;
+        self.calls.families.close(now, &mut fleet);
+        fleet.quotas = self.calls.quotas.view(now, state, &self.market.quotas);
+        Some(fleet)
+    }
+
     /// The buying policy's input: a view of machines and spending. `None` if the policy is off, if no decision about
     /// machines is due, or if the last decision is not applied yet. `running`: µs since this server started.
     pub fn request_round(&mut self, state: &State, now: Now, running: u64, clock_rate: u64) -> Option<Fleet> {
@@ -357,10 +373,8 @@ impl Leader {
         // start and end on time.
         let now = self.clock.peek(now).max(state.now());
         let done = self.recent_done.past_minutes(now);
-        let mut fleet = fleet(state, now, &self.market, clock_rate, done, |worker| {
-            self.paces.get(&worker)
-        })?;
-        self.calls.quotas.close(now, &mut fleet);
+        self.calls.quotas.refresh(now, state);
+        let mut fleet = self.fleet(state, now, clock_rate, done)?;
         let steady = self
             .recent_arrivals
             .steady(now)

@@ -15,6 +15,7 @@ pub(crate) mod fleet;
 pub(crate) mod market;
 pub(crate) mod observation;
 pub(crate) mod place;
+pub mod quota;
 mod reassign;
 
 /// Limits of the placement of tasks on workers.

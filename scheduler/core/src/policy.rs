@@ -262,6 +262,9 @@ pub struct BuyingPolicy {
     /// count. `None` means 15 % of what the machines cost for these photos. An environment's rule or a job can set its
     /// own value.
     pub minute: Option<MicroUsd>,
+    /// Patterns of old or small instance types that may be bought too, such as `m4.*`.
+    #[serde(default)]
+    pub allow_types: Vec<String>,
 }
 
 impl Default for BuyingPolicy {
@@ -315,6 +318,7 @@ impl Default for BuyingPolicy {
             spares: None,
             billing: bill::EC2,
             minute: None,
+            allow_types: Vec::new(),
         }
     }
 }
@@ -329,6 +333,13 @@ impl BuyingPolicy {
     /// environment.
     pub fn has_minutes(&self) -> bool {
         self.minute.is_some() || self.environments.iter().any(|rule| rule.minute.is_some())
+    }
+
+    /// The instance types and patterns that the policy names anywhere. These may be bought even if they are old or small.
+    pub fn named_types(&self) -> impl Iterator<Item = &String> {
+        let scheduled = self.schedules.iter().flat_map(|one| &one.types);
+        let paid = self.commitments.iter().map(|one| &one.instance_type);
+        self.allow_types.iter().chain(scheduled).chain(paid)
     }
 
     /// Time in µs from starting a stopped machine until it takes work: `measured` if known, else the configured time.

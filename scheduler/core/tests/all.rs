@@ -28,4 +28,5 @@ mod spares;
 mod stage;
 mod tenants;
 mod thrift;
+mod unfit;
 mod visits;

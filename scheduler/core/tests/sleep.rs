@@ -127,10 +127,7 @@ fn nothing_is_kept_ready_at_night_unless_another_environment_works() {
         (wanted(&run), due(&run, job)),
         (1, Some(Time(EVENING.0 + MINUTE)))
     );
-    assert!(
-        postcard::to_allocvec(&seen(&run)).is_ok(),
-        "a flight can record it"
-    );
+    assert_eq!(seen(&run).control.policy.environments[0].hours, None);
 
     run.environment = "others";
     submit(&mut run, Deadline::None);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
+use rebound_core::plan::quota::VcpuQuota;
 use rebound_core::types::Time;
 use rebound_pricer::eligible::Limits;
 use rebound_pricer::health::ReportedPrice;
@@ -56,6 +57,8 @@ pub enum RequestBody {
     Call(CloudCall),
     /// Return spot prices that changed after `since`, and the prices in force at `since`.
     Prices { since: Time },
+    /// Return the account's quotas of vCPUs.
+    Quotas,
     /// Return what a machine has written to its console.
     Console { region: String, machine: String },
     /// List the whole account, and these images whoever owns them.
@@ -131,6 +134,8 @@ pub enum ReplyBody {
     Done(CloudOutcome),
     /// The spot prices, or an error message that says why there are none.
     Prices(Result<Vec<ReportedPrice>, String>),
+    /// The quotas that could be read, and why the others could not.
+    Quotas(Vec<Result<VcpuQuota, String>>),
     /// The text of a console, or why there is none.
     Console(Result<String, String>),
     /// What the account holds.

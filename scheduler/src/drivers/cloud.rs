@@ -1,6 +1,7 @@
 //! The interface between a server and its cloud: calls for machines, spot prices, and the bill.
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
+use rebound_core::plan::quota::VcpuQuota;
 use rebound_core::types::Time;
 use rebound_ec2::inventory::{Images, Listing};
 use rebound_ec2::roll::{RollCall, RollReply};
@@ -27,6 +28,11 @@ pub trait Cloud: Send + Sync + 'static {
     ///
     /// An error message that says why prices are unavailable.
     async fn prices(&self, since: Time) -> Result<Vec<ReportedPrice>, String>;
+
+    /// The account's quotas that could be read, and why the others could not. Empty if the cloud has no account.
+    async fn quotas(&self) -> Vec<Result<VcpuQuota, String>> {
+        Vec::new()
+    }
 
     /// What the account holds in all its regions, and these images whoever owns them. Empty if the cloud has no account.
     ///

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use rebound_core::leader::recording::{FORMAT, Record};
 use rebound_core::plan::MarketView;
+use rebound_core::records::table;
 
 mod recorder;
 
@@ -59,7 +60,7 @@ impl<W: Write> Writer<W> {
         if let Record::Round(look) = &mut record {
             look.pack(&mut self.market);
         }
-        let bytes = encode(&record).map_err(io::Error::other)?;
+        let bytes = encode(&record);
         let length = u32::try_from(bytes.len())
             .ok()
             .filter(|length| *length <= ENTRY_BYTES_MAX);
@@ -69,14 +70,23 @@ impl<W: Write> Writer<W> {
     }
 }
 
-fn encode(record: &Record) -> postcard::Result<Vec<u8>> {
-    match record {
-        Record::Round(look) => postcard::to_allocvec(&(record, &look.fleet.urgency, &look.fleet.expected)),
-        _ => postcard::to_allocvec(record),
-    }
+/// Encodes like a stored record, so that added fields are kept. The file's head has the format, so that byte is cut off.
+fn encode(record: &Record) -> Vec<u8> {
+    let mut bytes = match record {
+        Record::Round(look) => table::encode(&(record, &look.fleet.urgency, &look.fleet.expected)),
+        _ => table::encode(record),
+    };
+    bytes.split_off(1)
 }
 
 fn decode(bytes: &[u8]) -> postcard::Result<Record> {
+    if let Ok((Record::Round(mut look), urgency, expected)) =
+        table::decode(&[&[table::RECORD_FORMAT], bytes].concat())
+    {
+        (look.fleet.urgency, look.fleet.expected) = (urgency, expected);
+        return Ok(Record::Round(look));
+    }
+    // Older builds wrote fewer parts, and newer ones may add fields that this one does not know.
     let (mut noted, rest) = postcard::take_from_bytes(bytes)?;
     if let Record::Round(look) = &mut noted
         && !rest.is_empty()
@@ -255,8 +265,32 @@ mod tests {
         assert_eq!(read(&written(&hasty, true)).unwrap(), hasty);
         let older = postcard::to_allocvec(&hasty[0]).unwrap();
         assert_eq!(decode(&older).unwrap(), look(1));
-        let by_older_builds: Record = postcard::from_bytes(&encode(&hasty[0]).unwrap()).unwrap();
+        let by_older_builds: Record = postcard::from_bytes(&encode(&hasty[0])).unwrap();
         assert_eq!(by_older_builds, look(1));
+    }
+
+    #[test]
+    fn a_decision_keeps_the_fields_that_later_versions_have_added() {
+        use rebound_core::plan::quota::{QuotaId, VcpuQuota};
+        let mut fleet = Fleet::default();
+        fleet
+            .quotas
+            .extend(QuotaId::all("eu-west-1").map(|id| VcpuQuota::new(id, 5, 2)));
+        fleet
+            .control
+            .policy
+            .environments
+            .push(rebound_core::policy::EnvRule {
+                waits: true,
+                ..Default::default()
+            });
+        let all = [Record::Round(Box::new(ScalingRound::new(
+            1,
+            Time(1),
+            fleet,
+            Scale::default(),
+        )))];
+        assert_eq!(read(&written(&all, true)).unwrap(), all);
     }
 
     #[test]

@@ -21,6 +21,7 @@ use crate::telemetry;
 
 pub mod files;
 pub mod price_list;
+mod quotas;
 
 pub use files::{FilesError, check, load};
 
@@ -83,6 +84,7 @@ impl MarketWatcher {
         mut experience: watch::Receiver<Experience>,
         tell: mpsc::UnboundedSender<Control>,
     ) {
+        let mut quotas = quotas::watch(self.cloud.clone()).await;
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut fails = Reminder::default();
@@ -92,6 +94,7 @@ impl MarketWatcher {
                     self.poll_prices(&mut fails).await;
                     self.poll_bill(&tell).await;
                 }
+                Ok(()) = quotas.changed() => {}
                 changed = experience.changed() => if changed.is_err() { return },
                 Ok(()) = self.on_demand.changed() => {
                     self.tracker.set_on_demand(self.on_demand.borrow_and_update().clone());
@@ -101,8 +104,9 @@ impl MarketWatcher {
             self.log_health(now);
             let learnt = experience.borrow_and_update().clone();
             self.tracker.ingest_experience(&learnt, now);
-            let market = Arc::new(self.tracker.market(now));
-            if tell.send(Input::Market(market).into()).is_err() {
+            let mut market = self.tracker.market(now);
+            market.quotas.clone_from(&quotas.borrow_and_update());
+            if tell.send(Input::Market(Arc::new(market)).into()).is_err() {
                 return;
             }
         }

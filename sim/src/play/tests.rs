@@ -10,6 +10,7 @@ use rebound_pricer::pool::on_demand;
 use super::*;
 
 mod nights;
+mod quota;
 mod trickle;
 
 const MINUTE: u64 = 60 * SECOND;

@@ -79,6 +79,7 @@ pub fn fields(policy: &BuyingPolicy) -> Vec<(String, String)> {
         spares,
         billing,
         minute,
+        allow_types,
     } = policy;
     let mut all = Fields::default();
     all.add("mode", format!("{mode:?}").to_lowercase());
@@ -100,6 +101,7 @@ pub fn fields(policy: &BuyingPolicy) -> Vec<(String, String)> {
     all.add("week_zone", week_zone);
     all.add("photo_kb", photo_kb);
     all.percent("away_saving_percent", *away_saving);
+    all.list("allow_types", allow_types.iter());
     all.list("minute_usd", minute.map(MicroUsd::dollars));
     all.list(
         "escape",

@@ -120,6 +120,26 @@ pub fn status(view: &FleetView) -> v1::ScaleStatusReply {
         }),
         would: view.dry_run.as_ref().map(dry_run),
         server_size: None,
+        quotas: view
+            .quotas
+            .quotas
+            .iter()
+            .map(|(quota, wanted)| v1::VcpuQuota {
+                region: quota.id.region.clone(),
+                spot: quota.id.market == crate::types::Market::Spot,
+                class: quota.id.class.name().to_owned(),
+                code: quota.id.code().to_owned(),
+                used: quota.used,
+                allowed: quota.allowed,
+                refused: quota.refused,
+                wanted: wanted.unwrap_or(0),
+            })
+            .collect(),
+        quota_delay: view.quotas.delay.map(|delay| v1::QuotaDelay {
+            photos: delay.photos,
+            done_in_us: delay.done_in,
+            without_us: delay.without,
+        }),
         asleep: view
             .asleep
             .iter()
@@ -165,6 +185,7 @@ pub fn describe_shortage(why: ShortageCause) -> String {
         ShortageCause::NoPool => "no pool with an on-demand price could do it: see `rebound market prices`, and on EC2 `rebound cloud check`"
             .to_owned(),
         ShortageCause::AllClosed => "every pool is dry, banned, or too dear".to_owned(),
+        ShortageCause::Capped(Capped::Quota) => "the account's quota of vCPUs is used up".to_owned(),
         ShortageCause::Capped(cap) => format!("the cap {}", cap_name(cap)),
         ShortageCause::Schedule => "a schedule wants other types than those that are to be had".to_owned(),
     }
@@ -332,7 +353,7 @@ pub fn escape_name(escape: Escape) -> &'static str {
     }
 }
 
-/// The name of the policy's field that limited a purchase of machines.
+/// The name of the policy's field that limited a purchase of machines, or `quota` for the account's.
 pub fn cap_name(cap: Capped) -> &'static str {
     match cap {
         Capped::Schedule => "schedule.at_most",
@@ -342,6 +363,7 @@ pub fn cap_name(cap: Capped) -> &'static str {
         Capped::Day => "caps.day",
         Capped::Environment => "environment.day_usd",
         Capped::Canary => "brakes.canary",
+        Capped::Quota => "quota",
     }
 }
 
@@ -362,6 +384,7 @@ pub fn describe_not_chosen(why: NotChosen) -> &'static str {
         }
         NotChosen::Schedule => "a schedule wants other types",
         NotChosen::TooLarge => "larger than what is left to do asks for",
+        NotChosen::Quota => "the account's quota of vCPUs has no room for it",
         NotChosen::TooSmall => "so small that it would take more machines than there may be",
     }
 }

@@ -105,6 +105,7 @@ pub fn policy_in(wire: Option<&v1::Policy>) -> Result<BuyingPolicy, CommandError
             address: MicroUsd(billing.address_micro_usd),
         },
         minute: wire.minute_micro_usd.map(MicroUsd),
+        allow_types: wire.allow_types.clone(),
     })
 }
 
@@ -180,6 +181,7 @@ pub fn policy_out(own: &BuyingPolicy) -> v1::Policy {
             hourly: own.billing.hourly,
         }),
         minute_micro_usd: own.minute.map(|usd| usd.0),
+        allow_types: own.allow_types.clone(),
     }
 }
 
@@ -340,6 +342,7 @@ mod tests {
                 address: MicroUsd(5),
             },
             minute: Some(MicroUsd(6)),
+            allow_types: vec!["m4.*".into()],
             ..BuyingPolicy::default()
         };
         assert_eq!(policy_in(Some(&policy_out(&own))), Ok(own));

@@ -156,11 +156,13 @@ pub enum Capped {
     Canary,
     /// An environment's cap on money in a day.
     Environment,
+    /// The account's quota of vCPUs. From version [`VCPU_QUOTAS`](crate::version::VCPU_QUOTAS) on.
+    Quota,
 }
 
 impl Capped {
     /// All caps.
-    pub const ALL: [Capped; 7] = [
+    pub const ALL: [Capped; 8] = [
         Capped::Schedule,
         Capped::Instances,
         Capped::Vcpus,
@@ -168,6 +170,7 @@ impl Capped {
         Capped::Day,
         Capped::Canary,
         Capped::Environment,
+        Capped::Quota,
     ];
 }
 
@@ -203,6 +206,9 @@ pub enum NotChosen {
     TooLarge,
     /// The work would take more machines of the pool than the caps allow.
     TooSmall,
+    /// The account's quota has no room for a machine of the pool. From version
+    /// [`VCPU_QUOTAS`](crate::version::VCPU_QUOTAS) on.
+    Quota,
 }
 
 /// Photos will miss their deadlines, and nothing can be bought for them.

@@ -10,6 +10,7 @@ use crate::state::fleet::machines::{Machine, Spare};
 use crate::types::*;
 
 mod budget;
+mod families;
 mod quotas;
 
 use budget::RateLimiter;
@@ -72,8 +73,10 @@ pub(crate) struct CloudCalls {
     pub found: Time,
     /// Machines to terminate, with their regions. They still run, although the state has recorded their end.
     pub strays: BTreeMap<InstanceId, String>,
-    /// Instance families from which nothing is bought for now, because of a used-up quota or a refused launch.
-    pub quotas: quotas::Quotas,
+    /// Instance families from which nothing is bought for now, because of a refused launch.
+    pub families: families::RefusedFamilies,
+    /// What refusals say about the account's quotas.
+    pub quotas: quotas::LearntQuotas,
     /// Index of the first entry of this leader's term. For launches from earlier entries, an earlier leader may have
     /// made calls.
     pub since: Index,

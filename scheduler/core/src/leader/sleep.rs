@@ -102,7 +102,6 @@ fn closing(hours: &Hours, now: Time) -> Option<(Closing, Time)> {
 
 /// Turns a policy into the one that holds at this stage of sleep, so that the planner need know nothing of sleep.
 pub(super) fn apply_to(policy: &mut BuyingPolicy, sleep: &ClusterSleep) {
-    // Recordings of what the planner saw have no place for these fields.
     for rule in &mut policy.environments {
         (rule.hours, rule.waits) = (None, false);
     }

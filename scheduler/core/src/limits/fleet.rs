@@ -87,6 +87,8 @@ pub const SCALING_ROUND_EVERY: u64 = 100 * MILLISECOND;
 pub const SCHEDULES_MAX: usize = 32;
 /// Maximum number of instance types that a schedule may name.
 pub const SCHEDULE_TYPES_MAX: usize = 16;
+/// Maximum number of patterns in a policy's `allow_types`.
+pub const ALLOW_TYPES_MAX: usize = 64;
 /// Longest text in one field of a schedule, and in some other fields of a buying policy, in bytes.
 pub const SCHEDULE_TEXT_MAX: usize = 200;
 /// Maximum number of environments that one policy has rules for.

@@ -17,10 +17,12 @@ use crate::types::{Index, Pool, Time};
 
 mod canary;
 mod floor;
+mod headroom;
 mod min_size;
 mod offers;
 mod overpriced;
 mod pick;
+mod quota_use;
 mod release;
 mod replace;
 mod resize;
@@ -32,7 +34,8 @@ mod uncapped;
 mod worth;
 
 pub use floor::{Types, types};
-pub use pick::within_caps;
+pub use headroom::within_caps;
+pub use quota_use::{QuotaUse, quota_use};
 pub use release::finished;
 pub use shortfall::Shortfall;
 pub use spares::{Mix, mix};
@@ -82,7 +85,7 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         } else {
             &[]
         };
-        let (start, started) = spares::starts(now, fleet, bought_for);
+        let (start, started) = spares::starts(now, fleet, bought_for, &floors);
         scale.start = start;
         scale.buy = match started {
             // Stopped machines start first. Purchases cover only the work that is missing after that.
@@ -97,6 +100,10 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         }
         if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = resize::buys(now, fleet, &floors);
+        }
+        for Buy { reason, .. } in scale.buy.iter_mut().filter(|_| fleet.hides_quotas) {
+            reason.capped.take_if(|cap| *cap == Capped::Quota);
+            reason.instead_of.take_if(|(.., why)| *why == NotChosen::Quota);
         }
         scale.stop = spares::stops(now, fleet, mix.as_ref(), &shortfalls, &floors);
     }

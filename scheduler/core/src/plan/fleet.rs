@@ -7,6 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::market::MarketView;
+use crate::plan::quota::VcpuQuota;
+use crate::records::Added;
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::Control;
 use crate::state::fleet::machines::EndReason;
@@ -58,6 +60,12 @@ pub struct Fleet {
     /// The photos that open visits are about to send. A flight stores this field after `urgency`.
     #[serde(skip)]
     pub expected: Vec<Expected>,
+    /// The account's quotas that are known.
+    #[serde(default, with = "Added::<11, 2>")]
+    pub quotas: Vec<VcpuQuota>,
+    /// True if the cluster's version is too old for a decision to name a quota.
+    #[serde(default, with = "Added::<11, 3>")]
+    pub hides_quotas: bool,
 }
 
 /// An environment expects photos for a recogniser, because reps have opened visits. Their number does not matter: one
@@ -104,6 +112,11 @@ pub struct Urgency {
 }
 
 impl Fleet {
+    /// The position in `quotas` of a pool's quota.
+    pub fn quota_of(&self, pool: &Pool) -> Option<usize> {
+        self.quotas.iter().position(|quota| quota.id.covers(pool))
+    }
+
     /// True if the last reliable spot prices are older than the policy's `stale_after`. The policy then buys no spot
     /// machines and changes no pool's mark as too expensive.
     pub fn prices_are_old(&self, now: Time) -> bool {
@@ -244,6 +257,12 @@ pub(crate) fn by_market(market: &MarketView, needs: &[Need], pool: &Pool) -> BTr
     needs
         .iter()
         .filter(|need| need.locality.allows(&pool.region))
+        .filter(|need| {
+            market
+                .pools
+                .get(pool)
+                .is_none_or(|quote| quote.holds(&need.resources))
+        })
         .filter_map(|need| Some((need.spec, speed(need)?)))
         .collect()
 }

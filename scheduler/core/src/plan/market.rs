@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::quota::VcpuQuota;
 use crate::types::{MicroUsd, Pool, Resources, SECOND, Time};
 
 /// How far back the policy can look at a pool's prices, in µs. The times in its [`Threshold`](crate::policy::Threshold)
@@ -25,6 +26,9 @@ pub struct MarketView {
     /// gateways included. If a price between two regions is missing, nothing is bought across that border. Within one
     /// region a missing price means free.
     pub transfer_costs: BTreeMap<(String, String), MicroUsd>,
+    /// The account's quotas, as the cloud last told them. The policy reads [`Fleet::quotas`](super::Fleet::quotas).
+    #[serde(skip)]
+    pub quotas: Vec<VcpuQuota>,
 }
 
 impl MarketView {
@@ -66,7 +70,7 @@ pub struct Quote {
     pub recent: Vec<(Time, MicroUsd)>,
     /// vCPUs of the machine, as quotas count them.
     pub vcpus: u32,
-    /// Resources of the machine.
+    /// Resources that the machine's agent will offer; all zero: unknown.
     pub resources: Resources,
     /// Interruptions per million machine-hours.
     pub interruptions: u64,
@@ -110,6 +114,11 @@ impl Speed {
 }
 
 impl Quote {
+    /// False if the machine is known to be too small for one photo with these needs.
+    pub fn holds(&self, photo: &Resources) -> bool {
+        self.resources == Resources::default() || self.resources.fit_count(photo) > 0
+    }
+
     /// The pool's lowest and highest price since `from`; `None` if the price is not known for all of that time.
     pub fn range_since(&self, from: Time) -> Option<(MicroUsd, MicroUsd)> {
         let behind = self.recent.partition_point(|(at, _)| *at <= from);

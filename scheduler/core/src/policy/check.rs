@@ -1,8 +1,8 @@
 //! Refuses buying policies that contradict themselves or make no sense. Start with [`BuyingPolicy::check`].
 
-use super::schedule::zone_is_known;
+use super::schedule::{is_type, zone_is_known};
 use super::*;
-use crate::limits::{COMMITMENTS_MAX, PHOTO_KB_MAX, SCHEDULE_TEXT_MAX};
+use crate::limits::{ALLOW_TYPES_MAX, COMMITMENTS_MAX, PHOTO_KB_MAX, SCHEDULE_TEXT_MAX};
 use crate::reply::CommandError;
 
 /// Upper limit for `spare`, in thousandths of the machines needed: a thousand times as many machines.
@@ -68,6 +68,19 @@ impl BuyingPolicy {
             .chain([self.minute]);
         if minutes.flatten().any(|minute| minute > BESIDE_MAX) {
             return no("minute", "is more than a million dollars".to_owned());
+        }
+        if self.allow_types.len() > ALLOW_TYPES_MAX {
+            return no("allow_types", format!("has more than {ALLOW_TYPES_MAX} patterns"));
+        }
+        if let Some(one) = self
+            .allow_types
+            .iter()
+            .find(|one| *one != "*" && !is_type(&one.replace('*', "x")))
+        {
+            return no(
+                "allow_types",
+                format!("has {one:?}; write a type or a pattern, such as m4.large or m4.*"),
+            );
         }
         if self.mode != Mode::Off && !self.spot && !self.on_demand {
             return no(

@@ -60,7 +60,7 @@ pub struct Schedule {
 }
 
 /// True if the name has the form of an instance type: a family, a dot, a size.
-fn is_type(name: &str) -> bool {
+pub(super) fn is_type(name: &str) -> bool {
     let part = |part: &str| {
         let fits = |one: u8| one.is_ascii_lowercase() || one.is_ascii_digit() || one == b'-';
         !part.is_empty() && part.bytes().all(fits)

@@ -65,6 +65,8 @@ rules! {
     environments: Vec<EnvRule>,
     spares: Option<Spares>,
     billing: Terms,
+    #[serde(with = "crate::records::Added::<11, 1>")]
+    allow_types: Vec<String>,
 }
 
 /// The binary encoding of a policy. The first three variants are the form that builds up to cluster version 5 can read:

@@ -6,10 +6,9 @@ use super::{Context, Query};
 use crate::cloud::CallFailure;
 use crate::command::ShortageCause;
 use crate::leader::dry_run::{DryRunLog, as_if_proven};
-use crate::leader::fleet;
 use crate::leader::trial::TrialLog;
 use crate::limits::{DECISIONS_SHOWN, LAUNCHES_SHOWN};
-use crate::plan::capacity::{Mix, Uncapped, mix, uncapped};
+use crate::plan::capacity::{Mix, QuotaUse, Uncapped, mix, quota_use, uncapped};
 use crate::plan::fleet::Fleet;
 use crate::policy::Foresight;
 use crate::reply::CommandError;
@@ -51,6 +50,9 @@ impl Query for GetFleet {
             spares: spares(cx),
             dry_run: dry_run(cx),
             uncapped: uncapped_estimate(cx),
+            quotas: observed_fleet(cx)
+                .map(|fleet| quota_use(now, &as_if_proven(fleet)))
+                .unwrap_or_default(),
             asleep: environments
                 .filter_map(|(_, one)| Some((one.name.clone(), one.sleep.now?)))
                 .collect(),
@@ -81,6 +83,8 @@ pub struct FleetView {
     pub dry_run: Option<DryRunLog>,
     /// What the policy would buy without caps; `None` if no cap makes photos late, or if this server does not lead.
     pub uncapped: Option<Uncapped>,
+    /// The account's quotas; empty if this server does not lead.
+    pub quotas: QuotaUse,
     /// The environments that sleep, by name.
     pub asleep: Vec<(String, Sleep)>,
 }
@@ -150,9 +154,7 @@ pub(crate) fn uncapped_estimate(cx: &Context<'_>) -> Option<Uncapped> {
 /// The buying policy's current input, without the data on recently finished photos. `None` on a follower: only the
 /// leader has the market data.
 pub(super) fn observed_fleet(cx: &Context<'_>) -> Option<Fleet> {
-    let leader = cx.leader?;
-    let pace = |worker| leader.paces.get(&worker);
-    fleet(cx.state, cx.now, &leader.market, cx.clock_rate, Vec::new(), pace)
+    cx.leader?.fleet(cx.state, cx.now, cx.clock_rate, Vec::new())
 }
 
 /// What a policy in `observe` mode, which buys nothing, would have done, as this leader saw it.

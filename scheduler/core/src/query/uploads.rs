@@ -3,7 +3,7 @@
 use super::{Context, Query, TaskState};
 use crate::reply::CommandError;
 use crate::state::work::jobs::Phase;
-use crate::state::work::uploads::{Fate, UploadId, UploadSettings, Used, VisitPhoto};
+use crate::state::work::uploads::{Fate, UploadId, UploadSettings, UploadedFile, Used, VisitPhoto};
 use crate::state::work::visits::VisitRef;
 use crate::types::Time;
 use crate::version::WEB;
@@ -140,5 +140,18 @@ impl Query for CountDeletions {
     fn run(&self, cx: &Context<'_>) -> Result<Option<u64>, CommandError> {
         let all = cx.state.uploads.settings.iter();
         Ok((cx.state.version() >= WEB).then(|| all.map(|(_, one)| one.deletions).sum()))
+    }
+}
+
+/// The uploaded files that were deleted since [`CountDeletions`] gave this number, each with its environment. `None` if
+/// this server does not remember them all.
+#[derive(Clone, Debug)]
+pub struct GetDeletedUploads(pub u64);
+
+impl Query for GetDeletedUploads {
+    type Output = Option<Vec<(String, UploadedFile)>>;
+
+    fn run(&self, cx: &Context<'_>) -> Result<Self::Output, CommandError> {
+        Ok(cx.state.uploads_deleted_after(self.0))
     }
 }

@@ -222,7 +222,14 @@ impl Replica {
         if let Some(wanted) = wanted {
             let now = leader.clock.peek(self.now);
             let policy = &self.state.control.get().policy;
-            leader.calls.quotas.record(now, policy, wanted, &started, &lacked);
+            leader
+                .calls
+                .families
+                .record(now, policy, wanted, &started, &lacked);
+            leader
+                .calls
+                .quotas
+                .record(now, &self.state, wanted, &started, &lacked);
         }
         // The call stays marked as under way until the entry proposed here, which records the result of the launch, is
         // applied. Otherwise the call would be repeated.

@@ -29,6 +29,8 @@ pub struct Run {
     pub market: Market,
     /// The environment that machines are bought for.
     pub env: EnvId,
+    /// The spec for which machines are bought.
+    pub spec: SpecId,
     /// The environment that submits the jobs.
     pub environment: &'static str,
     nonce: u64,
@@ -51,6 +53,7 @@ impl Run {
             at: Time(400_000 * HOUR),
             market: Market::Spot,
             env: EnvId::default(),
+            spec: SpecId::default(),
             environment: "shops",
             nonce: 0,
             next: 0,
@@ -112,6 +115,7 @@ impl Run {
         };
         let reason = Sizing {
             env: self.env,
+            spec: self.spec,
             ..Sizing::default()
         };
         let plan = Scale {

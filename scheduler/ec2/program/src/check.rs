@@ -144,7 +144,10 @@ impl Ec2 {
                     .get(region)
                     .is_none_or(|priced| priced.contains(kind))
         };
-        let smallest = offered.iter().filter(is_buyable).min();
+        let smallest = offered
+            .iter()
+            .filter(is_buyable)
+            .min_by_key(|one| (!needs.limits.prefers(&one.2, &self.catalogue), *one));
         let says = match smallest {
             Some((.., kind)) => Ok(format!("the smallest is {kind}")),
             None => Err("no type here has an on-demand price and fits the file in market.limits".to_owned()),

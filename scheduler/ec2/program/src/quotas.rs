@@ -1,83 +1,73 @@
 //! Reads how many vCPUs the account may run in each class of machines and each market, and how many it runs, including
 //! machines that do not belong to the cluster.
-//!
-//! Source: "EC2 On-Demand Instance limits" and "Spot Instance quotas" in the EC2 user guide. No API maps instance types
-//! to quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use aws_sdk_ec2::types::{Filter, InstanceLifecycleType};
 use aws_sdk_servicequotas::Client;
 use aws_sdk_servicequotas::error::ProvideErrorMetadata as _;
 use rebound_aws::chain;
+use rebound_core::plan::quota::{QuotaId, VcpuQuota, raise_command};
 use rebound_core::types::Market;
+use rebound_ec2::CLUSTER_TAG;
+use tokio::time::timeout;
 
-use crate::{RegionClient, RequestFailure};
+use crate::{Ec2, RegionClient, RequestFailure};
 
-/// A class of instance types that share a quota: its name, and the codes of its on-demand and spot quotas.
-struct Class {
-    name: &'static str,
-    on_demand: &'static str,
-    spot: &'static str,
-}
+/// Time limit for the quotas of one region. A silent region must not hold up the others.
+const READ_WITHIN: Duration = Duration::from_secs(20);
 
-const STANDARD: Class = Class {
-    name: "standard",
-    on_demand: "L-1216C47A",
-    spot: "L-34B43A08",
-};
-const GRAPHICS: Class = Class {
-    name: "G and VT",
-    on_demand: "L-DB2E81BA",
-    spot: "L-3819A6DF",
-};
-const PARALLEL: Class = Class {
-    name: "P",
-    on_demand: "L-417A185B",
-    spot: "L-7212CCBC",
-};
-/// P5 shares its on-demand quota with the other P types, but has a spot quota of its own.
-const PARALLEL_5: Class = Class {
-    name: "P5",
-    on_demand: "L-417A185B",
-    spot: "L-C4BD4855",
-};
+/// The account's vCPUs in use.
+type Used = BTreeMap<QuotaId, u32>;
 
-impl Class {
-    /// The code of the class's quota in a market.
-    fn code(&self, market: Market) -> &'static str {
-        match market {
-            Market::Spot => self.spot,
-            Market::OnDemand | Market::None => self.on_demand,
+impl Ec2 {
+    /// The quotas of all regions that could be read, and why the others could not.
+    pub async fn read_quotas(&self) -> Vec<Result<VcpuQuota, String>> {
+        let mut all = Vec::new();
+        for own in self.regions.values() {
+            let late = |_| {
+                vec![Err(format!(
+                    "{}: no answer within {READ_WITHIN:?}",
+                    own.region.name
+                ))]
+            };
+            all.extend(
+                timeout(READ_WITHIN, own.read_quotas(&self.cluster))
+                    .await
+                    .unwrap_or_else(late),
+            );
         }
+        all
     }
 }
-
-/// The quota class of an instance type; `None` for types of classes that are not listed above.
-fn class(instance_type: &str) -> Option<&'static Class> {
-    let letters = instance_type
-        .split(|c: char| !c.is_ascii_alphabetic())
-        .next()
-        .unwrap_or_default();
-    match letters {
-        "dl" | "hpc" | "inf" | "mac" | "trn" => None,
-        "vt" => Some(&GRAPHICS),
-        _ if instance_type.starts_with("p5") => Some(&PARALLEL_5),
-        _ => match letters.chars().next()? {
-            'a' | 'c' | 'd' | 'h' | 'i' | 'm' | 'r' | 't' | 'z' => Some(&STANDARD),
-            'g' => Some(&GRAPHICS),
-            'p' => Some(&PARALLEL),
-            _ => None,
-        },
-    }
-}
-
-/// The account's vCPUs in use, by the code of their quota.
-type Used = BTreeMap<&'static str, u64>;
 
 impl RegionClient {
-    /// Counts the vCPUs of all running and starting machines of the account in this region.
-    async fn used(&self) -> Result<Used, RequestFailure> {
+    async fn read_quotas(&self, cluster: &str) -> Vec<Result<VcpuQuota, String>> {
+        let region = &self.region.name;
+        let others = match self.used(Some(cluster)).await {
+            Ok(others) => others,
+            Err(failed) => return vec![Err(format!("{region}: {}", failed.why))],
+        };
+        let (client, mut all) = (Client::new(&self.config), Vec::new());
+        // One after the other: Service Quotas takes few requests a second.
+        for id in QuotaId::all(region) {
+            let others = others.get(&id).copied().unwrap_or(0);
+            match limit(&client, id.code()).await {
+                Ok(limit) => all.push(Ok(VcpuQuota::new(id, limit, others))),
+                // Not every region has every class.
+                Err(Unknown::Untold(_)) => {}
+                Err(Unknown::Failed(why)) => {
+                    all.push(Err(format!("{region}: {why}")));
+                    break;
+                }
+            }
+        }
+        all
+    }
+
+    /// Counts the vCPUs of the account's running and starting machines in this region, without those of a cluster.
+    async fn used(&self, except: Option<&str>) -> Result<Used, RequestFailure> {
         let states = Filter::builder()
             .name("instance-state-name")
             .values("pending")
@@ -89,17 +79,24 @@ impl RegionClient {
             let page = page.map_err(|error| RequestFailure::of(&error))?;
             let sets = page.reservations().iter();
             for one in sets.flat_map(|set| set.instances()) {
-                let Some(class) = one.instance_type().and_then(|kind| class(kind.as_str())) else {
-                    continue;
-                };
                 let market = match one.instance_lifecycle() {
                     Some(InstanceLifecycleType::Spot) => Market::Spot,
                     _ => Market::OnDemand,
                 };
+                let is_ours = |cluster| {
+                    one.tags()
+                        .iter()
+                        .any(|tag| (tag.key(), tag.value()) == (Some(CLUSTER_TAG), Some(cluster)))
+                };
+                let kind = one.instance_type().filter(|_| !except.is_some_and(is_ours));
+                let Some(id) = kind.and_then(|kind| QuotaId::of(&self.region.name, market, kind.as_str()))
+                else {
+                    continue;
+                };
                 let cpu = one.cpu_options();
-                let of = |count: Option<i32>| u64::try_from(count.unwrap_or(1)).unwrap_or(1);
+                let of = |count: Option<i32>| u32::try_from(count.unwrap_or(1)).unwrap_or(1);
                 let vcpus = cpu.map_or(1, |cpu| of(cpu.core_count()) * of(cpu.threads_per_core()));
-                *used.entry(class.code(market)).or_default() += vcpus;
+                *used.entry(id).or_default() += vcpus;
             }
         }
         Ok(used)
@@ -113,10 +110,8 @@ impl RegionClient {
         types: &BTreeSet<String>,
         vcpus: u32,
     ) -> Vec<(Market, Result<String, String>)> {
-        let classes = types.iter().filter_map(|kind| class(kind));
-        let classes: BTreeMap<&str, &Class> = classes.map(|class| (class.name, class)).collect();
         let both = [Market::Spot, Market::OnDemand];
-        let used = match self.used().await {
+        let used = match self.used(None).await {
             Ok(used) => used,
             Err(failed) => return both.map(|market| (market, Err(failed.why.clone()))).into(),
         };
@@ -124,16 +119,17 @@ impl RegionClient {
         let mut all = Vec::new();
         for market in both {
             let mut quotas: Vec<Quota> = Vec::new();
-            for class in classes.values() {
-                let code = class.code(market);
-                if quotas.iter().all(|one| one.code != code) {
-                    quotas.push(Quota {
-                        name: class.name,
-                        code,
-                        used: used.get(code).copied().unwrap_or(0),
-                        limit: limit(&client, code).await,
-                    });
-                }
+            let ids = types
+                .iter()
+                .filter_map(|kind| QuotaId::of(&self.region.name, market, kind));
+            let by_name: BTreeMap<_, _> = ids.map(|id| (id.class.name(), id)).collect();
+            for (name, id) in by_name {
+                quotas.push(Quota {
+                    name,
+                    code: id.code(),
+                    used: used.get(&id).copied().unwrap_or(0),
+                    limit: limit(&client, id.code()).await,
+                });
             }
             all.push((market, compare(&quotas, &self.region.name, vcpus)));
         }
@@ -148,9 +144,9 @@ struct Quota {
     /// The quota's code in Service Quotas.
     code: &'static str,
     /// vCPUs in use.
-    used: u64,
+    used: u32,
     /// Maximum number of vCPUs that may be in use, or why that is not known.
-    limit: Result<u64, Unknown>,
+    limit: Result<u32, Unknown>,
 }
 
 /// Why a quota's value is not known.
@@ -162,7 +158,7 @@ enum Unknown {
 }
 
 /// The account's own value of a quota, or AWS's default value if the account has none of its own.
-async fn limit(client: &Client, code: &str) -> Result<u64, Unknown> {
+async fn limit(client: &Client, code: &str) -> Result<u32, Unknown> {
     let asked = client.get_service_quota().service_code("ec2").quota_code(code);
     let told = match asked.send().await {
         Ok(answer) => answer.quota,
@@ -185,7 +181,7 @@ async fn limit(client: &Client, code: &str) -> Result<u64, Unknown> {
     let value = told.and_then(|quota| quota.value());
     value.map_or_else(
         || Err(Unknown::Untold("no value".to_owned())),
-        |value| Ok(value as u64),
+        |value| Ok(value as u32),
     )
 }
 
@@ -207,7 +203,7 @@ fn compare(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String>
     }
     let parts = parts.join("; ");
     let known = quotas.iter().map(|one| Some((*one.limit.as_ref().ok()?, one)));
-    let Some(known) = known.collect::<Option<Vec<(u64, &Quota)>>>() else {
+    let Some(known) = known.collect::<Option<Vec<(u32, &Quota)>>>() else {
         return Ok(parts);
     };
     // It is enough if the largest quota covers all vCPUs that the policy allows: the cluster can then buy all its
@@ -215,51 +211,18 @@ fn compare(quotas: &[Quota], region: &str, vcpus: u32) -> Result<String, String>
     let Some((limit, one)) = known.iter().max_by_key(|(limit, _)| *limit) else {
         return Ok(parts);
     };
-    let ask = |wanted: u64| {
-        format!(
-            "`aws service-quotas request-service-quota-increase --region {region} --service-code ec2 --quota-code {} --desired-value {wanted}`",
-            one.code
-        )
-    };
-    let wanted = u64::from(vcpus);
-    if *limit < wanted {
+    let ask = |wanted| format!("`{}`", raise_command(region, one.code, wanted));
+    if *limit < vcpus {
         Err(format!(
             "{parts}: the policy allows {vcpus} vCPUs. Ask for more with {}, or lower the cap with `rebound scale set --vcpus {limit}`",
-            ask(wanted)
+            ask(vcpus)
         ))
     } else if known.iter().all(|(limit, one)| one.used >= *limit) {
         Err(format!(
             "{parts}: all of it is in use. Ask for more with {}",
-            ask(one.used.saturating_add(wanted))
+            ask(one.used.saturating_add(vcpus))
         ))
     } else {
         Ok(parts)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn types_are_of_the_class_that_their_letters_say() {
-        let name = |kind| class(kind).map(|class| class.name);
-        for (kind, is) in [
-            ("c5.large", Some("standard")),
-            ("im4gn.large", Some("standard")),
-            ("t3.micro", Some("standard")),
-            ("g4dn.xlarge", Some("G and VT")),
-            ("vt1.3xlarge", Some("G and VT")),
-            ("p3.2xlarge", Some("P")),
-            ("p5.48xlarge", Some("P5")),
-            ("p5en.48xlarge", Some("P5")),
-            ("inf1.xlarge", None),
-            ("dl1.24xlarge", None),
-            ("x1e.xlarge", None),
-            ("u-6tb1.metal", None),
-            ("", None),
-        ] {
-            assert_eq!(name(kind), is, "{kind}");
-        }
     }
 }

@@ -117,6 +117,22 @@ fn quota(vcpus: f64) -> Answer {
     Answer::Says(200, format!("{{\"Quota\": {{\"Value\": {vcpus:.1}}}}}"))
 }
 
+#[tokio::test]
+async fn the_cluster_gets_what_other_machines_leave_of_a_quota() {
+    let mut answers = vec![running("t3.small", 1)];
+    answers.extend((0..9).map(|_| quota(5.0)));
+    let wire = Wire::start(answers).await;
+    let quotas = ec2(&wire)
+        .await
+        .read_quotas()
+        .await
+        .into_iter()
+        .map(Result::unwrap);
+    let standard = quotas.filter(|one| one.id.class.name() == "standard");
+    let allowed = Vec::from_iter(standard.map(|one| (one.id.code(), one.allowed)));
+    assert_eq!(allowed, [("L-34B43A08", 5), ("L-1216C47A", 3)]);
+}
+
 /// The findings of a check for a policy that allows this many vCPUs.
 async fn found(answers: Vec<Answer>, vcpus: u32) -> Vec<Finding> {
     let wire = Wire::start(answers).await;

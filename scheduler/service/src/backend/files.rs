@@ -86,6 +86,8 @@ pub trait UploadFates: Send + Sync {
     async fn of(&self, files: Vec<UploadId>) -> Result<Vec<Fate>, RequestError>;
     /// A number that grows whenever a photo is deleted; `None` while the cluster takes no uploads.
     async fn deletions(&self) -> Result<Option<u64>, RequestError>;
+    /// One name for each deletion since that number was `count`; `None` if some are not known.
+    async fn deleted_after(&self, count: u64) -> Result<Option<Vec<Name>>, RequestError>;
 }
 
 /// Tells the file store which files it must keep.

@@ -1,11 +1,11 @@
 //! Which uploaded photos the file store must keep.
 
 use async_trait::async_trait;
-use rebound_core::query::{CountDeletions, GetFates};
+use rebound_core::query::{CountDeletions, GetDeletedUploads, GetFates};
 use rebound_core::reply::RequestError;
 use rebound_core::state::uploads::{Fate, UploadId};
 
-use crate::backend::{Consistency, Node, Origin, UploadFates};
+use crate::backend::{Consistency, Name, Node, Origin, UploadFates};
 use crate::context::DEFAULT_ENVIRONMENT;
 use crate::service::Service;
 
@@ -43,5 +43,16 @@ impl UploadFates for Fates {
             .read(origin(), Consistency::Stale, CountDeletions)
             .await?
             .0)
+    }
+
+    async fn deleted_after(&self, count: u64) -> Result<Option<Vec<Name>>, RequestError> {
+        let query = GetDeletedUploads(count);
+        let (Some(files), _) = self.node.read(origin(), Consistency::Stale, query).await? else {
+            return Ok(None);
+        };
+        Ok(files
+            .iter()
+            .map(|(environment, file)| Name::of_upload(environment, *file).ok())
+            .collect())
     }
 }

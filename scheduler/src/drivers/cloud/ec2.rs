@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome};
+use rebound_core::plan::quota::VcpuQuota;
 use rebound_core::types::Time;
 use rebound_ec2::driver::{
     DriverReply, DriverRequest, Finding, Needs, PROGRAM, ReplyBody, RequestBody, Setup,
@@ -270,6 +271,13 @@ impl Cloud for Ec2 {
                 tracing::warn!(why, "the outcome of a call to EC2 is unknown");
                 CloudOutcome::Unknown
             }
+        }
+    }
+
+    async fn quotas(&self) -> Vec<Result<VcpuQuota, String>> {
+        match self.request(RequestBody::Quotas, LONG_TIMEOUT).await {
+            Ok(ReplyBody::Quotas(quotas)) => quotas,
+            other => vec![Err(account::why(other))],
         }
     }
 

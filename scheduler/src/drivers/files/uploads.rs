@@ -2,7 +2,8 @@
 //! server. Start with [`run`].
 //!
 //! There may be millions of them. So they lie apart from other files, in [`SHARDS`] folders, and a round takes one
-//! folder at a time. The state alone says what to delete, so the sweep remembers nothing, and a failover delays nothing.
+//! folder at a time. The state alone says what to delete, and a new leader begins with a round, so a failover delays
+//! nothing. S3 bills each list, so between its rounds a bucket's files are deleted by name.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -19,7 +20,9 @@ use super::holder::Holder;
 use super::sweep::fill;
 use crate::telemetry;
 
-/// Longest time between two rounds.
+/// Longest time between two rounds over a bucket.
+const BUCKET_EVERY: Duration = Duration::from_secs(86_400);
+/// Longest time between two rounds over folders, and longest pause after any round.
 const EVERY: Duration = Duration::from_secs(3600);
 /// How often the leader looks for a reason to begin a round.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -42,8 +45,8 @@ pub async fn run(files: Files, fates: Box<dyn UploadFates>, mut leader: watch::R
 
 async fn lead(files: &Files, fates: &dyn UploadFates) {
     telemetry::uploads_lack_copies(None);
-    // What the last round that left nothing to do has covered, and when.
-    let mut done: Option<((u64, u64), Instant)> = None;
+    let mut done: Option<Covered> = None;
+    let mut least_pause = LOOK_EVERY;
     let mut changes = files.0.roster.watch();
     loop {
         changes.mark_unchanged();
@@ -52,12 +55,35 @@ async fn lead(files: &Files, fates: &dyn UploadFates) {
             Ok(Some(deletions)) => {
                 let (first, mut holders) = files.holders();
                 holders.insert(0, first);
-                let covers = (deletions, files.upload_mishaps());
-                if done.is_none_or(|(covered, at)| covered != covers || at.elapsed() >= EVERY) {
+                let (mishaps, is_billed) = (files.upload_mishaps(), files.0.bucket.is_some());
+                let is_covered = match &mut done {
+                    Some(covered) if covered.mishaps != mishaps => false,
+                    Some(covered) if is_billed => {
+                        covered.at.elapsed() < BUCKET_EVERY
+                            && covered.delete_by_name(&holders[0], fates).await
+                    }
+                    Some(covered) => {
+                        covered.at.elapsed() < EVERY
+                            && covered.deletions == deletions
+                            && covered.pending.is_empty()
+                    }
+                    None => false,
+                };
+                if !is_covered {
                     let round = round(files, holders, fates).await;
-                    done = round.is_done.then_some((covers, begun));
                     telemetry::uploads_lack_copies(Some(round.lacking_copies));
-                    pause = (begun.elapsed() * PAUSE_FACTOR).clamp(LOOK_EVERY, EVERY);
+                    least_pause = if is_billed && !round.is_done {
+                        EVERY.min(least_pause * 2)
+                    } else {
+                        LOOK_EVERY
+                    };
+                    pause = (begun.elapsed() * PAUSE_FACTOR).clamp(least_pause, EVERY);
+                    done = round.is_done.then_some(Covered {
+                        at: begun,
+                        deletions,
+                        mishaps,
+                        pending: round.pending,
+                    });
                 }
             }
             Ok(None) => telemetry::uploads_lack_copies(Some(0)),
@@ -70,10 +96,44 @@ async fn lead(files: &Files, fates: &dyn UploadFates) {
     }
 }
 
+/// What the sweep has seen to, from the last round without a failure on.
+struct Covered {
+    /// When that round began.
+    at: Instant,
+    deletions: u64,
+    mishaps: u64,
+    /// The files whose fate is still open.
+    pending: BTreeSet<Name>,
+}
+
+impl Covered {
+    /// Deletes what the state has given up meanwhile, without a list. False if a round must do it.
+    async fn delete_by_name(&mut self, holder: &Holder, fates: &dyn UploadFates) -> bool {
+        let Ok(Some(deleted)) = fates.deleted_after(self.deletions).await else {
+            return false;
+        };
+        self.deletions += deleted.len() as u64;
+        self.pending.extend(deleted);
+        let Ok(sorted) = sort(self.pending.clone(), fates).await else {
+            return false;
+        };
+        let gone = Vec::from_iter(sorted.delete);
+        for batch in batches(&gone) {
+            if holder.delete(batch).await.is_err() {
+                return false;
+            }
+        }
+        self.pending = sorted.pending;
+        true
+    }
+}
+
 /// What a round has found.
 struct Round {
-    /// False if something failed, or a file's fate is still open.
+    /// False if something failed.
     is_done: bool,
+    /// The files whose fate is still open.
+    pending: BTreeSet<Name>,
     /// How many kept files would not survive the loss of a server.
     lacking_copies: usize,
 }
@@ -81,6 +141,7 @@ struct Round {
 async fn round(files: &Files, mut holders: Vec<Holder>, fates: &dyn UploadFates) -> Round {
     let mut round = Round {
         is_done: true,
+        pending: BTreeSet::new(),
         lacking_copies: 0,
     };
     let (mut problems, mut has_files) = (Vec::new(), false);
@@ -125,7 +186,7 @@ async fn sweep(
 ) -> Result<Vec<String>, RequestError> {
     let all: BTreeSet<Name> = held.iter().flat_map(|(_, names)| names).cloned().collect();
     let sorted = sort(all, fates).await?;
-    round.is_done &= !sorted.has_pending;
+    round.pending.extend(sorted.pending);
     let mut failures = Vec::new();
     for (holder, names) in held.iter_mut() {
         let gone: Vec<Name> = names.intersection(&sorted.delete).cloned().collect();
@@ -159,7 +220,7 @@ fn batches(names: &[Name]) -> Vec<Vec<Name>> {
 struct Sorted {
     keep: BTreeSet<Name>,
     delete: BTreeSet<Name>,
-    has_pending: bool,
+    pending: BTreeSet<Name>,
 }
 
 async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, RequestError> {
@@ -174,7 +235,7 @@ async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, Re
             match fate {
                 Fate::Keep => drop(sorted.keep.insert(name.clone())),
                 Fate::Delete => drop(sorted.delete.insert(name.clone())),
-                Fate::Pending => sorted.has_pending = true,
+                Fate::Pending => drop(sorted.pending.insert(name.clone())),
             }
         }
     }
@@ -183,10 +244,16 @@ async fn sort(all: BTreeSet<Name>, fates: &dyn UploadFates) -> Result<Sorted, Re
 
 #[cfg(test)]
 mod tests {
-    use rebound_core::state::uploads::{UploadId, UploadedFile};
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use futures_util::{StreamExt as _, stream};
+    use rebound_core::state::uploads::UploadId;
     use rebound_core::types::Time;
+    use rebound_service::backend::Digest;
 
     use super::*;
+    use crate::drivers::files::Folder;
 
     /// Decides by the nonce: 0 keeps, 1 deletes, 2 is pending, and others fail.
     struct ByNonce;
@@ -209,12 +276,18 @@ mod tests {
         async fn deletions(&self) -> Result<Option<u64>, RequestError> {
             Ok(Some(0))
         }
+
+        async fn deleted_after(&self, count: u64) -> Result<Option<Vec<Name>>, RequestError> {
+            Ok((count == 0).then(|| vec![name(0, 1)]))
+        }
     }
 
     fn name(at: u64, nonce: u32) -> Name {
-        let (at, bytes, digest) = (Time(at), 1, [0; 32]);
+        let (at, bytes) = (Time(at), 1);
         let id = UploadId { at, nonce, bytes };
-        Name::of_upload("north", UploadedFile { id, digest }).unwrap()
+        let mut name = Name::new("north", Digest::of(b"x")).unwrap();
+        name.upload = Some(id);
+        name
     }
 
     #[tokio::test]
@@ -225,10 +298,35 @@ mod tests {
         let expected = Sorted {
             keep: many(0).collect(),
             delete: many(1).collect(),
-            has_pending: true,
+            pending: BTreeSet::from([name(0, 2)]),
         };
         assert!(sorted == expected);
         let unknown = sort(all().chain([name(9_000, 3)]).collect(), &ByNonce).await;
         assert!(unknown.is_err(), "without an answer nothing is deleted");
+    }
+
+    #[tokio::test]
+    async fn between_rounds_files_are_deleted_by_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let holder = Holder::Folder(Arc::new(Folder::open(dir.path(), &Default::default()).unwrap()));
+        // Only a list would find the last one.
+        let all = vec![name(0, 1), name(1, 1), name(2, 0), name(3, 2), name(4, 1)];
+        for file in &all {
+            let parts = stream::iter([Ok(Bytes::from_static(b"x"))]).boxed();
+            holder.put(file, parts).await.unwrap();
+        }
+        let mut covered = Covered {
+            at: Instant::now(),
+            deletions: 0,
+            mishaps: 0,
+            pending: all[1..4].iter().cloned().collect(),
+        };
+        assert!(covered.delete_by_name(&holder, &ByNonce).await);
+        assert_eq!(holder.missing(all).await.unwrap(), [name(0, 1), name(1, 1)]);
+        assert_eq!(covered.pending, BTreeSet::from([name(3, 2)]));
+        assert!(
+            !covered.delete_by_name(&holder, &ByNonce).await,
+            "forgotten names need a round"
+        );
     }
 }

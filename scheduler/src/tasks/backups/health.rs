@@ -23,6 +23,7 @@ pub(super) enum Step {
     Authority,
     Full,
     Expiry,
+    RoomForTest,
     Test,
 }
 
@@ -35,6 +36,7 @@ impl Step {
             Step::Authority => "the certificate authority is not copied to the backups",
             Step::Full => "the full backup fails",
             Step::Expiry => "old backups are not deleted",
+            Step::RoomForTest => "the test restore is skipped",
             Step::Test => "the test restore has failed",
         }
     }

@@ -13,6 +13,7 @@ use tokio::process::Command;
 use super::Copier;
 use super::health::Step;
 use crate::drivers::backups::{Test, TestOutcome};
+use crate::drivers::memory::Memory;
 
 /// The folder in the data directory that a test restores into.
 pub(super) const SCRATCH: &str = "backup-test";
@@ -22,6 +23,8 @@ const RETRY_S: u64 = 6 * 3600;
 const TEST_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// How many files a test reads. It only looks that the others are there, since reading another region costs money.
 const FILES_READ: usize = 1_000;
+/// The memory that a test needs beside the state, in MiB.
+const MARGIN_MIB: u64 = 128;
 
 /// The part of the command's answer that the server needs.
 #[derive(Deserialize)]
@@ -31,7 +34,7 @@ struct Answer {
 }
 
 impl Copier<'_> {
-    /// Returns the outcome, if a test was due.
+    /// Returns the outcome, if a test has run. One that is skipped stays due.
     pub(super) async fn test_if_due(&self) -> Result<Option<TestOutcome>, String> {
         let (at, head) = (self.now().await?, self.head.lock().await.clone());
         let every = self.server.config.backups.test_every_s;
@@ -43,6 +46,9 @@ impl Copier<'_> {
             return Ok(None);
         }
         let _turn = self.testing.lock().await;
+        let room = Memory::read().map_or(Ok(()), check_room);
+        self.note(Step::RoomForTest, room.clone());
+        room?;
         // Note the test before it runs: one that takes the machine down must not be repeated at each start.
         let outcome = match head.test.map(|test| test.outcome) {
             None | Some(TestOutcome::Passed) => TestOutcome::Begun,
@@ -147,5 +153,32 @@ impl Copier<'_> {
                 .collect(),
         );
         Err(answer.problems.join("; "))
+    }
+}
+
+/// Fails unless the state fits into memory a second time. What the server holds stands for its size.
+fn check_room(memory: Memory) -> Result<(), String> {
+    let (needed, available) = (memory.own_mib + MARGIN_MIB, memory.available_mib);
+    if available < needed {
+        return Err(format!(
+            "it needs about {needed} MiB of memory, and {available} MiB are available; give the server more"
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_restore_needs_room_for_a_second_state() {
+        let with = |own_mib: u64| Memory {
+            available_mib: 1_600 - own_mib,
+            own_mib,
+        };
+        assert_eq!(check_room(with(700)), Ok(()));
+        let why = check_room(with(800)).unwrap_err();
+        assert!(why.contains("928 MiB of memory, and 800 MiB"), "{why}");
     }
 }

@@ -27,7 +27,7 @@ impl<'a> Simulation<'a> {
             slots,
             resources: Resources {
                 milli_cpu: facts.vcpu.saturating_mul(1_000),
-                memory_mib: facts.memory_mib,
+                memory_mib: facts.usable_mib,
                 gpus: facts.gpus,
             },
             pool: instance.pool.clone(),

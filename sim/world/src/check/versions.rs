@@ -1,12 +1,21 @@
 //! Checks invariant O1: no server proposes a command that is newer than the version at which the cluster runs.
 
-use rebound_core::command::{Command, Entry};
+use rebound_core::command::{Buy, Capped, Command, Entry, NotChosen, Scale, ShortageCause};
 use rebound_core::state::access::{Purpose, Role};
+
+fn names_quota(scale: &Scale) -> bool {
+    let names = |Buy { reason, .. }: &Buy| {
+        reason.capped == Some(Capped::Quota) || matches!(reason.instead_of, Some((.., NotChosen::Quota)))
+    };
+    let why = scale.shortage.flatten().map(|shortage| shortage.why);
+    why == Some(ShortageCause::Capped(Capped::Quota)) || scale.buy.iter().any(names)
+}
 
 /// The cluster version that introduced a command. The core has a list of its own; this one is separate, so that a
 /// mistake in either shows.
 fn brought_by(command: &Command) -> u16 {
     match command {
+        Command::Scale(scale) if names_quota(scale) => 11,
         Command::SetPolicy { policy, .. } if policy.has_minutes() => 6,
         Command::Shadow { policy: Some(policy) } if policy.has_minutes() => 6,
         Command::Open(open) if open.spec.minute.is_some() => 7,

@@ -1,162 +1,105 @@
-//! Closes an instance family in one region and market for a while after a launch there met a used-up quota of the
-//! account, or was refused. If only the pools of that launch were closed, the next plans would try the family's other
-//! pools one after another, until the brake on launches stops all buying.
+//! Learns the account's quotas from refused launches, for when they cannot be read or others have taken them since.
 //!
-//! Some EC2 quotas cover several families, but no API says which. So each family (`c`, `m`, `g`, …) is closed on its
-//! own. The closures are not replicated: a new leader starts without them.
+//! If a machine of N vCPUs is refused beside R that run, the cluster may have less than R + N. The plan then asks for
+//! smaller machines, so each refusal lowers the bound. The bound lapses like a pool's closure, because quotas rise. It is
+//! not replicated: a new leader starts without it.
 
 use std::collections::BTreeMap;
 
-use crate::plan::fleet::Fleet;
-use crate::policy::BuyingPolicy;
+use super::families::Closure;
+use crate::plan::quota::{QuotaId, VcpuQuota};
+use crate::state::State;
 use crate::state::fleet::buying::Started;
 use crate::state::fleet::launches::{ClosureReason, LaunchSpec};
-use crate::types::{Market, Pool, Time};
+use crate::types::Time;
 
-/// A region, a market and the first letters of instance types, such as `c` for `c7g.large`.
-type Group = (String, Market, String);
-
-/// The closure of a group of pools: nothing is bought there before `until`.
-#[derive(Clone, Copy, Debug, Default)]
-struct Closure {
-    until: Time,
-    /// Number of closures in a row. Each is twice as long as the one before, up to the policy's `probe_max`.
-    times: u32,
-}
-
-/// The groups of pools that were closed because of a used-up quota or a refused launch.
+/// What refusals say about one quota.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas(BTreeMap<Group, Closure>);
-
-fn group(region: &str, market: Market, instance_type: &str) -> Group {
-    let letters = instance_type.split(|c: char| !c.is_ascii_alphabetic()).next();
-    (region.to_owned(), market, letters.unwrap_or_default().to_owned())
+struct Bound {
+    /// The most vCPUs that have run since the last refusal. Answers to other launches may come after it.
+    running: u32,
+    /// vCPUs of the smallest machine that was refused.
+    size: u32,
+    closure: Closure,
 }
 
-impl Quotas {
-    /// Notes the cloud's answer to a launch. A machine that started reopens its group of pools; a used-up quota or a
-    /// refusal closes the group.
+impl Bound {
+    fn allowed(&self) -> u32 {
+        self.running.saturating_add(self.size.saturating_sub(1))
+    }
+}
+
+/// The quotas that launches have met.
+#[derive(Debug, Default)]
+pub(crate) struct LearntQuotas(BTreeMap<QuotaId, Bound>);
+
+impl LearntQuotas {
+    /// Notes the cloud's answer to a launch, before the state has it.
     pub fn record(
         &mut self,
         now: Time,
-        policy: &BuyingPolicy,
+        state: &State,
         wanted: &LaunchSpec,
         started: &[Started],
         lacked: &[(String, String, ClosureReason)],
     ) {
-        let of = |instance_type: &str| group(&wanted.region, wanted.market, instance_type);
-        for one in started {
-            self.0.remove(&of(&one.instance_type));
-        }
-        let met = lacked
+        let new = started
             .iter()
-            .filter(|(_, _, lack)| matches!(lack, ClosureReason::Quota | ClosureReason::Refused));
-        for (_, instance_type, _) in met {
-            let bar = self.0.entry(of(instance_type)).or_default();
-            if now >= bar.until {
-                let doubled = policy.probe_first.saturating_mul(1 << bar.times.min(20));
-                bar.until = Time(now.0.saturating_add(doubled.min(policy.probe_max)));
-                bar.times += 1;
-            }
-        }
-    }
-
-    /// Marks the pools of closed groups as closed in what the buying policy sees.
-    pub fn close(&self, now: Time, fleet: &mut Fleet) {
-        if self.0.values().all(|bar| bar.until <= now) {
-            return;
-        }
-        for pool in fleet.market.pools.keys() {
-            let Some(until) = self.until(now, pool) else {
+            .filter(|one| state.machines.get(&one.id).is_none())
+            .count() as u32;
+        let met = lacked.iter().filter(|(.., why)| *why == ClosureReason::Quota);
+        for choice in met.filter_map(|(zone, kind, _)| wanted.choice(zone, kind)) {
+            let Some(id) = QuotaId::of(&wanted.region, wanted.market, &choice.instance_type) else {
                 continue;
             };
-            let record = fleet.pools.entry(pool.clone()).or_default();
-            record.closed_until = record.closed_until.max(Some(until));
+            let running = running(state, &id).saturating_add(id.taken_by(wanted, new));
+            let bound = self.0.entry(id).or_default();
+            if now >= bound.closure.until || choice.vcpus < bound.size {
+                bound.size = choice.vcpus;
+            }
+            bound.running = running;
+            bound.closure.renew(now, &state.control.get().policy);
         }
     }
 
-    fn until(&self, now: Time, pool: &Pool) -> Option<Time> {
-        let bar = self
-            .0
-            .get(&group(&pool.region, pool.market, &pool.instance_type))?;
-        Some(bar.until).filter(|until| now < *until)
+    /// Raises the bounds by machines that have started since, and forgets lapsed ones that these have passed.
+    pub fn refresh(&mut self, now: Time, state: &State) {
+        self.0.retain(|id, bound| {
+            let running = running(state, id);
+            if now < bound.closure.until {
+                bound.running = bound.running.max(running);
+            }
+            running <= bound.allowed()
+        });
+    }
+
+    /// The quotas for the policy: those that the cloud has `told`, lowered by refusals, with the cluster's use.
+    pub fn view(&self, now: Time, state: &State, told: &[VcpuQuota]) -> Vec<VcpuQuota> {
+        let mut all: BTreeMap<_, _> = told.iter().map(|one| (&one.id, one.clone())).collect();
+        for (id, bound) in self.0.iter().filter(|(_, bound)| now < bound.closure.until) {
+            let quota = all
+                .entry(id)
+                .or_insert_with(|| VcpuQuota::new(id.clone(), u32::MAX, 0));
+            if bound.allowed() < quota.allowed {
+                (quota.allowed, quota.refused) = (bound.allowed(), true);
+            }
+        }
+        for (id, quota) in &mut all {
+            let coming = state
+                .launches
+                .live()
+                .map(|(_, one)| id.taken_by(&one.wanted, one.machines_expected()));
+            quota.used = coming.fold(running(state, id), u32::saturating_add);
+        }
+        all.into_values().collect()
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-    use crate::plan::market::{MarketView, Quote};
-    use crate::types::SECOND;
-
-    fn pool(instance_type: &str, market: Market) -> Pool {
-        Pool {
-            region: "eu-west-1".to_owned(),
-            zone_id: "euw1-az1".to_owned(),
-            instance_type: instance_type.to_owned(),
-            market,
-        }
-    }
-
-    /// The instance types of the pools that the policy sees as closed at this time.
-    fn closed(quotas: &Quotas, at: u64) -> Vec<String> {
-        let pools = [
-            pool("c5.large", Market::Spot),
-            pool("c7g.xlarge", Market::Spot),
-            pool("c5.large", Market::OnDemand),
-            pool("g5.xlarge", Market::Spot),
-        ];
-        let market = MarketView {
-            pools: pools.map(|pool| (pool, Quote::default())).into(),
-            ..MarketView::default()
-        };
-        let mut fleet = Fleet {
-            market: Arc::new(market),
-            ..Fleet::default()
-        };
-        quotas.close(Time(at), &mut fleet);
-        let closed = fleet
-            .pools
-            .iter()
-            .filter(|(_, record)| record.is_closed(Time(at)));
-        closed.map(|(pool, _)| pool.instance_type.clone()).collect()
-    }
-
-    #[test]
-    fn a_quota_closes_the_whole_family_for_longer_and_longer_until_a_machine_starts() {
-        let policy = BuyingPolicy::default();
-        let wanted = LaunchSpec {
-            region: "eu-west-1".to_owned(),
-            market: Market::Spot,
-            choices: Vec::new(),
-            count: 1,
-            template: 1,
-        };
-        let met = [("euw1-az1".to_owned(), "c5.large".to_owned(), ClosureReason::Quota)];
-        let mut quotas = Quotas::default();
-        let first = 100 * SECOND;
-        quotas.record(Time(first), &policy, &wanted, &[], &met);
-        assert_eq!(closed(&quotas, first), ["c5.large", "c7g.xlarge"]);
-        let second = first + policy.probe_first;
-        assert_eq!(closed(&quotas, second), [""; 0]);
-        quotas.record(Time(second), &policy, &wanted, &[], &met);
-        assert_eq!(closed(&quotas, second + 2 * policy.probe_first - 1).len(), 2);
-        assert_eq!(closed(&quotas, second + 2 * policy.probe_first).len(), 0);
-        let started = [Started {
-            id: crate::types::InstanceId("i-1".to_owned()),
-            zone_id: "euw1-az1".to_owned(),
-            instance_type: "c7g.xlarge".to_owned(),
-        }];
-        quotas.record(Time(second), &policy, &wanted, &started, &[]);
-        assert_eq!(closed(&quotas, second), [""; 0]);
-        let scarce = [(
-            "euw1-az1".to_owned(),
-            "c5.large".to_owned(),
-            ClosureReason::Capacity,
-        )];
-        quotas.record(Time(second), &policy, &wanted, &[], &scarce);
-        assert_eq!(closed(&quotas, second), [""; 0], "other pools may have machines");
-    }
+/// The vCPUs of the cluster's machines that count against a quota.
+fn running(state: &State, id: &QuotaId) -> u32 {
+    let counted = state
+        .machines
+        .live()
+        .filter(|(_, one)| !one.is_stopped() && id.covers(&one.pool));
+    counted.fold(0, |sum, (_, one)| sum.saturating_add(one.vcpus))
 }

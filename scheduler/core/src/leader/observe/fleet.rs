@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::leader::pace::Pace;
-use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN, UNFIT_FOR};
+use crate::limits::{BILLED_MIN, EXPECTED_MAX, PROFILE_MARGIN};
 use crate::plan::fleet::*;
 use crate::plan::market::MarketView;
 use crate::policy::schedule::quarter_of;
@@ -18,6 +18,10 @@ use crate::types::{EnvId, InstanceId, MicroUsd, Pool, SpecId, Time, WorkerId};
 
 /// Assumed time in µs for one photo in one slot of a machine that was never measured: one second.
 const UNMEASURED: u64 = crate::types::SECOND;
+/// A machine is overdue once it has taken twice its pool's time to join, and at least this many µs more.
+const OVERDUE_LEAST: u64 = MINUTE;
+/// Others are bought in place of overdue machines if these are a single one, or one in this many.
+const OVERDUE_ONE_IN: usize = 10;
 
 /// Builds the buying policy's view of the machines and of the unfinished photos. Returns `None` if the policy is off.
 /// The argument `done` becomes [`Fleet::done`].
@@ -37,7 +41,7 @@ pub fn fleet<'a>(
     for policy in tried.chain([&mut control.policy]) {
         crate::leader::sleep::apply_to(policy, &state.meta().sleep);
     }
-    let (needs, mut expected) = (needs(state), expected(state, now));
+    let (needs, mut expected) = (needs(state, market), expected(state, now));
     expected.extend(state.wants_canary().then(Expected::canary));
     let mut units = workers(state, now, market, &needs, clock_rate, pace);
     units.extend(machines(state, now, market, &needs, &control));
@@ -63,6 +67,8 @@ pub fn fleet<'a>(
             soon: BTreeMap::new(),
             fell_short: fell_short(state, now),
         },
+        quotas: Vec::new(),
+        hides_quotas: state.meta().version < crate::version::VCPU_QUOTAS,
         control,
         needs,
         expected,
@@ -178,27 +184,26 @@ fn asked(state: &State, needs: &[Need]) -> BTreeMap<SpecId, MicroUsd> {
 }
 
 /// Specs that the current machine image cannot run: a machine was recently bought for them, and its agent joined
-/// without the recogniser or the resources. Another such machine would not help.
-fn unfit(state: &State) -> BTreeSet<SpecId> {
-    let template = state.control.get().policy.template;
-    let since = Time(state.now().0.saturating_sub(UNFIT_FOR));
-    let machines = state.machines.live().chain(state.machines.ended_since(since));
-    let of = |(_, machine): (&InstanceId, &Machine)| {
-        let launch = state.launches.get(machine.launch)?;
-        let worker = state.workers.get(machine.joined?.0)?;
-        let spec = state.specs.get(launch.reason.spec)?;
-        let unfit = launch.wanted.template == template && !worker.join.could_run(spec);
-        unfit.then_some(launch.reason.spec)
-    };
-    machines.filter_map(of).collect()
+/// without the recogniser or the resources. Another machine would not help, unless the market has learnt that this
+/// one's type is too small.
+fn unfit(state: &State, market: &MarketView) -> BTreeSet<SpecId> {
+    let unfit = state.recent_joins().filter_map(|(machine, id, join)| {
+        let spec = state.specs.get(id).filter(|spec| !join.could_run(spec))?;
+        let is_too_small = market
+            .pools
+            .get(&machine.pool)
+            .is_none_or(|quote| !quote.holds(&spec.resources));
+        (!join.has_recogniser(spec) || !is_too_small).then_some(id)
+    });
+    unfit.collect()
 }
 
-fn needs(state: &State) -> Vec<Need> {
+fn needs(state: &State, market: &MarketView) -> Vec<Need> {
     let mut needs = Vec::new();
     if state.jobs.unended_specs().next().is_none() {
         return needs;
     }
-    let unfit = unfit(state);
+    let unfit = unfit(state, market);
     let is_wanted = |spec: &SpecId| !unfit.contains(spec) && state.held_until(*spec).is_none();
     for spec in state.jobs.unended_specs().filter(is_wanted) {
         let Some(record) = state.specs.get(spec) else {
@@ -303,8 +308,23 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
         let session = machine.joined.map(|(worker, _)| worker);
         session.is_none_or(|worker| state.workers.live(worker).is_none())
     });
+    let waits: Vec<_> = waits.collect();
+    let is_overdue = |machine: &Machine| {
+        let ready = machine_ready_at(&state.pools, control, machine).0;
+        let takes = ready.saturating_sub(machine.restarted.unwrap_or(machine.wanted).0);
+        machine.joined.is_none() && now.0.saturating_sub(ready) > takes.max(OVERDUE_LEAST)
+    };
+    // If many are overdue, the image or the cloud is at fault, and more machines would only cost more.
+    let overdue = waits.iter().filter(|(_, one)| is_overdue(one)).count();
+    let are_few = overdue <= (state.machines.live().count() / OVERDUE_ONE_IN).max(1);
     let unit = |(id, machine): (&InstanceId, &Machine)| {
         let ready = machine_ready_at(&state.pools, control, machine).max(now);
+        // No photo counts on an overdue machine, so another is bought. It may still join.
+        let needs = if are_few && is_overdue(machine) {
+            &[]
+        } else {
+            needs
+        };
         Unit {
             machine: Some(id.clone()),
             // The agent joined and is gone. It may join again by itself, but the policy must not count on this machine.
@@ -314,7 +334,7 @@ fn machines(state: &State, now: Time, market: &MarketView, needs: &[Need], contr
             ..Unit::coming(market, needs, &machine.pool, ready, machine.price)
         }
     };
-    waits.map(unit).collect()
+    waits.into_iter().map(unit).collect()
 }
 
 fn stopped_spares(state: &State) -> Vec<StoppedSpare> {

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 
 use super::NotChosen;
+use super::headroom::Headroom;
 use super::offers::{Offer, RejectedPool};
-use super::pick::{Headroom, alone};
+use super::pick::alone;
 use super::spread::{CostLimit, Want};
 use crate::limits::MACHINES_MAX;
 use crate::types::{EnvId, MicroUsd};

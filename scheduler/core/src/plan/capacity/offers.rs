@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 
 use super::NotChosen;
 use super::floor::{self, Types};
+use super::headroom::FreeVcpus;
 use super::shortfall::{RATE, last_photo};
 use crate::plan::fleet::{Fleet, Locality, Unit};
 use crate::plan::market::{Quote, Speed};
 use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
-use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, Time};
+use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, SpecId, Time};
 
 /// For this many µs after a closed pool reopens, launches request only one machine there. Later they request any
 /// number: an old refusal by the cloud says little, and a burst of photos needs many machines in one call.
@@ -29,6 +30,8 @@ pub(super) struct Offer<'a> {
     /// Maximum number of further machines of the pool's instance type in all pools together; `None` if the type's speed
     /// was measured, because then there is no such limit.
     pub of_type: Option<u32>,
+    /// The position of the pool's quota in [`Fleet::quotas`].
+    pub quota: Option<usize>,
     /// µs until a machine requested now is ready to work.
     pub ready: u64,
     /// Cost of a thousand photos in this pool, in millionths of USD.
@@ -133,6 +136,7 @@ pub(super) fn ranked_offers<'a>(
                 speed,
                 max,
                 of_type,
+                quota: fleet.quota_of(pool),
                 ready: ready_in(fleet, pool),
                 total,
                 away: !place.home.is_empty() && place.home != pool.region,
@@ -151,6 +155,48 @@ pub(super) fn ranked_offers<'a>(
     offers.retain(|offer| !offer.reserved);
     paid.append(&mut offers);
     (paid, others)
+}
+
+/// Like [`ranked_offers`], for a purchase for the photos of a spec. Machines that are too small for one are left out.
+pub(super) fn offers_for<'a>(
+    now: Time,
+    fleet: &'a Fleet,
+    spec: SpecId,
+    free: &FreeVcpus,
+) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
+    let Some(need) = fleet.needs.iter().find(|need| need.spec == spec) else {
+        return Default::default();
+    };
+    let (mut offers, mut others) = ranked_offers(now, fleet, &need.recogniser, &need.locality);
+    offers.retain(|offer| offer.quote.holds(&need.resources));
+    others.retain(|(pool, ..)| fleet.market.pools[pool].holds(&need.resources));
+    within_quotas(fleet, free, (offers, others))
+}
+
+/// Takes away the offers whose quota has no room for a machine. The best of them joins the rejected pools.
+pub(super) fn within_quotas<'a>(
+    fleet: &Fleet,
+    free: &FreeVcpus,
+    (mut offers, mut others): (Vec<Offer<'a>>, Vec<RejectedPool>),
+) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
+    // A refusal for the quota has closed its pool too, and the quota is the better reason.
+    for (pool, _, why) in others
+        .iter_mut()
+        .filter(|(.., why)| matches!(why, NotChosen::Closed | NotChosen::Unmeasured))
+    {
+        if fleet
+            .quota_of(pool)
+            .is_some_and(|at| fleet.quotas[at].free() < fleet.market.pools[pool].vcpus)
+        {
+            *why = NotChosen::Quota;
+        }
+    }
+    if let Some(best) = offers.iter().find(|offer| free.machines(offer) == 0) {
+        let at = others.partition_point(|(_, total, _)| total.0 <= best.total);
+        others.insert(at, (best.pool.clone(), MicroUsd(best.total), NotChosen::Quota));
+    }
+    offers.retain(|offer| free.machines(offer) > 0);
+    (offers, others)
 }
 
 /// If nothing may be bought in the best pool, records in each row how the row's pool differs from the best one. Of
@@ -271,6 +317,22 @@ pub(super) fn ready_in(fleet: &Fleet, pool: &Pool) -> u64 {
     measured.unwrap_or(fleet.control.policy.ready)
 }
 
+/// True if one machine of the pool is larger than its whole quota. A bound from a refusal soon lapses, so it must not
+/// change what outlasts a purchase, such as the type of spares.
+fn exceeds_quota(fleet: &Fleet, pool: &Pool) -> bool {
+    let quota = fleet
+        .quota_of(pool)
+        .map(|at| &fleet.quotas[at])
+        .filter(|quota| !quota.refused);
+    quota.is_some_and(|quota| {
+        fleet
+            .market
+            .pools
+            .get(pool)
+            .is_some_and(|quote| quote.vcpus > quota.allowed)
+    })
+}
+
 /// True if spot costs more than on demand. The cluster bids at most the on-demand price, so it would get no machine.
 fn is_outbid(fleet: &Fleet, pool: &Pool) -> bool {
     let quote = fleet.market.pools.get(pool);
@@ -299,6 +361,8 @@ pub(super) fn may_buy(
         return Err(NotChosen::Schedule);
     } else if record.is_some_and(|record| record.is_banned(now)) {
         return Err(NotChosen::Banned);
+    } else if exceeds_quota(fleet, pool) {
+        return Err(NotChosen::Quota);
     } else if record.is_some_and(|record| record.is_closed(now)) {
         return Err(NotChosen::Closed);
     } else if super::overpriced::is_overpriced(fleet, pool) {

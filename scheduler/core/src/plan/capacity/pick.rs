@@ -5,128 +5,18 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::floor::Floor;
+use super::headroom::Headroom;
 use super::min_size::drop_small;
-use super::offers::{Offer, RejectedPool, ranked_offers};
+use super::offers::{Offer, RejectedPool, offers_for, ranked_offers, within_quotas};
 use super::shortfall::{self, but_the_last};
-use super::spread::{CostLimit, Requested, Want, spread};
+use super::spread::{CostLimit, Want, spread};
 use super::{Buy, Capped, NotChosen, Shortfall, Sizing, worth};
-use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_MAX, MACHINES_PER_LAUNCH_MAX};
+use crate::limits::{CHOICES_PER_LAUNCH_MAX, LAUNCHES_PER_PLAN_MAX, MACHINES_PER_LAUNCH_MAX};
 use crate::plan::fleet::{Fleet, Unit};
-use crate::policy::bill::cost;
 use crate::policy::schedule::QUARTER;
 use crate::policy::{BuyingPolicy, Escape};
-use crate::state::fleet::buying::Committed;
 use crate::state::fleet::launches::{Choice, LaunchSpec};
-use crate::types::{EnvId, Market, MicroUsd, Time};
-
-/// How many machines the caps still allow while a plan is made.
-pub(super) struct Headroom<'a> {
-    fleet: &'a Fleet,
-    used: Committed,
-    canary: u64,
-    instances: (u32, Capped),
-    /// Each environment's remaining budget ([`Fleet::left`]), minus the cost of what this plan buys.
-    left: BTreeMap<EnvId, u64>,
-    requested: Requested,
-}
-
-impl Headroom<'_> {
-    pub fn new(now: Time, fleet: &Fleet) -> Headroom<'_> {
-        let unproven = fleet
-            .units
-            .iter()
-            .filter(|unit| unit.worker.is_none() && !unit.leaves)
-            .count() as u64;
-        let proven = fleet.control.proven >= fleet.control.policy.template;
-        let canary = u64::from(fleet.control.policy.brakes.canary).saturating_sub(unproven);
-        Headroom {
-            fleet,
-            used: fleet.committed,
-            canary: if proven { u64::MAX } else { canary },
-            instances: super::floor::instances_max(now, fleet),
-            left: fleet.left.clone(),
-            requested: Requested::default(),
-        }
-    }
-
-    /// True while no machine of a new image version has joined: until then, only a few such machines may be bought.
-    pub fn is_trial(&self) -> bool {
-        self.canary < u64::MAX
-    }
-
-    /// The cap that a launch for an environment would exceed, if any.
-    fn exceeded_cap(&self, env: EnvId, wanted: &LaunchSpec) -> Option<Capped> {
-        let caps = &self.fleet.control.policy.caps;
-        let (burn, vcpus) = wanted.worst_case(&self.fleet.control.policy.billing);
-        let ahead = cost(MicroUsd(self.used.burn.saturating_add(burn)), caps.committed);
-        let (hour, day) = self.fleet.spent;
-        let instances = self.used.instances + u64::from(wanted.count);
-        let own = self.left.get(&env).copied().unwrap_or(u64::MAX);
-        if u64::from(wanted.count) > self.canary {
-            Some(Capped::Canary)
-        } else if instances > u64::from(self.instances.0).min(MACHINES_MAX as u64) {
-            Some(self.instances.1)
-        } else if self.used.vcpus + vcpus > u64::from(caps.vcpus) {
-            Some(Capped::Vcpus)
-        } else if hour.saturating_add(ahead) > caps.hour {
-            Some(Capped::Hour)
-        } else if day.saturating_add(ahead) > caps.day {
-            Some(Capped::Day)
-        } else if cost(MicroUsd(burn), caps.committed) > own {
-            Some(Capped::Environment)
-        } else {
-            None
-        }
-    }
-
-    /// Reduces a launch to what the caps allow. Also returns the cap that one more machine would exceed; `None` if the
-    /// whole launch is allowed.
-    pub fn fit(&self, env: EnvId, wanted: LaunchSpec) -> (LaunchSpec, Option<Capped>) {
-        let Some(mut capped) = self.exceeded_cap(env, &wanted) else {
-            return (wanted, None);
-        };
-        let of = |count: u32| LaunchSpec {
-            count,
-            ..wanted.clone()
-        };
-        // Binary search for the largest number of machines that the caps allow: `fits` is allowed, `breaks` is too
-        // many.
-        let (mut fits, mut breaks) = (0, wanted.count);
-        while breaks - fits > 1 {
-            let middle = fits + (breaks - fits) / 2;
-            match self.exceeded_cap(env, &of(middle)) {
-                None => fits = middle,
-                Some(cap) => (breaks, capped) = (middle, cap),
-            }
-        }
-        (of(fits), Some(capped))
-    }
-
-    fn reserve(&mut self, env: EnvId, wanted: &LaunchSpec) {
-        let (burn, vcpus) = wanted.worst_case(&self.fleet.control.policy.billing);
-        let reserved = cost(MicroUsd(burn), self.fleet.control.policy.caps.committed);
-        if let Some(left) = self.left.get_mut(&env) {
-            *left = left.saturating_sub(reserved);
-        }
-        self.used.instances += u64::from(wanted.count);
-        self.used.vcpus += vcpus;
-        self.used.burn = self.used.burn.saturating_add(burn);
-        self.canary = self.canary.saturating_sub(u64::from(wanted.count));
-    }
-}
-
-/// Reduces a launch to what the cluster-wide caps allow. `others` are launches that are requested at the same time and
-/// count against the caps too. Also returns the cap that reduced the launch.
-pub fn within_caps<'a>(
-    now: Time,
-    fleet: &Fleet,
-    others: impl Iterator<Item = &'a LaunchSpec>,
-    wanted: LaunchSpec,
-) -> (LaunchSpec, Option<Capped>) {
-    let mut room = Headroom::new(now, fleet);
-    others.for_each(|other| room.reserve(EnvId::default(), other));
-    room.fit(EnvId::default(), wanted)
-}
+use crate::types::{EnvId, MicroUsd, Time};
 
 /// Plans launches for the photos that lack machines (`shortfalls`), earliest deadline first. If that yields no launch,
 /// plans launches for one floor (a minimum of machines) that is not met.
@@ -190,9 +80,10 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
         // data will say which pools can run it.
         return Obstacle::None;
     }
-    let (offers, others) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    let room = Headroom::new(now, fleet);
+    let (offers, others) = offers_for(now, fleet, shortfall.spec, &room.free);
     if let Some(offer) = offers.first() {
-        return Headroom::new(now, fleet)
+        return room
             .exceeded_cap(shortfall.env, &alone(offer, 1))
             .map_or(Obstacle::None, Obstacle::Cap);
     }
@@ -204,6 +95,8 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
         // While an instance type's speed is unknown, only one machine of that type is bought, to measure it. That
         // machine is already requested or working, so there is no shortage to report.
         return Obstacle::None;
+    } else if any(NotChosen::Quota) && !fleet.hides_quotas {
+        return Obstacle::Cap(Capped::Quota);
     } else if any(NotChosen::Schedule) {
         return Obstacle::Schedule;
     }
@@ -221,14 +114,15 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
 
 /// True if the cluster-wide caps allow some of the machines that the photos of `shortfall` lack, but not all of them.
 pub fn is_capped(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> bool {
-    let (offers, _) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    let room = Headroom::new(now, fleet);
+    let (offers, _) = offers_for(now, fleet, shortfall.spec, &room.free);
     let Some(first) = offers.iter().find(|offer| !offer.committed) else {
         return false;
     };
     let (want, ..) = wants(now, shortfall, first, &fleet.control.policy);
     let machines = want.whole().checked_div(want.done_by(first)).unwrap_or(0);
     let machines = u32::try_from(machines).unwrap_or(u32::MAX).max(1);
-    let (fits, capped) = Headroom::new(now, fleet).fit(shortfall.env, alone(first, machines));
+    let (fits, capped) = room.fit(shortfall.env, alone(first, machines));
     fits.count > 0 && capped.is_some_and(|cap| cap != Capped::Environment)
 }
 
@@ -255,7 +149,7 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
     room: &mut Headroom,
 ) -> Vec<(Buy, Vec<Share>)> {
     let policy = &fleet.control.policy;
-    let (mut offers, others) = ranked_offers(now, fleet, &shortfall.recogniser, &shortfall.locality);
+    let (mut offers, others) = offers_for(now, fleet, shortfall.spec, &room.free);
     let Some(first) = offers.first() else {
         return Vec::new();
     };
@@ -284,7 +178,9 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
         }
         _ => want,
     };
-    let counts = spread(&offers, want, policy, CostLimit::ALIKE, &mut room.requested);
+    let in_quota = u128::from(room.free.machines(first)).saturating_mul(want.done_by(first));
+    let by_quota = (1..want.whole()).contains(&in_quota).then_some(Capped::Quota);
+    let counts = spread(&offers, want, policy, CostLimit::ALIKE, room);
     let machines: u32 = counts.iter().sum();
     let have = fleet.units.iter().filter(|unit| !unit.leaves).count() as u32;
     let instead_of = other_size.or_else(|| others.first().cloned());
@@ -306,7 +202,7 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
             ready_in,
             machines,
             have,
-            capped,
+            capped: capped.or(by_quota),
             chosen: MicroUsd(lead.total),
             instead_of: instead_of.clone(),
             ahead: None,
@@ -339,7 +235,11 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
 /// Launches for the machines that are missing to reach a floor (a minimum of machines).
 fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Vec<(Buy, Vec<Share>)> {
     let policy = &fleet.control.policy;
-    let (mut offers, others) = ranked_offers(now, fleet, &floor.recogniser, &floor.locality);
+    let (mut offers, others) = within_quotas(
+        fleet,
+        &room.free,
+        ranked_offers(now, fleet, &floor.recogniser, &floor.locality),
+    );
     offers.retain(|offer| floor.accepts(offer.pool));
     // Of two machines that cost the same for a photo, prefer the smaller one: the amount of work is unknown, and a
     // small machine wastes less.
@@ -365,16 +265,10 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Ve
         Want::Machines(floor.machines.saturating_sub(machines))
     };
     let (small, counts) = match missing {
-        Want::Machines(_) => (
-            None,
-            cheapest_machines(&mut offers, missing, policy, &mut room.requested),
-        ),
+        Want::Machines(_) => (None, cheapest_machines(&mut offers, missing, policy, room)),
         _ => {
             let small = drop_small(&mut offers, missing, EnvId::default(), room);
-            (
-                small,
-                spread(&offers, missing, policy, CostLimit::ANY, &mut room.requested),
-            )
+            (small, spread(&offers, missing, policy, CostLimit::ANY, room))
         }
     };
     let lacking: u32 = counts.iter().sum();
@@ -410,7 +304,7 @@ fn cheapest_machines(
     offers: &mut [Offer],
     want: Want,
     policy: &BuyingPolicy,
-    requested: &mut Requested,
+    room: &mut Headroom,
 ) -> Vec<u32> {
     offers.sort_by_key(|offer| {
         (
@@ -421,7 +315,7 @@ fn cheapest_machines(
             offer.quote.vcpus,
         )
     });
-    spread(offers, want, policy, CostLimit::BY_PRICE, requested)
+    spread(offers, want, policy, CostLimit::BY_PRICE, room)
 }
 
 /// Machines that can be bought in one launch. The cloud may start any mix of the pools that a launch names, so
@@ -444,14 +338,20 @@ struct Share {
     escape: Option<Escape>,
 }
 
-/// Divides a purchase into groups: one for each region, market and machine size. Each pool in which only a limited
-/// number of machines may be bought is a group of its own.
+/// Divides a purchase into groups: one for each region, market, quota and machine size. Each pool in which only a
+/// limited number of machines may be bought is a group of its own.
 fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec<Group<'r, 'a>> {
-    let mut groups: BTreeMap<(&str, Market, u32, usize), Vec<usize>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (at, offer) in offers.iter().enumerate().filter(|(at, _)| counts[*at] > 0) {
         let alone = if offer.is_limited() { at } else { usize::MAX };
         groups
-            .entry((&offer.pool.region, offer.pool.market, offer.quote.vcpus, alone))
+            .entry((
+                &offer.pool.region,
+                offer.pool.market,
+                offer.quota,
+                offer.quote.vcpus,
+                alone,
+            ))
             .or_default()
             .push(at);
     }

@@ -11,8 +11,9 @@
 use std::collections::BTreeSet;
 
 use super::floor::{self, Floor, FloorGuard};
+use super::headroom::Headroom;
 use super::offers::{Offer, paid_for, ranked_offers};
-use super::pick::{Headroom, choice};
+use super::pick::choice;
 use super::release::release_of;
 use super::shortfall::{RATE, lasts, shortfalls};
 use super::{AheadReason, Buy, Release, ReleaseGrounds, Sizing};
@@ -45,9 +46,16 @@ struct Overpaid<'a> {
 
 /// True if machines of a pool can take over the photos of another machine (`unit`). They can if both are in the same
 /// region. Otherwise the pool must be in the photos' region, and all environments with work must allow that region.
+/// They must also be large enough for these photos.
 pub(super) fn serves(fleet: &Fleet, offer: &Offer, unit: &Unit) -> bool {
     let region = &offer.pool.region;
-    unit.pool.region == *region || !offer.away && fleet.needs.iter().all(|need| need.locality.allows(region))
+    let is_near = unit.pool.region == *region
+        || !offer.away && fleet.needs.iter().all(|need| need.locality.allows(region));
+    let mut own = fleet
+        .needs
+        .iter()
+        .filter(|need| unit.speeds.contains_key(&need.spec));
+    is_near && own.all(|need| offer.quote.holds(&need.resources))
 }
 
 /// Where the photos are: the region of the first spec that has work. The result does not restrict the regions to buy

@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::floor::{self, Floor, FloorGuard};
 use super::offers::ranked_offers;
 use super::shortfall::{late, shortfalls as gaps_of};
+use super::spread::CostLimit;
 use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release};
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Locality, StoppedSpare, Unit};
+use crate::policy::bill::cost;
 use crate::state::fleet::machines::EndReason;
 use crate::types::{EnvId, Market, MicroUsd, SpecId, Time};
 
@@ -109,9 +111,19 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     let policy = &fleet.control.policy;
     let spares = policy.spares.as_ref()?;
     let (offers, _) = ranked_offers(now, fleet, &spares.recogniser, &Locality::default());
-    let stopped = offers
-        .iter()
-        .find(|offer| offer.pool.market == Market::OnDemand)?;
+    let on_demand = || {
+        offers
+            .iter()
+            .filter(|offer| offer.pool.market == Market::OnDemand)
+    };
+    let best = on_demand().next()?;
+    // All sizes of a family cost about the same for a photo. A small burst gets the smallest that is enough.
+    let burst = policy.with_spare(spares.photos.into()) as u64;
+    let smaller = on_demand().filter(|offer| {
+        let is_enough = offer.speed.photos_in(spares.within.saturating_sub(spares.start)) >= burst;
+        is_enough && offer.quote.vcpus < best.quote.vcpus && CostLimit::ALIKE.allows(best, offer)
+    });
+    let stopped = smaller.min_by_key(|offer| offer.quote.vcpus).unwrap_or(best);
     let instance_type = &stopped.pool.instance_type;
     let same = || {
         fleet
@@ -136,11 +148,16 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     };
     let is_soon = cold.saturating_mul(slack) <= spares.within.saturating_mul(10);
     let cold = if is_soon { cold } else { spares.within };
-    let caps = &policy.caps;
+    let quota = stopped
+        .quota
+        .map(|at| &fleet.quotas[at])
+        .filter(|quota| !quota.refused);
+    let vcpus = quota
+        .map_or(u32::MAX, |quota| quota.allowed)
+        .min(policy.caps.vcpus);
     let max = floor::instances_max(now, fleet)
         .0
-        .min(caps.vcpus / stopped.quote.vcpus.max(1));
-    let burst = policy.with_spare(spares.photos.into()) as u64;
+        .min(vcpus / stopped.quote.vcpus.max(1));
     let mix = fill(
         burst,
         max,
@@ -186,13 +203,16 @@ pub fn floors(fleet: &Fleet, mix: Option<&Mix>) -> Vec<Floor> {
 }
 
 /// True if a machine is stopped and may start: its pool is neither closed nor banned, and the caps on machines and
-/// vCPUs have room for it.
+/// vCPUs and the quota have room for it.
 fn may_start(now: Time, fleet: &Fleet, one: &StoppedSpare) -> bool {
     let record = fleet.pools.get(&one.pool);
     let is_open = !record.is_some_and(|record| record.is_closed(now) || record.is_banned(now));
     let (used, vcpus) = (&fleet.committed, release::vcpus(fleet, &one.pool));
     let has_room = used.instances < u64::from(floor::instances_max(now, fleet).0)
-        && used.vcpus + vcpus <= u64::from(fleet.control.policy.caps.vcpus);
+        && used.vcpus + vcpus <= u64::from(fleet.control.policy.caps.vcpus)
+        && fleet
+            .quota_of(&one.pool)
+            .is_none_or(|at| vcpus <= u64::from(fleet.quotas[at].free()));
     one.stopped && is_open && has_room
 }
 
@@ -226,57 +246,80 @@ fn started(now: Time, fleet: &Fleet, one: &StoppedSpare) -> Unit {
     }
 }
 
-/// Stopped machines to start for the photos in `shortfalls`, cheapest first, until no shortfall is left. Also returns
+/// Stopped machines to start for the photos in `shortfalls` and for open visits, cheapest first. Also returns
 /// the fleet with these machines and its remaining shortfalls; `None` if no machine is to start.
 #[allow(clippy::type_complexity)]
 pub fn starts(
     now: Time,
     fleet: &Fleet,
     shortfalls: &[Shortfall],
+    floors: &[Floor],
 ) -> (Vec<Start>, Option<(Fleet, Vec<Shortfall>)>) {
     let may = fleet.stopped.iter().filter(|one| may_start(now, fleet, one));
     let mut resting: Vec<&StoppedSpare> = may.collect();
-    if shortfalls.is_empty() || resting.is_empty() {
+    let is_visit_waiting =
+        |fleet: &Fleet, floor: &Floor| floor.reason == AheadReason::Visit && !floor::is_met(fleet, floor);
+    if resting.is_empty()
+        || shortfalls.is_empty() && !floors.iter().any(|floor| is_visit_waiting(fleet, floor))
+    {
         return (Vec::new(), None);
     }
     resting.sort_by_key(|one| (one.price, &one.machine));
     let (mut after, mut left, mut starts) = (fleet.clone(), shortfalls.to_vec(), Vec::new());
-    let late = LazyCell::new(|| late(now, fleet));
+    let (late, policy) = (LazyCell::new(|| late(now, fleet)), &fleet.control.policy);
     for one in resting.into_iter().take(DRAINS_PER_PLAN_MAX) {
         if !may_start(now, &after, one) {
             continue;
         }
         let unit = started(now, fleet, one);
-        let Some(shortfall) = left
-            .iter()
-            .find(|shortfall| unit.speeds.contains_key(&shortfall.spec))
-        else {
-            continue;
-        };
-        let (missing, due) = shortfall.late(shortfall.missing.first().map_or(now, |(due, _)| *due), &late);
-        let reason = Sizing {
-            spec: shortfall.spec,
-            env: shortfall.env,
-            photos: shortfall.photos,
-            missing,
-            due,
+        let sizing = Sizing {
+            due: now,
             ready_in: unit.ready.0.saturating_sub(now.0),
             machines: 1,
             have: after.units.iter().filter(|unit| !unit.leaves).count() as u32,
             ..Sizing::default()
+        };
+        let serves = |floor: &&Floor| {
+            let reserve = cost(
+                MicroUsd(one.price.0.saturating_add(policy.billing.extras())),
+                policy.caps.committed,
+            );
+            let can_pay = fleet.left.get(&floor.env).is_none_or(|left| reserve <= *left);
+            can_pay && is_visit_waiting(&after, floor) && floor::have(fleet, floor, [&unit].into_iter()).0 > 0
+        };
+        let reason = if let Some(shortfall) = left.iter().find(|one| unit.speeds.contains_key(&one.spec)) {
+            let (missing, due) =
+                shortfall.late(shortfall.missing.first().map_or(now, |(due, _)| *due), &late);
+            Sizing {
+                spec: shortfall.spec,
+                env: shortfall.env,
+                photos: shortfall.photos,
+                missing,
+                due,
+                ..sizing
+            }
+        } else if let Some(floor) = floors.iter().find(serves) {
+            Sizing {
+                env: floor.env,
+                ahead: Some(AheadReason::Visit),
+                ..sizing
+            }
+        } else {
+            continue;
         };
         starts.push(Start {
             machine: one.machine.clone(),
             reason,
         });
         after.committed.instances += 1;
-        after.committed.vcpus += release::vcpus(fleet, &one.pool);
+        let vcpus = release::vcpus(fleet, &one.pool);
+        after.committed.vcpus += vcpus;
+        if let Some(at) = fleet.quota_of(&one.pool) {
+            after.quotas[at].used += vcpus as u32;
+        }
         after.units.push(unit);
         after.stopped.retain(|other| other.machine != one.machine);
         left = gaps_of(now, &after);
-        if left.is_empty() {
-            break;
-        }
     }
     let some = (!starts.is_empty()).then_some((after, left));
     (starts, some)

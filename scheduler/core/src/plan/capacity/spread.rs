@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use super::headroom::{FreeVcpus, Headroom};
 use super::offers::Offer;
 use super::shortfall::{RATE, but_the_last};
 use crate::limits::LAUNCHES_PER_PLAN_MAX;
@@ -130,6 +131,7 @@ struct Spread<'s, 'r> {
     policy: &'s BuyingPolicy,
     cost_limit: CostLimit,
     requested: &'s mut Requested,
+    free: FreeVcpus,
     /// For each row: the part of `want` that one machine of the row's pool does.
     does: Vec<u128>,
     counts: Vec<u32>,
@@ -141,14 +143,15 @@ pub(super) fn spread(
     want: Want,
     policy: &BuyingPolicy,
     cost_limit: CostLimit,
-    requested: &mut Requested,
+    room: &mut Headroom,
 ) -> Vec<u32> {
     let mut all = Spread {
         offers,
         want,
         policy,
         cost_limit,
-        requested,
+        requested: &mut room.requested,
+        free: room.free.clone(),
         does: offers.iter().map(|offer| want.done_by(offer)).collect(),
         counts: vec![0; offers.len()],
     };
@@ -170,7 +173,10 @@ impl Spread<'_, '_> {
     fn headroom(&self, at: usize) -> u32 {
         match self.does[at] {
             0 => 0,
-            _ => self.requested.headroom(&self.offers[at]),
+            _ => self
+                .requested
+                .headroom(&self.offers[at])
+                .min(self.free.machines(&self.offers[at])),
         }
     }
 
@@ -190,6 +196,7 @@ impl Spread<'_, '_> {
     fn add(&mut self, at: usize, machines: u128, left: u128) -> u128 {
         let machines = u32::try_from(machines).unwrap_or(u32::MAX).min(self.headroom(at));
         self.requested.record(&self.offers[at], machines);
+        self.free.take(&self.offers[at], machines);
         self.counts[at] = self.counts[at].saturating_add(machines);
         left.saturating_sub(u128::from(machines) * self.does[at])
     }
@@ -232,7 +239,7 @@ impl Spread<'_, '_> {
     /// pools. Returns the work that remains.
     fn whole(&mut self, first: usize, mut left: u128) -> u128 {
         let group = self.beside(first, self.parts(), true);
-        let machines = left / self.does[first];
+        let machines = (left / self.does[first]).min(self.free.machines(&self.offers[first]).into());
         let part = (machines * self.does[first]).div_ceil(group.len() as u128);
         let vcpus = self.offers[first].quote.vcpus;
         for at in group {

@@ -20,6 +20,7 @@ mod bounds;
 mod burst;
 mod choice;
 mod kept;
+mod quotas;
 mod resized;
 mod sizes;
 mod worth;

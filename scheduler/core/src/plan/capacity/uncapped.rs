@@ -77,7 +77,7 @@ pub fn uncapped(now: Time, fleet: &Fleet) -> Option<Uncapped> {
 }
 
 /// A copy of the fleet that includes the machines of these launches, as requested but not yet ready.
-fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
+pub(super) fn with(now: Time, fleet: &Fleet, buys: &[Buy]) -> Fleet {
     let mut after = fleet.clone();
     for buy in buys {
         let Some(choice) = buy.wanted.choices.first() else {
@@ -100,5 +100,6 @@ fn without_caps(fleet: &Fleet) -> Fleet {
     (caps.hour, caps.day) = (u64::MAX, u64::MAX);
     policy.schedules.iter_mut().for_each(|one| one.at_most = None);
     free.left.clear();
+    free.quotas.clear();
     free
 }

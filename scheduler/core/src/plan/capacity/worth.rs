@@ -12,8 +12,9 @@
 
 use std::collections::BTreeMap;
 
-use super::offers::{Offer, ranked_offers};
-use super::pick::{Headroom, alone};
+use super::headroom::Headroom;
+use super::offers::{Offer, offers_for};
+use super::pick::alone;
 use super::shortfall::{RATE, Shortfall};
 use super::spread::Want;
 use crate::limits::{BILLED_MIN, MACHINES_MAX};
@@ -121,7 +122,8 @@ pub struct Worthwhile {
 /// The purchase with the lowest total cost: processing the photos, the new machines' boot and idle time, and the
 /// photos' waiting time. `None` if buying nothing is cheapest.
 pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Option<Worthwhile> {
-    let (offers, _) = ranked_offers(now, fleet, &need.recogniser, &need.locality);
+    let room = Headroom::new(now, fleet);
+    let (offers, _) = offers_for(now, fleet, need.spec, &room.free);
     // Machines for photos that keep coming will work for long, so their boots hardly matter.
     let there = fleet.units.iter().filter(|unit| !unit.leaves);
     let speeds = there.filter_map(|unit| unit.speeds.get(&need.spec));
@@ -130,7 +132,7 @@ pub fn worthwhile(now: Time, fleet: &Fleet, need: &Need, mut queue: Queue) -> Op
     // Even if photos with earlier deadlines fill the machines, assume that this spec gets an equal share of their rate.
     queue.rate = queue.rate.max(rate / fleet.needs.len().max(1) as u128);
     let least = |offer: &Offer| u32::try_from(lacking / offer.rate().max(1)).ok();
-    CostModel::new(fleet, need, queue).best(&offers, &Headroom::new(now, fleet), need.env, least)
+    CostModel::new(fleet, need, queue).best(&offers, &room, need.env, least)
 }
 
 /// Like [`worthwhile`], but buys at least enough machines to meet a deadline. `want` is the work that the new machines
@@ -204,7 +206,11 @@ impl CostModel<'_> {
         least: impl Fn(&Offer) -> Option<u32>,
     ) -> Option<Worthwhile> {
         let best = |offer: &Offer| {
-            let mut many = offer.max_machines().min(MACHINES_MAX as u32);
+            // Machines beyond the quota would come from dearer pools. The next round decides whether those are worth it.
+            let mut many = offer
+                .max_machines()
+                .min(room.free.machines(offer))
+                .min(MACHINES_MAX as u32);
             let mut few = least(offer)?.min(many);
             // With more machines the cost first falls and then rises. Find the minimum by binary search.
             while few < many {

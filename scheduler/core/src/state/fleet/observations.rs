@@ -7,11 +7,12 @@ use super::buying::Started;
 use super::launches::{LaunchSpec, Outcome};
 use super::machines::{EndReason, Spare, Termination};
 use super::ready::{StartupTime, apart};
+use crate::command::Join;
 use crate::event::Fact;
-use crate::limits::{CLOUD_AHEAD_MAX, SIGHTINGS_PER_ENTRY_MAX};
+use crate::limits::{CLOUD_AHEAD_MAX, SIGHTINGS_PER_ENTRY_MAX, UNFIT_FOR};
 use crate::reply::{CommandError, Reply};
 use crate::state::{Context, State};
-use crate::types::{EnvId, InstanceId, LaunchId, Pool, Time, WorkerId};
+use crate::types::{EnvId, InstanceId, LaunchId, Pool, SpecId, Time, WorkerId};
 use crate::version::{DOCUMENTS, STARTS};
 
 /// One observation of a machine or a launch.
@@ -268,6 +269,19 @@ impl State {
         if machine.ending.is_some() || machine.notice.is_some() || stops {
             let _ = self.worker_drain(context, worker);
         }
+    }
+
+    /// The machines of the policy's image that run or ended within [`UNFIT_FOR`], each with the spec that it was bought
+    /// for and what its agent offered.
+    pub fn recent_joins(&self) -> impl Iterator<Item = (&super::machines::Machine, SpecId, &Join)> {
+        let template = self.control.stored().map(|control| control.policy.template);
+        let since = Time(self.now().0.saturating_sub(UNFIT_FOR));
+        let machines = self.machines.live().chain(self.machines.ended_since(since));
+        machines.filter_map(move |(_, machine)| {
+            let launch = self.launches.get(machine.launch)?;
+            let worker = self.workers.get(machine.joined?.0)?;
+            (Some(launch.wanted.template) == template).then_some((machine, launch.reason.spec, &worker.join))
+        })
     }
 
     /// Adds the time until a machine's agent joined to the record of the machine's pool. `up`: how long the machine had

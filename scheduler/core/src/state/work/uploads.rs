@@ -5,7 +5,7 @@
 //!
 //! A visit's photos are recorded until the visit is archived and their files are deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +27,8 @@ mod tests;
 pub const PHOTO_LABEL: &str = "visit.photo";
 /// The field that a refusal names if a stored file cannot be used any more. The client must send the photo again.
 pub const RECEIPT_FIELD: &str = "receipt";
+/// How many deleted files a server can name. A sweep that is further behind must list the store.
+const DELETED_MAX: usize = 10_000;
 
 /// Identifies the file of one upload. The same bytes get another file each time, so deleting one harms no other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -143,6 +145,8 @@ pub struct Uploads {
     pub(crate) photos: Table<VisitKey, Vec<VisitPhoto>>,
     pub(crate) settings: Table<EnvId, UploadSettings>,
     index: Index,
+    /// The files that were deleted last, oldest first. It is in memory only, so `apply` must decide nothing by it.
+    deleted: VecDeque<(EnvId, UploadedFile)>,
 }
 
 /// What follows from [`Uploads::photos`].
@@ -205,6 +209,7 @@ impl Uploads {
             photos: Table::new(photos),
             settings: Table::new(settings),
             index: Index::default(),
+            deleted: VecDeque::new(),
         }
     }
 
@@ -253,13 +258,21 @@ impl Uploads {
     /// Gives each kept photo of a visit the presence that `decide` returns.
     fn delete(&mut self, key: &VisitKey, mut decide: impl FnMut(&VisitPhoto) -> Presence) {
         let (before, mut settings) = (self.used(key.0).photos, self.settings(key.0));
+        let mut gone = Vec::new();
         self.update(key, |photos| {
             for photo in photos.iter_mut().filter(|one| one.presence == Presence::Kept) {
                 photo.presence = decide(photo);
+                gone.extend(photo.sent.file.filter(|_| photo.presence != Presence::Kept));
             }
         });
         settings.deletions += before - self.used(key.0).photos;
         self.settings.insert(key.0, settings);
+        for file in gone {
+            if self.deleted.len() == DELETED_MAX {
+                self.deleted.pop_front();
+            }
+            self.deleted.push_back((key.0, file));
+        }
     }
 
     /// Forgets the photos of an archived visit, unless one still has its file.
@@ -406,6 +419,20 @@ impl State {
             let name = self.environments.get(*env).map_or("", |one| one.name.as_str());
             photos.iter().filter_map(move |photo| Some((name, photo.file()?)))
         })
+    }
+
+    /// The files that were deleted after the first `count` of all environments, each with the name of its environment.
+    /// `None` if this server does not remember them all.
+    pub fn uploads_deleted_after(&self, count: u64) -> Option<Vec<(String, UploadedFile)>> {
+        let Uploads {
+            settings, deleted, ..
+        } = &self.uploads;
+        let all: u64 = settings.iter().map(|(_, one)| one.deletions).sum();
+        let first = deleted.len().checked_sub(all.checked_sub(count)? as usize)?;
+        deleted
+            .range(first..)
+            .map(|(env, file)| Some((self.environments.get(*env)?.name.as_str().to_owned(), *file)))
+            .collect()
     }
 
     /// When the file of a photo that was added at this time is deleted. For a photo that has waited for the end of a

@@ -23,7 +23,14 @@ impl State {
             .map(|(_, worker)| &worker.join)
             .peekable();
         if workers.peek().is_none() {
-            return "there is no worker";
+            let mut bought = self.recent_joins().filter(|(_, id, _)| *id == job.spec);
+            return match bought.find(|(.., join)| !join.could_run(spec)) {
+                None => "there is no worker",
+                Some((.., join)) if join.has_recogniser(spec) => {
+                    "there is no worker; a machine that was bought for it was too small"
+                }
+                Some(_) => "there is no worker; a machine that was bought for it lacked its recogniser",
+            };
         }
         let mut with = workers.filter(|join| join.has_recogniser(spec)).peekable();
         if with.peek().is_none() {

@@ -36,7 +36,7 @@ impl Ec2 {
     }
 }
 
-fn why(unwanted: Result<ReplyBody, CallError>) -> String {
+pub(super) fn why(unwanted: Result<ReplyBody, CallError>) -> String {
     match unwanted {
         Ok(_) => format!("{PROGRAM} answered something else"),
         Err(CallError::Unsent(why) | CallError::Unknown(why)) => why,

@@ -75,6 +75,39 @@ fn the_mix_follows_from_deadline_caps_and_times_to_readiness() {
 }
 
 #[test]
+fn an_open_visit_starts_one_spare_and_buys_nothing() {
+    let mut fleet = keeping(40, 40, 10);
+    fleet.stopped = vec![resting(1, true), resting(2, true)];
+    assert_eq!(plan(&fleet).start, []);
+    fleet.expected.push(crate::plan::Expected {
+        env: EnvId(1),
+        recogniser: "shelf".into(),
+        locality: Locality::default(),
+    });
+    let scale = plan(&fleet);
+    assert_eq!((scale.start.len(), scale.buy.len()), (1, 0));
+    assert_eq!(scale.start[0].reason.ahead, Some(AheadReason::Visit));
+    fleet.stopped.pop();
+    fleet.units.push(idle(2, Market::OnDemand));
+    let scale = plan(&fleet);
+    assert_eq!(
+        (scale.start.len(), scale.stop.len(), scale.release.len()),
+        (0, 0, 0)
+    );
+}
+
+#[test]
+fn a_small_burst_gets_a_small_spare() {
+    for (photos, kind) in [(12, "m4.large"), (1_000, "m4.10xlarge")] {
+        let fleet = Fleet {
+            market: sizes::wants(0).market,
+            ..keeping(photos, 80, 10)
+        };
+        assert_eq!(mix(NOW, &fleet).unwrap().instance_type, kind);
+    }
+}
+
+#[test]
 fn machines_that_cannot_start_promise_nothing() {
     let mut fleet = keeping(100, 40, 100);
     fleet.needs[0].due = vec![(Some(later(40)), 100)];

@@ -237,3 +237,18 @@ fn a_restored_cluster_keeps_uploads_from_after_its_backup_for_a_week() {
     log.pass(UPLOAD_RETENTION);
     assert_eq!(fates(&log), [Fate::Delete, Fate::Delete]);
 }
+
+#[test]
+fn deleted_files_are_named_only_if_all_are_remembered() {
+    let mut log = Log::new();
+    log.add("a", 1, log.store()).unwrap();
+    let (id, digest) = (log.store(), [2; 32]);
+    log.add("b", 2, id).unwrap();
+    // The state is loaded anew after this deletion, and not after the next.
+    log.delete(Some("a")).unwrap();
+    let key = log.key();
+    log.state.uploads.delete(&key, |_| Presence::Deleted);
+    let named = vec![("north".to_owned(), UploadedFile { id, digest })];
+    let after = [0, 1, 2, 3].map(|count| log.state.uploads_deleted_after(count));
+    assert_eq!(after, [None, Some(named), Some(Vec::new()), None]);
+}

@@ -1,0 +1,28 @@
+//! The memory of this machine and of this process, as Linux reports it.
+
+/// One reading of the memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Memory {
+    /// What a new process can get without swapping.
+    pub available_mib: u64,
+    /// What this process holds, without mapped files.
+    pub own_mib: u64,
+}
+
+impl Memory {
+    /// `None` if the system does not say.
+    pub fn read() -> Option<Memory> {
+        let machine = std::fs::read_to_string("/proc/meminfo").ok()?;
+        let own = std::fs::read_to_string("/proc/self/status").ok()?;
+        Some(Memory {
+            available_mib: mib(&machine, "MemAvailable:")?,
+            own_mib: mib(&own, "RssAnon:").or_else(|| mib(&own, "VmRSS:"))?,
+        })
+    }
+}
+
+fn mib(text: &str, key: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(key))?;
+    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
+    Some(kib / 1_024)
+}
