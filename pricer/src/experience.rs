@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use rebound_core::policy::Terms;
 use rebound_core::state::{Launch, Outcome, State};
 use rebound_core::types::{LaunchId, Pool, Resources, SECOND, Time};
 
 /// For how many µs after its commit a launch that got too few machines is still reported to the pricer.
-const SHORT_FOR: u64 = 3_600 * SECOND;
+const SHORT_FOR: u64 = 60 * MINUTE;
+const MINUTE: u64 = 60 * SECOND;
 
 /// What happened in one pool, summed up since the cluster created its record of the pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,6 +42,8 @@ pub struct Experience {
     pub template: u32,
     /// The instance types and patterns that the buying policy names.
     pub named_types: Vec<String>,
+    /// What machines cost beside their price.
+    pub terms: Terms,
 }
 
 /// A launch that got too few machines.
@@ -68,10 +72,11 @@ impl Experience {
             pools.insert(pool.clone(), totals);
         }
         // A pool's record includes a machine's running time only up to `paid_to`, when the machine's cost was last
-        // recorded. Add the time since then.
+        // recorded. Add the time since then, up to the last whole minute: each change makes the pricer rank all pools.
+        let minute = state.now().0 - state.now().0 % MINUTE;
         for (_, machine) in state.machines.live().filter(|(_, one)| one.running.is_some()) {
             let totals = pools.entry(machine.pool.clone()).or_default();
-            totals.ran += state.now().0.saturating_sub(machine.paid_to.0);
+            totals.ran += minute.saturating_sub(machine.paid_to.0);
         }
         let mut memory: BTreeMap<&String, u32> = BTreeMap::new();
         for (machine, _, join) in state.recent_joins() {
@@ -86,6 +91,7 @@ impl Experience {
                 .map(|(kind, mib)| (kind.clone(), mib))
                 .collect(),
             template: policy.template,
+            terms: policy.billing,
             named_types: policy.named_types().cloned().collect(),
             speeds: speeds.collect(),
             pools,
@@ -140,6 +146,7 @@ mod tests {
                 choices: vec![choice("euw1-az1"), choice("euw1-az2")],
                 count: 20,
                 template: 1,
+                is_private: false,
             },
             at: Time(now.0 - ago),
             not_after: now,

@@ -35,6 +35,7 @@ use crate::health::ReportedPrice;
 use crate::limits::FILE_BYTES_MAX;
 use crate::on_demand::OnDemand;
 use crate::pool::ZoneNames;
+pub use table::savings;
 
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 const KNOWN: &str = "write one of these formats: CSV with a header (instance_type,zone,epoch_s,usd_per_hour; \

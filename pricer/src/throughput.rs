@@ -6,12 +6,15 @@ use rebound_core::types::Resources;
 use rebound_text::{Row, Table};
 use serde::Serialize;
 
-use crate::catalogue::InstanceSpec;
+use crate::catalogue::{Catalogue, InstanceSpec, Kind};
 use crate::error::FileError;
 use crate::limits::{PRIOR_VCPU_US_PER_PHOTO, PROBE_MAX};
 use crate::money::ratio;
 
 const HOUR_US: u64 = 3_600_000_000;
+/// A family that was never measured is assumed to need this share of the others' mean time. So a cluster tries those
+/// that cost up to a quarter more. With 100 it would stay with the first family for ever.
+const UNTRIED_PERCENT: u64 = 80;
 
 /// Optional column of a table of speeds: the vCPUs of the machine that was measured.
 const VCPUS: &str = "vcpus";
@@ -54,6 +57,11 @@ impl Need {
         };
         machine.fit_count(&self.slot)
     }
+
+    /// How many photos make progress at once. More slots than vCPUs add no speed.
+    fn parallel(&self, spec: &InstanceSpec) -> u64 {
+        self.slots(spec).min(spec.vcpu).max(1).into()
+    }
 }
 
 /// Speed of a whole machine, all slots together.
@@ -81,6 +89,8 @@ pub struct Throughputs {
     /// For each recogniser, the estimated µs that one vCPU needs for a photo. It comes from the row `other` in the
     /// table of speeds, and applies to instance types that were not measured.
     others: BTreeMap<String, u64>,
+    /// The µs that one vCPU or GPU needs for a photo, by family. Only [`Throughputs::extrapolated`] fills it.
+    families: BTreeMap<String, u64>,
 }
 
 impl Throughputs {
@@ -160,6 +170,29 @@ impl Throughputs {
         Ok(())
     }
 
+    /// The speeds of one recogniser, with what they say about the types that were never measured.
+    ///
+    /// All sizes of a family have the same processor, so they count as measured, and as fast as the fastest: one unlucky
+    /// measurement must not bar a family. The assumption for other families follows the measured ones: with a fixed one
+    /// that is too good, a cluster would try each of EC2's hundreds of types.
+    pub fn extrapolated(&self, need: &Need, catalogue: &Catalogue) -> Throughputs {
+        let mut all = self.clone();
+        for ((_, kind), us) in self
+            .measured
+            .iter()
+            .filter(|((name, _), _)| *name == need.recogniser)
+        {
+            // A burstable machine's speed depends on its credits.
+            let spec = catalogue
+                .spec(kind)
+                .filter(|spec| spec.kind != Kind::Burstable && need.slots(spec) > 0);
+            let Some(spec) = spec else { continue };
+            let least = all.families.entry(family(kind).to_owned()).or_insert(u64::MAX);
+            *least = us.saturating_mul(need.parallel(&spec)).min(*least);
+        }
+        all
+    }
+
     /// The speed that a machine can sustain; for a burstable type, the speed at its CPU baseline. `None` if the machine
     /// is too small for one slot.
     pub fn speed(&self, need: &Need, instance_type: &str, spec: &InstanceSpec) -> Option<Speed> {
@@ -168,13 +201,16 @@ impl Throughputs {
             return None;
         }
         let key = (need.recogniser.clone(), instance_type.to_owned());
-        let measured = self.measured.get(&key).copied();
+        let parallel = need.parallel(spec);
+        let of_family = || Some(self.families.get(family(instance_type))?.div_ceil(parallel));
+        let measured = self.measured.get(&key).copied().or_else(of_family);
         let full = measured.unwrap_or_else(|| {
-            // More slots than vCPUs do not add speed.
-            let parallel = u64::from(slots.min(spec.vcpu)).max(1);
+            let sum = self.families.values().copied().fold(0, u64::saturating_add);
+            let mean = sum
+                .checked_div(self.families.len() as u64)
+                .map(|mean| ratio(mean, UNTRIED_PERCENT, 100));
             let on_vcpus = self.others.get(&need.recogniser).filter(|_| need.slot.gpus == 0);
-            on_vcpus
-                .copied()
+            mean.or(on_vcpus.copied())
                 .unwrap_or(need.vcpu_us_per_photo)
                 .div_ceil(parallel)
         });
@@ -204,6 +240,13 @@ impl Throughputs {
     }
 }
 
+/// The family of an instance type: `c5` for `c5.large`.
+pub fn family(instance_type: &str) -> &str {
+    instance_type
+        .split_once('.')
+        .map_or(instance_type, |(family, _)| family)
+}
+
 /// The time for one photo, in µs.
 fn us_per_photo(photos: u64, machine_us: u64) -> Result<u64, String> {
     if photos > 0 && machine_us >= photos {
@@ -216,7 +259,6 @@ fn us_per_photo(photos: u64, machine_us: u64) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalogue::Catalogue;
 
     fn speed(all: &Throughputs, need: &Need, name: &str) -> Option<Speed> {
         let facts = Catalogue::built_in().unwrap().spec(name).unwrap();
@@ -255,6 +297,22 @@ mod tests {
         assert!(all.knows(&need, "c5.xlarge") && !all.knows(&Need::new("grocery81", 1_024), "c5.xlarge"));
         let error = Throughputs::parse("speeds.csv", "other,shelf-text,7200\n").unwrap_err();
         assert!(error.to_string().contains("vcpus"), "{error}");
+    }
+
+    #[test]
+    fn a_measurement_holds_for_its_family_and_replaces_the_assumption_for_others() {
+        let table = "c5.large,r,900\nc5.xlarge,r,1200\nm6i.large,r,1800\nt3.large,r,9\nr5.large,another,9\n";
+        let need = Need::new("r", 1_024);
+        let all = Throughputs::parse("speeds.csv", table).unwrap();
+        let all = all.extrapolated(&need, &Catalogue::built_in().unwrap());
+        let of = |kind| speed(&all, &need, kind).map(|speed| (speed.us_per_photo, speed.cap()));
+        assert_eq!(of("c5.xlarge"), Some((3_000_000, None)));
+        assert_eq!(of("c5.2xlarge"), Some((1_000_000, None)), "8 s on each vCPU");
+        assert_eq!(
+            of("r5.large"),
+            Some((2_400_000, Some(1))),
+            "80 % of the mean of 8 and 4 s"
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rebound_core::plan::{Basis, MarketView, PRICES_KNOWN, Quote, Speed};
+use rebound_core::policy::{Terms, cost};
 use rebound_core::types::{LaunchId, Market as Kind, MicroUsd, Pool, Resources, SECOND, Time};
 
 use crate::advisor::Advice;
@@ -57,6 +58,8 @@ pub struct MarketSetup {
     /// The zones in which machines may be launched. If a region has no spot prices by the time [`Zones::from`], its
     /// on-demand pools become available without them.
     pub zones: Zones,
+    /// The regions whose machines get no public address.
+    pub private_regions: Vec<String>,
 }
 
 /// Builds the market view that the buying policy reads; see the module.
@@ -67,6 +70,7 @@ pub struct MarketTracker {
     catalogue: Catalogue,
     /// The generation of machine images whose memory the catalogue has learnt.
     template: u32,
+    terms: Terms,
     transfers: Transfers,
     needs: BTreeMap<String, Need>,
     risks: Risks,
@@ -92,6 +96,7 @@ impl MarketTracker {
             feed: Feed::new(),
             catalogue: Catalogue::built_in()?,
             template: 0,
+            terms: Terms::default(),
             transfers: Transfers::built_in()?,
             needs: BTreeMap::new(),
             risks: Risks::default(),
@@ -138,6 +143,7 @@ impl MarketTracker {
             // Ignore the error: only a speed of 0 µs is invalid, and a cluster never stores that speed.
             let _ = self.setup.throughputs.record(name, kind, 1, *us);
         }
+        self.terms = experience.terms;
         self.setup.limits.named.clone_from(&experience.named_types);
         if std::mem::replace(&mut self.template, experience.template) != experience.template {
             self.catalogue.offered.clear();
@@ -222,13 +228,6 @@ impl MarketTracker {
             }
             _ => self.book.offer(pool, now),
         };
-        let inputs = RankInputs {
-            catalogue: &self.catalogue,
-            throughputs: &self.setup.throughputs,
-            advice: &self.setup.advice,
-            risks: &self.risks,
-            transfers: &self.transfers,
-        };
         let photos = Photos {
             region: None,
             bytes: 0,
@@ -236,18 +235,29 @@ impl MarketTracker {
         };
         let mut market = MarketView {
             heard: self.trusted_until(now),
+            private_regions: self.setup.private_regions.clone(),
             ..MarketView::default()
         };
         for need in self.needs.values() {
+            let inputs = RankInputs {
+                catalogue: &self.catalogue,
+                throughputs: &self.setup.throughputs.extrapolated(need, &self.catalogue),
+                advice: &self.setup.advice,
+                risks: &self.risks,
+                transfers: &self.transfers,
+            };
             let ranking = rank(&inputs, &self.setup.limits, need, &photos, &all, now, &price);
-            let mut speeds = BTreeMap::new();
-            for row in &ranking.rows {
-                if !market.pools.contains_key(&row.pool) {
-                    market.pools.insert(row.pool.clone(), self.quote(row, now));
-                }
-                speeds.insert(row.pool.clone(), speed(row));
-            }
-            market.speeds.insert(need.recogniser.clone(), speeds);
+            // Maps that are built in their order lie in memory in that order, and scaling rounds walk them.
+            let mut rows = Vec::from_iter(&ranking.rows);
+            rows.sort_unstable_by_key(|row| &row.pool);
+            let new = rows.iter().filter(|row| !market.pools.contains_key(&row.pool));
+            let mut quotes = new.map(|row| (row.pool.clone(), self.quote(row, now))).collect();
+            market.pools.append(&mut quotes);
+            let speeds = rows.iter().map(|row| {
+                let is_private = self.setup.private_regions.contains(&row.pool.region);
+                (row.pool.clone(), speed(row, self.terms.of_machine(is_private)))
+            });
+            market.speeds.insert(need.recogniser.clone(), speeds.collect());
         }
         market.transfer_costs = self.transfer_costs(&market);
         market
@@ -347,11 +357,16 @@ pub fn recent_prices(points: &[Point], now: Time) -> Vec<(Time, MicroUsd)> {
         .collect()
 }
 
-fn speed(row: &Row) -> Speed {
+fn speed(row: &Row, terms: Terms) -> Speed {
+    // Volume and address cost the same for all sizes, and add up to a third to the price of a small spot machine.
+    let extras = cost(
+        MicroUsd(terms.extras()),
+        row.speed.us_per_photo.saturating_mul(1_000),
+    );
     Speed {
         slots: row.speed.slots,
         us_per_photo: row.speed.us_per_photo,
-        machine: row.machine_k,
+        machine: MicroUsd(row.machine_k.0.saturating_add(extras)),
         transfer: MicroUsd(row.transfer_k.0.saturating_add(row.nat_k.0)),
         risk: row.risk_k,
         max_machines: row.cap,

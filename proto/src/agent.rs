@@ -5,6 +5,32 @@ use std::time::Duration;
 /// The agent stops all attempts and returns their tasks this long before the cloud takes the machine back, in µs.
 pub const NOTICE_MARGIN_US: u64 = 15_000_000;
 
+/// Longest duration that an agent reports, in µs.
+pub const MAX_PACE_US: u64 = 3_600_000_000;
+
+/// Weight of a new value in a moving average: 1/SMOOTHING.
+const SMOOTHING: u64 = 8;
+
+/// An exponential moving average of durations, in µs; 0: nothing measured yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Ewma(u64);
+
+impl Ewma {
+    /// Adds a duration.
+    pub fn record(&mut self, us: u64) {
+        let us = us.clamp(1, MAX_PACE_US);
+        self.0 = match self.0 {
+            0 => us,
+            before => (before * (SMOOTHING - 1) + us).div_ceil(SMOOTHING),
+        };
+    }
+
+    /// The average.
+    pub fn us(self) -> u64 {
+        self.0
+    }
+}
+
 /// The built-in recogniser `noop` imitates work for a random time. This is the standard deviation of that time's
 /// logarithm. Nine of ten durations differ from the median by at most a third.
 pub const NOOP_SPREAD: f64 = 0.2;

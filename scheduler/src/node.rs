@@ -567,10 +567,10 @@ fn totals(replica: &Replica, at: Mono) -> Totals {
 
 /// What the running machines cost now, with their volumes and addresses, in millionths of USD an hour.
 fn cost(state: &State) -> u64 {
-    let beside = state.terms().extras();
     let live = state.machines.live().map(|(_, machine)| machine);
     let running = live.filter(|one| one.running.is_some() && !one.is_parked());
     running.fold(0, |sum: u64, one| {
+        let beside = state.terms().of_machine(one.is_private).extras();
         sum.saturating_add(one.price.0).saturating_add(beside)
     })
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rebound_core::cloud::{CloudCall, CloudOutcome, Labels, ListedMachine};
+use rebound_core::plan::quota::QuotaId;
 use rebound_core::state::Started;
 use rebound_core::state::{Choice, ClosureReason, LaunchSpec};
 use rebound_core::types::*;
@@ -25,7 +26,7 @@ pub struct Behaviour {
     pub lag: u64,
     /// Maximum number of machines that a pool has at once, unless [`SimCloud::capacities`] has another number for it.
     pub capacity: u32,
-    /// Maximum number of vCPUs that the account's machines may have at once.
+    /// The value of each of the account's quotas, in vCPUs: one for each region, market and class of types.
     pub quota: u32,
 }
 
@@ -377,7 +378,7 @@ impl SimCloud {
             return Err(ClosureReason::Addresses);
         }
         let live = || self.instances.values().filter(|one| one.is_on());
-        if live().map(|one| one.vcpus).sum::<u32>() + choice.vcpus > self.behaviour.quota {
+        if self.exceeds_quota(&pool, choice.vcpus) {
             return Err(ClosureReason::Quota);
         }
         let there = live().filter(|one| one.pool == pool).count() as u32;
@@ -410,6 +411,15 @@ impl SimCloud {
             zone_id: choice.zone_id.clone(),
             instance_type: choice.instance_type.clone(),
         })
+    }
+
+    /// True if the pool's quota has no room for this many more vCPUs.
+    fn exceeds_quota(&self, pool: &Pool, vcpus: u32) -> bool {
+        let quota = QuotaId::of(&pool.region, pool.market, &pool.instance_type);
+        let same = self
+            .on()
+            .filter(|(_, one)| quota.as_ref().is_none_or(|quota| quota.covers(&one.pool)));
+        same.map(|(_, one)| one.vcpus).sum::<u32>() + vcpus > self.behaviour.quota
     }
 
     fn terminate(&mut self, now: u64, machines: &[InstanceId]) -> CloudOutcome {

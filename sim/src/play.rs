@@ -8,8 +8,10 @@
 pub mod arrivals;
 pub mod bill;
 pub mod capacity;
+mod credits;
 pub mod generated;
 mod least;
+pub mod listed;
 pub mod load;
 pub mod market;
 mod outcome;
@@ -27,8 +29,8 @@ use rebound_core::cloud::{CloudCall, CloudOutcome};
 use rebound_core::limits::WORKER_HEARTBEAT;
 use rebound_core::policy::BuyingPolicy;
 use rebound_core::types::{MILLISECOND, Pool, Resources, SECOND, Time};
-use rebound_pricer::catalogue::{Catalogue, InstanceSpec, Kind};
-use rebound_pricer::throughput::{Need, Throughputs};
+use rebound_pricer::catalogue::{Arch, Catalogue, InstanceSpec, Kind};
+use rebound_pricer::throughput::{Need, Throughputs, family};
 use rebound_pricer::tracker::{MarketSetup, SLOT_MIB};
 
 pub use least::{least, whole};
@@ -44,7 +46,7 @@ use crate::cloud::{Behaviour, SimCloud};
 pub const RECOGNISER: &str = "noop";
 /// Number of machines that a pool has if no recording says otherwise.
 pub const POOL_ROOM: u32 = 200;
-/// Maximum number of vCPUs that the simulated account's machines may have at once.
+/// The value of each quota of the simulated account, in vCPUs.
 pub const QUOTA: u32 = 10_000;
 
 /// A simulation: the market, the photos and the policy.
@@ -83,6 +85,8 @@ pub struct Scenario {
     pub baseline: Option<Baseline>,
     /// Normal behaviour of the cloud.
     pub behaviour: Behaviour,
+    /// What the cluster has and knows beside its policy.
+    pub cluster: Cluster,
     /// Time step in µs: photos that arrive within a step are submitted together, and results are reported together. See
     /// [`step`].
     pub step: u64,
@@ -91,6 +95,24 @@ pub struct Scenario {
     /// Called from time to time with the progress in thousandths.
     pub watch: fn(u64),
 }
+
+/// What a simulated cluster has and knows beside its policy.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cluster {
+    /// It has an image for Graviton.
+    pub has_arm64: bool,
+    /// It begins without a table of speeds, and learns them from its machines.
+    pub is_unmeasured: bool,
+    /// It reads the account's quotas. Otherwise only refusals tell it of them.
+    pub reads_quotas: bool,
+    /// Slots of a worker on the server. They are free, and as fast as those of [`SERVER_TYPE`] with credits.
+    pub server_slots: u32,
+    /// Each wave is a visit, which is opened this many µs before its first photo.
+    pub opens_visits: Option<u64>,
+}
+
+/// The instance type of the simulated server.
+pub const SERVER_TYPE: &str = "t3.medium";
 
 /// How long photos and boots take on an instance type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +129,16 @@ impl Scenario {
     /// replica lasts at least about one time step of the market, so that workers report at most about once per step.
     pub(crate) fn rate(&self) -> u64 {
         (self.step / WORKER_HEARTBEAT).max(1)
+    }
+
+    /// Makes each family's photos take up to `percent` more or less time, as the seed decides.
+    pub fn vary_families(&mut self, percent: u64) {
+        let rng = crate::rng::Rng::new(self.seed).branch("speeds");
+        for kind in self.market.clone().types() {
+            let mut timing = self.timing(kind);
+            timing.photo = timing.photo * rng.branch(family(kind)).within(100 - percent, 100 + percent) / 100;
+            self.types.insert(kind.to_owned(), timing);
+        }
     }
 
     /// How long photos and boots take on an instance type in this scenario.
@@ -188,42 +220,59 @@ pub fn measured_photo(
     let (facts, slots) = slots(catalogue, instance_type)?;
     let need = need(recogniser, &facts);
     let speed = speeds.speed(&need, instance_type, &facts);
-    let mean = speed.filter(|_| speeds.knows(&need, instance_type))?.us_per_photo * u64::from(slots);
-    // Simulated times have a log-normal distribution, whose mean is this many times its median.
-    let mean_to_median = (rebound_proto::agent::NOOP_SPREAD.powi(2) / 2.0).exp();
-    Some(((mean as f64 / mean_to_median) as u64).max(1))
+    let sustained = speed.filter(|_| speeds.knows(&need, instance_type))?.us_per_photo * u64::from(slots);
+    // The simulated worker slows down by itself when its credits are spent.
+    let mean = sustained * u64::from(facts.baseline_permille) / 1_000;
+    Some(((mean as f64 / mean_over_median()) as u64).max(1))
 }
 
-/// What the pricer knows about a market at the start: the on-demand price and the throughput of each instance type.
-/// `photo` returns how many µs one slot of the given instance type needs for a photo.
+/// Simulated times have a log-normal distribution, whose mean is this many times its median.
+fn mean_over_median() -> f64 {
+    (rebound_proto::agent::NOOP_SPREAD.powi(2) / 2.0).exp()
+}
+
+/// The table of speeds that measuring each instance type of a market would give. `photo` returns the median µs of a
+/// photo in one slot of a type.
 ///
 /// # Errors
 ///
 /// If an instance type is unknown, or no photo fits on it.
-pub fn market_setup(market: &SimMarket, photo: impl Fn(&str) -> u64) -> Result<MarketSetup, MarketError> {
-    let catalogue = Catalogue::built_in().map_err(|error| MarketError(error.to_string()))?;
-    let mut known = MarketSetup::default();
-    let mut speeds = "instance_type,recogniser,photos_per_hour\n".to_owned();
-    for (pool, price) in &market.on_demand {
-        let kind = &pool.instance_type;
-        let listed = rebound_pricer::on_demand::Listed::Price(*price);
-        known
-            .on_demand
-            .list(&pool.region, kind, listed)
-            .map_err(MarketError)?;
-        let (_, slots) = slots(&catalogue, kind).ok_or_else(|| {
+pub fn speeds_table(market: &SimMarket, photo: impl Fn(&str) -> u64) -> Result<String, MarketError> {
+    let catalogue = Catalogue::built_in()?;
+    let mut table = "instance_type,recogniser,photos_per_hour\n".to_owned();
+    for kind in market.types() {
+        let unknown = || {
             MarketError(format!(
                 "{kind} is not a known instance type, or has no room for a photo"
             ))
-        })?;
-        let hour = u64::from(slots) * 3_600 * SECOND;
-        let speed = format!("{kind},{RECOGNISER},{}\n", (hour / photo(kind).max(1)).max(1));
-        if !speeds.contains(&speed) {
-            speeds.push_str(&speed);
-        }
+        };
+        let (_, slots) = slots(&catalogue, kind).ok_or_else(unknown)?;
+        let mean = photo(kind).max(1) as f64 * mean_over_median();
+        let photos = (u64::from(slots) * 3_600 * SECOND) as f64 / mean;
+        table += &format!("{kind},{RECOGNISER},{:.0}\n", photos.max(1.0));
     }
-    known.throughputs =
-        Throughputs::parse("speeds", &speeds).map_err(|error| MarketError(error.to_string()))?;
+    Ok(table)
+}
+
+/// What the pricer knows about a scenario's market at the start.
+fn market_setup(scenario: &Scenario) -> Result<MarketSetup, MarketError> {
+    let mut known = MarketSetup::default();
+    for (pool, price) in &scenario.market.on_demand {
+        let listed = rebound_pricer::on_demand::Listed::Price(*price);
+        known
+            .on_demand
+            .list(&pool.region, &pool.instance_type, listed)
+            .map_err(MarketError)?;
+    }
+    let speeds = speeds_table(&scenario.market, |kind| scenario.timing(kind).photo)?;
+    if !scenario.cluster.is_unmeasured {
+        known.throughputs = Throughputs::parse("speeds", &speeds)?;
+    }
+    known
+        .limits
+        .archs
+        .extend(scenario.cluster.has_arm64.then_some(Arch::Arm));
+    known.limits.named = scenario.policy.named_types().cloned().collect();
     Ok(known)
 }
 

@@ -203,3 +203,29 @@ fn a_soak_looks_at_memory_files_disks_and_digests() {
         assert_eq!(sample["processes"].as_array().map(Vec::len), Some(5), "{sample}");
     }
 }
+
+/// It needs processors that nothing else uses: at ten times the speed, each real delay is paid for ten times.
+#[test]
+#[ignore = "takes a minute or more: make test-long"]
+fn the_simulator_predicts_what_a_cluster_pays() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let json = |words: &str| -> Value {
+        let mut rebound = command("rebound", dir.path());
+        rebound
+            .args(words.split(' '))
+            .args("--market generated:auction --hours 1 -o json".split(' '));
+        let done = run(&mut rebound, Deadline::seconds(900));
+        assert_eq!(done.code, Some(0), "{done:?}");
+        serde_json::from_str(&done.stdout).expect("JSON was asked for")
+    };
+    let simulated = json("sim compare --seeds 1 --policies default")[0]["policies"][0].take();
+    let real = json("dev --speedup 10");
+    assert_eq!(real["simulated_usd"], simulated["cost_usd"]);
+    let [paid, predicted] = [&real, &simulated].map(|one| one["cost_usd"].as_f64().expect("dollars"));
+    let figures = format!(
+        "{paid} USD and {} machines; simulated: {predicted} and {}; {}",
+        real["machines"], simulated["machines"], real["error"]
+    );
+    println!("{figures}");
+    assert!((paid / predicted - 1.0).abs() <= 0.05, "{figures}");
+}

@@ -18,7 +18,7 @@ pub const PREFETCH_PER_SLOT: usize = 1;
 pub const MAX_PREFETCH_PER_SLOT: usize = 8;
 
 /// Upper bound of measured durations, in µs; longer ones count as this long.
-pub const MAX_PACE_US: u64 = 3_600_000_000;
+pub const MAX_PACE_US: u64 = rebound_proto::agent::MAX_PACE_US;
 
 /// Maximum number of specs for which the agent tracks the average time per photo. A server accepts no more than this in
 /// one heartbeat.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use rebound_proto::agent::Ewma;
 use rebound_proto::v1;
 
 use super::columns;
@@ -9,7 +10,6 @@ use super::limits::{
     MAX_BATCH_BYTES, MAX_BATCH_RESULTS, MAX_BATCHES_IN_FLIGHT, RESEND_AFTER_US, RESULT_OVERHEAD_BYTES,
     SMALL_BATCHES_IN_FLIGHT,
 };
-use super::pace::Ewma;
 use super::{Attempt, Spooled, TaskKey, TaskRange};
 
 struct Entry {

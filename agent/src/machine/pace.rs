@@ -3,34 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rebound_proto::agent::Ewma;
 use rebound_proto::v1;
 
 use super::TaskKey;
 use super::limits::{MAX_PACE_US, MAX_PACES};
 
-/// Weight of a new value in a moving average: 1/SMOOTHING.
-const SMOOTHING: u64 = 8;
-
 /// A failed fetch that took at most this long, in µs, is left out of the average fetch time.
 const FAILS_FAST_US: u64 = 1_000_000;
-
-/// An exponential moving average of durations, in µs; 0: nothing measured yet.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Ewma(u64);
-
-impl Ewma {
-    pub fn record(&mut self, us: u64) {
-        let us = us.clamp(1, MAX_PACE_US);
-        self.0 = match self.0 {
-            0 => us,
-            before => (before * (SMOOTHING - 1) + us).div_ceil(SMOOTHING),
-        };
-    }
-
-    pub fn us(self) -> u64 {
-        self.0
-    }
-}
 
 /// Durations measured in the current session.
 #[derive(Debug, Default)]

@@ -52,6 +52,7 @@ pub fn config(market: &SimMarket) -> Result<CloudConfig, Failure> {
             before: None,
             subnets: BTreeMap::new(),
             notices: String::new(),
+            public_addresses: None,
         });
         region.subnets.insert(pool.zone_id.clone(), subnet(&pool.zone_id));
     }
@@ -203,6 +204,7 @@ fn launch(
             choices,
             count: number("TargetCapacitySpecification.TotalTargetCapacity")? as u32,
             template: 0,
+            is_private: false,
         },
         labels: Default::default(),
         not_after: Time(u64::MAX),

@@ -417,15 +417,14 @@ impl LocalCloud {
         let _ = ended.await;
     }
 
-    /// How long after its planned time the process of each agent started, in µs by the market's clock.
-    pub fn boot_errors(&self) -> Vec<u64> {
+    /// How long after its planned time each agent joined, or else started, in µs by the market's clock.
+    pub fn boot_errors(&self, joined: impl Fn(&InstanceId) -> Option<Time>) -> Vec<u64> {
         let inside = self.lock();
-        let late = |machine: &LocalMachine| {
-            machine
-                .started
-                .map(|(planned, at)| at.0.saturating_sub(planned.0))
+        let late = |(id, machine): (&InstanceId, &LocalMachine)| {
+            let (planned, started) = machine.started?;
+            Some(joined(id).unwrap_or(started).0.saturating_sub(planned.0))
         };
-        inside.hosts.values().filter_map(late).collect()
+        inside.hosts.iter().filter_map(late).collect()
     }
 }
 

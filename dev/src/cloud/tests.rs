@@ -125,6 +125,7 @@ fn launch(cloud: &LocalCloud, launch: u64, count: u32) {
             choices: vec![choice],
             count,
             template: 1,
+            is_private: false,
         },
         labels: Default::default(),
         not_after: at(100),

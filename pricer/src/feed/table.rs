@@ -17,6 +17,31 @@ const NAME_MAX: usize = 64;
 /// from 1 to 3.
 const SCORES: u64 = 3;
 
+/// Reads from the spot advisor's table what spot saves: region, instance type, and percent of the on-demand price.
+///
+/// # Errors
+///
+/// The first error in the file.
+pub fn savings(file: &str, text: &str) -> Result<Vec<(String, String, u64)>, FileError> {
+    let table = open(file, text)?;
+    let (kind, region) = (table.column("instance_type")?, table.column("region")?);
+    let saved = table.column("savings_pct")?;
+    let one = |row: Result<Row<'_>, FileError>| {
+        let row = row?;
+        let percent = row.number(saved, "savings_pct")?.parse::<i64>().ok();
+        // The advisor lists negative savings too. We never pay more than the on-demand price.
+        let percent = percent
+            .filter(|percent| *percent < 100)
+            .map(|percent| percent.max(0).unsigned_abs());
+        Ok((
+            name_in(&row, region, "region", "us-east-1")?.to_owned(),
+            name_in(&row, kind, "instance_type", "c5.large")?.to_owned(),
+            percent.ok_or_else(|| row.error("savings_pct", "is no percentage", "write 0 to 99"))?,
+        ))
+    };
+    table.map(one).collect()
+}
+
 /// Detects a CSV file's format by its header; `None` if it has no known header.
 pub fn detect(file: &str, text: &str) -> Option<Format> {
     let table = Table::find(file, text, |first| format_of(first).is_some())?;

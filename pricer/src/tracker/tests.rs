@@ -194,9 +194,9 @@ fn of_a_restless_price_the_newest_are_told() {
     assert_eq!(recent_prices(&points, Time(1)), [], "none of the future");
 }
 
-/// The types that may be bought for a slot of `memory_mib`, on a market that sells `types`.
-fn buyable(types: &str, memory_mib: u32, learnt: &[Experience]) -> String {
-    let (mut setup, now) = (MarketSetup::default(), Time(1_700_000_000_000_000));
+/// The view for a slot of `memory_mib`, of a market that sells `types` for 0.03 USD an hour.
+fn view_of(mut setup: MarketSetup, types: &str, memory_mib: u32, learnt: &[Experience]) -> MarketView {
+    let now = Time(1_700_000_000_000_000);
     let mut told = Vec::new();
     for name in types.split(' ') {
         let price = crate::on_demand::Listed::Price(MicroUsd(100_000));
@@ -219,8 +219,36 @@ fn buyable(types: &str, memory_mib: u32, learnt: &[Experience]) -> String {
         },
     );
     learnt.iter().for_each(|one| tracker.ingest_experience(one, now));
-    let kinds: BTreeSet<_> = tracker
-        .market(now)
+    tracker.market(now)
+}
+
+#[test]
+fn a_photo_pays_for_the_volume_and_for_an_address_where_there_is_one() {
+    let learnt = [Experience {
+        terms: Terms {
+            volume: MicroUsd(2_000),
+            address: MicroUsd(5_000),
+            ..Terms::default()
+        },
+        speeds: vec![("shelf".into(), "c7a.medium".into(), 3_600_000)],
+        ..Experience::default()
+    }];
+    for (private, costs) in [("eu-west-1", 32_000), ("us-east-1", 37_000)] {
+        let setup = MarketSetup {
+            private_regions: vec![private.into()],
+            ..MarketSetup::default()
+        };
+        let view = view_of(setup, "c7a.medium", 512, &learnt);
+        assert_eq!(
+            view.speeds["shelf"].values().map(|speed| speed.machine.0).min(),
+            Some(costs)
+        );
+    }
+}
+
+/// The types that may be bought.
+fn buyable(types: &str, memory_mib: u32, learnt: &[Experience]) -> String {
+    let kinds: BTreeSet<_> = view_of(MarketSetup::default(), types, memory_mib, learnt)
         .pools
         .into_keys()
         .map(|pool| pool.instance_type)

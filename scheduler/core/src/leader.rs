@@ -19,6 +19,7 @@ pub mod recording;
 pub(crate) mod refusals;
 pub mod sleep;
 pub(crate) mod speed;
+mod speeds;
 pub(crate) mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -235,6 +236,8 @@ pub struct Leader {
     /// When the leader last compared the measured speeds of machines with those in the replicated state, on the same
     /// time scale as `last_round`.
     pub measured: u64,
+    /// The speeds that machines have reported to this leader.
+    pub(crate) speeds: speeds::MeanSpeeds,
     /// What the policy on trial would have done.
     pub trial: TrialLog,
     /// What a policy in `observe` mode, which buys nothing, would have done.
@@ -292,6 +295,7 @@ impl Leader {
             last_round: None,
             fleet_ticked: 0,
             measured: 0,
+            speeds: Default::default(),
             trial: TrialLog::default(),
             dry_run: DryRunLog::default(),
             is_scaling: false,

@@ -32,11 +32,10 @@ fn market(heard: Time) -> Arc<Prices> {
         ..Speed::default()
     };
     Arc::new(Prices {
-        quotas: Vec::new(),
         heard,
         pools: BTreeMap::from([(pool(), quote)]),
         speeds: BTreeMap::from([("noop".to_owned(), BTreeMap::from([(pool(), speed)]))]),
-        transfer_costs: BTreeMap::new(),
+        ..Prices::default()
     })
 }
 

@@ -227,6 +227,7 @@ impl Run {
                     choices: choices.collect(),
                     count: *count,
                     template: *template,
+                    is_private: false,
                 };
                 // Vary the environment id: 0 means no environment, 1 is the only one that this test may create, and 2
                 // never exists.

@@ -11,7 +11,7 @@ use rebound_core::policy::{BuyingPolicy, EnvRule};
 use rebound_core::state::Brake;
 use rebound_core::state::visits::{OpenVisit, VisitCommand};
 use rebound_core::types::*;
-use rebound_core::version::{VISITS, WEB};
+use rebound_core::version::{VCPU_QUOTAS, VISITS, WEB};
 
 use crate::harness::{MINUTE, PRICE, Run, pool};
 
@@ -159,4 +159,30 @@ fn a_visit_has_its_own_recogniser_or_that_of_its_environment() {
         ..SetQuota::default()
     })));
     assert_eq!(expected(&run), ["own", "shelf-text"]);
+}
+
+#[test]
+fn the_books_charge_for_an_address_only_where_machines_have_one() {
+    let region = pool().region;
+    for (version, private, address) in [
+        (VCPU_QUOTAS, &*region, 0),
+        (VCPU_QUOTAS, "elsewhere", 5_000),
+        (WEB, &*region, 5_000),
+    ] {
+        let mut run = run_at(version, |policy| {
+            roomy(policy);
+            (policy.billing.volume, policy.billing.address) = (MicroUsd(0), MicroUsd(5_000));
+        });
+        open(&mut run, "monday", "");
+        let mut fleet = seen(&run);
+        Arc::make_mut(&mut fleet.market).private_regions = vec![private.into()];
+        run.apply(Command::Scale(Box::new(capacity(
+            run.state.applied(),
+            run.at,
+            &fleet,
+        ))));
+        run.deliver(1);
+        let books = run.state.ledger(Time(run.at.0 + 60 * MINUTE));
+        assert_eq!(books.pools[0].1.paid, PRICE + address, "{version} {private}");
+    }
 }

@@ -54,6 +54,9 @@ pub struct Region {
     /// themselves report interruptions.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub notices: String,
+    /// False if machines in these subnets get no public IPv4 address. The books then charge for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_addresses: Option<bool>,
 }
 
 impl Region {
@@ -219,6 +222,7 @@ mod tests {
             before: None,
             subnets: [("euw1-az1".to_owned(), "subnet-0a".to_owned())].into(),
             notices: String::new(),
+            public_addresses: None,
         }
     }
 

@@ -8,17 +8,18 @@ use rebound_console::exit::Failure;
 use rebound_console::policy::{line_of, text_of};
 use rebound_core::types::SECOND;
 use rebound_dev::command::market::{MarketArgs, photo};
-use rebound_pricer::catalogue::Catalogue;
+use rebound_pricer::catalogue::{Catalogue, Kind};
 use rebound_pricer::error::FileError;
 use rebound_pricer::file;
 use rebound_pricer::throughput::Throughputs;
+use rebound_sim::play::load::Visits;
 use rebound_sim::play::{Timing, Week, measured_photo};
 use serde::Deserialize;
 
 /// The longest boot of a machine that `--boot-seconds` accepts, in seconds.
 const BOOT_SECONDS_MAX: f64 = 86_400.0;
 /// Fields of a scenario file that have no command-line option.
-const FIELDS_ALONE: [&str; 4] = ["about", "source", "week", "types"];
+const FIELDS_ALONE: [&str; 5] = ["about", "source", "week", "visits", "types"];
 
 /// The market and the photos to play. A scenario file has the same fields, with _ in place of -; its paths are relative
 /// to the file.
@@ -42,6 +43,9 @@ pub struct PlayArgs {
     /// Photos as in typical weeks, in place of `load`. `rebound sim fit` creates such weeks from recorded arrivals
     #[arg(skip)]
     pub week: Option<Week>,
+    /// Single visits, in place of `load`
+    #[arg(skip)]
+    pub visits: Option<Visits>,
     /// A recording of arrivals, in place of --load: a table with the columns time,photos or minute,photos
     #[arg(long, value_name = "FILE", requires = "market", conflicts_with = "load")]
     pub arrivals: Option<PathBuf>,
@@ -73,6 +77,21 @@ pub struct PlayArgs {
     /// say. EC2's advisor gives 0.007 for quiet pools
     #[arg(long, value_name = "PERCENT", default_value_t = 0.0, requires = "market")]
     pub taken_percent: f64,
+    /// The account's quota of vCPUs, for each region, market and class of types. A new account has 5
+    #[arg(long, value_name = "N", requires = "market")]
+    pub quota_vcpus: Option<u32>,
+    /// Buy Graviton too
+    #[arg(long, requires = "market")]
+    pub arm64: bool,
+    /// Begin like a new cluster, which knows no speeds and has to try types
+    #[arg(long, requires = "market")]
+    pub unmeasured: bool,
+    /// Photos take up to this much more or less time on each family of types, as the seed decides
+    #[arg(long, value_name = "PERCENT", default_value_t = 0, requires = "market")]
+    pub families_differ_percent: u64,
+    /// Slots of a worker on the server, which costs nothing here
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "market")]
+    pub server_slots: u8,
     /// How long photos and boots take on single instance types, where that differs from the usual times
     #[arg(skip)]
     pub types: BTreeMap<String, TypeArgs>,
@@ -204,12 +223,15 @@ impl PlayArgs {
         let wrong = |error: FileError| Failure::usage(error.to_string()).at("--throughput");
         let table = file::text(path).and_then(|text| Throughputs::parse(&file::name(path), &text));
         let (table, catalogue) = (table.map_err(wrong)?, Catalogue::built_in().map_err(wrong)?);
-        let mut lacks = Vec::new();
+        let has_gpu = |kind: &&str| catalogue.spec(kind).is_some_and(|spec| spec.kind == Kind::Gpu);
+        let (has_cpus, mut lacks) = (!kinds.iter().all(has_gpu), Vec::new());
         for kind in kinds {
             let own = self.types.get(*kind).and_then(|own| own.photo_seconds);
             match measured_photo(&table, &self.recogniser, &catalogue, kind) {
                 _ if own.is_some() => {}
                 Some(photo) => types.entry((*kind).to_owned()).or_insert(usual).photo = photo,
+                // Machines with GPUs are bought only where the market has no others.
+                None if has_cpus && has_gpu(kind) => {}
                 None => lacks.push((*kind).to_owned()),
             }
         }
@@ -389,6 +411,10 @@ mod tests {
             (ms("c5.large"), ms("c5.xlarge"), ms("m5.large")),
             (784, 980, 3_000)
         );
+        assert!(lacks.is_empty(), "{lacks:?}");
+        let lacks = play
+            .measured(&BTreeSet::from(["p3.2xlarge"]), usual, &mut types)
+            .unwrap();
         assert_eq!(lacks, ["p3.2xlarge"], "nothing was measured on a GPU");
     }
 

@@ -1,7 +1,7 @@
 //! A scenario that is ready to play ([`Case`]), and its runs: one for each policy and seed.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +19,8 @@ use rebound_pricer::pool::is_selected;
 use rebound_sim::baseline::Baseline;
 use rebound_sim::play::arrivals::Arrivals;
 use rebound_sim::play::{
-    Outcome, Scenario, SimMarket, Timing, Wave, Week, faultless_cloud, least, load, play, step, whole,
+    Cluster, Outcome, Scenario, SimMarket, Timing, Wave, Week, faultless_cloud, least, load, play, step,
+    whole,
 };
 use serde::Serialize;
 
@@ -146,6 +147,12 @@ impl Case {
         if let Some(Err((field, why))) = play.week.as_ref().map(Week::check) {
             return Err(Failure::usage(format!("{field} {why}")).at("--week"));
         }
+        if play.families_differ_percent >= 100 {
+            return Err(Failure::usage("must be 0 to 99").at("--families-differ-percent"));
+        }
+        if play.visits.is_some() && (play.week.is_some() || play.arrivals.is_some()) {
+            return Err(Failure::usage("replaces [week] and arrivals: keep one of them").at("--visits"));
+        }
         let seeds = play.seeds.unwrap_or(SEEDS);
         if seeds == 0 || seeds > SEEDS_MAX {
             return Err(Failure::usage(format!("must be 1 to {SEEDS_MAX}")).at("--seeds"));
@@ -167,12 +174,7 @@ impl Case {
         if let Some(kind) = types.keys().find(|kind| !is_played(kind)) {
             return Err(Failure::usage(format!("no pool of the market is of type {kind}")).at("--types"));
         }
-        let kinds: BTreeSet<&str> = played
-            .spot
-            .keys()
-            .map(|pool| pool.instance_type.as_str())
-            .collect();
-        let lacks = play.measured(&kinds, timing, &mut types)?;
+        let lacks = play.measured(&played.types(), timing, &mut types)?;
         if !lacks.is_empty() {
             let (kinds, seconds) = (lacks.join(", "), own.photo_seconds);
             notes.push(format!(
@@ -252,8 +254,12 @@ impl Case {
         let own = &self.play.market;
         let drawn = self.source.of_seed(own, &self.options, self.from, seed)?;
         let (from, until) = (self.from, self.until());
-        let waves = self.waves.clone();
-        Ok(Scenario {
+        let visits = self.play.visits;
+        let waves = self
+            .waves
+            .clone()
+            .or(visits.map(|visits| visits.draw(seed, from, until)));
+        let mut scenario = Scenario {
             market: drawn.map_or_else(|| self.played.clone(), Arc::new),
             from,
             until,
@@ -262,7 +268,7 @@ impl Case {
                 None => load::waves(own.load.into(), seed, from, until),
             }),
             deadline: self.options.deadline,
-            photos_per_job: PHOTOS_PER_JOB as u64,
+            photos_per_job: visits.map_or(PHOTOS_PER_JOB as u64, |_| 1),
             photo: self.timing.photo,
             boot: self.timing.boot,
             types: self.types.clone(),
@@ -275,7 +281,17 @@ impl Case {
             step: step(self.options.deadline, self.options.length),
             seed,
             watch: tick,
-        })
+            cluster: Cluster {
+                has_arm64: self.play.arm64,
+                is_unmeasured: self.play.unmeasured,
+                reads_quotas: self.play.quota_vcpus.is_some(),
+                server_slots: self.play.server_slots.into(),
+                opens_visits: visits.and_then(|visits| Some(u64::from(visits.opened_seconds?) * SECOND)),
+            },
+        };
+        scenario.behaviour.quota = self.play.quota_vcpus.unwrap_or(scenario.behaviour.quota);
+        scenario.vary_families(self.play.families_differ_percent);
+        Ok(scenario)
     }
 
     /// Plays a policy under a seed. Photos take `photo` percent and boots `boot` percent of their usual time.

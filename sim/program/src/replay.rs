@@ -246,6 +246,11 @@ fn costs(
             step: step(deadline, until.0 - from.0),
             seed: 1,
             watch: |_| {},
+            // The recording has only pools that the cluster could buy.
+            cluster: rebound_sim::play::Cluster {
+                has_arm64: true,
+                ..Default::default()
+            },
         };
         let outcome = play(&scenario).map_err(|error| Failure::usage(error.to_string()).at("FLIGHT"))?;
         Ok(Cost {

@@ -93,9 +93,8 @@ impl<'a> ScalingRound<'a> {
     /// Pools of a market (spot or on demand) in which machines can be bought now, the pool with the cheapest photos
     /// first.
     pub fn offers(&self, market: Market) -> Vec<Offer<'a>> {
-        let speeds = self.fleet.market.speeds.get(RECOGNISER).into_iter().flatten();
-        let offer = |(pool, speed): (&'a Pool, &'a Speed)| {
-            let quote = self.fleet.market.pools.get(pool)?;
+        let pools = self.fleet.market.pools_for(RECOGNISER);
+        let offer = |(pool, quote, speed): (&'a Pool, &'a Quote, &'a Speed)| {
             let dry = self
                 .fleet
                 .pools
@@ -103,10 +102,13 @@ impl<'a> ScalingRound<'a> {
                 .is_some_and(|record| record.is_closed(self.now));
             // A pool has no spot machines for us while its price exceeds our bid, which is the on-demand price.
             let outbid = market == Market::Spot && quote.price > quote.on_demand;
-            (pool.market == market && !dry && !outbid).then_some(Offer { pool, quote, speed })
+            (!dry && !outbid).then_some(Offer { pool, quote, speed })
         };
-        let mut all: Vec<Offer> = speeds.filter_map(offer).collect();
-        all.sort_by_key(|offer| (offer.price_per_photo(), offer.pool));
+        let mut all: Vec<Offer> = pools
+            .filter(|(pool, ..)| pool.market == market)
+            .filter_map(offer)
+            .collect();
+        all.sort_by_cached_key(Offer::price_per_photo);
         all
     }
 
@@ -135,6 +137,7 @@ impl<'a> ScalingRound<'a> {
             choices: vec![choice],
             count: count.min(MACHINES_PER_LAUNCH_MAX),
             template: self.fleet.control.policy.template,
+            is_private: false,
         };
         let asked = self.scale.buy.iter().map(|buy| &buy.wanted);
         let (wanted, capped) = within_caps(self.now, self.fleet, asked, wanted);

@@ -39,7 +39,6 @@ impl SimCloud {
             return CloudOutcome::Accepted;
         }
         let (pool, vcpus) = (one.pool.clone(), one.vcpus);
-        let on: u32 = self.on().map(|(_, one)| one.vcpus).sum();
         let there = self.on().filter(|(_, one)| one.pool == pool).count() as u32;
         let room = self
             .capacities
@@ -47,7 +46,7 @@ impl SimCloud {
             .copied()
             .unwrap_or(self.behaviour.capacity);
         let dry = self.dry.get(&pool).is_some_and(|until| now < *until);
-        if dry || there >= room || on + vcpus > self.behaviour.quota {
+        if dry || there >= room || self.exceeds_quota(&pool, vcpus) {
             self.count("starts without capacity");
             return CloudOutcome::Lacked;
         }

@@ -28,6 +28,7 @@ fn launch(count: u32, token: &str) -> CloudCall {
         choices: vec![choice("a"), choice("b")],
         count,
         template: 1,
+        is_private: false,
     };
     CloudCall::Launch {
         launch: LaunchId(7),

@@ -56,8 +56,18 @@ pub fn generated(
     pools: &[String],
     on_demand: &OnDemand,
 ) -> Result<SimMarket, MarketError> {
-    let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
-    let profile = Profile::built_in(era).map_err(broken)?;
+    draw(era, seed, hours, wanted(pools)?, on_demand)
+}
+
+/// Like [`generated`], for any pools.
+pub(super) fn draw(
+    era: Era,
+    seed: u64,
+    hours: (Time, Time),
+    pools: Vec<Pool>,
+    on_demand: &OnDemand,
+) -> Result<SimMarket, MarketError> {
+    let profile = Profile::built_in(era)?;
     let root = Rng::new(seed).branch("market");
     let (first, last) = hours;
     let from = Time(first.0.saturating_sub(BEFORE));
@@ -70,7 +80,7 @@ pub fn generated(
         terms: Terms::default(),
         span: hours,
     };
-    for pool in wanted(pools)? {
+    for pool in pools {
         let price = price_of(&pool, on_demand)?;
         let own = root.branch(&text(&pool));
         let points = profile.price(price, from, until, own.branch("prices").draws());

@@ -5,10 +5,12 @@ use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{Market, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::pool::{on_demand, text};
+use rebound_pricer::throughput::Need;
+use rebound_pricer::tracker::SLOT_MIB;
 
 use super::market::NOTICE;
 use super::run::{DONE_WITHIN, START};
-use super::{MarketError, Scenario, SimMarket, slots};
+use super::{MarketError, RECOGNISER, Scenario, SimMarket, market_setup, photo_resources, slots};
 use crate::bound::exact::exact;
 use crate::bound::{Bound, Case, PoolCase, bound};
 
@@ -21,6 +23,8 @@ const COARSE: u64 = 5 * SECOND;
 const PARTS_MAX: u64 = 500;
 /// Maximum number of waves for which [`whole`] gives a result.
 const WAVES_MAX: usize = 500;
+/// The solver's time grows with the pools, and plans use only the cheapest.
+const POOLS_KEPT: usize = 36;
 
 /// Lower bound on the cost of a scenario with at most `late` late photos. It uses the same billing terms as
 /// `Outcome::plain_micro_usd`, so the two can be compared.
@@ -49,8 +53,8 @@ pub fn whole(scenario: &Scenario) -> Result<Option<u64>, MarketError> {
         return Ok(None);
     }
     let case = case(scenario, 0)?;
-    // The calculation does not support machines that are already paid for.
-    if case.pools.iter().any(|pool| pool.paid > 0) {
+    // The calculation does not support machines that are already paid for, nor merged pools.
+    if case.pools.len() > POOLS_KEPT || case.pools.iter().any(|pool| pool.paid > 0) {
         return Ok(None);
     }
     let each = waves.iter().map(|wave| {
@@ -68,13 +72,32 @@ pub fn whole(scenario: &Scenario) -> Result<Option<u64>, MarketError> {
 }
 
 fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {
-    let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
-    let catalogue = Catalogue::built_in().map_err(broken)?;
+    if scenario.cluster.server_slots > 0 {
+        return Err(MarketError("the bound knows no worker on the server".to_owned()));
+    }
+    let catalogue = Catalogue::built_in()?;
+    // The bound is for the types that policies may buy.
+    let limits = market_setup(scenario)?.limits;
+    let mut need = Need::new(RECOGNISER, SLOT_MIB);
+    need.slot.gpus = photo_resources(&catalogue, &scenario.market).gpus;
+    let mut allowed = Vec::from_iter(
+        scenario
+            .market
+            .spot
+            .keys()
+            .filter(|pool| limits.allow(pool, &need, &catalogue).is_ok()),
+    );
+    let is_preferred = |pool: &&Pool| limits.prefers(&pool.instance_type, &catalogue);
+    if allowed.iter().any(is_preferred) {
+        allowed.retain(is_preferred);
+    }
     let mut pools = Vec::new();
-    for spot in scenario.market.spot.keys() {
+    for spot in allowed {
         pools.push(pool(scenario, &catalogue, spot)?);
         pools.push(pool(scenario, &catalogue, &on_demand(spot))?);
     }
+    merge_dear(&mut pools, terms(scenario).extras());
+    let quotas = scenario.market.quotas().len() as u32;
     let (end, caps) = (Time(scenario.until.0 + DONE_WITHIN), scenario.policy.caps);
     let is_long = scenario.until.0.saturating_sub(scenario.from.0) > FINE;
     Ok(Case {
@@ -87,11 +110,52 @@ fn case(scenario: &Scenario, late: u64) -> Result<Case, MarketError> {
         deadline_us: scenario.deadline,
         late,
         machines: caps.instances,
-        vcpus: caps.vcpus.min(scenario.behaviour.quota),
+        vcpus: caps
+            .vcpus
+            .min(scenario.behaviour.quota.saturating_mul(quotas.max(1))),
         notice_us: NOTICE,
         terms: terms(scenario),
         step_us: if is_long { COARSE } else { SECOND },
     })
+}
+
+/// Replaces all but the cheapest [`POOLS_KEPT`] pools by one that never runs out and is as good as the best of them in
+/// each respect. No plan gets dearer by that, so the bound stays valid. `extras`: the price of volume and address.
+fn merge_dear(pools: &mut Vec<PoolCase>, extras: u64) {
+    if pools.len() <= POOLS_KEPT {
+        return;
+    }
+    let per_photo = |pool: &PoolCase| {
+        let least = pool
+            .prices
+            .iter()
+            .map(|step| step.price)
+            .fold(pool.max, MicroUsd::min);
+        u128::from(least.0 + extras) * u128::from(pool.photo_us) / u128::from(pool.slots)
+    };
+    pools.sort_by_cached_key(|pool| (pool.paid == 0, per_photo(pool)));
+    let rest = pools.split_off(POOLS_KEPT.max(pools.partition_point(|pool| pool.paid > 0)));
+    let Some(cheapest) = rest.first() else { return };
+    let least = |of: fn(&PoolCase) -> u64| rest.iter().map(of).min().unwrap_or(1);
+    let (slots, photo_us) = (
+        rest.iter().fold(1, |most, pool| pool.slots.max(most)),
+        least(|pool| pool.photo_us),
+    );
+    let price = MicroUsd(
+        ((per_photo(cheapest) * u128::from(slots) / u128::from(photo_us)) as u64).saturating_sub(extras),
+    );
+    pools.push(PoolCase {
+        name: "all other pools".to_owned(),
+        prices: vec![Step { at: Time(0), price }],
+        max: price,
+        room: Vec::new(),
+        vcpus: slots,
+        slots,
+        photo_us,
+        boot_us: least(|pool| pool.boot_us),
+        paid: 0,
+        there: 0,
+    });
 }
 
 /// Billing terms for the lower bound: by the second, and without refunds for machines that EC2 takes back in their

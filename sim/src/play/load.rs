@@ -1,7 +1,7 @@
 //! Generates arrivals of photos: random waves, as when shops open, regular bursts, or an even stream.
 
 use rebound_core::types::{SECOND, Time};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::rng::Rng;
 
@@ -43,6 +43,35 @@ pub struct Wave {
     pub photos: u64,
     /// Time over which the wave's photos arrive evenly, in µs.
     pub over: u64,
+}
+
+/// Visits of reps, at random times.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Visits {
+    /// Number of visits in the played hours.
+    pub count: u16,
+    /// Photos of each visit.
+    pub photos: std::num::NonZeroU8,
+    /// The time over which a visit's photos arrive; 0: together, as from a queue.
+    #[serde(default)]
+    pub over_seconds: u16,
+    /// How long before its first photo a visit is opened; `None`: nothing announces the photos.
+    pub opened_seconds: Option<u16>,
+}
+
+impl Visits {
+    /// One wave for each visit. The same seed gives the same waves.
+    pub fn draw(&self, seed: u64, from: Time, until: Time) -> Vec<Wave> {
+        let mut rng = Rng::new(seed).branch("load");
+        let mut all = Vec::from_iter((0..self.count).map(|_| Wave {
+            at: Time(rng.within(from.0, until.0)),
+            photos: self.photos.get().into(),
+            over: u64::from(self.over_seconds) * SECOND,
+        }));
+        all.sort_by_key(|wave| wave.at);
+        all
+    }
 }
 
 /// All waves in a period. The same seed gives the same waves.

@@ -1,9 +1,10 @@
 //! The market of a simulation: spot prices of pools over time, their capacity, and the era. The era decides why EC2
 //! takes machines back: until 2017 for their price, since then for lack of capacity.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use rebound_core::plan::quota::QuotaId;
 use rebound_core::policy::{Step, Terms};
 use rebound_core::types::{Market, MicroUsd, Pool, SECOND, Time};
 use rebound_pricer::error::FileError;
@@ -34,6 +35,12 @@ pub fn era_of(at: Time) -> Era {
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct MarketError(pub String);
+
+impl From<FileError> for MarketError {
+    fn from(error: FileError) -> MarketError {
+        MarketError(error.to_string())
+    }
+}
 
 /// A market to simulate.
 #[derive(Clone, Debug)]
@@ -67,9 +74,8 @@ impl SimMarket {
         on_demand: &OnDemand,
         era: Option<Era>,
     ) -> Result<(SimMarket, Vec<String>), MarketError> {
-        let wrong = |error: FileError| MarketError(error.to_string());
-        let (name, bytes) = (name(path), bytes(path).map_err(wrong)?);
-        let (_, parsed) = parse(&name, bytes, &ZoneNames::new(), None).map_err(wrong)?;
+        let (name, bytes) = (name(path), bytes(path)?);
+        let (_, parsed) = parse(&name, bytes, &ZoneNames::new(), None)?;
         let Parsed::Prices(prices) = parsed else {
             return Err(MarketError(format!("{name}: has no spot prices")));
         };
@@ -141,6 +147,23 @@ impl SimMarket {
         let mut notes = left_out(&name, &prices.skipped);
         notes.extend(remarks(&name, wanted()));
         Ok((all, notes))
+    }
+
+    /// The instance types of all pools.
+    pub fn types(&self) -> BTreeSet<&str> {
+        self.on_demand
+            .keys()
+            .map(|pool| pool.instance_type.as_str())
+            .collect()
+    }
+
+    /// The quotas against which the market's machines count.
+    pub fn quotas(&self) -> BTreeSet<QuotaId> {
+        let both = |pool: &Pool| {
+            [Market::Spot, Market::OnDemand]
+                .map(|market| QuotaId::of(&pool.region, market, &pool.instance_type))
+        };
+        self.on_demand.keys().flat_map(both).flatten().collect()
     }
 
     /// The spot price of a pool at some time.

@@ -129,6 +129,8 @@ pub struct Outcome {
     pub brakes: u64,
     /// Age of photos when their results were recorded.
     pub age: AgePercentiles,
+    /// Time from a wave's last photo to its last result. For a visit this is the wait after *Done*.
+    pub wait_after_wave: AgePercentiles,
     /// Time from launch until a machine works: the 90th percentile in the pool with the most machines, in µs. `None` if
     /// no machine worked.
     pub ready_us: Option<u64>,

@@ -12,7 +12,9 @@ use rebound_core::replica::{Config, Election, Recovered, Replica};
 use rebound_core::reply::{CommandError, Reply, RequestError};
 use rebound_core::state::Founder;
 use rebound_core::state::State;
+use rebound_core::state::visits::VisitCommand;
 use rebound_core::types::*;
+use rebound_core::write::Write as _;
 use rebound_pricer::catalogue::Catalogue;
 use rebound_pricer::tracker::MarketTracker;
 
@@ -59,6 +61,7 @@ enum SimEvent {
     /// A batch of photos is submitted. For a retry after a rejection, the second field is the time of the first
     /// attempt.
     Submit(Batch, Option<u64>),
+    Visit(Box<VisitCommand>),
     Prices,
     Capacity(Pool, u32),
     Called(CallId, Box<CloudCall>),
@@ -71,7 +74,7 @@ enum SimEvent {
 }
 
 enum Requester {
-    SetPolicy,
+    Operator,
     Submit(Batch, u64),
     Worker(usize),
 }
@@ -99,8 +102,10 @@ pub struct Simulation<'a> {
     jobs: BTreeMap<JobId, Job>,
     open: u64,
     ages: BTreeMap<u64, u64>,
-    /// For each pool, how many of its price changes the cluster has been told.
-    prices_sent: BTreeMap<Pool, usize>,
+    /// For each wave: when its last photo came, and its last result.
+    wave_ends: Vec<(u64, u64)>,
+    /// A checksum of the measured speeds that the pricer knows.
+    speeds_sent: u64,
     prices_sent_at: u64,
     policy_set: bool,
     /// Whether the policy was told to keep no more spare machines, which happens once the last photo is finished.
@@ -122,12 +127,8 @@ const AGE_STEP: u64 = 10 * MILLISECOND;
 impl<'a> Simulation<'a> {
     pub fn new(scenario: &'a Scenario) -> Result<Simulation<'a>, MarketError> {
         let begun = scenario.from.0.saturating_sub(START);
-        let broken = |error: rebound_pricer::error::FileError| MarketError(error.to_string());
-        let mut tracker = MarketTracker::new(market_setup(&scenario.market, |kind| {
-            scenario.timing(kind).photo
-        })?)
-        .map_err(broken)?;
-        let catalogue = Catalogue::built_in().map_err(broken)?;
+        let mut tracker = MarketTracker::new(market_setup(scenario)?)?;
+        let catalogue = Catalogue::built_in()?;
         let takes = photo_resources(&catalogue, &scenario.market);
         tracker.register_demand(RECOGNISER, &takes);
         let rng = Rng::new(scenario.seed);
@@ -151,7 +152,8 @@ impl<'a> Simulation<'a> {
             jobs: BTreeMap::new(),
             open: 0,
             ages: BTreeMap::new(),
-            prices_sent: BTreeMap::new(),
+            wave_ends: vec![(0, 0); scenario.waves.len()],
+            speeds_sent: 0,
             prices_sent_at: 0,
             policy_set: false,
             released: false,
@@ -172,6 +174,7 @@ impl<'a> Simulation<'a> {
         self.outcome.late_by_wave = vec![0; self.scenario.waves.len()];
         for (wave, one) in self.scenario.waves.iter().enumerate() {
             self.open += one.photos;
+            self.schedule_visit(wave);
             for (at, count) in batches(one, self.scenario.photos_per_job, self.scenario.step) {
                 self.at(at, SimEvent::Submit(Batch { wave, count }, None));
             }
@@ -224,6 +227,7 @@ impl<'a> Simulation<'a> {
                 self.send_prices();
             }
             self.handle();
+            self.send_new_speeds();
             self.time_notices();
             self.record_sample();
             self.release_spares();
@@ -258,7 +262,7 @@ impl<'a> Simulation<'a> {
             check: None,
         };
         self.request(
-            Requester::SetPolicy,
+            Requester::Operator,
             Request::command(command).expect("a client's command"),
         );
     }
@@ -330,6 +334,7 @@ impl<'a> Simulation<'a> {
         if !self.policy_set && has_begun && self.replica.status().ready {
             self.policy_set = true;
             self.set_policy(self.scenario.policy.clone());
+            self.start_server_worker();
             self.send_prices();
         }
     }
@@ -399,6 +404,7 @@ impl<'a> Simulation<'a> {
     fn dispatch(&mut self, what: SimEvent) {
         match what {
             SimEvent::Submit(batch, asked) => self.submit(batch, asked),
+            SimEvent::Visit(command) => self.request(Requester::Operator, command.into_request()),
             SimEvent::Prices => self.prices(),
             SimEvent::Capacity(pool, room) => self.set_capacity(pool, room),
             SimEvent::Called(id, call) => self.on_call(id, &call),
@@ -475,6 +481,12 @@ impl<'a> Simulation<'a> {
             interruptions: self.interrupted.len() as u64,
             ready_us: ready.and_then(|(_, record)| record.ready_p90()),
             age: AgePercentiles::of(ages.collect()),
+            wait_after_wave: AgePercentiles::of(
+                self.wave_ends
+                    .iter()
+                    .map(|(came, done)| (done.saturating_sub(*came), 1))
+                    .collect(),
+            ),
             days: days(self.scenario, &bill, &self.outcome.late_by_wave),
             bill,
             ..self.outcome

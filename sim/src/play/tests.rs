@@ -9,6 +9,7 @@ use rebound_pricer::pool::on_demand;
 
 use super::*;
 
+mod listed;
 mod nights;
 mod quota;
 mod trickle;
@@ -82,6 +83,7 @@ pub(super) fn scenario(market: SimMarket, waves: Vec<Wave>) -> Scenario {
         step: step(SECOND, 0),
         seed: 1,
         watch: |_| {},
+        cluster: Default::default(),
     }
 }
 

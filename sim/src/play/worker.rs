@@ -12,8 +12,10 @@ use rebound_core::records::{Row, RowsBuilder};
 use rebound_core::replica::WorkerMessage;
 use rebound_core::replica::{Desired, DesiredRun};
 use rebound_core::types::*;
+use rebound_proto::agent::Ewma;
 
 use super::Scenario;
+use super::credits::Credits;
 use crate::rng::Rng;
 
 /// The cluster's response time, as the simulated worker reports it, in µs. The worker adds an allowance for the time in
@@ -53,6 +55,8 @@ pub struct SimWorker {
     pub worked: u64,
     /// Machine time spent on photos that were aborted, in µs. It is measured in the same way as `worked`.
     pub lost: u64,
+    /// The processor credits of a burstable machine.
+    pub credits: Option<Credits>,
     slots: u32,
     photo: u64,
     /// How long results are collected before they are reported, in µs.
@@ -66,7 +70,7 @@ pub struct SimWorker {
     running: BinaryHeap<Slot>,
     done: Vec<(JobId, Fence, u64, u64, u64)>,
     heartbeat: u64,
-    service: BTreeMap<SpecId, u64>,
+    service: BTreeMap<SpecId, Ewma>,
     taken_at: Option<u64>,
 }
 
@@ -82,6 +86,7 @@ impl SimWorker {
             joined: None,
             worked: 0,
             lost: 0,
+            credits: None,
             slots,
             photo,
             gather: scenario.step,
@@ -122,7 +127,7 @@ impl SimWorker {
             }
         }));
         for held in &self.runs {
-            self.service.entry(held.run.spec).or_insert(0);
+            self.service.entry(held.run.spec).or_default();
         }
     }
 
@@ -179,6 +184,10 @@ impl SimWorker {
                 return;
             };
             self.worked += (ended - began) / u64::from(self.slots);
+            // All simulated photos are alike, whatever their spec.
+            self.service
+                .values_mut()
+                .for_each(|mean| mean.record(ended - began));
             self.done.push((job, given, task, began, ended));
             self.start_next(ended);
         }
@@ -204,7 +213,11 @@ impl SimWorker {
         if self.first >= self.runs.len() {
             return false;
         }
-        let took = self.draw_duration();
+        let work = self.draw_duration();
+        let took = self
+            .credits
+            .as_mut()
+            .map_or(work, |credits| credits.spend(now, work));
         // Do not start a photo that cannot finish before the machine is taken back.
         if self.taken_at.is_some_and(|at| now + took + HANDS_BACK > at) {
             return false;
@@ -212,7 +225,6 @@ impl SimWorker {
         let held = &mut self.runs[self.first];
         let (job, fence, task) = (held.run.job, held.run.fence, held.next);
         held.next += 1;
-        self.service.insert(held.run.spec, self.photo);
         self.running.push(Reverse((now + took, job, task, fence, now)));
         true
     }
@@ -279,7 +291,7 @@ impl SimWorker {
                 service: self
                     .service
                     .iter()
-                    .map(|(spec, us)| (*spec, us / self.rate))
+                    .map(|(spec, mean)| (*spec, mean.us() / self.rate))
                     .collect(),
                 running: BTreeMap::new(),
             },

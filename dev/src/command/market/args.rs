@@ -70,7 +70,8 @@ impl From<Load> for load::Load {
 #[serde(default)]
 pub struct MarketArgs {
     /// A recording of spot prices. Or generated:auction or generated:modern: a market that is generated from the seed.
-    /// Or a recording of capacity, as for --capacity; --on-demand then names its instance type and price
+    /// Or a recording of capacity, as for --capacity; --on-demand then names its instance type and price. Or the Spot
+    /// Instance Advisor's table of savings; --on-demand then names the price list
     #[arg(long, value_name = "FILE|generated:ERA")]
     pub market: Option<PathBuf>,
     /// Use only pools that match this pattern, for example 'm4.10xlarge@us-east-1*'. May be repeated; all pools by

@@ -50,7 +50,7 @@ pub struct OwnError {
     pub submit: Quantiles,
     /// Time from a launch's commit until the cluster knew its machines.
     pub launch: Quantiles,
-    /// How much later than planned the processes of the agents started.
+    /// How much later than planned the agents joined.
     pub boot: Quantiles,
     /// The sum of the 99th percentiles of `submit`, `launch` and `boot`.
     pub total_s: f64,
@@ -134,6 +134,8 @@ pub struct Figures {
     pub digests_equal: bool,
     pub crossings: Vec<Crossing>,
     pub error: OwnError,
+    /// What the simulator pays for the same photos on the same market, in USD.
+    pub simulated_usd: Option<f64>,
     pub findings: Vec<String>,
     pub decisions: Vec<Decision>,
     pub timeline: Vec<Event>,
@@ -372,6 +374,13 @@ fn facts(figures: &Figures) -> Table {
             figures.error.photo_percent
         ),
     );
+    if let Some(usd) = figures.simulated_usd.filter(|usd| *usd > 0.0) {
+        let more = (figures.cost_usd / usd - 1.0) * 100.0;
+        row(
+            "in the simulator",
+            format!("{usd:.4} USD; this run cost {more:+.1} %"),
+        );
+    }
     for finding in &figures.findings {
         row("wrong", finding.clone());
     }

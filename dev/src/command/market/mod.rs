@@ -3,13 +3,14 @@
 //! much the speed-up distorted the measured times. Start with [`run`].
 
 mod args;
+mod distortion;
 mod figures;
 mod history;
 mod kills;
 mod source;
 mod submit;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 pub use args::{LiveArgs, MarketArgs, MarketOptions, photo};
+use distortion::{median_photo_time, own_error, predict_timing_error, simulated_usd};
 pub use source::{OpenedMarket, Source};
 use submit::SubmittedJob;
 
@@ -27,7 +29,7 @@ use super::audit::{self, Audit};
 use super::burst::Acknowledged;
 use super::{DevArgs, QUIET_WITHIN, tls};
 use rebound_pricer::catalogue::Catalogue;
-use rebound_sim::play::{load, photo_resources, slots};
+use rebound_sim::play::{load, photo_resources, speeds_table};
 
 use crate::cloud::{LocalCloud, Machines, MarketClock, RunningCloud, SimMarket, Trap, crossings};
 use crate::local::{DataDir, Layout, LocalCluster, Quantiles, agent_program, call_failed, round};
@@ -42,11 +44,6 @@ const START: Duration = Duration::from_secs(4);
 /// Range of boot times: from when a machine enters the state `running` until its agent starts, in µs by the market's
 /// clock. A stopped machine that is restarted takes a third as long.
 pub const BOOT: (u64, u64) = (25 * SECOND, 45 * SECOND);
-/// How many commits are timed before a run, to predict the timing error that `--speedup` causes.
-const TRIALS: usize = 20;
-/// Largest allowed timing error from `--speedup`, in percent of the jobs' deadline. A run with a larger predicted error
-/// is refused unless `--loose` is set.
-const ERROR_MAX: f64 = 5.0;
 /// Once the replayed period is over, the cluster has this long to finish all jobs, in µs by the market's clock.
 /// [`DONE_WITHIN_REALLY`] limits this time as well.
 const DONE_WITHIN: u64 = 3 * 3_600 * SECOND;
@@ -276,7 +273,9 @@ async fn play(
         .iter()
         .filter(|id| !story.machines.contains_key(id))
         .count() as u64;
+    let simulate = || simulated_usd(args, (asked, policy), cloud.market(), (from, until));
     let figures = figures::Figures {
+        simulated_usd: (not_acted.is_none() && !args.keep).then(simulate).flatten(),
         from: time(from.0),
         until: time(until.0),
         market: own
@@ -313,7 +312,7 @@ async fn play(
         acknowledged_lost: audit.acknowledged_lost,
         digests_equal: audit.digests_equal,
         crossings: figures::crossings(&known, &story.flips),
-        error: own_error(live.speedup, asked, &sent, &story.settled_in, &cloud, photo_took),
+        error: own_error(live.speedup, asked, &sent, &story, &cloud, photo_took),
         findings: findings(&audit),
         decisions: story.decisions,
         timeline: cloud.timeline(),
@@ -345,34 +344,13 @@ fn findings(audit: &Audit) -> Vec<String> {
 /// the run's photos.
 fn files(market: &SimMarket, photo: u64, own: &MarketArgs, dir: &Path) -> Result<MarketConfig, Failure> {
     let (on_demand, throughput) = (dir.join("on-demand.csv"), dir.join("throughput.csv"));
+    let speeds =
+        speeds_table(market, |_| photo).map_err(|error| Failure::usage(error.to_string()).at("--pools"))?;
+    let line = |(pool, price): (&Pool, &MicroUsd)| {
+        format!("{},{},{:.6}\n", pool.instance_type, pool.region, price.dollars())
+    };
     let mut prices = "instance_type,region,usd_per_hour\n".to_owned();
-    let mut speeds = "instance_type,recogniser,photos_per_hour\n".to_owned();
-    let catalogue = Catalogue::built_in().map_err(|error| Failure::failed(error.to_string()))?;
-    for (pool, price) in &market.on_demand {
-        let kind = &pool.instance_type;
-        let line = format!(
-            "{kind},{},{}.{:06}\n",
-            pool.region,
-            price.0 / 1_000_000,
-            price.0 % 1_000_000
-        );
-        let (_, slots) = slots(&catalogue, kind).ok_or_else(|| {
-            Failure::usage(format!(
-                "{kind} is not a known instance type, or has no room for a photo"
-            ))
-            .at("--pools")
-        })?;
-        let speed = format!(
-            "{kind},noop,{}\n",
-            u64::from(slots) * 3_600 * SECOND / photo.max(1)
-        );
-        if !prices.contains(&line) {
-            prices.push_str(&line);
-        }
-        if !speeds.contains(&speed) {
-            speeds.push_str(&speed);
-        }
-    }
+    prices.extend(market.on_demand.iter().map(line).collect::<BTreeSet<_>>());
     for (path, text) in [(&on_demand, &prices), (&throughput, &speeds)] {
         std::fs::write(path, text)
             .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
@@ -384,50 +362,6 @@ fn files(market: &SimMarket, photo: u64, own: &MarketArgs, dir: &Path) -> Result
         pools: own.pools.clone(),
         ..MarketConfig::default()
     })
-}
-
-/// Predicts the timing error that `--speedup` causes, and refuses the run if the error is too large. The prediction
-/// uses two measurements: the commit latency of the idle cluster, and the start-up time of the agent's program.
-async fn predict_timing_error(
-    ctx: &mut Context,
-    cluster: &LocalCluster,
-    live: &LiveArgs,
-    asked_for: &MarketOptions,
-) -> Result<(), Failure> {
-    let client = cluster.client();
-    let mut took = Vec::new();
-    for _ in 0..TRIALS {
-        let begun = Instant::now();
-        client.ping().await.map_err(call_failed("ping"))?;
-        took.push(begun.elapsed().as_secs_f64());
-    }
-    let commit = Quantiles::of(took, 6).p99;
-    let begun = Instant::now();
-    let program = agent_program()?;
-    let version = tokio::process::Command::new(program)
-        .arg("--version")
-        .output()
-        .await;
-    version.map_err(|error| Failure::failed(format!("the agent's program: {error}")))?;
-    // Getting a new worker takes three commits (the job, the launch, the launch's outcome), the agent's start-up, and a
-    // fourth commit when the agent joins.
-    let real = 3.0 * commit + begun.elapsed().as_secs_f64() + commit;
-    let market = real * live.speedup as f64;
-    let deadline = asked_for.deadline as f64 / SECOND as f64;
-    let percent = market * 100.0 / deadline;
-    ctx.out.note(&format!(
-        "A speed-up of {} makes this run's times wrong by about {market:.1} s of the market, {percent:.1} % of the deadline",
-        live.speedup
-    ));
-    if percent > ERROR_MAX && !live.loose {
-        Err(Failure::usage(format!(
-            "{} causes an error of {percent:.1} % of the deadline, and at most {ERROR_MAX} % is allowed: use a lower speed-up, or --loose",
-            live.speedup
-        ))
-        .at("--speedup"))
-    } else {
-        Ok(())
-    }
 }
 
 /// What the policy in force would have done if it were allowed to act.
@@ -549,39 +483,4 @@ async fn late(cluster: &LocalCluster, sent: &[SubmittedJob]) -> Result<(u64, u64
 fn handed_back(notices: &[history::Notice]) -> Quantiles {
     let took = |one: &history::Notice| Some((one.left?.0.saturating_sub(one.at.0)) as f64 / SECOND as f64);
     Quantiles::of(notices.iter().filter_map(took).collect(), 1)
-}
-
-fn own_error(
-    rate: u64,
-    options: &MarketOptions,
-    sent: &[SubmittedJob],
-    settled_in: &[u64],
-    cloud: &LocalCloud,
-    photo_took: Option<f64>,
-) -> figures::OwnError {
-    let seconds = |us: u64| us as f64 / SECOND as f64;
-    let submit = Quantiles::of(sent.iter().map(|one| seconds(one.took)).collect(), 2);
-    let launch = Quantiles::of(settled_in.iter().map(|us| seconds(*us)).collect(), 2);
-    let boot = Quantiles::of(cloud.boot_errors().into_iter().map(seconds).collect(), 2);
-    let total_s = round(submit.p99 + launch.p99 + boot.p99, 2);
-    figures::OwnError {
-        submit,
-        launch,
-        boot,
-        total_s,
-        of_deadline_percent: round(total_s * 100.0 / seconds(options.deadline), 2),
-        photo_percent: photo_took.map_or(0.0, |took| {
-            // Agents measure real time, so convert it to the market's time.
-            let times = took * rate as f64 / options.photo as f64;
-            round((times - 1.0) * 100.0, 1)
-        }),
-    }
-}
-
-/// Median time that photos spent in an agent's slots, in µs of real time; none if no photo was done.
-fn median_photo_time(acked: &[Acknowledged]) -> Option<f64> {
-    let results = acked.iter().flat_map(|job| &job.results);
-    let took = results.map(|one| one.ended_us.saturating_sub(one.started_us) as f64);
-    let took: Vec<f64> = took.collect();
-    (!took.is_empty()).then(|| Quantiles::of(took, 0).p50)
 }

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use rebound_console::exit::Failure;
 use rebound_console::output::time;
 use rebound_core::types::{MicroUsd, Time};
+use rebound_pricer::feed::{self, Format};
 use rebound_pricer::file;
 use rebound_pricer::on_demand::Listed;
 use rebound_sim::play::MarketError;
 use rebound_sim::play::capacity::{Placed, Recording, SPOT_PERMILLE, is_one, market, place};
 use rebound_sim::play::generated::{begins, generated};
+use rebound_sim::play::listed::listed;
 
 use super::{MarketArgs, MarketOptions, window};
 use crate::cloud::{Era, SimMarket};
@@ -39,6 +41,8 @@ pub enum Source {
     Recorded(PathBuf),
     /// A market generated from a seed. The era selects the rules: EC2's former auctions, or its modern spot market.
     Generated(Era),
+    /// The Spot Instance Advisor's table: a region, a type, and the percent that spot saves. The seed draws the rest.
+    Listed(Vec<(String, String, u64)>),
 }
 
 impl Source {
@@ -50,7 +54,7 @@ impl Source {
     pub fn of(market: &Path, era: Option<Era>) -> Result<Source, Failure> {
         let name = market.to_str().and_then(|text| text.strip_prefix(GENERATED));
         let named = match name {
-            None => return Ok(Source::Recorded(market.to_owned())),
+            None => return Source::of_file(market),
             Some("auction") => Era::Auction,
             Some("modern") => Era::Modern,
             Some(_) => {
@@ -72,6 +76,19 @@ impl Source {
         }
     }
 
+    /// A file that cannot be read counts as a recording, so that opening it gives the error.
+    fn of_file(path: &Path) -> Result<Source, Failure> {
+        let name = file::name(path);
+        match file::bytes(path).and_then(|bytes| feed::text(&name, bytes)) {
+            Ok(text) if matches!(feed::detect(&name, &text), Ok(Format::Advisor)) => {
+                feed::savings(&name, &text)
+                    .map(Source::Listed)
+                    .map_err(|error| Failure::usage(error.to_string()).at("--market"))
+            }
+            _ => Ok(Source::Recorded(path.to_owned())),
+        }
+    }
+
     /// Opens the market, and chooses where the run begins.
     ///
     /// # Errors
@@ -83,19 +100,28 @@ impl Source {
         options: &MarketOptions,
         seed: u64,
     ) -> Result<OpenedMarket, Failure> {
-        match self {
-            Source::Recorded(path) => open_recorded(path, own, options),
-            Source::Generated(_) if !own.capacity.is_empty() => Err(Failure::usage(
-                "--capacity is for recorded prices: a generated market draws its own; leave --capacity out",
-            )
-            .at("--capacity")),
-            Source::Generated(era) => {
-                let from = options.from.unwrap_or(begins(*era));
-                let played = draw(*era, own, options, from, seed)?;
-                let notes = Vec::new();
-                Ok(OpenedMarket { played, from, notes })
+        let from = match self {
+            Source::Recorded(path) => return open_recorded(path, own, options),
+            _ if !own.capacity.is_empty() => {
+                let why = "--capacity is for recorded prices: a generated market draws its own; leave --capacity out";
+                return Err(Failure::usage(why).at("--capacity"));
             }
-        }
+            Source::Generated(era) => begins(*era),
+            Source::Listed(_) => own
+                .market
+                .as_deref()
+                .and_then(|path| feed::date_in(&file::name(path)))
+                .unwrap_or(begins(Era::Modern)),
+        };
+        let from = options.from.unwrap_or(from);
+        let played = self
+            .of_seed(own, options, from, seed)?
+            .expect("only a recording has no seed");
+        Ok(OpenedMarket {
+            played,
+            from,
+            notes: Vec::new(),
+        })
     }
 
     /// The generated market of another seed, which begins at `from`. `None` for a recorded market, which has no seed.
@@ -110,10 +136,16 @@ impl Source {
         from: Time,
         seed: u64,
     ) -> Result<Option<SimMarket>, Failure> {
-        match self {
-            Source::Recorded(_) => Ok(None),
-            Source::Generated(era) => draw(*era, own, options, from, seed).map(Some),
-        }
+        let hours = (from, Time(from.0.saturating_add(options.length)));
+        let drawn = match self {
+            Source::Recorded(_) => return Ok(None),
+            Source::Generated(era) => generated(*era, seed, hours, &own.pools, &options.on_demand),
+            Source::Listed(savings) => listed(savings, seed, hours, &own.pools, &options.on_demand),
+        };
+        // These errors are about the chosen pools.
+        drawn
+            .map(Some)
+            .map_err(|error| Failure::usage(error.to_string()).at("--pools"))
     }
 }
 
@@ -222,19 +254,6 @@ fn read(path: &Path, option: &'static str) -> Result<Vec<Recording>, Failure> {
         recording.map_err(|error| Failure::usage(error.to_string()).at(option))
     };
     files.iter().map(one).collect()
-}
-
-fn draw(
-    era: Era,
-    own: &MarketArgs,
-    options: &MarketOptions,
-    from: Time,
-    seed: u64,
-) -> Result<SimMarket, Failure> {
-    let until = Time(from.0.saturating_add(options.length));
-    // The generator's errors are about the chosen pools, so name `--pools` as the wrong option.
-    generated(era, seed, (from, until), &own.pools, &options.on_demand)
-        .map_err(|error| Failure::usage(error.to_string()).at("--pools"))
 }
 
 #[cfg(test)]

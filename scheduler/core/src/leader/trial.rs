@@ -177,6 +177,7 @@ pub(crate) mod tests {
             choices: vec![choice],
             count,
             template: 1,
+            is_private: false,
         }
     }
 

@@ -124,7 +124,7 @@ pub const MEASURED_PER_ENTRY_MAX: usize = 256;
 /// How often a leader compares measured speeds with the recorded ones, in µs.
 pub const MEASURE_EVERY: u64 = 10 * SECOND;
 /// A measured speed is recorded again when it differs from the recorded one by more than this many thousandths.
-pub const MEASURE_CHANGED: u64 = 50;
+pub const MEASURE_CHANGED: u64 = 25;
 /// Maximum number of decisions about machines that are kept. The oldest are forgotten first.
 pub const DECISIONS_KEPT: usize = 8_192;
 /// Longest time that a decision is kept, in µs.

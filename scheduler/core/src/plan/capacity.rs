@@ -50,7 +50,16 @@ pub fn pool_blocker(
     pool: &Pool,
     speed: &Speed,
 ) -> Option<NotChosen> {
-    offers::may_buy(now, fleet, types, pool, speed).err()
+    offers::may_buy(
+        now,
+        fleet,
+        types,
+        pool,
+        fleet.market.pools.get(pool)?,
+        speed,
+        fleet.quota_of(pool),
+    )
+    .err()
 }
 
 /// Decides which machines to buy, start, stop or end. A pure function, whose number of steps is bounded by the fleet's
@@ -101,9 +110,13 @@ pub fn capacity(at: Index, now: Time, fleet: &Fleet) -> Scale {
         if shortfalls.is_empty() && scale.buy.is_empty() {
             scale.buy = resize::buys(now, fleet, &floors);
         }
-        for Buy { reason, .. } in scale.buy.iter_mut().filter(|_| fleet.hides_quotas) {
-            reason.capped.take_if(|cap| *cap == Capped::Quota);
-            reason.instead_of.take_if(|(.., why)| *why == NotChosen::Quota);
+        for Buy { wanted, reason } in &mut scale.buy {
+            if fleet.is_before_11 {
+                reason.capped.take_if(|cap| *cap == Capped::Quota);
+                reason.instead_of.take_if(|(.., why)| *why == NotChosen::Quota);
+            } else {
+                wanted.is_private = fleet.market.private_regions.contains(&wanted.region);
+            }
         }
         scale.stop = spares::stops(now, fleet, mix.as_ref(), &shortfalls, &floors);
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::plan::market::MarketView;
-use crate::plan::quota::VcpuQuota;
+use crate::plan::quota::{QuotaClass, VcpuQuota};
 use crate::records::Added;
 use crate::state::fleet::buying::Committed;
 use crate::state::fleet::control::Control;
@@ -63,9 +63,9 @@ pub struct Fleet {
     /// The account's quotas that are known.
     #[serde(default, with = "Added::<11, 2>")]
     pub quotas: Vec<VcpuQuota>,
-    /// True if the cluster's version is too old for a decision to name a quota.
+    /// True if the cluster's version is too old for a decision to name a quota or a private machine.
     #[serde(default, with = "Added::<11, 3>")]
-    pub hides_quotas: bool,
+    pub is_before_11: bool,
 }
 
 /// An environment expects photos for a recogniser, because reps have opened visits. Their number does not matter: one
@@ -114,7 +114,9 @@ pub struct Urgency {
 impl Fleet {
     /// The position in `quotas` of a pool's quota.
     pub fn quota_of(&self, pool: &Pool) -> Option<usize> {
-        self.quotas.iter().position(|quota| quota.id.covers(pool))
+        let class = QuotaClass::of(&pool.instance_type, pool.market)?;
+        let mut ids = self.quotas.iter().map(|quota| &quota.id);
+        ids.position(|id| id.class == class && id.market == pool.market && id.region == pool.region)
     }
 
     /// True if the last reliable spot prices are older than the policy's `stale_after`. The policy then buys no spot

@@ -1,11 +1,13 @@
 //! The market as the policy sees it: the price of each pool, and how fast and at what cost it processes photos.
 //! `pricer/src/tracker.rs` computes this view, outside of the core. It is not replicated.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::quota::VcpuQuota;
+use crate::records::Added;
 use crate::types::{MicroUsd, Pool, Resources, SECOND, Time};
 
 /// How far back the policy can look at a pool's prices, in µs. The times in its [`Threshold`](crate::policy::Threshold)
@@ -29,9 +31,28 @@ pub struct MarketView {
     /// The account's quotas, as the cloud last told them. The policy reads [`Fleet::quotas`](super::Fleet::quotas).
     #[serde(skip)]
     pub quotas: Vec<VcpuQuota>,
+    /// The regions whose machines get no public address.
+    #[serde(default, with = "Added::<11, 6>")]
+    pub private_regions: Vec<String>,
 }
 
 impl MarketView {
+    /// The pools that can run a recogniser, in their order. It walks both maps side by side: thousands of lookups would
+    /// take most of a scaling round.
+    pub fn pools_for(&self, recogniser: &str) -> impl Iterator<Item = (&Pool, &Quote, &Speed)> + use<'_> {
+        let mut quotes = self.pools.iter().peekable();
+        let speeds = self.speeds.get(recogniser).into_iter().flatten();
+        speeds.filter_map(move |(pool, speed)| {
+            loop {
+                match quotes.peek()?.0.cmp(pool) {
+                    Ordering::Less => quotes.next(),
+                    Ordering::Equal => return Some((pool, quotes.next()?.1, speed)),
+                    Ordering::Greater => return None,
+                };
+            }
+        })
+    }
+
     /// What it costs to transfer a thousand photos of `photo_kb` kB each; `None` if unknown. Photos whose region is
     /// unknown count as being in the machines' region.
     pub fn transfer_cost(&self, from: &str, to: &str, photo_kb: u32) -> Option<MicroUsd> {
@@ -83,7 +104,7 @@ pub struct Speed {
     pub slots: u32,
     /// µs in which the whole machine does one photo on average, with all slots busy.
     pub us_per_photo: u64,
-    /// Cost of the machine itself for a thousand photos.
+    /// Cost of the machine, its volume and its address for a thousand photos.
     pub machine: MicroUsd,
     /// Cost of the transfer of a thousand photos. Always 0 in a market view: it depends on the photos' region, so
     /// [`MarketView::transfer_costs`] has it.

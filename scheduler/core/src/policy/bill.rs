@@ -57,6 +57,12 @@ pub const fn volume_price(gib: u32) -> MicroUsd {
 }
 
 impl Terms {
+    /// The terms for one machine. A private one has no public address to pay for.
+    pub fn of_machine(self, is_private: bool) -> Terms {
+        let address = if is_private { MicroUsd(0) } else { self.address };
+        Terms { address, ..self }
+    }
+
     /// The cost of a machine that runs for `us` µs at one price.
     pub fn running_cost(&self, price: MicroUsd, us: u64) -> Bill {
         Bill {

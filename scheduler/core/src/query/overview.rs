@@ -242,7 +242,10 @@ impl Counter<'_> {
                 continue;
             }
             let per_hour = match (machine.running, machine.spare) {
-                (Some(_), _) => terms.running_cost(machine.price, HOUR).total(),
+                (Some(_), _) => terms
+                    .of_machine(machine.is_private)
+                    .running_cost(machine.price, HOUR)
+                    .total(),
                 (None, Some(_)) => terms.stopped_cost(HOUR).total(),
                 (None, None) => 0,
             };

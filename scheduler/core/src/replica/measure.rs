@@ -38,12 +38,12 @@ impl Replica {
     /// Speeds that differ noticeably from the recorded ones, as (recogniser, instance type, µs from one finished photo
     /// of a machine to the next). Only machines whose slots are all busy count: while other slots are empty, a photo
     /// takes less time, and the machine would look faster than it is.
-    fn new_speeds(&self) -> Vec<(String, String, u64)> {
+    fn new_speeds(&mut self) -> Vec<(String, String, u64)> {
         let (state, rate) = (&self.state, self.config.clock_rate);
-        let Some(leader) = &self.leader else {
+        let Some(leader) = &mut self.leader else {
             return Vec::new();
         };
-        let mut sums: BTreeMap<(String, String), (u128, u64)> = BTreeMap::new();
+        let mut means = BTreeMap::new();
         for (id, worker) in state.workers.iter_live() {
             let Some((_, machine)) = state.machines.of_worker(id) else {
                 continue;
@@ -57,16 +57,12 @@ impl Replica {
                     continue;
                 };
                 let us = us.saturating_mul(rate).div_ceil(slots).max(1);
-                let sum = sums
-                    .entry((record.name().to_owned(), machine.pool.instance_type.clone()))
-                    .or_default();
-                *sum = (sum.0 + u128::from(us), sum.1 + 1);
+                let key = (record.name().to_owned(), machine.pool.instance_type.clone());
+                let recorded = state.measures.get(&key.0, &key.1).map(|one| one.us_per_photo);
+                means.insert(key.clone(), leader.speeds.add(key, us, recorded));
             }
         }
-        let mean = sums.into_iter().map(|((name, kind), (us, machines))| {
-            let mean = u64::try_from(us / u128::from(machines)).unwrap_or(u64::MAX);
-            (name, kind, mean.max(1))
-        });
+        let mean = means.into_iter().map(|((name, kind), us)| (name, kind, us));
         let is_new = |(name, kind, us): &(String, String, u64)| {
             let known = state.measures.get(name, kind);
             known.is_none_or(|known| {

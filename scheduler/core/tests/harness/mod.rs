@@ -112,6 +112,7 @@ impl Run {
             choices: vec![choice],
             count,
             template: 1,
+            is_private: false,
         };
         let reason = Sizing {
             env: self.env,
@@ -136,6 +137,11 @@ impl Run {
     /// Starts machines whose agents have not joined.
     pub fn booting(&mut self, count: u32) -> Vec<InstanceId> {
         assert!(self.buy(count));
+        self.deliver(count)
+    }
+
+    /// The cloud starts machines for the newest launch.
+    pub fn deliver(&mut self, count: u32) -> Vec<InstanceId> {
         let launch = self.state.launches.iter().next_back().unwrap().0;
         let started: Vec<Started> = (0..count)
             .map(|_| {

@@ -185,6 +185,7 @@ impl Ec2 {
                 }],
                 count: 1,
                 template: 0,
+                is_private: false,
             };
             let of = format!("ec2:CreateFleet ({})", market_text(market));
             let asked = match self.fleet(own, LaunchId(0), "dry-run", &wanted, &Labels::default()) {

@@ -27,6 +27,7 @@ fn launch(zones: &[&str]) -> CloudCall {
             choices: zones.iter().map(choice).collect(),
             count: 3,
             template: 0,
+            is_private: false,
         },
         labels: Labels {
             environment: "shop #1".to_owned(),

@@ -43,7 +43,11 @@ pub enum FilesError {
 ///
 /// The first file that cannot be used.
 pub fn load(config: &MarketConfig, regions: &[Region]) -> Result<MarketSetup, FilesError> {
+    let private = regions
+        .iter()
+        .filter(|region| region.public_addresses == Some(false));
     let mut all = MarketSetup {
+        private_regions: private.map(|region| region.name.clone()).collect(),
         pools: config.pools.clone(),
         nat: config.nat,
         ..MarketSetup::default()

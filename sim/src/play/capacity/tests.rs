@@ -141,6 +141,7 @@ fn machines_are_taken_back_when_a_recording_says_so() {
         behaviour: faultless_cloud(),
         seed: 1,
         watch: |_| {},
+        cluster: Default::default(),
     };
     let outcome = play(&scenario).expect("known types");
     assert!(outcome.interruptions > 0 && outcome.unended == 0, "{outcome:?}");

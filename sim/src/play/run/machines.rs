@@ -8,6 +8,7 @@ use rebound_core::replica::Input;
 use rebound_core::types::*;
 
 use super::{SimEvent, Simulation};
+use crate::play::credits::Credits;
 use crate::play::market::NOTICE;
 use crate::play::slots;
 use crate::play::worker::SimWorker;
@@ -149,13 +150,21 @@ impl Simulation<'_> {
         let live = live.filter(|_| !self.of_machine.contains_key(&machine));
         let of_type = live.and_then(|one| {
             let kind = &one.pool.instance_type;
-            Some((slots(&self.catalogue, kind)?.1, self.scenario.timing(kind).photo))
+            let (spec, slots) = slots(&self.catalogue, kind)?;
+            Some((
+                slots,
+                self.scenario.timing(kind).photo,
+                Credits::of(&spec, one.runs),
+            ))
         });
-        let Some((slots, photo)) = of_type else { return };
+        let Some((slots, photo, credits)) = of_type else {
+            return;
+        };
         let at = self.workers.len();
         let rng = self.rng.branch(&machine.0);
         self.workers
             .push(SimWorker::new(machine.clone(), slots, photo, self.scenario, rng));
+        self.workers[at].credits = credits;
         self.of_machine.insert(machine, at);
         self.join_worker(at);
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rebound_core::command::{Deadline, Open, Spec};
 use rebound_core::limits::APPEND_PHOTOS_MAX;
 use rebound_core::replica::Request;
+use rebound_core::state::visits::{OpenVisit, VisitCommand};
 use rebound_core::types::*;
 
 use super::{AGE_STEP, PRICES_EVERY, Requester, SimEvent, Simulation};
@@ -47,6 +48,24 @@ impl Job {
 }
 
 impl Simulation<'_> {
+    /// Opens a visit before the wave and closes it afterwards, if the scenario has visits.
+    pub(super) fn schedule_visit(&mut self, wave: usize) {
+        let Some(ahead) = self.scenario.cluster.opens_visits else {
+            return;
+        };
+        let (Wave { at, over, .. }, id) = (self.scenario.waves[wave], format!("v{wave}"));
+        let open = OpenVisit {
+            id: id.clone(),
+            name: id.clone(),
+            idle: rebound_core::limits::VISIT_IDLE_MAX,
+            recogniser: RECOGNISER.into(),
+            ..OpenVisit::default()
+        };
+        let opened = at.0.saturating_sub(ahead).max(self.scenario.from.0);
+        self.at(opened, SimEvent::Visit(Box::new(VisitCommand::Open(open))));
+        self.at(at.0 + over, SimEvent::Visit(Box::new(VisitCommand::Close { id })));
+    }
+
     pub(super) fn submit(&mut self, batch: Batch, asked: Option<u64>) {
         self.first_submit.get_or_insert(self.now);
         if self.now > self.prices_sent_at + PRICES_EVERY {
@@ -74,6 +93,7 @@ impl Simulation<'_> {
             ..Open::default()
         };
         if asked.is_none() {
+            self.wave_ends[batch.wave].0 = self.now;
             self.outcome.photos += batch.count;
             self.outcome.jobs += batch.count.div_ceil(self.scenario.photos_per_job.max(1));
         }
@@ -85,6 +105,7 @@ impl Simulation<'_> {
             return;
         };
         let age = self.now - one.at;
+        self.wave_ends[one.batch.wave].1 = self.now;
         *self.ages.entry(age.div_ceil(AGE_STEP)).or_default() += count;
         if self.now > one.due {
             let visit = self.scenario.photos_per_job.max(1);

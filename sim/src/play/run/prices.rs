@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use rebound_core::plan::quota::VcpuQuota;
+use rebound_core::policy::Step;
 use rebound_core::replica::Input;
 use rebound_core::types::*;
 use rebound_pricer::experience::Experience;
@@ -16,47 +18,65 @@ pub(super) const PRICES_EVERY: u64 = 60 * SECOND;
 /// when work arrives.
 const IDLE_PRICES_EVERY: u64 = 5 * 60 * SECOND;
 
+/// How many past prices of a pool the cluster is told at its start.
+const HISTORY: usize = 64;
+
 impl<'a> Simulation<'a> {
     /// Reports prices to the cluster if one has changed, or if the last report is too old. While the cluster is idle,
     /// reports may be older.
     pub(super) fn prices(&mut self) {
-        let now = Time(self.now);
-        let changed = self.scenario.market.spot.iter().any(|(pool, steps)| {
-            let behind = steps.partition_point(|step| step.at <= now);
-            self.prices_sent.get(pool).is_none_or(|told| *told < behind)
-        });
+        let changed = self
+            .scenario
+            .market
+            .spot
+            .values()
+            .any(|steps| !self.unsent(steps).is_empty());
         if changed || !self.is_idle() || self.now >= self.prices_sent_at + IDLE_PRICES_EVERY {
             self.send_prices();
         }
     }
 
+    /// Ranks the pools anew as soon as the cluster has measured a speed, as servers do.
+    pub(super) fn send_new_speeds(&mut self) {
+        let measured = self.replica.state().measures.iter();
+        let sum = measured.map(|(_, one)| one.us_per_photo).sum();
+        if std::mem::replace(&mut self.speeds_sent, sum) != sum {
+            self.send_prices();
+        }
+    }
+
+    /// The prices of a pool that the cluster has not been told yet.
+    fn unsent(&self, steps: &'a [Step]) -> &'a [Step] {
+        let until = |at| steps.partition_point(|step| step.at.0 <= at);
+        let now = until(self.now);
+        &steps[until(self.prices_sent_at).max(now.saturating_sub(HISTORY))..now]
+    }
+
     pub(super) fn send_prices(&mut self) {
         let now = Time(self.now);
-        self.prices_sent_at = self.now;
         let mut told = Vec::new();
         for (pool, steps) in &self.scenario.market.spot {
-            let behind = steps.partition_point(|step| step.at <= now);
-            let from = self
-                .prices_sent
-                .entry(pool.clone())
-                .or_insert(behind.saturating_sub(64));
-            for step in &steps[(*from).min(behind)..behind] {
+            for step in self.unsent(steps) {
                 told.push(ReportedPrice {
                     pool: pool.clone(),
                     at: step.at,
                     micros: step.price.0 as i64,
                     line: 0,
                 });
-            }
-            *from = behind;
-            if let Some(step) = behind.checked_sub(1).and_then(|at| steps.get(at)) {
                 self.cloud.prices.insert(pool.clone(), step.price);
             }
         }
+        self.prices_sent_at = self.now;
         self.tracker.ingest(&told, now);
         let learnt = Experience::of(self.replica.state(), Vec::new());
         self.tracker.ingest_experience(&learnt, now);
-        let market = Arc::new(self.tracker.market(now));
-        self.inputs.push(Input::Market(market));
+        let mut market = self.tracker.market(now);
+        if self.scenario.cluster.reads_quotas {
+            let all = self.scenario.market.quotas().into_iter();
+            market.quotas = all
+                .map(|id| VcpuQuota::new(id, self.scenario.behaviour.quota, 0))
+                .collect();
+        }
+        self.inputs.push(Input::Market(Arc::new(market)));
     }
 }

@@ -4,23 +4,39 @@ use rebound_core::command::Join;
 use rebound_core::replica::{Input, Request};
 use rebound_core::types::*;
 
-use super::super::{RECOGNISER, slots};
-use super::{Requester, SimEvent, Simulation};
+use super::super::{RECOGNISER, SERVER_TYPE, slots};
+use super::{Requester, SimEvent, SimWorker, Simulation};
+
+/// The name of the worker on the server.
+const SERVER: &str = "server";
 
 impl<'a> Simulation<'a> {
+    /// Starts the worker on the server, if there is one.
+    pub(super) fn start_server_worker(&mut self) {
+        let (slots, photo) = (
+            self.scenario.cluster.server_slots,
+            self.scenario.timing(SERVER_TYPE).photo,
+        );
+        if slots > 0 {
+            let (name, rng) = (InstanceId(SERVER.to_owned()), self.rng.branch(SERVER));
+            self.workers
+                .push(SimWorker::new(name, slots, photo, self.scenario, rng));
+            self.join_worker(self.workers.len() - 1);
+        }
+    }
+
     pub(super) fn join_worker(&mut self, at: usize) {
         let worker = &self.workers[at];
-        let Some(instance) = self
-            .cloud
-            .instances
-            .get(&worker.machine)
-            .filter(|one| one.is_live() && !worker.over)
-        else {
-            return;
+        let instance = self.cloud.instances.get(&worker.machine);
+        let size = match instance {
+            Some(one) if one.is_live() && !worker.over => slots(&self.catalogue, &one.pool.instance_type),
+            None if worker.machine.0 == SERVER => self
+                .catalogue
+                .spec(SERVER_TYPE)
+                .zip(Some(self.scenario.cluster.server_slots)),
+            _ => None,
         };
-        let Some((facts, slots)) = slots(&self.catalogue, &instance.pool.instance_type) else {
-            return;
-        };
+        let Some((facts, slots)) = size else { return };
         let join = Join {
             name: worker.machine.0.clone(),
             nonce: at as u64 + 1,
@@ -30,13 +46,13 @@ impl<'a> Simulation<'a> {
                 memory_mib: facts.usable_mib,
                 gpus: facts.gpus,
             },
-            pool: instance.pool.clone(),
+            pool: instance.map(|one| one.pool.clone()).unwrap_or_default(),
             recognisers: vec![Recogniser {
                 name: RECOGNISER.into(),
                 digest: Vec::new(),
             }],
             version: "play".into(),
-            up: self.now.saturating_sub(instance.runs),
+            up: instance.map_or(0, |one| self.now.saturating_sub(one.runs)),
         };
         let join = Box::new(join);
         self.request(Requester::Worker(at), Request::Hello { join, session: None });

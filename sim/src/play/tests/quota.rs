@@ -20,7 +20,7 @@ fn refusals_lead_to_the_largest_fleet_that_fits_within_seconds() {
         sizes.on_demand.insert(pool, MicroUsd(5 * price));
     }
     let mut scenario = scenario(sizes, vec![wave(3_000, SECOND)]);
-    scenario.behaviour.quota = 5;
+    (scenario.behaviour.quota, scenario.policy.on_demand) = (5, false);
     let outcome = play(&scenario).expect("known types");
     let events = || outcome.machine_events.iter();
     let started = Vec::from_iter(events().filter(|(_, fact)| matches!(fact, Fact::MachineKnown { .. })));

@@ -136,6 +136,7 @@ mod tests {
             choices: Vec::new(),
             count: 1,
             template: 1,
+            is_private: false,
         };
         let met = [(
             "euw1-az1".to_owned(),

@@ -68,7 +68,7 @@ pub fn fleet<'a>(
             fell_short: fell_short(state, now),
         },
         quotas: Vec::new(),
-        hides_quotas: state.meta().version < crate::version::VCPU_QUOTAS,
+        is_before_11: state.meta().version < crate::version::VCPU_QUOTAS,
         control,
         needs,
         expected,

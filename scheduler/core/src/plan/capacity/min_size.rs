@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::NotChosen;
 use super::headroom::Headroom;
-use super::offers::{Offer, RejectedPool};
+use super::offers::{Offer, RejectedPool, best_of_each_size};
 use super::pick::alone;
 use super::spread::{CostLimit, Want};
 use crate::limits::MACHINES_MAX;
@@ -40,8 +40,7 @@ pub(super) fn drop_small(
     if by_first >= whole || room.is_trial() {
         return None;
     }
-    let larger = offers
-        .iter()
+    let larger = best_of_each_size(offers)
         .filter(plenty)
         .filter(|offer| offer.quote.vcpus > first.quote.vcpus);
     let better = larger.filter_map(|offer| Some((done(offer)?, Reverse(offer.quote.vcpus), offer)));

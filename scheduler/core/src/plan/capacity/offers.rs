@@ -4,7 +4,7 @@
 //! policy's escape order says which difference from that pool to accept first, such as another zone or size. Start with
 //! [`ranked_offers`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::NotChosen;
 use super::floor::{self, Types};
@@ -14,7 +14,7 @@ use crate::plan::fleet::{Fleet, Locality, Unit};
 use crate::plan::market::{Quote, Speed};
 use crate::policy::{BuyingPolicy, Commitment, Escape, WHOLE};
 use crate::state::fleet::pools::PoolRecord;
-use crate::types::{InstanceId, Market, MicroUsd, Pool, SECOND, SpecId, Time};
+use crate::types::{InstanceId, Market, MicroUsd, Pool, Resources, SECOND, SpecId, Time};
 
 /// For this many µs after a closed pool reopens, launches request only one machine there. Later they request any
 /// number: an old refusal by the cloud says little, and a burst of photos needs many machines in one call.
@@ -36,6 +36,8 @@ pub(super) struct Offer<'a> {
     pub ready: u64,
     /// Cost of a thousand photos in this pool, in millionths of USD.
     pub total: u64,
+    /// What a machine's volume and address cost, in millionths of USD an hour.
+    pub extras: u64,
     /// True if the pool is in another region than the photos.
     pub away: bool,
     /// True if a commitment pays for the machines.
@@ -52,7 +54,7 @@ pub(super) struct Offer<'a> {
 
 impl Offer<'_> {
     pub fn rate(&self) -> u128 {
-        RATE / u128::from(self.speed.us_per_photo.max(1))
+        u128::from(RATE as u64 / self.speed.us_per_photo.max(1))
     }
 
     /// True if only a limited number of machines may be bought in the pool. Such a pool gets a launch of its own.
@@ -78,6 +80,16 @@ impl Offer<'_> {
         } else {
             self.quote.price.min(self.quote.on_demand)
         }
+    }
+
+    /// What this many machines cost an hour, with their volumes and addresses.
+    pub fn hourly(&self, machines: u32) -> MicroUsd {
+        MicroUsd(
+            self.price()
+                .0
+                .saturating_add(self.extras)
+                .saturating_mul(machines.into()),
+        )
     }
 
     /// The value to rank pools by: the cost of a thousand photos, with a penalty if the pool is in another region than
@@ -106,24 +118,45 @@ pub(super) fn ranked_offers<'a>(
     recogniser: &str,
     place: &Locality,
 ) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
+    offers_holding(now, fleet, recogniser, place, None)
+}
+
+/// Like [`ranked_offers`], without the machines that are too small for `photo`.
+fn offers_holding<'a>(
+    now: Time,
+    fleet: &'a Fleet,
+    recogniser: &str,
+    place: &Locality,
+    photo: Option<&Resources>,
+) -> (Vec<Offer<'a>>, Vec<RejectedPool>) {
     let policy = &fleet.control.policy;
-    let (mut offers, mut others) = (Vec::new(), Vec::new());
+    let (mut offers, mut others) = (
+        Vec::with_capacity(fleet.market.pools.len()),
+        Vec::<RejectedPool>::new(),
+    );
     let types = floor::types(now, fleet, recogniser);
-    let speeds = fleet.market.speeds.get(recogniser).into_iter().flatten();
-    for (pool, speed) in speeds {
-        let Some(quote) = fleet.market.pools.get(pool).filter(|quote| quote.on_demand.0 > 0) else {
+    // Pools come sorted by region.
+    let mut of_region: Option<(&String, _, _)> = None;
+    for (pool, quote, speed) in fleet.market.pools_for(recogniser) {
+        if quote.on_demand.0 == 0 || photo.is_some_and(|photo| !quote.holds(photo)) {
             continue;
-        };
-        let way = fleet
-            .market
-            .transfer_cost(&place.home, &pool.region, policy.photo_kb);
+        }
+        of_region.take_if(|(region, ..)| *region != &pool.region);
+        let (_, way, extras) = *of_region.get_or_insert_with(|| {
+            let way = fleet
+                .market
+                .transfer_cost(&place.home, &pool.region, policy.photo_kb);
+            let is_private = fleet.market.private_regions.contains(&pool.region);
+            (&pool.region, way, policy.billing.of_machine(is_private).extras())
+        });
         let total = speed.total().0.saturating_add(way.unwrap_or_default().0);
+        let quota = fleet.quota_of(pool);
         let may = if !place.allows(&pool.region) {
             Err(NotChosen::Region)
         } else if way.is_none() {
             Err(NotChosen::Way)
         } else {
-            may_buy(now, fleet, &types, pool, speed)
+            may_buy(now, fleet, &types, pool, quote, speed, quota)
         };
         let kept = match may {
             Err(NotChosen::Closed) => reserved(now, fleet, pool),
@@ -136,25 +169,33 @@ pub(super) fn ranked_offers<'a>(
                 speed,
                 max,
                 of_type,
-                quota: fleet.quota_of(pool),
+                quota,
                 ready: ready_in(fleet, pool),
                 total,
+                extras,
                 away: !place.home.is_empty() && place.home != pool.region,
                 committed: false,
                 reserved: kept.is_some(),
                 escape: None,
                 step: 0,
             }),
+            // These reasons hit thousands of pools, and only the cheapest of them is ever named.
+            Err(
+                why @ (NotChosen::Quota | NotChosen::NotAllowed | NotChosen::Region | NotChosen::Schedule),
+            ) if others
+                .iter()
+                .rev()
+                .any(|other| other.2 == why && other.1.0 <= total) => {}
             Err(why) => others.push((pool.clone(), MicroUsd(total), why)),
         }
     }
-    others.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
+    others.sort_by_key(|(_, total, _)| *total);
     escape(policy, place, &mut offers, &others);
-    offers.sort_by_key(|offer| (offer.step, offer.rank(policy), offer.pool));
-    let mut paid = committed(fleet, &offers);
+    offers.sort_by_cached_key(|offer| (offer.step, offer.rank(policy)));
+    let paid = committed(fleet, &offers);
     offers.retain(|offer| !offer.reserved);
-    paid.append(&mut offers);
-    (paid, others)
+    offers.splice(..0, paid);
+    (offers, others)
 }
 
 /// Like [`ranked_offers`], for a purchase for the photos of a spec. Machines that are too small for one are left out.
@@ -167,10 +208,28 @@ pub(super) fn offers_for<'a>(
     let Some(need) = fleet.needs.iter().find(|need| need.spec == spec) else {
         return Default::default();
     };
-    let (mut offers, mut others) = ranked_offers(now, fleet, &need.recogniser, &need.locality);
-    offers.retain(|offer| offer.quote.holds(&need.resources));
-    others.retain(|(pool, ..)| fleet.market.pools[pool].holds(&need.resources));
-    within_quotas(fleet, free, (offers, others))
+    let offers = offers_holding(
+        now,
+        fleet,
+        &need.recogniser,
+        &need.locality,
+        Some(&need.resources),
+    );
+    within_quotas(fleet, free, offers)
+}
+
+/// The first few offers of each size, for each quota. Others of that size cost more and get no further, so a search for
+/// the best size can skip them.
+pub(super) fn best_of_each_size<'o, 'a>(offers: &'o [Offer<'a>]) -> impl Iterator<Item = &'o Offer<'a>> {
+    const FEW: u32 = 4;
+    let mut seen = BTreeMap::new();
+    offers.iter().filter(move |offer| {
+        let count = seen
+            .entry((offer.quote.vcpus, offer.quota, offer.is_limited()))
+            .or_insert(0);
+        *count += 1;
+        *count <= FEW
+    })
 }
 
 /// Takes away the offers whose quota has no room for a machine. The best of them joins the rejected pools.
@@ -220,7 +279,6 @@ fn escape(policy: &BuyingPolicy, place: &Locality, offers: &mut [Offer], others:
     }
     for offer in offers {
         let furthest = differences(best, offer.pool)
-            .into_iter()
             .map(|one| {
                 let place = policy.escape.iter().position(|step| *step == one);
                 (place.unwrap_or(policy.escape.len()), one)
@@ -232,13 +290,11 @@ fn escape(policy: &BuyingPolicy, place: &Locality, offers: &mut [Offer], others:
 }
 
 /// The ways in which two pools differ.
-fn differences(one: &Pool, other: &Pool) -> Vec<Escape> {
-    let parts = |pool: &Pool| {
-        let (family, size) = pool
-            .instance_type
+fn differences<'a>(one: &'a Pool, other: &'a Pool) -> impl Iterator<Item = Escape> {
+    let parts = |pool: &'a Pool| {
+        pool.instance_type
             .split_once('.')
-            .unwrap_or((&pool.instance_type, ""));
-        (family.to_owned(), size.to_owned())
+            .unwrap_or((&pool.instance_type, ""))
     };
     let ((family, size), (others_family, others_size)) = (parts(one), parts(other));
     let here = one.region == other.region;
@@ -252,7 +308,6 @@ fn differences(one: &Pool, other: &Pool) -> Vec<Escape> {
     all.into_iter()
         .filter(|(_, differs)| *differs)
         .map(|(one, _)| one)
-        .collect()
 }
 
 /// Existing machines that a commitment pays for, such as reserved instances. If more machines match a commitment than
@@ -317,28 +372,6 @@ pub(super) fn ready_in(fleet: &Fleet, pool: &Pool) -> u64 {
     measured.unwrap_or(fleet.control.policy.ready)
 }
 
-/// True if one machine of the pool is larger than its whole quota. A bound from a refusal soon lapses, so it must not
-/// change what outlasts a purchase, such as the type of spares.
-fn exceeds_quota(fleet: &Fleet, pool: &Pool) -> bool {
-    let quota = fleet
-        .quota_of(pool)
-        .map(|at| &fleet.quotas[at])
-        .filter(|quota| !quota.refused);
-    quota.is_some_and(|quota| {
-        fleet
-            .market
-            .pools
-            .get(pool)
-            .is_some_and(|quote| quote.vcpus > quota.allowed)
-    })
-}
-
-/// True if spot costs more than on demand. The cluster bids at most the on-demand price, so it would get no machine.
-fn is_outbid(fleet: &Fleet, pool: &Pool) -> bool {
-    let quote = fleet.market.pools.get(pool);
-    pool.market == Market::Spot && quote.is_some_and(|quote| quote.price > quote.on_demand)
-}
-
 /// Returns how many more machines may be bought in a pool, and how many more of its instance type in all pools together
 /// (`None`: no limit). The error says why none may be bought. `types` are the instance types that schedules want.
 pub(super) fn may_buy(
@@ -346,10 +379,12 @@ pub(super) fn may_buy(
     fleet: &Fleet,
     types: &Types,
     pool: &Pool,
+    quote: &Quote,
     speed: &Speed,
+    quota: Option<usize>,
 ) -> Result<(u32, Option<u32>), NotChosen> {
     let policy = &fleet.control.policy;
-    let record = fleet.pools.get(pool);
+    let (record, quota) = (fleet.pools.get(pool), quota.map(|at| &fleet.quotas[at]));
     let allowed = match pool.market {
         Market::Spot => policy.spot,
         Market::OnDemand => policy.on_demand,
@@ -361,15 +396,17 @@ pub(super) fn may_buy(
         return Err(NotChosen::Schedule);
     } else if record.is_some_and(|record| record.is_banned(now)) {
         return Err(NotChosen::Banned);
-    } else if exceeds_quota(fleet, pool) {
+    } else if quota.is_some_and(|quota| !quota.refused && quote.vcpus > quota.allowed) {
+        // A bound from a refusal soon lapses, so it must not change what outlasts a purchase, such as the type of spares.
         return Err(NotChosen::Quota);
     } else if record.is_some_and(|record| record.is_closed(now)) {
         return Err(NotChosen::Closed);
-    } else if super::overpriced::is_overpriced(fleet, pool) {
+    } else if record.is_some_and(|record| record.overpriced.is_some()) {
         return Err(NotChosen::AboveThreshold);
     } else if fleet.prices_are_old(now) && pool.market == Market::Spot {
         return Err(NotChosen::PriceOld);
-    } else if is_outbid(fleet, pool) {
+    } else if pool.market == Market::Spot && quote.price > quote.on_demand {
+        // The cluster bids at most the on-demand price, so it would get no machine.
         return Err(NotChosen::Dearer);
     }
     let of_type = speed.max_machines.map(|max| {

@@ -95,7 +95,7 @@ pub fn obstacle(now: Time, fleet: &Fleet, shortfall: &Shortfall) -> Obstacle {
         // While an instance type's speed is unknown, only one machine of that type is bought, to measure it. That
         // machine is already requested or working, so there is no shortage to report.
         return Obstacle::None;
-    } else if any(NotChosen::Quota) && !fleet.hides_quotas {
+    } else if any(NotChosen::Quota) && !fleet.is_before_11 {
         return Obstacle::Cap(Capped::Quota);
     } else if any(NotChosen::Schedule) {
         return Obstacle::Schedule;
@@ -369,6 +369,7 @@ fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec
                 count: count.min(MACHINES_PER_LAUNCH_MAX),
                 choices: named().map(|at| choice(&offers[*at])).collect(),
                 template,
+                is_private: false,
             },
             shares: named()
                 .map(|at| Share {
@@ -423,6 +424,7 @@ pub(super) fn alone(offer: &Offer, count: u32) -> LaunchSpec {
         count,
         choices: vec![choice(offer)],
         template: 0,
+        is_private: false,
     }
 }
 

@@ -206,6 +206,7 @@ pub(super) fn launch(now: Time, fleet: &Fleet, offer: &Offer, machines: u32, ahe
         choices: vec![choice(offer)],
         count: offer.max.min(machines).min(MACHINES_PER_LAUNCH_MAX),
         template: fleet.control.policy.template,
+        is_private: false,
     };
     let (wanted, capped) = Headroom::new(now, fleet).fit(EnvId::default(), wanted);
     let reason = Sizing {

@@ -184,7 +184,10 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         return Vec::new();
     };
     let (offers, _) = ranked_offers(now, fleet, &fleet.needs[0].recogniser, &home(fleet));
-    let fits = offers.iter().filter(|offer| {
+    let cheap = offers
+        .iter()
+        .filter(|offer| offer.price().0 <= large.unit.price.0 / 2);
+    let fits = cheap.filter(|offer| {
         let counted = |floor: &Floor| floor.on_demand || floor.accepts(offer.pool);
         !offer.is_limited() && serves(fleet, offer, large.unit) && floors.iter().all(counted)
     });

@@ -121,7 +121,7 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
     let burst = policy.with_spare(spares.photos.into()) as u64;
     let smaller = on_demand().filter(|offer| {
         let is_enough = offer.speed.photos_in(spares.within.saturating_sub(spares.start)) >= burst;
-        is_enough && offer.quote.vcpus < best.quote.vcpus && CostLimit::ALIKE.allows(best, offer)
+        is_enough && offer.quote.vcpus < best.quote.vcpus && CostLimit::ANY.allows(best, offer)
     });
     let stopped = smaller.min_by_key(|offer| offer.quote.vcpus).unwrap_or(best);
     let instance_type = &stopped.pool.instance_type;

@@ -11,7 +11,7 @@ use super::shortfall::{RATE, but_the_last};
 use crate::limits::LAUNCHES_PER_PLAN_MAX;
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
-use crate::types::{MicroUsd, Pool};
+use crate::types::Pool;
 
 /// A cost limit for spreading a purchase over pools: how much more than the best pool the other pools may cost.
 #[derive(Clone, Copy)]
@@ -208,9 +208,9 @@ impl Spread<'_, '_> {
         let near = |at: &usize| {
             let offer = &self.offers[*at];
             *at != lead
+                && self.cost_limit.allows(first, offer)
                 && self.headroom(*at) > 0
                 && self.works(*at).saturating_mul(2) >= self.works(lead)
-                && self.cost_limit.allows(first, offer)
                 && self.may_follow(first, offer)
         };
         let same = |at: &usize| self.offers[*at].quote.vcpus == first.quote.vcpus;
@@ -290,9 +290,8 @@ impl Spread<'_, '_> {
                 return None;
             }
             let machines = u32::try_from(left.div_ceil(self.does[at])).ok()?;
-            let cost = self.costs(offer, machines, left);
             let vcpus = u64::from(offer.quote.vcpus) * u64::from(machines);
-            (machines <= self.headroom(at).min(FEW)).then_some((cost, vcpus, at))
+            (machines <= self.headroom(at).min(FEW)).then(|| (self.costs(offer, machines, left), vcpus, at))
         };
         let all = (0..self.offers.len()).filter_map(costs);
         all.min().map(|(_, _, at)| at)
@@ -301,7 +300,7 @@ impl Spread<'_, '_> {
     /// What machines of a row's pool cost for the remaining work, in millionths of USD. For `Want::Photos`, this is the
     /// cost of processing the photos, plus the machines' boot time and their idle time before release.
     fn costs(&self, offer: &Offer, machines: u32, left: u128) -> u64 {
-        let price = MicroUsd(offer.price().0.saturating_mul(u64::from(machines)));
+        let price = offer.hourly(machines);
         match self.want {
             Want::Machines(_) => price.0,
             Want::Rate(_, lasts) => cost(price, lasts),

@@ -13,16 +13,16 @@
 use std::collections::BTreeMap;
 
 use super::headroom::Headroom;
-use super::offers::{Offer, offers_for};
+use super::offers::{Offer, best_of_each_size, offers_for};
 use super::pick::alone;
 use super::shortfall::{RATE, Shortfall};
-use super::spread::Want;
+use super::spread::{CostLimit, Want};
 use crate::limits::{BILLED_MIN, MACHINES_MAX};
 use crate::plan::fleet::{Fleet, Forecast, Need};
 use crate::plan::market::Speed;
 use crate::policy::bill::cost;
 use crate::policy::{BuyingPolicy, WHOLE};
-use crate::types::{EnvId, MicroUsd, SECOND, SpecId, Time};
+use crate::types::{EnvId, SECOND, SpecId, Time};
 
 /// Default value of finishing photos one minute sooner, in thousandths of the machine cost of these photos. With this
 /// value, machines that take a minute to boot add about a quarter to the cost of any burst.
@@ -151,6 +151,19 @@ pub fn in_time(
         ..Queue::default()
     };
     let model = CostModel::new(fleet, need, queue);
+    // If quotas or the limit on unmeasured types leave too little of the cheap pools, all sizes must help. One size that
+    // is enough by itself may be very dear.
+    let first = offers.iter().find(|offer| !offer.committed)?;
+    let is_enough = |offer: &Offer| {
+        let machines = offer.of_type.unwrap_or(u32::MAX).min(room.free.machines(offer));
+        machines == u32::MAX || u128::from(machines).saturating_mul(want.done_by(offer)) >= want.whole()
+    };
+    if !offers
+        .iter()
+        .any(|offer| CostLimit::ALIKE.allows(first, offer) && is_enough(offer))
+    {
+        return None;
+    }
     let least = |offer: &Offer| {
         let machines = want.whole().checked_add(want.done_by(offer).checked_sub(1)?)? / want.done_by(offer);
         let machines = u32::try_from(machines)
@@ -228,7 +241,7 @@ impl CostModel<'_> {
             };
             Some((self.with(offer, fits.count), machines))
         };
-        let (_, machines) = offers.iter().filter_map(best).min()?;
+        let (_, machines) = best_of_each_size(offers).filter_map(best).min()?;
         (machines.machines > 0).then_some(machines)
     }
 
@@ -247,8 +260,7 @@ impl CostModel<'_> {
         let waits = (waits / (2 * RATE)).saturating_mul(self.minute) / u128::from(MINUTE);
         let photos = self.rate * ends / RATE * self.costs + new * works / RATE * u128::from(offer.total);
         let idle = offer.ready.saturating_mul(u64::from(self.policy.keep)) / u64::from(WHOLE);
-        let price = MicroUsd(offer.price().0.saturating_mul(machines.into()));
-        let boots = u128::from(cost(price, offer.ready.saturating_add(idle)));
+        let boots = u128::from(cost(offer.hourly(machines), offer.ready.saturating_add(idle)));
         (boots * 1_000 + photos).saturating_add(waits)
     }
 }

@@ -88,7 +88,12 @@ impl State {
         let Some(machine) = runs.filter(|_| self.version() >= SLEEP) else {
             return;
         };
-        let an_hour = self.terms().running_cost(machine.price, HOUR).total().max(1);
+        let an_hour = self
+            .terms()
+            .of_machine(machine.is_private)
+            .running_cost(machine.price, HOUR)
+            .total()
+            .max(1);
         let less = machine.bound.0.saturating_sub(machine.price.0);
         let saved = u128::from(money) * u128::from(less) / u128::from(an_hour);
         let totals = self.totals_mut(env);

@@ -417,6 +417,7 @@ impl State {
             paid_to: at,
             used: 0,
             next_price: None,
+            is_private: wanted.is_private,
         };
         self.machines.insert(started.id.clone(), machine);
         context.emit(

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::Sizing;
 use crate::limits::MACHINES_GONE_KEPT;
 use crate::policy::bill::Terms;
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::types::{LaunchId, Market, MicroUsd, Pool, Time};
 
@@ -41,6 +42,9 @@ pub struct LaunchSpec {
     pub count: u32,
     /// The policy's [`template`](crate::policy::BuyingPolicy::template): the version of the machine image.
     pub template: u32,
+    /// True if the region's machines get no public address, so that the books charge for none.
+    #[serde(default, with = "Added::<11, 4>")]
+    pub is_private: bool,
 }
 
 impl LaunchSpec {
@@ -229,6 +233,7 @@ mod tests {
             choices,
             count,
             template: 0,
+            is_private: false,
         };
         let choices = vec![choice(10, 4), choice(30, 2), choice(20, 8)];
         let terms = Terms {

@@ -199,7 +199,10 @@ impl State {
             return;
         };
         let ran = machine.paid_to.0.saturating_sub(from.0);
-        let beside = terms.running_cost(MicroUsd(0), ran).total();
+        let beside = terms
+            .of_machine(machine.is_private)
+            .running_cost(MicroUsd(0), ran)
+            .total();
         let free = Charge {
             from,
             to: machine.paid_to,
@@ -244,7 +247,11 @@ impl State {
             .charge(&terms, Time(0), self.now())
             .money
             .saturating_sub(machine.used);
-        let money = terms.running_cost(machine.price, took).total().min(left);
+        let money = terms
+            .of_machine(machine.is_private)
+            .running_cost(machine.price, took)
+            .total()
+            .min(left);
         if money == 0 {
             return;
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{BILLED_MIN, MACHINES_GONE_KEPT, RECLAIM_LATE};
 use crate::policy::bill::{Bill, HOUR, Terms};
+use crate::records::Added;
 use crate::records::table::Table;
 use crate::types::{EnvId, InstanceId, LaunchId, Market, MicroUsd, Pool, Time, WorkerId};
 use crate::version::STARTS;
@@ -134,6 +135,9 @@ pub struct Machine {
     /// The part of the machine's cost since `paid_to` that is already charged to environments, for photos that it
     /// processed. In millionths of USD.
     pub used: u64,
+    /// True if the machine has no public address.
+    #[serde(default, with = "Added::<11, 5>")]
+    pub is_private: bool,
 }
 
 impl Machine {
@@ -186,6 +190,7 @@ impl Machine {
 
     /// The machine's cost between two instants, as far as it is not in the books yet.
     pub fn charge(&self, terms: &Terms, from: Time, to: Time) -> Charge {
+        let terms = &terms.of_machine(self.is_private);
         let from = from.max(self.paid_to);
         let us = to.0.saturating_sub(from.0);
         let (ran, now, max) = match (self.gone, self.running, self.spare) {

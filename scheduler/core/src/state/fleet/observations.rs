@@ -97,6 +97,7 @@ impl State {
             choices: Vec::new(),
             count: 0,
             template: 0,
+            is_private: false,
         });
         self.register_machine(context, launch, &wanted, started);
     }

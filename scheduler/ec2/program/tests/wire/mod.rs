@@ -32,6 +32,7 @@ fn region() -> Region {
             .map(|(zone, subnet)| (zone.to_owned(), subnet.to_owned()))
             .into(),
         notices: String::new(),
+        public_addresses: None,
     }
 }
 

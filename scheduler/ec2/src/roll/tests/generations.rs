@@ -49,6 +49,7 @@ impl Cluster {
             before: None,
             subnets: BTreeMap::new(),
             notices: String::new(),
+            public_addresses: None,
         };
         let mut cluster = Cluster {
             state: State::new(),

@@ -71,7 +71,7 @@ fn a_full_quota_is_named_with_its_cost_in_time_and_the_value_that_is_enough() {
 #[test]
 fn an_older_cluster_keeps_to_quotas_and_logs_only_reasons_that_it_knows() {
     let mut fleet = Fleet {
-        hides_quotas: true,
+        is_before_11: true,
         ..limited(3_000, [5, 3])
     };
     let first = plan(&fleet);
