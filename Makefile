@@ -234,8 +234,8 @@ weeks: quick ## A wave on each weekday of four simulated weeks, with and without
 	@$(ENV) cargo test $(CARGO_FLAGS) --workspace --lib each_morning -- --include-ignored --nocapture
 
 .PHONY: tables
-tables: build ## Policies on seven scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour
-	@echo "tables: plays policies on seven scenarios, and writes docs/reference/TABLES.md. Half an hour."
+tables: build ## Policies on nine scenarios, and ours without its parts: docs/reference/TABLES.md; half an hour
+	@echo "tables: plays policies on nine scenarios, and writes docs/reference/TABLES.md. Half an hour."
 	@$(ENV) python3 scenarios/tables.py $(REBOUND)
 
 .PHONY: deadlines

@@ -32,6 +32,8 @@ LEFT_OUT = ["threshold", "peak-hours"]
 # The scenarios that the page has. Most others use the same markets in other weeks, with photos that come all day, or
 # with more machines taken back.
 SCENARIOS = [
+    "eu-west-1-2025",
+    "eu-north-1-2025",
     "trax-burst",
     "c5-2024-waves",
     "m4-2016-waves",

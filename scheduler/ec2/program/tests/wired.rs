@@ -125,6 +125,7 @@ impl Server {
 fn scenario(played: &Arc<SimMarket>, (from, until): (Time, Time)) -> Scenario {
     let deadline = 900 * SECOND;
     Scenario {
+        cluster: Default::default(),
         market: played.clone(),
         from,
         until,

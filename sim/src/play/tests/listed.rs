@@ -36,7 +36,7 @@ fn of_families(families: &[&str], waves: Vec<Wave>) -> Scenario {
 }
 
 fn every_ten_minutes(photos: u64, over: u64) -> Vec<Wave> {
-    let one = |number| Wave {
+    let one = |number: u64| Wave {
         at: Time(BEGIN + HOUR + (2 + 10 * number) * MINUTE),
         photos,
         over,
