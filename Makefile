@@ -27,6 +27,8 @@ OVERLOAD_SECONDS ?= 300
 CAMPAIGN_FLAGS ?=
 DEMO_FLAGS ?= --recogniser shelf --burst 72 --servers 3 --workers 2 --kill-leader 40 --kill-worker 60
 PYTEST_FLAGS ?=
+# The architectures for which `make package` makes a worker's archive.
+WORKERS ?= x86_64 aarch64
 # docs/internals/data.md says where the files in ../shared/data come from.
 PHOTOS ?= ../shared/data/photos/grocery-store
 # Photos of real shelves and the pictures of their products, for benchmarks.
@@ -50,6 +52,8 @@ DEMO := -p rebound -p rebound-agent
 ENV := if [ -f ../shared/tools/env.sh ]; then REBOUND_QUIET=1 source ../shared/tools/env.sh; fi;
 REBOUND := "$${CARGO_TARGET_DIR:-target}/release/rebound"
 PYTEST := "$$(bash deploy/setup.sh python --web | tail -n 1)" -m pytest
+PACKAGE_DIR := $$(realpath -m "$${CARGO_TARGET_DIR:-target}")/package
+PACK := bash deploy/package.sh $(if $(WITH),--with agent/recognisers/$(WITH))
 
 .PHONY: help
 help: ## What can be made (this list)
@@ -144,6 +148,11 @@ test-boot: test-tools quick ## The user data and the units under real systemd an
 	@bash tests/aws/qemu/prepare.sh
 	@$(ENV) $(PYTEST) tests/aws/boot_in_qemu.py $(PYTEST_FLAGS)
 
+.PHONY: test-arm
+test-arm: test-tools quick worker-aarch64 ## The worker's archive for arm64 under qemu: it joins, and names the same products as on x86-64
+	@bash deploy/setup.sh qemu
+	@$(ENV) REBOUND_PACKAGES="$${OUT:-$(PACKAGE_DIR)}" $(PYTEST) tests/aws/arm_in_qemu.py $(PYTEST_FLAGS)
+
 .PHONY: test-web
 test-web: test-tools quick ## The tests of the HTTP API and of the pages alone; PYTEST_FLAGS="-k jobs" chooses some
 	@$(ENV) $(PYTEST) tests/web $(PYTEST_FLAGS)
@@ -160,14 +169,23 @@ test-long: test-tools quick ## Tests that take a minute or more each: markets on
 	@$(ENV) REBOUND_API_EXAMPLES=20 $(PYTEST) tests/web/test_schema.py
 
 .PHONY: package
-package: setup ## A .deb and a .tar.gz with all that a machine needs, in target/package; built anew, so that it can be repeated; WITH=shelf-large adds that recogniser
+package: setup ## A .deb and a .tar.gz with all that a machine needs, and a small archive for each of WORKERS, in target/package; built anew, so that it can be repeated; WITH=shelf-large adds that recogniser
 	@echo "package: compiles all programs apart from other builds, and packs them."
 	@command -v age >/dev/null || { echo "package: the archive contains age; install it first (apt install age)" >&2; exit 1; }
 	@[[ "$(WITH)" =~ ^(shelf-large)?$$ ]] || { echo "package: WITH can only be shelf-large" >&2; exit 1; }
-	@$(ENV) target="$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/package"; \
+	@for machine in $(WORKERS); do [ $$machine = "$$(uname -m)" ] || bash deploy/setup.sh cross $$machine >/dev/null || exit 1; done
+	@$(ENV) target="$(PACKAGE_DIR)"; \
 		CARGO_INCREMENTAL=0 cargo build $(SHIP) --workspace --bins --target-dir "$$target" && \
 		$(if $(WITH),"$$target/release/rebound-agent" fetch $(WITH) --recognisers agent/recognisers $(if $(FROM),--from "$(FROM)") &&) \
-		bash deploy/package.sh $(if $(WITH),--with agent/recognisers/$(WITH)) "$$target/release" "$${OUT:-$$target}"
+		$(PACK) "$$target/release" "$${OUT:-$$target}"
+	@$(if $(WORKERS),$(MAKE) $(WORKERS:%=worker-%))
+
+.PHONY: worker-x86_64 worker-aarch64
+worker-x86_64 worker-aarch64: worker-%: setup
+	@$(ENV) set -e; target="$(PACKAGE_DIR)"; other=; \
+		if [ $* != "$$(uname -m)" ]; then other=$*-unknown-linux-gnu; cross="$$(bash deploy/setup.sh cross $*)"; eval "$$cross"; fi; \
+		CARGO_INCREMENTAL=0 cargo build $(SHIP) -p rebound-agent --bins $${other:+--target $$other} --target-dir "$$target"; \
+		$(PACK) --worker $* "$$target/$$other/release" "$${OUT:-$$target}"
 
 .PHONY: proto
 proto: setup ## Writes the code and the descriptors in proto/src anew from the .proto files

@@ -3,21 +3,25 @@
 # except rebound-trials. If dpkg-deb is installed, also makes a package for Debian and Ubuntu. Most files are in the
 # folder /opt/rebound. The programs' symbols go into an archive of their own. Each output gets a file with its checksum.
 #
-#   deploy/package.sh [--for-tests] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
+#   deploy/package.sh [--for-tests] [--worker MACHINE] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER
 #
 # It builds nothing. It fails if a program would not run on Amazon Linux 2023. With --for-tests it takes seconds: it
 # skips that check, the symbols and the package, and compresses little. The recogniser shelf-large is packed only if
 # --with names its folder.
 #
+# With --worker x86_64 or --worker aarch64 it packs only what a worker needs, and makes no package. For another
+# architecture than this machine's, run `deploy/setup.sh cross MACHINE` first.
+#
 # To get identical packages from identical files, it sorts names, sets all time stamps to the time of the commit, and
 # makes root the owner of everything.
 set -euo pipefail
 
-for_tests=false level=9
+for_tests=false level=9 for_worker=false machine="$(uname -m)"
 recognisers=()
 while [ $# -gt 2 ]; do
   case "$1" in
     --for-tests) for_tests=true level=1 ;;
+    --worker) for_worker=true machine="$2"; shift ;;
     --with)
       shift
       [ -f "$1/manifest.toml" ] || {
@@ -30,12 +34,15 @@ while [ $# -gt 2 ]; do
   esac
   shift
 done
-[ $# = 2 ] || { echo "usage: $0 [--for-tests] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER" >&2; exit 2; }
+[ $# = 2 ] || { echo "usage: $0 [--for-tests] [--worker MACHINE] [--with RECOGNISER-FOLDER] FOLDER-WITH-THE-PROGRAMS OUTPUT-FOLDER" >&2; exit 2; }
 readonly PROGRAMS="$1" OUT="$2"
 readonly HERE="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 readonly CACHE="${XDG_CACHE_HOME:-$HOME/.cache}/rebound"
 readonly VERSION="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version *= *"\(.*\)"/\1/p' "$HERE/Cargo.toml")"
-case "$(uname -m)" in x86_64) arch=amd64 ;; aarch64) arch=arm64 ;; *) arch="$(uname -m)" ;; esac
+case "$machine" in x86_64) arch=amd64 ;; aarch64) arch=arm64 ;; *) echo "$machine is neither x86_64 nor aarch64" >&2; exit 2 ;; esac
+runtime="$CACHE/onnxruntime" cross=""
+[ "$machine" = "$(uname -m)" ] || runtime+="/$machine" cross="$machine-linux-gnu-"
+[ -d "$runtime" ] || { echo "ONNX Runtime is not in $runtime: deploy/setup.sh fetches it" >&2; exit 1; }
 SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git -c safe.directory='*' -C "$HERE" log -1 --format=%ct)}"
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
 umask 022
@@ -44,30 +51,49 @@ stage="$(mktemp -d)"
 trap 'rm -rf -- "$stage"' EXIT
 root="$stage/root" own="$stage/root/opt/rebound"
 
-mkdir -p "$own/recognisers" "$OUT"
-for program in rebound rebound-agent rebound-ec2 rebound-pricer rebound-sim; do
-  install -m 0755 "$PROGRAMS/$program" "$own/$program"
-done
-install -m 0644 "$(readlink -f "$CACHE/onnxruntime/libonnxruntime.so")" "$own/libonnxruntime.so"
-# Servers encrypt their backups with age, which Amazon Linux does not have.
-for program in age age-keygen; do
-  found="$(command -v "$program")" || { echo "$program is not here: install the package age" >&2; exit 1; }
-  install -m 0755 "$found" "$own/$program"
-done
+# finish NAME: writes the checksum of an output, and prints the output's path.
+finish() {
+  (cd "$OUT" && sha256sum "$1" >"$1.sha256")
+  echo "$OUT/$1"
+}
+
+# archive NAME FOLDER PATHS…: makes an archive to unpack in /.
+archive() {
+  tar --create --directory "$2" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner "${@:3}" |
+    gzip "-$level" -n >"$OUT/$1"
+  finish "$1"
+}
+
+# archives NAME: packs the programs and their symbols. Only the whole archive's name may match rebound-*.tar.gz, with
+# which scripts find it.
+archives() {
+  archive "$1-$VERSION-$arch.tar.gz" "$root" opt usr
+  $for_tests || archive "symbols-$1-$VERSION-$arch.tar.gz" "$stage/symbols" opt
+}
+
+mkdir -p "$own" "$OUT"
+install -m 0755 "$PROGRAMS/rebound-agent" "$own/"
+install -m 0644 "$(readlink -f "$runtime/libonnxruntime.so")" "$own/libonnxruntime.so"
+if ! $for_worker; then
+  install -m 0755 "$PROGRAMS"/rebound{,-ec2,-pricer,-sim} "$own/"
+  # Servers encrypt their backups with age, which Amazon Linux does not have.
+  for program in age age-keygen; do
+    found="$(command -v "$program")" || { echo "$program is not here: install the package age" >&2; exit 1; }
+    install -m 0755 "$found" "$own/$program"
+  done
+fi
 if $for_tests; then
-  strip --strip-unneeded "$own"/rebound*
+  "${cross}strip" --strip-unneeded "$own"/rebound*
 else
-  bash "$HERE/deploy/check-symbols.sh" "$own"/{rebound*,age*,*.so}
+  bash "$HERE/deploy/check-symbols.sh" "$own"/*
   # Each new worker downloads the archive, so symbols ship apart. Debuggers and backtraces find them by the link.
   symbols="$stage/symbols/opt/rebound/.debug"
   mkdir -p "$symbols"
   for program in "$own"/rebound*; do
-    objcopy --only-keep-debug "$program" "$symbols/${program##*/}.debug"
-    objcopy --strip-all --add-gnu-debuglink="$symbols/${program##*/}.debug" "$program"
+    "${cross}objcopy" --only-keep-debug "$program" "$symbols/${program##*/}.debug"
+    "${cross}objcopy" --strip-all --add-gnu-debuglink="$symbols/${program##*/}.debug" "$program"
   done
 fi
-install -m 0755 "$HERE/deploy/aws/ship_logs.py" "$own/ship-logs"
-install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
 for recogniser in "$HERE"/agent/recognisers/*/; do
   [ "$(basename "$recogniser")" = shelf-large ] || recognisers=("$recogniser" "${recognisers[@]}")
 done
@@ -83,8 +109,16 @@ for model in "$own"/recognisers/*/*.onnx; do
 done
 mkdir -p "$own/licenses"
 install -m 0644 "$HERE"/LICENSE-* "$own/licenses/"
-install -m 0644 "$CACHE/onnxruntime/LICENSE" "$own/licenses/LICENSE-onnxruntime"
-install -m 0644 "$CACHE/onnxruntime/ThirdPartyNotices.txt" "$own/licenses/NOTICES-onnxruntime.txt"
+install -m 0644 "$runtime/LICENSE" "$own/licenses/LICENSE-onnxruntime"
+install -m 0644 "$runtime/ThirdPartyNotices.txt" "$own/licenses/NOTICES-onnxruntime.txt"
+if $for_worker; then
+  install -D -m 0644 -t "$root/usr/lib/systemd/system" "$HERE/deploy/systemd/rebound-agent.service"
+  archives worker-rebound
+  exit 0
+fi
+
+install -m 0755 "$HERE/deploy/aws/ship_logs.py" "$own/ship-logs"
+install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
 install -m 0644 "${AGE_LICENSE:-/usr/share/doc/age/copyright}" "$own/licenses/LICENSE-age"
 install -D -m 0644 -t "$own/monitoring" "$HERE"/deploy/monitoring/*
 # Alerts link to the manual.
@@ -101,23 +135,8 @@ mkdir -p "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,f
 "$own/rebound" completion zsh >"$root/usr/share/zsh/vendor-completions/_rebound"
 "$own/rebound" completion fish >"$root/usr/share/fish/vendor_completions.d/rebound.fish"
 
-# finish NAME: writes the checksum of an output, and prints the output's path.
-finish() {
-  (cd "$OUT" && sha256sum "$1" >"$1.sha256")
-  echo "$OUT/$1"
-}
-
-# archive NAME FOLDER PATHS…: makes an archive to unpack in /.
-archive() {
-  tar --create --directory "$2" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner "${@:3}" |
-    gzip "-$level" -n >"$OUT/$1"
-  finish "$1"
-}
-
-archive "rebound-$VERSION-$arch.tar.gz" "$root" opt usr
+archives rebound
 if $for_tests; then exit 0; fi
-# The name must not match rebound-*.tar.gz, with which scripts find the programs.
-archive "symbols-rebound-$VERSION-$arch.tar.gz" "$stage/symbols" opt
 
 if ! command -v dpkg-deb >/dev/null; then
   echo "no .deb: dpkg-deb is not here" >&2

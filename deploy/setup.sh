@@ -9,6 +9,8 @@
 #   deploy/setup.sh s3               SeaweedFS, a real S3 server, for the tests of uploads; needs micromamba
 #   deploy/setup.sh terraform        OpenTofu, its provider for AWS, tflint and checkov, for tests/aws; needs micromamba
 #   deploy/setup.sh runtime          ONNX Runtime's shared library, for the agent's recognisers
+#   deploy/setup.sh cross MACHINE    linker, Rust's library and ONNX Runtime for the other architecture: aarch64 or x86_64
+#   deploy/setup.sh qemu             qemu-user and libraries, to run the worker for arm64 on x86-64
 #   deploy/setup.sh models           the models that read words, for the recognisers shelf and shelf-text
 #   deploy/setup.sh python [--ocr]   Python with ONNX Runtime for the reference scripts; --ocr adds RapidOCR
 #   deploy/setup.sh python --moto    Python with moto (a mock of AWS) and a reader of Terraform files, for the AWS tests
@@ -189,10 +191,9 @@ ensure_venv() {
   python3 -m venv "$VENV"
 }
 
-# download NAME VERSION: leaves the unpacked wheel in $work/NAME.
+# download NAME VERSION [MACHINE]: leaves the unpacked wheel in $work/NAME.
 download() {
-  local name="$1" version="$2" machine
-  machine="$(uname -m)"
+  local name="$1" version="$2" machine="${3:-$(uname -m)}"
   work="${work:-$(mktemp -d)}"
   # Show a progress bar if stderr is a terminal.
   local shown=--quiet
@@ -258,21 +259,52 @@ setup_node() {
 
 # ---- ONNX Runtime ---------------------------------------------------------------------------------------------------
 
+# setup_runtime [MACHINE FOLDER]
 setup_runtime() {
-  local file="libonnxruntime.so.$RUNTIME_VERSION"
-  if [ -f "$RUNTIME_DIR/$file" ] && [ "$(readlink "$RUNTIME_DIR/libonnxruntime.so" || true)" = "$file" ]; then return; fi
+  local machine="${1:-$(uname -m)}" folder="${2:-$RUNTIME_DIR}" file="libonnxruntime.so.$RUNTIME_VERSION"
+  if [ -f "$folder/$file" ] && [ "$(readlink "$folder/libonnxruntime.so" || true)" = "$file" ]; then return; fi
   ensure_venv
   say "fetching ONNX Runtime $RUNTIME_VERSION (24 MB, a few seconds)"
-  download onnxruntime "$RUNTIME_VERSION"
-  echo "$(sed -n "s/^$(uname -m) //p" <<<"$RUNTIME_SHA256")  $work/onnxruntime/onnxruntime/capi/$file" | sha256sum --check --status ||
+  download onnxruntime "$RUNTIME_VERSION" "$machine"
+  echo "$(sed -n "s/^$machine //p" <<<"$RUNTIME_SHA256")  $work/onnxruntime/onnxruntime/capi/$file" | sha256sum --check --status ||
     fail "the fetched $file is not the one that is known (its sha256 differs)"
-  mkdir -p "$RUNTIME_DIR"
+  mkdir -p "$folder"
   # Copy under another name, then rename, so that no process ever loads half a library.
-  cp -- "$work/onnxruntime/onnxruntime/capi/$file" "$RUNTIME_DIR/$file.part"
-  mv -f -- "$RUNTIME_DIR/$file.part" "$RUNTIME_DIR/$file"
-  cp -- "$work/onnxruntime/onnxruntime/LICENSE" "$work/onnxruntime/onnxruntime/ThirdPartyNotices.txt" "$RUNTIME_DIR/"
-  ln -sfn "$file" "$RUNTIME_DIR/libonnxruntime.so"
-  say "ONNX Runtime is in $RUNTIME_DIR"
+  cp -- "$work/onnxruntime/onnxruntime/capi/$file" "$folder/$file.part"
+  mv -f -- "$folder/$file.part" "$folder/$file"
+  cp -- "$work/onnxruntime/onnxruntime/LICENSE" "$work/onnxruntime/onnxruntime/ThirdPartyNotices.txt" "$folder/"
+  ln -sfn "$file" "$folder/libonnxruntime.so"
+  say "ONNX Runtime is in $folder"
+}
+
+# ---- the other architecture -----------------------------------------------------------------------------------------
+
+# Prints the variables with which cargo builds for this machine, for `eval`.
+setup_cross() {
+  local machine="$1" target="$1-unknown-linux-gnu" arch version
+  case "$machine" in x86_64) arch=amd64 ;; aarch64) arch=arm64 ;; *) fail "write x86_64 or aarch64, not '$machine'" ;; esac
+  if ! command -v "$machine-linux-gnu-gcc" >/dev/null || [ ! -e "/usr/$machine-linux-gnu/lib/libc.so" ]; then
+    install_packages "gcc-${machine/_/-}-linux-gnu" "libc6-dev-$arch-cross" >&2
+  fi
+  setup_runtime "$machine" "$RUNTIME_DIR/$machine"
+  echo "export CARGO_TARGET_${machine^^}_UNKNOWN_LINUX_GNU_LINKER=$machine-linux-gnu-gcc"
+  [ ! -d "$(rustc --print target-libdir --target "$target")" ] || return 0
+
+  # If rustup cannot bring the standard library, cargo compiles it. conda-forge has the same Rust with its source.
+  version="$(rustc --version | cut -d ' ' -f 2)"
+  local rust="$CACHE/rust-$version"
+  if [ ! -d "$rust/lib/rustlib/src" ]; then
+    if rustup target add "$target" >&2; then return 0; fi
+    command -v micromamba >/dev/null || fail "Rust's standard library for $target is not here: it needs rustup or micromamba"
+    say "fetching Rust $version with its source (half a minute)"
+    micromamba create --quiet --yes --prefix "$rust" --channel conda-forge "rust=$version" "rust-src=$version" >&2
+  fi
+  printf 'export PATH=%q RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std\n' "$rust/bin:$PATH"
+}
+
+setup_qemu() {
+  if command -v qemu-aarch64 >/dev/null && [ -e /usr/aarch64-linux-gnu/lib/libstdc++.so.6 ]; then return 0; fi
+  install_packages qemu-user libstdc++6-arm64-cross
 }
 
 # ---- models ---------------------------------------------------------------------------------------------------------
@@ -325,6 +357,8 @@ case "${1:-}" in
   s3) setup_s3 ;;
   terraform) setup_terraform ;;
   runtime) setup_runtime ;;
+  cross) setup_cross "${2:-}" ;;
+  qemu) setup_qemu ;;
   models) setup_models; share_models ;;
   python) setup_python "${2:-}" ;;
   node) setup_node ;;

@@ -27,7 +27,8 @@ jobs:
       - name: The tag must name the version in Cargo.toml
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: apt-get update && apt-get install -y --no-install-recommends age
-      - run: make package OUT=target/dist
+      # Each runner makes the worker's archive for its own architecture.
+      - run: make package OUT=target/dist WORKERS="$(uname -m)"
       - name: Try the package without the sources and downloads
         run: |
           apt-get install -y ./target/dist/*.deb

@@ -24,20 +24,23 @@ locals {
   }
   images = {
     for name, one in local.regions :
-    name => length(one.images) > 0 ? one.images : { (var.architecture) = data.aws_ssm_parameter.image[name].insecure_value }
+    name => length(one.images) > 0 ? one.images : { for arch in local.architectures : arch => data.aws_ssm_parameter.image["${name} ${arch}"].insecure_value }
   }
+
+  # Servers buy only what has an image, and only what has an archive gets one.
+  architectures = distinct(concat([var.architecture], keys(var.worker_releases)))
 }
 
 # The newest stock image. A newer one makes new versions of the launch templates, and replaces no machine.
 data "aws_ssm_parameter" "image" {
-  for_each = { for name, one in local.regions : name => one if local.has_servers }
-  region   = each.key
-  name     = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-${var.architecture}"
+  for_each = { for pair in setproduct(keys(local.regions), local.architectures) : join(" ", pair) => { region = pair[0], arch = pair[1] } if local.has_servers }
+  region   = each.value.region
+  name     = "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-${each.value.arch}"
 
   lifecycle {
     precondition {
-      condition     = local.networks[each.key] != null && length([for one in local.networks : one if one == local.networks[each.key]]) == 1
-      error_message = "${each.key} needs a network that no other region has. Write regions = { ${each.key} = { network = \"10.200.0.0/16\" } }."
+      condition     = local.networks[each.value.region] != null && length([for one in local.networks : one if one == local.networks[each.value.region]]) == 1
+      error_message = "${each.value.region} needs a network that no other region has. Write regions = { ${each.value.region} = { network = \"10.200.0.0/16\" } }."
     }
   }
 }
@@ -57,7 +60,9 @@ module "region" {
     public_addresses = coalesce(each.value.public_addresses, each.key != local.home)
   }
 
-  user_data = templatefile("${path.module}/user-data/worker.sh", merge(local.release, {
+  user_data = templatefile("${path.module}/user-data/worker.sh", {
+    bucket     = local.release.bucket
+    archives   = join("\n", [for arch, one in local.worker_releases : "${replace(arch, "arm64", "aarch64")} ${one.key} ${one.version_id} ${one.source_hash}"])
     region     = local.home
     servers    = jsonencode(local.servers)
     invitation = local.has_servers ? "s3://${local.bucket}/boot/worker-invitation" : var.invitation
@@ -65,7 +70,7 @@ module "region" {
     results    = var.results == null ? "" : jsonencode("s3://${var.results}")
 
     give_up_minutes = var.give_up_minutes
-  }))
+  })
 }
 
 resource "aws_vpc_peering_connection" "away" {

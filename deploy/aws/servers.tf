@@ -184,7 +184,7 @@ resource "aws_ebs_volume" "server" {
 resource "aws_launch_template" "server" {
   for_each      = local.templates
   name          = "${local.places[each.value.place].name}${each.value.size == "usual" ? "" : "-${each.value.size}"}"
-  image_id      = data.aws_ssm_parameter.image[local.home].insecure_value
+  image_id      = data.aws_ssm_parameter.image["${local.home} ${var.architecture}"].insecure_value
   instance_type = each.value.type
 
   # EC2 takes 16 KiB.

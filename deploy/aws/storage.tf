@@ -18,6 +18,9 @@ locals {
     sha256  = local.sha256
   }
   sha256 = local.has_servers ? filesha256(pathexpand(var.release)) : ""
+
+  # The object that workers of each architecture install.
+  worker_releases = merge({ for one in aws_s3_object.release : var.architecture => one }, aws_s3_object.worker_release)
 }
 
 # Who applies. Policies know a session by its role's ARN, with a path that the session's own ARN lacks.
@@ -55,6 +58,14 @@ resource "aws_s3_object" "release" {
   key         = "releases/rebound.tar.gz"
   source      = pathexpand(var.release)
   source_hash = local.sha256
+}
+
+resource "aws_s3_object" "worker_release" {
+  for_each    = var.worker_releases
+  bucket      = module.home_bucket[0].name
+  key         = "releases/worker-${each.key}.tar.gz"
+  source      = pathexpand(each.value)
+  source_hash = filesha256(pathexpand(each.value))
 }
 
 module "photos_bucket" {

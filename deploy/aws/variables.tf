@@ -75,13 +75,37 @@ variable "release" {
 }
 
 variable "architecture" {
-  description = "The archive's architecture, and so that of all machines: x86_64 or arm64."
+  description = "The architecture of `release`, and so that of the servers: x86_64 or arm64."
   type        = string
   default     = "x86_64"
 
   validation {
     condition     = contains(["x86_64", "arm64"], var.architecture)
     error_message = "Write x86_64 or arm64."
+  }
+}
+
+variable "worker_releases" {
+  description = "The paths of the workers' small archives, by architecture, from the same `make package` as `release`. Only architectures with an archive are bought; `release` serves for its own."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition = alltrue([
+      for arch, path in var.worker_releases : try(contains(["x86_64", "arm64"], arch) && endswith(path, ".tar.gz") && fileexists(pathexpand(path)), false)
+    ])
+    error_message = "Write { x86_64 = \"PATH\", arm64 = \"PATH\" }, or one of them, with the worker-rebound-*.tar.gz that `make package` has written."
+  }
+
+  validation {
+    condition     = !anytrue([for arch, path in var.worker_releases : try(endswith(path, arch == "arm64" ? "-amd64.tar.gz" : "-arm64.tar.gz"), false)])
+    error_message = "An archive is for the other architecture. x86_64 takes the one with amd64 in its name."
+  }
+
+  validation {
+    condition     = length(var.servers) == 0 || length(var.worker_releases) == 0
+    error_message = "With `servers`, the workers' images have the programs. Leave out `worker_releases`."
   }
 }
 
@@ -120,6 +144,13 @@ variable "regions" {
   validation {
     condition     = alltrue(flatten([for one in var.regions : [for id in values(one.images) : startswith(id, "ami-")]]))
     error_message = "Write images by their ids, which begin with ami-."
+  }
+
+  validation {
+    condition = length(var.servers) > 0 || alltrue([
+      for one in var.regions : length(setsubtract(keys(one.images), concat([var.architecture], keys(var.worker_releases)))) == 0
+    ])
+    error_message = "An image's architecture has no archive, so its workers could not start. Add one to `worker_releases`, or leave the image out."
   }
 
   validation {

@@ -55,12 +55,14 @@ case "$invitation" in
 esac &
 invited=$!
 
-# Without a release, the image has the programs.
-key='${key}'
-if [ -n "$key" ]; then
+# One line for each architecture. Without any, the image has the programs.
+archives='${archives}'
+if [ -n "$archives" ]; then
+  own=$(grep "^$(uname -m) " <<<"$archives") || { echo "rebound: there is no archive for $(uname -m)"; exit 1; }
+  read -r _ key version sha256 <<<"$own"
   echo "rebound: installing s3://${bucket}/$key"
-  aws s3api get-object --bucket '${bucket}' --key "$key" --version-id '${version}' /var/tmp/rebound.tar.gz >/dev/null
-  echo '${sha256}  /var/tmp/rebound.tar.gz' | sha256sum --check --quiet
+  aws s3api get-object --bucket '${bucket}' --key "$key" --version-id "$version" /var/tmp/rebound.tar.gz >/dev/null
+  echo "$sha256  /var/tmp/rebound.tar.gz" | sha256sum --check --quiet
   tar --extract --gzip --no-overwrite-dir --file /var/tmp/rebound.tar.gz --directory / \
     opt/rebound/rebound-agent opt/rebound/libonnxruntime.so opt/rebound/recognisers opt/rebound/licenses \
     usr/lib/systemd/system/rebound-agent.service
