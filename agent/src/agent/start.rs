@@ -31,7 +31,7 @@ use crate::results::ResultCopier;
 use crate::runner::{Runner, RunnerConfig};
 use crate::spool::SpoolError;
 
-/// AWS region in which buckets are assumed to be if `--pool` does not name the machine's region.
+/// AWS region in which buckets are assumed to be if nothing names the machine's region.
 const S3_HOME: &str = "us-east-1";
 
 /// Why the agent cannot start, or has given up.
@@ -107,10 +107,12 @@ pub(super) fn lock(dir: &Path) -> Result<File, StartError> {
     }
 }
 
-/// Access to S3 buckets. They are assumed to be in the region that `--pool` names, or else in [`S3_HOME`], until S3
-/// names another region.
+/// Access to S3 buckets. They are assumed to be in the region that `--pool` names, or else `AWS_DEFAULT_REGION`, or
+/// else in [`S3_HOME`], until S3 names another region.
 pub(super) fn buckets(config: &Config) -> Arc<Buckets> {
-    let region = config.pool.as_ref().map_or(S3_HOME, |pool| pool.region.as_str());
+    let named = std::env::var("AWS_DEFAULT_REGION").unwrap_or_default();
+    let home = if named.is_empty() { S3_HOME } else { &named };
+    let region = config.pool.as_ref().map_or(home, |pool| pool.region.as_str());
     let access = Access {
         endpoint: config.s3_endpoint.as_ref().map(Url::to_string),
         keys: None,

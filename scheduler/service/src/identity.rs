@@ -24,8 +24,11 @@ impl Identities {
         }
     }
 
-    /// Accepts an agent whose signed document names the same machine as the agent itself.
-    pub(crate) fn check(&self, hello: &v1::Hello) -> Result<(), ApiError> {
+    /// Accepts an agent whose signed document names the same machine as the agent itself, or that works beside a server.
+    pub(crate) fn check(&self, hello: &v1::Hello, certified: &str) -> Result<(), ApiError> {
+        if is_beside_a_server(hello, certified) {
+            return Ok(());
+        }
         self.machine(hello).map_err(|why| {
             let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
             if *refused != why {
@@ -55,5 +58,30 @@ impl Identities {
             return Err("it describes another machine than the one that the agent named".to_owned());
         }
         Ok(())
+    }
+}
+
+/// The worker on a server's machine may not ask the metadata service for a document. Its certificate is its proof: a
+/// document gives one only for an instance id, so this name took an admin's invitation.
+fn is_beside_a_server(hello: &v1::Hello, certified: &str) -> bool {
+    certified.starts_with("server-") && hello.name == certified && hello.pool.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_certified_worker_beside_a_server_needs_no_document() {
+        let hello = |name: &str, has_pool: bool| v1::Hello {
+            name: name.to_owned(),
+            pool: has_pool.then(Default::default),
+            ..v1::Hello::default()
+        };
+        assert!(is_beside_a_server(&hello("server-1", false), "server-1"));
+        assert!(!is_beside_a_server(&hello("server-1", false), ""));
+        assert!(!is_beside_a_server(&hello("server-1", true), "server-1"));
+        assert!(!is_beside_a_server(&hello("i-0abc", false), "server-1"));
+        assert!(!is_beside_a_server(&hello("i-0abc", false), "i-0abc"));
     }
 }

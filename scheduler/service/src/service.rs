@@ -118,11 +118,12 @@ impl Service {
         &self.audit
     }
 
-    /// Refuses an agent that does not run on the machine that it names, if this server verifies that.
-    pub fn check_identity(&self, hello: &v1::Hello) -> Result<(), ApiError> {
+    /// Refuses an agent that does not run on the machine that it names, if this server verifies that. `certified` is the
+    /// machine that its certificate names, or empty.
+    pub fn check_identity(&self, hello: &v1::Hello, certified: &str) -> Result<(), ApiError> {
         self.identities
             .as_ref()
-            .map_or(Ok(()), |identities| identities.check(hello))
+            .map_or(Ok(()), |identities| identities.check(hello, certified))
     }
 
     /// Applies a call's rule, and records a refusal in the audit log.

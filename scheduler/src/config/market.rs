@@ -47,7 +47,8 @@ pub struct CloudConfig {
     /// Interval between requests for spot prices, in ms.
     pub prices_every_ms: u64,
     /// PEM file with Amazon's RSA certificates for instance identity documents. If set, an agent may join only with a
-    /// document signed by EC2 for a machine that this cluster bought.
+    /// document signed by EC2 for a machine that this cluster bought, or with a certificate for a name such as
+    /// `server-1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identity: Option<PathBuf>,
     /// The EC2 regions where machines may run, with the resources set up in each.

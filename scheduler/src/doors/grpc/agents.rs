@@ -68,7 +68,7 @@ impl AgentStreams {
             return Err(Status::permission_denied(why));
         }
         let service = &self.guard.service;
-        service.check_identity(&hello).map_err(to_status)?;
+        service.check_identity(&hello, machine).map_err(to_status)?;
         let (join, session) = agent::hello(&hello).map_err(to_status)?;
         let asked = Asked::Hello {
             join: Box::new(join),
