@@ -118,6 +118,7 @@ if $for_worker; then
 fi
 
 install -m 0755 "$HERE/deploy/aws/ship_logs.py" "$own/ship-logs"
+install -m 0755 "$HERE/deploy/aws/lend_keys.py" "$own/lend-keys"
 install -m 0644 "$HERE/deploy/aws/amazon-identity.pem" "$own/"
 install -m 0644 "${AGE_LICENSE:-/usr/share/doc/age/copyright}" "$own/licenses/LICENSE-age"
 install -D -m 0644 -t "$own/monitoring" "$HERE"/deploy/monitoring/*

@@ -29,6 +29,12 @@ locals {
 
   # Servers buy only what has an image, and only what has an archive gets one.
   architectures = distinct(concat([var.architecture], keys(var.worker_releases)))
+
+  # Where workers read and write, as TOML.
+  worker_places = {
+    photos  = jsonencode(["s3://${local.photos.bucket}/${local.photos.prefix}"])
+    results = var.results == null ? "" : jsonencode("s3://${var.results}")
+  }
 }
 
 # The newest stock image. A newer one makes new versions of the launch templates, and replaces no machine.
@@ -60,17 +66,15 @@ module "region" {
     public_addresses = coalesce(each.value.public_addresses, each.key != local.home)
   }
 
-  user_data = templatefile("${path.module}/user-data/worker.sh", {
+  user_data = templatefile("${path.module}/user-data/worker.sh", merge(local.worker_places, {
     bucket     = local.release.bucket
     archives   = join("\n", [for arch, one in local.worker_releases : "${replace(arch, "arm64", "aarch64")} ${one.key} ${one.version_id} ${one.source_hash}"])
     region     = local.home
     servers    = jsonencode(local.servers)
     invitation = local.has_servers ? "s3://${local.bucket}/boot/worker-invitation" : var.invitation
-    photos     = jsonencode(["s3://${local.photos.bucket}/${local.photos.prefix}"])
-    results    = var.results == null ? "" : jsonencode("s3://${var.results}")
 
     give_up_minutes = var.give_up_minutes
-  })
+  }))
 }
 
 resource "aws_vpc_peering_connection" "away" {

@@ -18,6 +18,7 @@ locals {
     daily          = length(local.daily_mail) == 0 ? [] : local.server_roles
     files          = local.has_servers || var.file_store != null ? local.server_roles : []
     inventory      = local.server_roles
+    lend           = var.server_slots == 0 ? [] : ["controller"]
     no-commitments = local.roles
     release        = local.has_servers ? local.roles : []
     resize         = length(var.server_schedule) == 0 ? [] : ["controller"]
@@ -32,11 +33,20 @@ resource "aws_iam_role" "own" {
 
   assume_role_policy = jsonencode({
     Version = "2012-10-17"
-    Statement = [{
-      Effect    = "Allow"
-      Action    = "sts:AssumeRole"
-      Principal = { Service = "ec2.${data.aws_partition.own.dns_suffix}" }
-    }]
+    Statement = concat(
+      [{
+        Effect    = "Allow"
+        Action    = "sts:AssumeRole"
+        Principal = { Service = "ec2.${data.aws_partition.own.dns_suffix}" }
+      }],
+      # Servers lend the workers' role to their own worker. Unlike a principal, a condition may name a role that is not made yet.
+      [for role in local.policies.lend : {
+        Effect    = "Allow"
+        Action    = "sts:AssumeRole"
+        Principal = { AWS = "arn:${local.partition}:iam::${local.account}:root" }
+        Condition = { ArnEquals = { "aws:PrincipalArn" = "arn:${local.partition}:iam::${local.account}:role/${local.name}-${role}" } }
+      } if each.key == "worker"],
+    )
   })
 }
 
@@ -64,6 +74,7 @@ resource "aws_iam_role_policy" "own" {
     restore_from   = try(trimprefix(var.restore.from, "s3://"), "")
     restore_region = try(var.restore.region, "")
     server_group   = one(aws_security_group.server[*].id)
+    worker_role    = aws_iam_role.own["worker"].name
   })
 }
 

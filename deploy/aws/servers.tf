@@ -32,13 +32,20 @@ locals {
   server_zones = local.has_servers ? sort(setintersection([for one in data.aws_ec2_instance_type_offerings.server : one.locations]...)) : []
 
   server_data = {
-    for number in keys(local.places) : number => templatefile("${path.module}/user-data/server.sh", merge(local.release, {
-      cluster   = local.cluster
-      region    = local.home
-      volume    = aws_ebs_volume.server[number].id
-      config    = "cluster = \"${var.cluster}\"\nserver = ${number}\ndata_dir = \"/var/lib/rebound/data\"\n${local.server_toml}"
-      log_group = aws_cloudwatch_log_group.servers[0].name
-    }))
+    for number in keys(local.places) : number => join("", [
+      templatefile("${path.module}/user-data/server.sh", merge(local.release, {
+        cluster   = local.cluster
+        region    = local.home
+        volume    = aws_ebs_volume.server[number].id
+        config    = "cluster = \"${var.cluster}\"\nserver = ${number}\ndata_dir = \"/var/lib/rebound/data\"\n${local.server_toml}"
+        log_group = aws_cloudwatch_log_group.servers[0].name
+      })),
+      var.server_slots == 0 ? "" : templatefile("${path.module}/user-data/server-slots.sh", merge(local.worker_places, {
+        number = number
+        role   = aws_iam_role.own["worker"].arn
+        slots  = var.server_slots
+      })),
+    ])
   }
 }
 
@@ -60,6 +67,11 @@ data "aws_ec2_instance_type" "server" {
     postcondition {
       condition     = contains(self.supported_architectures, var.architecture) && self.hypervisor == "nitro"
       error_message = "Servers need a type for ${var.architecture} on the Nitro system, and ${each.key} is none. Take one such as ${var.architecture == "arm64" ? "t4g" : "t3"}.small."
+    }
+
+    postcondition {
+      condition     = var.server_slots == 0 || (self.default_vcpus > var.server_slots && self.memory_size >= 2048 * (var.server_slots + 1))
+      error_message = "server_slots = ${var.server_slots} needs servers with ${var.server_slots + 1} vCPUs and ${2 * (var.server_slots + 1)} GiB, but ${each.key} has ${self.default_vcpus} and ${self.memory_size / 1024} GiB. Take a larger type in `server_type` and `server_schedule`: ${var.architecture == "arm64" ? "t4g" : "t3"}.medium holds one slot."
     }
   }
 }
@@ -290,6 +302,7 @@ resource "aws_autoscaling_group" "server" {
   depends_on = [
     aws_eip.server,
     aws_iam_role_policy.own,
+    aws_iam_role_policy.worker,
     aws_iam_role_policy_attachment.server,
     aws_s3_bucket_notification.photos,
     aws_sqs_queue.dead,

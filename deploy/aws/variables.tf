@@ -193,6 +193,23 @@ variable "server_type" {
   default     = null
 }
 
+variable "server_slots" {
+  description = "How many photos a worker on each server's machine reads at a time, so that the first ones wait for no boot. Each slot needs a vCPU and 2 GiB, and the server as much again."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.server_slots >= 0 && floor(var.server_slots) == var.server_slots
+    error_message = "Write a whole number of slots, for example 1."
+  }
+
+  validation {
+    condition     = length(var.servers) == 0 || var.server_slots == 0
+    error_message = "`server_slots` has no effect on servers that you run yourself. Leave it out."
+  }
+}
+
 variable "first_admins" {
   description = "The ARNs of the roles and users that may read the first admin's invitation. By default whoever applied last."
   type        = list(string)

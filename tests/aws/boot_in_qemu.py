@@ -73,6 +73,33 @@ rebound-admin job list -o json | grep -q grocery81 && passed the server has its 
 patiently systemctl is-active rebound-watch && passed the worker is watched after a reboot
 grep -q "server stopped" /srv/log-stream && passed the log is in CloudWatch to its last line
 """
+# PROBE runs where a recogniser does: it is one. Root must be able to do what it cannot.
+PROBE = """#!/bin/sh
+may() { if "$@" >/dev/null 2>&1; then printf yes; else printf no; fi; }
+metadata=$(may curl -sf --max-time 20 -X PUT http://169.254.169.254/latest/api/token)
+files=$(may cat /var/lib/rebound/data/tls/issuer.key),$(may cat /etc/rebound/server.toml)
+printf '{"saw": "%s"}' "$(id -un) metadata=$metadata files=$files"
+"""
+SLOTS = """
+trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
+probe() {
+  job=$(echo s3://photos/1.jpg | rebound-admin submit - --recogniser probe --quiet --wait --wait-timeout 10m)
+  rebound-admin job results "$job" -o json
+}
+agent() { systemctl show --value --property="$1" rebound-agent; }
+/srv/probe | grep "root metadata=yes files=yes,yes" && passed root reaches the metadata service and the files
+probe | grep "rebound-agent metadata=no files=no,no" && passed the worker gets a photo and reaches neither
+cd "/sys/fs/cgroup$(agent ControlGroup)"
+[ "$(cat memory.max cpu.max cpu.weight | xargs)" = "1879048192 100000 100000 10" ] && passed the kernel limits it
+cd /
+before=$(agent MainPID)
+systemctl kill --signal=KILL rebound-keys
+patiently test ! -e "/proc/$before" && passed it stops when its keys are gone
+probe | grep rebound-agent && passed it comes back with them
+printf '[Service]\\nIPAddressDeny=\\n' >/etc/systemd/system/rebound-agent.service.d/open.conf
+systemctl daemon-reload
+! systemctl restart rebound-agent && passed it does not start without its filter
+"""
 
 # What the machine has in place of EC2's surroundings.
 FILES = {
@@ -104,14 +131,17 @@ def lightened(archive: Path) -> Path:
     return light
 
 
-def user_data(archive: Path) -> str:
+def user_data(archive: Path, has_slots: bool) -> str:
     release = {"region": "eu-west-1", "bucket": "home", "key": "rebound.tar.gz", "version": "1"}
     release["sha256"] = hashlib.sha256(archive.read_bytes()).hexdigest()
     server = rendered("server.sh", **release, volume=VOLUME, config=SETTINGS, log_group="servers", cluster="shelves")
     places = {"servers": json.dumps(["127.0.0.1:7401"]), "photos": json.dumps(["s3://photos/"]), "results": ""}
     worker = rendered("worker.sh", **release, **places, invitation="s3://home/token", give_up_minutes="30")
+    beside = rendered("server-slots.sh", **places, number="1", role="worker", slots="1")
     parts = MIMEMultipart()
-    for script in (server, STEPS + INVITE, worker, STEPS + FIRST_BOOT):
+    for script in (
+        [server + beside, STEPS + SLOTS] if has_slots else [server, STEPS + INVITE, worker, STEPS + FIRST_BOOT]
+    ):
         parts.attach(MIMEText(script, "x-shellscript"))
     return parts.as_string()
 
@@ -157,7 +187,8 @@ def assert_passed(console: str, steps: str) -> None:
     assert "0 loaded units listed" in console, f"a unit has failed\n{console[-8000:]}"
 
 
-def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
+def make_machine(tmp_path: Path, has_slots: bool = False) -> tuple[Path, Path]:
+    """Returns its disk and its data volume."""
     need("qemu", (QEMU / "root.img").exists(), "run tests/aws/qemu/prepare.sh as root")
     packed = subprocess.check_output(["bash", ROOT / "deploy/package.sh", "--for-tests", PROGRAMS, tmp_path], text=True)
     archive, disk, volume = lightened(Path(packed.strip())), tmp_path / "root.img", tmp_path / "volume.img"
@@ -178,12 +209,29 @@ def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
         "/usr/local/bin/aws": Path(__file__).with_name("qemu") / "aws",
         "/srv/s3/home/rebound.tar.gz": archive,
         "/srv/s3/photos/1.jpg": next((tmp_path / "photos").glob("*.jpg")),
-        "/var/lib/cloud/seed/nocloud/user-data": user_data(archive),
+        "/var/lib/cloud/seed/nocloud/user-data": user_data(archive, has_slots),
+        "/srv/probe": PROBE,
+        "/opt/rebound/recognisers/probe/manifest.toml": 'format = 1\nname = "probe"\nkind = "command"\n'
+        'limits = { photo_timeout_ms = 99000 }\ncommand = { program = ["/srv/probe"] }\n',
     }
     make_disk(disk, {**FILES, **more})
     with volume.open("wb") as blank:
         blank.truncate(4 << 30)
+    archive.unlink()
+    return disk, volume
 
+
+def test_the_worker_beside_a_server_is_confined(tmp_path: Path) -> None:
+    disk, volume = make_machine(tmp_path, has_slots=True)
+    console = boot(disk, volume, tmp_path / "console.log")
+    assert_passed(console, SLOTS)
+    assert "could reach the metadata service" in console
+    for large in (disk, volume):
+        large.unlink()
+
+
+def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
+    disk, volume = make_machine(tmp_path)
     first = boot(disk, volume, tmp_path / "first.log")
     assert_passed(first, INVITE + FIRST_BOOT)
     assert "VolumeInUse" in first and "founded a cluster" in first
@@ -191,5 +239,5 @@ def test_a_server_and_a_worker_boot(tmp_path: Path) -> None:
     second = boot(disk, volume, tmp_path / "second.log")
     assert_passed(second, SECOND_BOOT)
     assert "founded a cluster" not in second
-    for large in (archive, disk, volume):
+    for large in (disk, volume):
         large.unlink()

@@ -37,6 +37,8 @@ def make_root(folder: Path) -> Path:
     for kind, name in [("proc", "proc"), ("sysfs", "sys"), ("tmpfs", "dev"), ("tmpfs", "run"), ("tmpfs", "tmp")]:
         mount("-t", kind, "-o", "ro" if kind == "sysfs" else "rw", "none", root / name)
     mount("--bind", folder / "meminfo", root / "proc/meminfo")
+    # Services of any user run `aws`, whose Python may be in root's home. This changes only the overlay.
+    (root / "root").chmod(0o711)
     # These may be on other file systems than the root, which an overlay does not show.
     for needed in {Path(sys.base_prefix), Path(sys.prefix), HERE}:
         if not (place := root / needed.relative_to("/")).exists():

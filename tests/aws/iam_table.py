@@ -311,6 +311,8 @@ ROWS: list[tuple[str, str, str, dict[str, str], bool]] = [
     ("resize", "iam:PassRole", SERVER_ROLE, TO_EC2, True),
     ("resize", "iam:PassRole", SERVER_ROLE, TO_LAMBDA, False),
     ("resize", "iam:PassRole", ADMIN, TO_EC2, False),
+    ("lend", "sts:AssumeRole", ROLE, {}, True),
+    ("lend", "sts:AssumeRole", ADMIN, {}, False),
     ("daily", "sns:Publish", f"{TOPICS}rebound-{CLUSTER}-daily", {}, True),
     ("daily", "sns:Publish", f"{TOPICS}rebound-{CLUSTER}-daily-north", {}, True),
     ("daily", "sns:Publish", f"{TOPICS}orders", {}, False),

@@ -2,7 +2,7 @@
 
 It knows daemon-reload, default, enable [--now], start, stop, restart, is-active, and show for MainPID and
 ExecMainStatus. Units other than services, such as timers, are accepted and never run.
-Services write to the machine's console.
+Of the sandbox it has only IPAddressDeny, for IPv4. Services write to the machine's console.
 """
 
 import contextlib
@@ -48,6 +48,9 @@ def supervise(unit: str, settings: dict[str, list[str]]) -> None:
     for name in settings["StateDirectory"]:
         Path("/var/lib", name).mkdir(mode=0o700, exist_ok=True)
         shutil.chown(Path("/var/lib", name), user.pw_uid, user.pw_gid)
+    for address in " ".join(settings["IPAddressDeny"]).split():
+        if ":" not in address:
+            subprocess.run(["ip", "rule", "add", "to", address, "uidrange", f"{user.pw_uid}-{user.pw_uid}", "prohibit"])
     running: list[subprocess.Popen[bytes]] = []
     stopped: list[bool] = []
 

@@ -1,6 +1,7 @@
 """deploy/aws by itself: its form, its messages, its options, and the upgrade from its earlier files."""
 
 import base64
+import hashlib
 import json
 import re
 import subprocess
@@ -108,6 +109,43 @@ def test_the_server_fits_its_region_and_photos_expire_only_if_asked(module, home
         rule["filter"][0]["prefix"]: one["days"] for rule in rules for one in rule["expiration"] if one.get("days")
     }
     assert expiry == ({"visits/": days} if days else {})
+
+
+@pytest.mark.extra
+def test_only_architectures_with_an_archive_get_an_image(account, module, tmp_path):
+    def images():
+        planned = json.loads(module.run("show", "-json", "plan"))["prior_state"]["values"]["root_module"]
+        read = [one for child in planned["child_modules"] for one in child["resources"] if one["type"] == "aws_ami"]
+        return {one["values"]["architecture"] for one in read}
+
+    template, arm = f'module.region["{HOME}"].aws_launch_template.worker', tmp_path / "worker-arm64.tar.gz"
+    arm.write_text("for arm64")
+    module.planned(template)
+    assert images() == {"x86_64"}
+    assert_told(module.refusals(regions={HOME: {"images": {"arm64": "ami-0a"}}}), "has no archive")
+    assert_told(module.refusals(worker_releases={"x86_64": str(arm)}), "for the other architecture")
+    module.planned(template, worker_releases={"arm64": str(arm)})
+    assert images() == {"x86_64", "arm64"}
+
+    module.run("apply", "plan")
+    ec2, s3 = account.client("ec2"), account.client("s3")
+    (made,) = ec2.describe_launch_templates()["LaunchTemplates"]
+    (version,) = ec2.describe_launch_template_versions(LaunchTemplateId=made["LaunchTemplateId"])[
+        "LaunchTemplateVersions"
+    ]
+    script = base64.b64decode(version["LaunchTemplateData"]["UserData"]).decode()
+    bucket, fetched = re.search("--bucket '(.*?)'", script)[1], {}
+    for machine, key, version, sha256 in map(str.split, re.search("archives='([^']*)'", script)[1].splitlines()):
+        fetched[machine] = s3.get_object(Bucket=bucket, Key=key, VersionId=version)["Body"].read()
+        assert hashlib.sha256(fetched[machine]).hexdigest() == sha256
+    assert fetched == {"aarch64": b"for arm64", "x86_64": b"a release"}
+
+
+@pytest.mark.extra
+def test_each_size_of_the_servers_must_hold_their_slots(module):
+    assert_told(module.refusals(server_slots=1), "2 vCPUs and 4 GiB, but t3a.small has 2 and 2 GiB")
+    (told,) = module.refusals(server_slots=2, server_type="m5.xlarge", server_schedule=EVERY_OPTION["server_schedule"])
+    assert "3 vCPUs and 6 GiB, but m5.large has 2 and 8 GiB" in told
 
 
 @pytest.mark.extra

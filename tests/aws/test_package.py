@@ -1,6 +1,7 @@
 """What a package may hold: programs that run on Amazon Linux 2023, and a manual that needs no sources."""
 
 import os
+import platform
 import re
 import subprocess
 import sys
@@ -46,7 +47,8 @@ def test_the_installed_manual_has_no_dead_link(tmp_path):
     assert [path for path in targets if not (path.exists() and path.is_relative_to(tmp_path))] == []
 
 
-def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path):
+@pytest.mark.parametrize("kind", [[], ["--worker", platform.machine()]], ids=["whole", "worker"])
+def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path, kind):
     """Packs a clone in which programs and models are stand-ins."""
     for path in [*ROOT.glob("LICENSE-*"), ROOT / "Cargo.toml", ROOT / "deploy", ROOT / "web"]:
         (tmp_path / path.name).symlink_to(path)
@@ -60,12 +62,14 @@ def test_shelf_large_is_packed_only_when_asked_and_reaches_a_worker(tmp_path):
         (tmp_path / name).chmod(0o755)
 
     def package(*options):
-        command = ["bash", tmp_path / "deploy/package.sh", "--for-tests", *options, tmp_path, tmp_path / "out"]
+        command = ["bash", tmp_path / "deploy/package.sh", "--for-tests", *kind, *options, tmp_path, tmp_path / "out"]
         settings = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOURCE_DATE_EPOCH": "1", "AGE_LICENSE": os.devnull}
         return subprocess.run(command, env=os.environ | settings, capture_output=True, text=True)
 
     def on_worker(packed):
         assert packed.returncode == 0, packed.stderr
+        listed = subprocess.check_output(["tar", "-tf", packed.stdout.strip()], text=True).split()
+        assert ("opt/rebound/rebound" in listed) == (not kind)
         paths = re.findall(r" ((?:opt|usr)/\S+)", (ROOT / "deploy/aws/user-data/worker.sh").read_text())
         subprocess.run(["tar", "-xzf", packed.stdout.strip(), "-C", tmp_path, *paths], check=True)
         return sorted((tmp_path / "opt/rebound/recognisers").iterdir())

@@ -53,6 +53,14 @@ def test_an_archive_with_another_checksum_is_not_unpacked(world, release):
     assert "did NOT match" in machine.log() and not machine.path("/etc/rebound/agent.toml").exists()
 
 
+def test_a_worker_takes_only_the_archive_of_its_architecture(world, release):
+    graviton = "#!/bin/bash\nuname() { echo aarch64; }\n"
+    other, own = "x86_64 missing 1 0", "aarch64 {key} {version} {sha256}".format(**release)
+    boot(world, graviton + rendered("worker.sh", **release, **WORKER, archives=f"{other}\n{own}"), "started with")
+    machine = boot(world, graviton + rendered("worker.sh", **release, **WORKER, archives=other), "boot has failed")
+    assert "there is no archive for aarch64" in machine.log()
+
+
 def test_a_worker_offers_its_gpus_and_opens_their_devices(world, release):
     driver = """#!/bin/bash
 printf '#!/bin/sh\\necho GPU 0: L4; echo GPU 1: L4' >/run/world/bin/nvidia-smi
