@@ -31,7 +31,7 @@ use crate::machine::limits::MAX_RESULT_BYTES;
 use child::{Child, ChildError};
 use gpus::Gpus;
 
-/// Longest time a recogniser may take to load its model.
+/// Longest time a recogniser may take to load its model, unless a photo may take longer: it warms up on one.
 pub const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How many times to try to start a child before the photo is returned to the cluster.

@@ -3,6 +3,7 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use rebound_agent_protocol::frame::{self, Action, FrameError, FromChild, HEADER_BYTES, Outcome, Request};
 use rebound_agent_protocol::manifest::{Kind, Manifest};
@@ -62,7 +63,8 @@ impl Child {
         gpu: Option<Gpu>,
     ) -> Result<Child, String> {
         let mut child = Child::spawn(config, manifest, gpu)?;
-        match timeout(LOAD_TIMEOUT, child.read_reply()).await {
+        let limit = LOAD_TIMEOUT.max(Duration::from_millis(manifest.limits.photo_timeout_ms));
+        match timeout(limit, child.read_reply()).await {
             Ok(Ok(FromChild::Ready { load_ms, digest, .. })) => {
                 (child.load_ms, child.digest) = (load_ms, digest);
                 Ok(child)
@@ -73,7 +75,7 @@ impl Child {
             Ok(Err(ChildError::BadReply(why))) => Err(why),
             Err(_) => {
                 child.kill().await;
-                Err(format!("it was not ready within {} s", LOAD_TIMEOUT.as_secs()))
+                Err(format!("it was not ready within {} s", limit.as_secs()))
             }
         }
     }
