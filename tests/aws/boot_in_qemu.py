@@ -83,7 +83,8 @@ printf '{"saw": "%s"}' "$(id -un) metadata=$metadata files=$files"
 SLOTS = """
 trap 'systemctl --no-pager --failed; systemctl --no-block poweroff' EXIT
 probe() {
-  job=$(echo s3://photos/1.jpg | rebound-admin submit - --recogniser probe --quiet --wait --wait-timeout 10m)
+  job=$(echo s3://photos/1.jpg | rebound-admin submit - --recogniser probe --quiet)
+  rebound-admin job wait "$job" --wait-timeout 10m
   rebound-admin job results "$job" -o json
 }
 agent() { systemctl show --value --property="$1" rebound-agent; }
