@@ -68,6 +68,15 @@ class Account:
         """The vCPUs in each region for standard types, and for each other class. A new account has 5, 5 and 0."""
         self._set("quotas", {"spot": spot, "on-demand": on_demand, "others": others})
 
+    def refusals(self) -> list[str]:
+        """The type and the error of each pool that `CreateFleet` has refused so far."""
+        file = self.folder / "refusals.txt"
+        return file.read_text().splitlines() if file.exists() else []
+
+    def set_plan(self, plan: str) -> None:
+        """What `GetAccountPlanState` says: FREE or PAID."""
+        self._set("plan", plan)
+
     def delay_notices(self, seconds: float) -> None:
         """From now on, S3 announces each object this much later."""
         self._set("notice-delay", seconds)

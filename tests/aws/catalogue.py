@@ -69,6 +69,11 @@ def meminfo(kind: str) -> str:
     return "".join(f"{name}: {kib} kB\n" for name in ("MemTotal", "MemFree", "MemAvailable"))
 
 
+def credit_mode(kind: str) -> str | None:
+    """How a new account starts a burstable type. Without credits, `standard` is slow and `unlimited` costs extra."""
+    return {"t2": "standard", "t3": "unlimited", "t3a": "unlimited", "t4g": "unlimited"}.get(kind.partition(".")[0])
+
+
 def quota_code(kind: str, market: str) -> str:
     """Types of other classes share one invented quota in each market."""
     return next((codes[market] for begins, codes in CLASSES.values() if re.match(begins, kind)), market)

@@ -27,6 +27,7 @@ from moto.ec2.models.launch_templates import LaunchTemplate, LaunchTemplateBacke
 from moto.ec2.models.security_groups import SecurityGroupRule
 from moto.ec2.responses.fleets import Fleets
 from moto.ec2.responses.general import General
+from moto.ec2.responses.instances import InstanceResponse
 from moto.ec2.responses.settings import Settings
 from moto.ec2.responses.spot_instances import SpotInstances
 from moto.iam.access_control import PermissionResult
@@ -74,13 +75,24 @@ def _(original: Any, template: Any, data: Json, description: str) -> Any:
 
 @mend(InstanceBackend, "run_instances")
 def _(original: Any, backend: Any, *arguments: Any, **named: Any) -> Any:
-    """A machine gets the network interface that its template names."""
-    if named.get("launch_template") and not named.get("nics"):
-        named["nics"] = backend._get_template_from_args(named["launch_template"]).data.get("NetworkInterfaces", [])
+    """A machine gets the network interface and the credit mode that its template names."""
+    template = backend._get_template_from_args(named["launch_template"]).data if named.get("launch_template") else {}
+    if template and not named.get("nics"):
+        named["nics"] = template.get("NetworkInterfaces", [])
     reservation = original(backend, *arguments, **named)
     for machine in reservation.instances:
         machine._subnet_id = machine.nics[0].subnet.id
+        machine.credits = template.get("CreditSpecification", {}).get("CpuCredits")
     return reservation
+
+
+@mend(InstanceResponse, "describe_instance_credit_specifications")
+def _(_original: Any, call: Any) -> ActionResult:
+    """A machine whose template names no credit mode has that of its family."""
+    machines = map(call.ec2_backend.get_instance, call._get_param("InstanceIds", []))
+    modes = {one.id: one.credits or catalogue.credit_mode(one.instance_type) or "standard" for one in machines}
+    rows = [{"InstanceId": machine, "CpuCredits": mode} for machine, mode in modes.items()]
+    return ActionResult({"InstanceCreditSpecifications": rows})
 
 
 @mend(Instance, "terminate")
@@ -263,6 +275,8 @@ def fill(market: str, original: Any, fleet: Any, count: float) -> None:
                 where = {"LaunchTemplateSpecification": pool.launch_template_spec, "Overrides": pool.overrides}
                 error = {"ErrorCode": refused[0], "ErrorMessage": refused[1], "Lifecycle": market}
                 fleet.errors.append({"LaunchTemplateAndOverrides": where, **error})
+                with Path(sys.argv[1], "refusals.txt").open("a") as file:
+                    print(pool.instance_type, refused[0], file=file)
                 break
             original(fleet, pool.weighted_capacity)
     fleet.launch_specs = pools
@@ -312,6 +326,7 @@ def budget_subscribers(request: Json) -> Json:
 ANSWERS: dict[tuple[str, str], Callable[[Json], Json]] = {
     ("budgets", "DescribeSubscribersForNotification"): budget_subscribers,
     ("budgets", "ListTagsForResource"): budget_tags,
+    ("freetier", "GetAccountPlanState"): lambda _: {"accountPlanType": setting("plan", "PAID")},
     ("pricing", "GetProducts"): price_list,
     ("servicequotas", "GetAWSDefaultServiceQuota"): quota,
     ("servicequotas", "GetServiceQuota"): quota,

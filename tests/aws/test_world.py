@@ -24,6 +24,22 @@ def test_an_account_records_its_calls(account):
     assert [(one["region"], one["action"]) for one in account.calls()] == [("us-east-1", "ListQueues")]
 
 
+def test_an_account_records_credit_modes_and_refusals(account):
+    ec2 = account.client("ec2")
+    for name, more in {"unlimited": {}, "standard": {"CreditSpecification": {"CpuCredits": "standard"}}}.items():
+        template = {"LaunchTemplateName": name, "Version": "1"}
+        ec2.create_launch_template(LaunchTemplateName=name, LaunchTemplateData={"ImageId": "ami-12c6146b"} | more)
+        made = ec2.run_instances(LaunchTemplate=template, InstanceType="t3.small", MinCount=1, MaxCount=1)
+        told = ec2.describe_instance_credit_specifications(InstanceIds=[made["Instances"][0]["InstanceId"]])
+        assert told["InstanceCreditSpecifications"][0]["CpuCredits"] == name
+    ec2.create_fleet(
+        Type="instant",
+        LaunchTemplateConfigs=[{"LaunchTemplateSpecification": template, "Overrides": [{"InstanceType": "m1.small"}]}],
+        TargetCapacitySpecification={"TotalTargetCapacity": 1, "DefaultTargetCapacityType": "spot"},
+    )
+    assert account.refusals() == ["m1.small InvalidParameterCombination"]
+
+
 @pytest.mark.world
 def test_a_volume_and_an_address_outlive_their_machine(world):
     ec2 = world.client("ec2")
