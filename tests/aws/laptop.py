@@ -1,9 +1,11 @@
-"""Stands in for `aws` on the admin's machine. It opens Session Manager's tunnels, and passes all else on."""
+"""Stands in for `aws` on the admin's machine. It opens Session Manager's sessions, and passes all else on."""
 
 import ctypes
 import os
 import re
+import select
 import socket
+import subprocess
 import sys
 import threading
 from contextlib import suppress
@@ -29,7 +31,9 @@ def forward(command: str) -> None:
     listener = socket.create_server(("127.0.0.1", int(found[3])))
     with open(f"/proc/{pid}/ns/net") as namespace:
         assert ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET) == 0
-    while True:
+    # A session ends with its machine.
+    ended = os.pidfd_open(int(pid))
+    while ended not in select.select([listener.fileno(), ended], [], [])[0]:
         near, _ = listener.accept()
         try:
             far = socket.create_connection(("127.0.0.1", int(found[2])))
@@ -40,7 +44,19 @@ def forward(command: str) -> None:
             threading.Thread(target=copy, args=ends, daemon=True).start()
 
 
+def run(machine: str, command: str) -> None:
+    """Runs a command as root on the machine. As on AWS, its exit code is lost."""
+    pid = (Path.home() / "machines" / machine / "pid").read_text()
+    environ = Path(f"/proc/{pid}/root/run/world/environment").read_text().splitlines()
+    subprocess.call(
+        ["nsenter", f"--target={pid}", "--all", "--root", "--wd", "env", "-i", *environ, "sh", "-c", command]
+    )
+
+
 if __name__ == "__main__":
-    if sys.argv[1:3] == ["ssm", "start-session"]:
+    if "AWS-StartInteractiveCommand" in sys.argv:
+        run(sys.argv[sys.argv.index("--target") + 1], sys.argv[-1].removeprefix("command=sudo "))
+    elif sys.argv[1:3] == ["ssm", "start-session"]:
         forward(" ".join(sys.argv))
-    os.execv(sys.executable, [sys.executable, "-m", "awscli", *sys.argv[1:]])
+    else:
+        os.execv(sys.executable, [sys.executable, "-m", "awscli", *sys.argv[1:]])
