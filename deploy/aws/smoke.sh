@@ -146,7 +146,7 @@ start() {
   timeout --verbose "$1" bash -euo pipefail -c "$2" </dev/null >>"$log" 2>&1 &
 }
 
-show_failure() { tac "$log" | sed '/^== /q' | tac | tail -n 40; }
+show_failure() { tail -n 60 "$log" | tac | sed -n '0,/^== /p' | tac; }
 
 finish() {
   local code=$? began=$SECONDS
