@@ -18,6 +18,8 @@ locals {
   )
   away = toset([for name in keys(local.regions) : name if local.has_servers && name != local.home])
 
+  public_addresses = { for name, one in local.regions : name => coalesce(one.public_addresses, name != local.home) }
+
   networks = {
     for name, one in local.regions : name => try(coalesce(one.network), "10.${100 + index(local.numbered, name)}.0.0/16", null)
     if local.has_servers
@@ -63,7 +65,7 @@ module "region" {
 
   network = !local.has_servers ? null : {
     cidr             = local.networks[each.key]
-    public_addresses = coalesce(each.value.public_addresses, each.key != local.home)
+    public_addresses = local.public_addresses[each.key]
   }
 
   user_data = templatefile("${path.module}/user-data/worker.sh", merge(local.worker_places, {

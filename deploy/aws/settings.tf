@@ -10,6 +10,7 @@ locals {
       images   = local.images[name]
       subnets  = module.region[name].subnets
     },
+    { for key in ["public_addresses"] : key => local.public_addresses[name] if local.has_servers },
     [for url in [module.region[name].notices] : { notices = url } if var.notices]...
   )]
 

@@ -64,7 +64,9 @@ impl Identities {
 /// The worker on a server's machine may not ask the metadata service for a document. Its certificate is its proof: a
 /// document gives one only for an instance id, so this name took an admin's invitation.
 fn is_beside_a_server(hello: &v1::Hello, certified: &str) -> bool {
-    certified.starts_with("server-") && hello.name == certified && hello.pool.is_none()
+    certified.starts_with(rebound_core::limits::SERVER_WORKER)
+        && hello.name == certified
+        && hello.pool.is_none()
 }
 
 #[cfg(test)]

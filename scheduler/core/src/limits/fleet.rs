@@ -168,3 +168,5 @@ pub const ROLLS_KEPT: usize = 8;
 pub const ROLL_STEPS_MAX: usize = 128;
 /// For how many hours the leaders' load is kept: a week.
 pub const LOAD_HOURS_KEPT: usize = 7 * 24;
+/// How the name of a worker on a server's machine begins. The service checks its certificate, as no launch vouches for it.
+pub const SERVER_WORKER: &str = "server-";

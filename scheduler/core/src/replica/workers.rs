@@ -33,7 +33,10 @@ impl Replica {
         {
             return self.answer(request_id, Err(rejected.into()), out);
         }
-        if self.config.own_machines && !self.is_own(&join) {
+        if self.config.own_machines
+            && !self.is_own(&join)
+            && !join.name.starts_with(crate::limits::SERVER_WORKER)
+        {
             let why = "no launch of this cluster started such a machine".to_owned();
             let field = "name";
             return self.answer(request_id, Err(CommandError::Invalid { field, why }.into()), out);

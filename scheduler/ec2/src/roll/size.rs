@@ -8,9 +8,18 @@ const HEADROOM: u64 = 2;
 /// Memory for the system beside the server, in MiB.
 const SYSTEM_MIB: u64 = 512;
 
-/// The types that are advised, the cheapest first.
-fn ladder(arch: Arch) -> [&'static str; 7] {
+/// The types that are advised, the cheapest first. Half of all regions lack those of AMD, so servers on Intel stay there.
+fn ladder(arch: Arch, present: &str) -> [&'static str; 7] {
     match arch {
+        Arch::X86 if present.contains('.') && !present.contains("a.") => [
+            "t3.small",
+            "t3.medium",
+            "m6i.large",
+            "m6i.xlarge",
+            "m6i.2xlarge",
+            "m6i.4xlarge",
+            "m6i.8xlarge",
+        ],
         Arch::X86 => [
             "t3a.small",
             "t3a.medium",
@@ -47,7 +56,10 @@ pub struct Advice {
 pub fn advise(hours: &[Load]) -> Option<Advice> {
     let present = &hours.last()?.instance_type;
     let catalogue = Catalogue::built_in().ok()?;
-    let types = ladder(catalogue.spec(present).map_or(Arch::X86, |spec| spec.arch));
+    let types = ladder(
+        catalogue.spec(present).map_or(Arch::X86, |spec| spec.arch),
+        present,
+    );
     let is_enough = |name: &str, hour: &Load| {
         catalogue.spec(name).is_some_and(|spec| {
             let vcpus = u64::from(spec.vcpu);

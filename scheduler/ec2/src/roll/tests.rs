@@ -488,6 +488,11 @@ fn the_advice_is_the_smallest_type_with_twice_what_was_used() {
         ..hour(10, 10, 50)
     };
     assert_eq!(advised(on_arm), "t4g.small");
+    let on_intel = Load {
+        instance_type: "t3.medium".to_owned(),
+        ..hour(10, 10, 50)
+    };
+    assert_eq!(advised(on_intel), "t3.small");
     let week = size::advise(&[hour(10, 10, 50), hour(900, 1_000, 50), hour(10, 10, 50)]).unwrap();
     assert_eq!((week.advised, week.quiet), (LARGE, ("t3a.small", 2)));
 }

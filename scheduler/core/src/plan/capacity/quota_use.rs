@@ -36,7 +36,12 @@ pub fn quota_use(now: Time, fleet: &Fleet) -> QuotaUse {
         return QuotaUse::default();
     }
     let buys = |fleet: &Fleet| pick(now, fleet, &shortfalls(now, fleet), &[]);
+    // Unmeasured types get one machine a round, which would make the quota look nearly enough.
+    let mut market = (*fleet.market).clone();
+    let speeds = market.speeds.values_mut().flat_map(|pools| pools.values_mut());
+    speeds.for_each(|speed| speed.max_machines = None);
     let unlimited = buys(&Fleet {
+        market: market.into(),
         quotas: Vec::new(),
         ..fleet.clone()
     });

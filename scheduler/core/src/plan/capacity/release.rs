@@ -8,11 +8,14 @@ use super::floor::{self, Floor, FloorGuard};
 use super::replace::without;
 use super::{Capped, Release, ReleaseGrounds, Shortfall, offers, shortfall};
 use crate::limits::DRAINS_PER_PLAN_MAX;
-use crate::plan::fleet::{Fleet, Unit};
+use crate::plan::fleet::{Fleet, Need, Unit};
 use crate::policy::WHOLE;
 use crate::policy::bill::cost;
 use crate::state::fleet::machines::EndReason;
-use crate::types::{Market, MicroUsd, Pool, Time};
+use crate::types::{Market, MicroUsd, Pool, SECOND, Time};
+
+/// A worker that has just joined or finished holds nothing until the next plan is applied, for at most this many µs.
+const ASSIGNED_WITHIN: u64 = 2 * SECOND;
 
 /// Machines to release because they are idle or in pools that are too expensive. While new machines are wanted for some
 /// photos (`shortfalls`), only idle machines that cannot run these photos are released.
@@ -63,6 +66,12 @@ pub fn releases(now: Time, fleet: &Fleet, shortfalls: &[Shortfall], floors: &[Fl
 /// True if there are unfinished photos. Those that the current machine image cannot run do not count.
 fn is_busy(fleet: &Fleet) -> bool {
     fleet.needs.iter().any(|need| !need.due.is_empty())
+}
+
+/// True if some unfinished photos have no worker.
+fn has_unassigned(fleet: &Fleet) -> bool {
+    let held: u64 = fleet.units.iter().map(|unit| unit.held).sum();
+    held < fleet.needs.iter().map(Need::photos).sum()
 }
 
 /// vCPUs of a machine of this pool; 0 if unknown.
@@ -149,6 +158,9 @@ pub fn release_of(unit: &Unit, why: EndReason, grounds: ReleaseGrounds) -> Optio
 /// if it is busy or should be kept for now.
 pub fn idle_too_long(now: Time, fleet: &Fleet, unit: &Unit) -> Option<(u64, u64)> {
     let idle = now.0.saturating_sub(unit.idle?.0);
+    if idle < ASSIGNED_WITHIN && !unit.speeds.is_empty() && has_unassigned(fleet) {
+        return None;
+    }
     let ready = offers::ready_in(fleet, &unit.pool);
     // Keeping an idle machine costs as much per µs as booting a new one. So the idle timeout can be a share of the boot
     // time, and prices do not matter. If no photos have arrived for longer than the boot time, the burst of photos is

@@ -7,6 +7,8 @@ use crate::plan::fleet::Forecast;
 fn valued(due: &[(Option<Time>, u64)], minute: Option<u64>) -> Fleet {
     let mut fleet = fleet(due);
     fleet.control.policy.minute = minute.map(MicroUsd);
+    // The costs in this market have no volumes or addresses.
+    fleet.control.policy.billing = Default::default();
     fleet
 }
 
@@ -167,4 +169,17 @@ fn no_machine_is_bought_sooner_that_is_dear_or_has_little_to_do() {
     assert_eq!(machines(&fleet), 0);
     fleet.needs[0].due = vec![(Some(later(3_600)), 3_400)];
     assert_eq!(machines(&fleet), 1, "the time of more photos is worth more");
+}
+
+#[test]
+fn a_worker_that_has_just_joined_gets_waiting_photos_before_it_counts_as_idle() {
+    let mut fleet = valued(&[(Some(later(3_600)), 100)], None);
+    fleet.last_work = Some(Time(0));
+    fleet.units = vec![
+        working(1, pool("a", Market::Spot), None),
+        working(2, pool("a", Market::Spot), Some(NOW)),
+    ];
+    assert_eq!(plan(&fleet).release, []);
+    fleet.units[0].held = 100;
+    assert_eq!(plan(&fleet).release.len(), 1, "no photo waits");
 }
