@@ -245,6 +245,7 @@ def test_every_option_is_applied_and_taken_down(account, module, tmp_path):
     assert settings["reports"] == {"webhooks": [AWKWARD], "copy_to": "s3://shelf-results/reports/"}
     assert settings["web"]["public_url"] == outputs["web"] == "https://shelves.example.com"
     assert [one["name"] for one in settings["cloud"]["region"]] == [HOME, AWAY]
+    assert [one["public_addresses"] for one in settings["cloud"]["region"]] == [False, True]
     assert settings["queue"][0]["deadline_s"] == 60
 
     elb = account.client("elbv2")

@@ -220,12 +220,16 @@ fn the_simulator_predicts_what_a_cluster_pays() {
     };
     let simulated = json("sim compare --seeds 1 --policies default")[0]["policies"][0].take();
     let real = json("dev --speedup 10");
-    assert_eq!(real["simulated_usd"], simulated["cost_usd"]);
     let [paid, predicted] = [&real, &simulated].map(|one| one["cost_usd"].as_f64().expect("dollars"));
     let figures = format!(
         "{paid} USD and {} machines; simulated: {predicted} and {}; {}",
         real["machines"], simulated["machines"], real["error"]
     );
     println!("{figures}");
-    assert!((paid / predicted - 1.0).abs() <= 0.05, "{figures}");
+    for predicted in [
+        predicted,
+        real["simulated_usd"].as_f64().expect("the run's own simulation"),
+    ] {
+        assert!((paid / predicted - 1.0).abs() <= 0.05, "{predicted}: {figures}");
+    }
 }

@@ -130,3 +130,16 @@ fn the_servers_worker_does_single_visits_and_bursts_still_get_machines() {
     let outcome = play(&scenario).unwrap();
     assert!(outcome.machines > 0 && outcome.late_photos == 0);
 }
+
+#[test]
+fn each_visit_starts_the_same_spare() {
+    let mut scenario = of_families(&FAMILIES[..3], every_ten_minutes(12, 0));
+    scenario.policy.spares = Some(Spares {
+        recogniser: RECOGNISER.into(),
+        photos: 12,
+        within: MINUTE,
+        start: 20 * SECOND,
+    });
+    let outcome = play(&scenario).unwrap();
+    assert_eq!((outcome.machines, outcome.starts), (1, 6));
+}

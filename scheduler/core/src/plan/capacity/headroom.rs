@@ -20,14 +20,12 @@ pub(super) struct FreeVcpus(Vec<u32>);
 impl FreeVcpus {
     /// How many more machines of a pool its quota has room for.
     pub fn machines(&self, offer: &Offer) -> u32 {
-        offer
-            .quota
-            .map_or(u32::MAX, |at| self.0[at] / offer.quote.vcpus.max(1))
+        offer.quota.map_or(u32::MAX, |at| self.0[at] / offer.vcpus.max(1))
     }
 
     pub fn take(&mut self, offer: &Offer, machines: u32) {
         if let Some(at) = offer.quota {
-            self.0[at] = self.0[at].saturating_sub(offer.quote.vcpus.saturating_mul(machines));
+            self.0[at] = self.0[at].saturating_sub(offer.vcpus.saturating_mul(machines));
         }
     }
 }

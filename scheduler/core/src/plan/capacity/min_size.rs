@@ -42,13 +42,13 @@ pub(super) fn drop_small(
     }
     let larger = best_of_each_size(offers)
         .filter(plenty)
-        .filter(|offer| offer.quote.vcpus > first.quote.vcpus);
-    let better = larger.filter_map(|offer| Some((done(offer)?, Reverse(offer.quote.vcpus), offer)));
+        .filter(|offer| offer.vcpus > first.vcpus);
+    let better = larger.filter_map(|offer| Some((done(offer)?, Reverse(offer.vcpus), offer)));
     let better = better.filter(|(done, _, offer)| {
         *done >= whole || (*done > by_first && CostLimit::ANY.allows(first, offer))
     });
     let (_, Reverse(least), _) = better.max_by_key(|(done, vcpus, _)| (*done, *vcpus))?;
     let small = (first.pool.clone(), MicroUsd(first.total), NotChosen::TooSmall);
-    offers.retain(|offer| offer.committed || offer.quote.vcpus >= least);
+    offers.retain(|offer| offer.committed || offer.vcpus >= least);
     Some(small)
 }

@@ -25,6 +25,8 @@ pub(super) struct Offer<'a> {
     pub pool: &'a Pool,
     pub quote: &'a Quote,
     pub speed: &'a Speed,
+    /// A copy of the quote's vCPUs, so that scans of thousands of offers follow no pointer.
+    pub vcpus: u32,
     /// Maximum number of further machines that may be bought in the pool.
     pub max: u32,
     /// Maximum number of further machines of the pool's instance type in all pools together; `None` if the type's speed
@@ -167,6 +169,7 @@ fn offers_holding<'a>(
                 pool,
                 quote,
                 speed,
+                vcpus: quote.vcpus,
                 max,
                 of_type,
                 quota,
@@ -225,7 +228,7 @@ pub(super) fn best_of_each_size<'o, 'a>(offers: &'o [Offer<'a>]) -> impl Iterato
     let mut seen = BTreeMap::new();
     offers.iter().filter(move |offer| {
         let count = seen
-            .entry((offer.quote.vcpus, offer.quota, offer.is_limited()))
+            .entry((offer.vcpus, offer.quota, offer.is_limited()))
             .or_insert(0);
         *count += 1;
         *count <= FEW

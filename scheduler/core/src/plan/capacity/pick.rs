@@ -159,9 +159,9 @@ fn for_shortfall<F: FnOnce() -> Vec<Shortfall>>(
         .or_else(|| worth::in_time(fleet, shortfall, &offers, room, want));
     let other_size = match best {
         Some(best) => {
-            let is_large = first.quote.vcpus > best.vcpus;
+            let is_large = first.vcpus > best.vcpus;
             let large = is_large.then(|| (first.pool.clone(), MicroUsd(first.total), NotChosen::TooLarge));
-            offers.retain(|offer| offer.committed || offer.quote.vcpus == best.vcpus);
+            offers.retain(|offer| offer.committed || offer.vcpus == best.vcpus);
             large
         }
         None => drop_small(&mut offers, want, shortfall.env, room),
@@ -224,7 +224,7 @@ fn best_unchosen(offers: &[Offer], counts: &[u32]) -> Option<RejectedPool> {
     let (chosen, next) = (with(true)?, with(false)?);
     let why = if next.of_type.is_some() {
         NotChosen::Unmeasured
-    } else if next.total <= chosen.total && next.quote.vcpus > chosen.quote.vcpus {
+    } else if next.total <= chosen.total && next.vcpus > chosen.vcpus {
         NotChosen::TooLarge
     } else {
         NotChosen::Dearer
@@ -243,14 +243,7 @@ fn for_floor(now: Time, fleet: &Fleet, floor: &Floor, room: &mut Headroom) -> Ve
     offers.retain(|offer| floor.accepts(offer.pool));
     // Of two machines that cost the same for a photo, prefer the smaller one: the amount of work is unknown, and a
     // small machine wastes less.
-    offers.sort_by_key(|offer| {
-        (
-            !offer.committed,
-            offer.step,
-            offer.rank(policy),
-            offer.quote.vcpus,
-        )
-    });
+    offers.sort_by_key(|offer| (!offer.committed, offer.step, offer.rank(policy), offer.vcpus));
     let Some(first) = offers.first() else {
         return Vec::new();
     };
@@ -312,7 +305,7 @@ fn cheapest_machines(
             offer.price(),
             offer.step,
             offer.rank(policy),
-            offer.quote.vcpus,
+            offer.vcpus,
         )
     });
     spread(offers, want, policy, CostLimit::BY_PRICE, room)
@@ -349,7 +342,7 @@ fn groups<'r, 'a>(offers: &'r [Offer<'a>], counts: &[u32], template: u32) -> Vec
                 &offer.pool.region,
                 offer.pool.market,
                 offer.quota,
-                offer.quote.vcpus,
+                offer.vcpus,
                 alone,
             ))
             .or_default()
@@ -432,7 +425,7 @@ pub(super) fn choice(offer: &Offer) -> Choice {
     Choice {
         zone_id: offer.pool.zone_id.clone(),
         instance_type: offer.pool.instance_type.clone(),
-        vcpus: offer.quote.vcpus,
+        vcpus: offer.vcpus,
         price: offer.quote.price.min(offer.quote.on_demand),
         bound: offer.quote.on_demand,
     }

@@ -175,7 +175,7 @@ fn survey<T>(
     let mut sizes = BTreeSet::new();
     let best = spot
         .filter(counts)
-        .filter(|offer| sizes.insert((&offer.pool.region, offer.quote.vcpus)));
+        .filter(|offer| sizes.insert((&offer.pool.region, offer.vcpus)));
     let paid = paid_for(fleet);
     let mut each = best.map(|offer| (offer, overpaid(now, fleet, recogniser, offer, &paid)));
     let (offer, mut dearer) = each.find(|(_, dearer)| !dearer.is_empty())?;

@@ -192,7 +192,7 @@ pub fn buys(now: Time, fleet: &Fleet, floors: &[Floor]) -> Vec<Buy> {
         !offer.is_limited() && serves(fleet, offer, large.unit) && floors.iter().all(counted)
     });
     let smaller = fits.filter_map(|offer| smaller(now, fleet, &loads, &large, offer));
-    let best = smaller.min_by_key(|one| (one.price, one.row.quote.vcpus, one.row.pool));
+    let best = smaller.min_by_key(|one| (one.price, one.row.vcpus, one.row.pool));
     best.and_then(|best| buy(now, (fleet, floors), &loads, &large, &best))
         .into_iter()
         .collect()

@@ -129,6 +129,9 @@ pub fn shortfalls(now: Time, fleet: &Fleet) -> Vec<Shortfall> {
     // Add shortfalls for photos that would be in time but are worth finishing sooner. Skip the specs that already have
     // a shortfall for late photos: the machines bought for those photos also speed up the spec's other photos.
     let of_late: BTreeSet<SpecId> = all.iter().map(|shortfall| shortfall.spec).collect();
+    if of_late.len() == fleet.needs.len() {
+        return all;
+    }
     let works = |need: &Need, ready: u64| worth::works_for(fleet, need, ready);
     let sooner = missing(now, fleet, works).into_iter();
     all.extend(sooner.filter(|shortfall| shortfall.sooner.is_some() && !of_late.contains(&shortfall.spec)));

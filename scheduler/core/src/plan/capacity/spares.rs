@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::floor::{self, Floor, FloorGuard};
 use super::offers::ranked_offers;
 use super::shortfall::{late, shortfalls as gaps_of};
-use super::spread::CostLimit;
 use super::{AheadReason, Release, ReleaseGrounds, Shortfall, Sizing, Start, StopSpare, Types, release};
 use crate::limits::DRAINS_PER_PLAN_MAX;
 use crate::plan::fleet::{Fleet, Locality, StoppedSpare, Unit};
@@ -117,13 +116,15 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
             .filter(|offer| offer.pool.market == Market::OnDemand)
     };
     let best = on_demand().next()?;
-    // All sizes of a family cost about the same for a photo. A small burst gets the smallest that is enough.
+    // A small burst gets the cheapest machine that is enough. Its price, unlike its cost for a photo, is steady.
     let burst = policy.with_spare(spares.photos.into()) as u64;
     let smaller = on_demand().filter(|offer| {
         let is_enough = offer.speed.photos_in(spares.within.saturating_sub(spares.start)) >= burst;
-        is_enough && offer.quote.vcpus < best.quote.vcpus && CostLimit::ANY.allows(best, offer)
+        is_enough && offer.vcpus < best.vcpus && offer.price() < best.price()
     });
-    let stopped = smaller.min_by_key(|offer| offer.quote.vcpus).unwrap_or(best);
+    let stopped = smaller
+        .min_by_key(|offer| (offer.price(), offer.pool))
+        .unwrap_or(best);
     let instance_type = &stopped.pool.instance_type;
     let same = || {
         fleet
@@ -131,7 +132,12 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
             .iter()
             .filter(|(pool, _)| pool.instance_type == *instance_type)
     };
-    let ready = same().filter_map(|(_, record)| record.ready_p90()).max();
+    // One lucky boot of this type must not end the spares, so the pool with the most boots counts too.
+    let usual = fleet.pools.iter().max_by_key(|(_, record)| record.started);
+    let ready = same()
+        .chain(usual)
+        .filter_map(|(_, record)| record.ready_p90())
+        .max();
     let restart = same().filter_map(|(_, record)| record.restart_p90()).max();
     let hot = offers
         .iter()
@@ -157,7 +163,7 @@ pub fn mix(now: Time, fleet: &Fleet) -> Option<Mix> {
         .min(policy.caps.vcpus);
     let max = floor::instances_max(now, fleet)
         .0
-        .min(vcpus / stopped.quote.vcpus.max(1));
+        .min(vcpus / stopped.vcpus.max(1));
     let mix = fill(
         burst,
         max,

@@ -213,7 +213,7 @@ impl Spread<'_, '_> {
                 && self.works(*at).saturating_mul(2) >= self.works(lead)
                 && self.may_follow(first, offer)
         };
-        let same = |at: &usize| self.offers[*at].quote.vcpus == first.quote.vcpus;
+        let same = |at: &usize| self.offers[*at].vcpus == first.vcpus;
         let near: Vec<usize> = (0..self.offers.len()).filter(near).collect();
         let (alike, others): (Vec<usize>, Vec<usize>) = near.into_iter().partition(same);
         let others = others.into_iter().filter(|_| other_sizes && alike.is_empty());
@@ -241,12 +241,12 @@ impl Spread<'_, '_> {
         let group = self.beside(first, self.parts(), true);
         let machines = (left / self.does[first]).min(self.free.machines(&self.offers[first]).into());
         let part = (machines * self.does[first]).div_ceil(group.len() as u128);
-        let vcpus = self.offers[first].quote.vcpus;
+        let vcpus = self.offers[first].vcpus;
         for at in group {
             let does = self.does[at];
             // If this pool's machines have as many vCPUs as those of `first`, take at least one, provided that the work
             // left fills it. This spreads even a small purchase over several pools.
-            let one = does <= left && self.offers[at].quote.vcpus == vcpus;
+            let one = does <= left && self.offers[at].vcpus == vcpus;
             left = self.add(at, (part.min(left) / does).max(u128::from(one)), left);
         }
         left
@@ -258,12 +258,12 @@ impl Spread<'_, '_> {
         if self.offers[first].committed {
             return self.add(first, left.div_ceil(self.does[first]), left);
         }
-        let vcpus = self.offers[first].quote.vcpus;
+        let vcpus = self.offers[first].vcpus;
         let same = self
             .offers
             .iter()
             .zip(&self.counts)
-            .filter(|(offer, _)| offer.quote.vcpus == vcpus);
+            .filter(|(offer, _)| offer.vcpus == vcpus);
         let many = same.fold(0, |sum: u32, (_, count)| sum.saturating_add(*count)) >= MANY;
         let lead = if many {
             first
@@ -290,7 +290,7 @@ impl Spread<'_, '_> {
                 return None;
             }
             let machines = u32::try_from(left.div_ceil(self.does[at])).ok()?;
-            let vcpus = u64::from(offer.quote.vcpus) * u64::from(machines);
+            let vcpus = u64::from(offer.vcpus) * u64::from(machines);
             (machines <= self.headroom(at).min(FEW)).then(|| (self.costs(offer, machines, left), vcpus, at))
         };
         let all = (0..self.offers.len()).filter_map(costs);

@@ -236,7 +236,7 @@ impl CostModel<'_> {
             }
             let (fits, _) = room.fit(env, alone(offer, few));
             let machines = Worthwhile {
-                vcpus: offer.quote.vcpus,
+                vcpus: offer.vcpus,
                 machines: few,
             };
             Some((self.with(offer, fits.count), machines))
